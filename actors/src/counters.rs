@@ -82,6 +82,8 @@ counters! {
     hedges_won;
     /// Requests refused because of too many in progress, or an overloaded node.
     overloaded;
+    /// Reads that an overloaded node refused, so that rides go first.
+    reads_shed;
     /// Requests not executed because of a passed deadline or a disconnected caller.
     stale;
     /// Offers to the next driver of a queue zone.

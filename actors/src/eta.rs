@@ -145,6 +145,12 @@ impl Estimates<'_> {
         plain.into_iter().zip(ends).map(|(ms, ends)| corrected_ms(table, *hour, ends, ms)).collect()
     }
 
+    /// Returns the time from one stop to another. Unlike [`Self::drive`], it does not trace the way.
+    pub fn between_stops(&self, policy: &Policy, from: Point, to: Point) -> u64 {
+        // The second pair marks `from` as a stop, which is never on a motorway.
+        self.between(policy, &[from, to], &[(0, 1), (0, 0)])[0]
+    }
+
     /// Returns the drive from one place to another. Its distance is never corrected.
     pub fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive {
         let plain = self.plain.drive(policy, from, to);

@@ -8,7 +8,7 @@
 //! | `supply` | H3 cell | owns the index of cars and the demand board | the cell is empty, or has moved to other nodes |
 //! | `dispatch` | booking that searches | finds a driver: search, claim, offer | the booking has a driver, or has ended |
 //! | `trip` | trip with work to do | applies steps in order, and releases the driver | the driver is released, or it is idle |
-//! | `driver` | driver with claims or jobs | decides claims, times offers, and completes accepts | it is idle |
+//! | `driver` | driver with claims or offers | decides claims, times offers, and completes accepts | it is idle |
 //! | `dispatch::reassign` | booking whose driver is on the way | searches for a better driver | the driver has nearly arrived |
 //! | `trip::trail` | partition | commits uploaded GPS points in batches | it is idle |
 //! | `payments` | open payment or refund | calls the payment provider | the result is committed |
@@ -64,7 +64,8 @@ mod trip;
 mod tests;
 
 pub use dispatch::candidates::Matcher;
-pub use requests::follow::Followers;
+pub use load_shedding::ReadPermit;
+pub use requests::follow::FEEDS_PER_REQUEST_MAX;
 pub use runtime::{Gauges, Runtime, RuntimeDeps};
 pub use store::{has_responded, refusal};
 pub use supervisor::{ActorKind, ActorStats, FailPoint, INJECTED_PANIC, PanicInjector};

@@ -19,6 +19,17 @@ use tokio::runtime::Handle;
 const PROBE_INTERVAL: Duration = Duration::from_millis(25);
 /// With a shorter mean wait than this, in microseconds, a quarter of the measurements are enough.
 const LOW_LAG_US: u64 = 2_000;
+/// The shortest retry delay for a refused read, in milliseconds. A refusal costs CPU too.
+const READ_RETRY_AFTER_MS: u32 = 1_000;
+
+/// Counts a read that can wait as in progress, until it is dropped.
+pub struct ReadPermit(Arc<LoadShedder>);
+
+impl Drop for ReadPermit {
+    fn drop(&mut self) {
+        self.0.overload().end_read();
+    }
+}
 
 pub(crate) struct LoadShedder {
     pub(crate) env: Arc<Env>,
@@ -45,7 +56,7 @@ impl LoadShedder {
             // a pace apart, so both waits together are one pace on average.
             let pace_us = u64::try_from(pace.interval().as_micros()).unwrap_or(0);
             let waited_us = clock.precise_us().saturating_sub(sent_us).saturating_sub(pace_us);
-            self.overload().waited(clock.mono(), waited_us);
+            self.overload().record_lag(clock.mono(), waited_us);
         }
     }
 
@@ -77,8 +88,23 @@ impl LoadShedder {
         }
         self.env.counters.overloaded.add(1);
         let detail = "this node is overloaded; this request created no booking; retry later";
-        let retry_after_ms = Some(self.overload().back_in_ms().max(RETRY_AFTER_MS));
+        let retry_after_ms = Some(self.overload().retry_after_ms().max(RETRY_AFTER_MS));
         Err(Refusal { retry_after_ms, ..Refusal::new(Code::Overloaded, detail) })
+    }
+
+    pub(crate) async fn admit_read(self: &Arc<Self>) -> Result<ReadPermit, Refusal> {
+        if !self.overload().try_begin_read(self.env.clock.mono()) {
+            self.env.counters.reads_shed.add(1);
+            let detail = "this node is overloaded, and serves rides before reads; retry later";
+            let retry_after_ms = Some(self.overload().retry_after_ms().max(READ_RETRY_AFTER_MS));
+            return Err(Refusal { retry_after_ms, ..Refusal::new(Code::Overloaded, detail) });
+        }
+        let permit = ReadPermit(Arc::clone(self));
+        if self.overload().limits_reads() {
+            // Other work goes first. Without this, reads that never wait would never count as concurrent.
+            tokio::task::yield_now().await;
+        }
+        Ok(permit)
     }
 
     pub(crate) fn overload(&self) -> MutexGuard<'_, Overload> {

@@ -11,7 +11,7 @@ use crate::driver::Drivers;
 use crate::env::Env;
 use crate::eta::Estimator;
 use crate::infra::Infra;
-use crate::load_shedding::LoadShedder;
+use crate::load_shedding::{LoadShedder, ReadPermit};
 use crate::outbox::Outbox;
 use crate::payments::Payments;
 use crate::peers::Peers;
@@ -182,10 +182,6 @@ impl Runtime {
         &self.matcher
     }
 
-    pub fn followers(&self) -> &Followers {
-        &self.handlers.followers
-    }
-
     pub fn counters(&self) -> &Counters {
         &self.handlers.env.counters
     }
@@ -205,10 +201,16 @@ impl Runtime {
         }
     }
 
+    /// Admits a client's read that can wait. Fails at once with `OVERLOADED` and a retry delay if this
+    /// node is overloaded, and has enough such reads in progress.
+    pub async fn admit_read(&self) -> Result<ReadPermit, Refusal> {
+        self.handlers.shedder.admit_read().await
+    }
+
     /// Returns how long a refused client should wait before a request that is not urgent, in
     /// milliseconds. The value is small while this node keeps up.
     pub fn retry_after_ms(&self) -> u32 {
-        self.handlers.shedder.overload().back_in_ms()
+        self.handlers.shedder.overload().retry_after_ms()
     }
 }
 

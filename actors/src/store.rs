@@ -10,7 +10,6 @@ use domain::notifications;
 use domain::payments::accounts;
 use domain::rides::booking::reassign;
 use domain::seeded_bugs::SeededBug;
-use futures_util::future::join_all;
 use ledger::{Partitions, Refused};
 use proto::code::{Code, Refusal};
 use proto::record::admin::desk::{JobPage, JobQuery};
@@ -209,7 +208,7 @@ impl Store {
         }
         let mut trips = Vec::new();
         for trip in reassign::trips(&booking) {
-            trips.push(self.trip(trip).await?);
+            trips.push(self.applied_or(Key::Trip(trip), Code::TripNotFound)?);
         }
         Ok(Machine::respond_from_history(at, booking, trips, command))
     }
@@ -255,24 +254,25 @@ impl Store {
         request: RiderBookings,
     ) -> Result<Vec<Booking>, Refusal> {
         let RiderBookings { rider, before, max } = request;
-        self.rider(rider).await?;
         let before = before.map(|before| Key::RiderBooking(rider, before).to_bytes());
         let page = self.archived(rider.slot(), Key::of_rider(rider), before, max).await?;
-        let bookings = page.into_iter().map(|(key, _)| async move {
-            match Key::from_bytes(&key) {
-                Ok(Key::RiderBooking(_, id)) => self.booking(id).await,
-                Ok(_) | Err(_) => Err(malformed("not an entry of a rider's list")),
+        self.applied_or::<Rider>(Key::Rider(rider), Code::RiderNotFound)?;
+        let bookings = page.into_iter().map(|(key, _)| match Key::from_bytes(&key) {
+            Ok(Key::RiderBooking(_, id)) => {
+                self.applied_or(Key::Booking(id), Code::BookingNotFound)
             }
+            Ok(_) | Err(_) => Err(malformed("not an entry of a rider's list")),
         });
-        join_all(bookings).await.into_iter().collect()
+        bookings.collect()
     }
 
     /// Returns the trips that a driver has ended, newest first.
     pub(crate) async fn trips_of(&self, request: DriverTrips) -> Result<Vec<PastTrip>, Refusal> {
         let DriverTrips { driver, before, max } = request;
-        self.driver(driver).await?;
         let before = before.map(|(at, trip)| Key::DriverTrip(driver, at, trip).to_bytes());
-        decode_values(&self.archived(driver.slot(), Key::of_driver(driver), before, max).await?)
+        let page = self.archived(driver.slot(), Key::of_driver(driver), before, max).await?;
+        self.applied_or::<Driver>(Key::Driver(driver), Code::DriverNotFound)?;
+        decode_values(&page)
     }
 
     /// Returns the adjustments of a driver's balance, newest first.
@@ -281,11 +281,11 @@ impl Store {
         request: DriverAdjustments,
     ) -> Result<Vec<PastAdjustment>, Refusal> {
         let DriverAdjustments { driver, before, max } = request;
-        self.driver(driver).await?;
         let before = before.map(|at| Key::Adjustment(driver, at, 0).to_bytes());
-        decode_values(
-            &self.archived(driver.slot(), Key::adjustments_prefix(driver), before, max).await?,
-        )
+        let page =
+            self.archived(driver.slot(), Key::adjustments_prefix(driver), before, max).await?;
+        self.applied_or::<Driver>(Key::Driver(driver), Code::DriverNotFound)?;
+        decode_values(&page)
     }
 
     /// Returns the statement of a rider's wallet, newest first.
@@ -362,6 +362,16 @@ impl Store {
         read_applied(&self.partitions, key).ok()?
     }
 
+    /// Like `applied`, but refuses with `missing` if there is no such record. Call it right after a linearizable
+    /// read of the same partition. That read's barrier then covers this one too.
+    pub(crate) fn applied_or<T: DeserializeOwned>(
+        &self,
+        key: Key,
+        missing: Code,
+    ) -> Result<T, Refusal> {
+        read_applied(&self.partitions, key)?.ok_or_else(|| missing.into())
+    }
+
     /// Like `applied`, but only if this node leads the record's partition. Its replica then has all that was
     /// acknowledged, unless it has lost the lead and has not noticed yet.
     pub(crate) fn applied_as_leader<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
@@ -402,11 +412,12 @@ impl Store {
 
     /// Returns a party's contact details. The ledger knows no sockets, so `is_connected` is false.
     pub(crate) async fn contacts(&self, party: Party) -> Result<RecipientDetails, Refusal> {
-        let contacts: Contacts = self.find(Key::Contacts(party)).await?.unwrap_or_default();
         let Profile { phone, locale, .. } = match party {
             Party::Rider(rider) => self.rider(rider).await?.profile,
             Party::Driver(driver) => self.driver(driver).await?.profile,
         };
+        let contacts: Contacts =
+            read_applied(&self.partitions, Key::Contacts(party))?.unwrap_or_default();
         Ok(RecipientDetails { contacts, phone, locale, is_connected: false })
     }
 

@@ -441,6 +441,15 @@ groups:
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsearchesdeferred
           action: Add a node, or find out why so many bookings wait.
 
+      - alert: HansomReadsShed
+        expr: rate(hansom_reads_shed_total[2m]) > 1
+        for: 3m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded and refuses reads, so that rides go first"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomreadsshed
+          action: Find the app that polls, or add a node.
+
       - alert: HansomOverloaded
         # A node refuses bookings above 0.05 s of lag, which keeps its lag low. So the refusals count.
         expr: rate(hansom_overloaded_total[2m]) > 0.1

@@ -250,6 +250,21 @@ tests:
               runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsearchesdeferred
               action: Add a node, or find out why so many bookings wait.
 
+  - name: a node that keeps refusing reads is reported
+    interval: 15s
+    input_series:
+      - { series: 'hansom_reads_shed_total{job="hansom",instance="a"}', values: 0+300x40 }
+      - { series: 'hansom_reads_shed_total{job="hansom",instance="b"}', values: 0+3x40 }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HansomReadsShed
+        exp_alerts:
+          - exp_labels: { job: hansom, instance: a, severity: ticket }
+            exp_annotations:
+              summary: a is overloaded and refuses reads, so that rides go first
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomreadsshed
+              action: Find the app that polls, or add a node.
+
   - name: an alert names what the operator does next
     interval: 15s
     input_series:

@@ -6,14 +6,17 @@
 //! delayed first. The admitted rate of each kind falls quickly and recovers slowly (Zhou et al.,
 //! "Overload control for scaling WeChat microservices", 2018).
 //!
-//! Repeated searches are delayed first. If that is not enough, new bookings are refused, so that
+//! First, repeated searches are delayed, and reads that can wait are refused. If that is not enough, new bookings are refused, so that
 //! the node admits no more than it assigns drivers to. Rides that have begun are never delayed.
 //!
 //! Without load shedding, a response that is stuck in the queue lets its offer expire. That
 //! causes a search, claims, another offer and four records, which make the queue longer. So the
 //! overload continues long after its cause is gone.
 
+mod reads;
+
 use proto::MonoMs;
+use reads::ReadLimit;
 
 /// A node with a longer mean wait than this is overloaded, in microseconds. A search sends requests
 /// to other nodes, and gets its responses within a few such waits or not at all.
@@ -158,6 +161,7 @@ pub struct Overload {
     /// The admitted rate of repeated searches, in thousandths per second.
     repeat_rate: u64,
     repeated_searches: TokenBucket,
+    reads: ReadLimit,
     new_bookings: AdmissionControl,
 }
 
@@ -171,6 +175,7 @@ impl Default for Overload {
             mean_us: 0,
             repeat_rate: REPEAT_RATE_MAX,
             repeated_searches: TokenBucket::default(),
+            reads: ReadLimit::default(),
             new_bookings: AdmissionControl::default(),
         }
     }
@@ -182,6 +187,21 @@ impl Overload {
         self.new_bookings.limit.is_some()
     }
 
+    /// Returns true if some reads may be refused.
+    pub const fn limits_reads(&self) -> bool {
+        self.reads.is_active()
+    }
+
+    /// Returns true if a read that can wait may begin now. It then counts as in progress until [`Self::end_read`].
+    pub fn try_begin_read(&mut self, now: MonoMs) -> bool {
+        self.reads.try_begin(now)
+    }
+
+    /// Counts the end of a read that was admitted.
+    pub const fn end_read(&mut self) {
+        self.reads.end();
+    }
+
     /// Counts how long a task that was ready waited before it ran at `now`, in microseconds.
     ///
     /// The next measurement begins after this one, so the windows of an overloaded node last many
@@ -189,7 +209,7 @@ impl Overload {
     /// of a window does not count as time, because the whole machine may have paused. So only
     /// lasting overload refuses new bookings: two windows in a row that are far behind, or several long
     /// waits in one.
-    pub fn waited(&mut self, now: MonoMs, us: u64) {
+    pub fn record_lag(&mut self, now: MonoMs, us: u64) {
         self.sum_us = self.sum_us.saturating_add(us);
         self.longest_us = self.longest_us.max(us);
         self.measured += 1;
@@ -197,6 +217,7 @@ impl Overload {
             return;
         }
         let lasts = self.is_far_behind() || self.sum_us - self.longest_us >= SUSTAINED_LAG_US;
+        let previous_mean_us = self.mean_us;
         self.mean_us = self.sum_us / u64::from(SAMPLES_PER_WINDOW);
         let lasted_ms = now.since(self.began_at);
         let counted_ms = lasted_ms.saturating_sub(self.longest_us / 1_000);
@@ -205,7 +226,9 @@ impl Overload {
         self.longest_us = 0;
         self.measured = 0;
         let stays_behind = lasts && self.is_far_behind();
-        for _ in 0..(counted_ms / STEP_MS).clamp(1, STEPS_PER_WINDOW_MAX) {
+        let steps = (counted_ms / STEP_MS).clamp(1, STEPS_PER_WINDOW_MAX);
+        self.reads.adapt(self.mean_us, previous_mean_us, steps);
+        for _ in 0..steps {
             self.repeat_rate = match self.mean_us {
                 _ if stays_behind => REPEAT_RATE_MIN,
                 us if us > OVERLOAD_LAG_US => (self.repeat_rate * 3 / 4).max(REPEAT_RATE_MIN),
@@ -218,7 +241,7 @@ impl Overload {
     }
 
     /// Counts a booking that got its driver.
-    pub fn assigned(&mut self) {
+    pub fn record_assignment(&mut self) {
         self.new_bookings.assigned += 1;
     }
 
@@ -237,7 +260,7 @@ impl Overload {
 
     /// Returns the retry delay for a refused client, in milliseconds. If all clients retried at
     /// once, they would cause the next overload.
-    pub fn back_in_ms(&self) -> u32 {
+    pub fn retry_after_ms(&self) -> u32 {
         let by_wait_ms = self.mean_us.saturating_mul(RETRY_AFTER_LAG_FACTOR) / 1_000;
         let by_duration_ms = self.new_bookings.limited_ms / RETRY_AFTER_OVERLOAD_DIVISOR;
         u32::try_from(by_wait_ms.max(by_duration_ms)).unwrap_or(u32::MAX).min(RETRY_AFTER_MAX_MS)
@@ -267,7 +290,7 @@ mod tests {
     impl Node {
         fn wait(&mut self, us: u64) {
             self.now = self.now.plus_ms(PAUSE_MS + us / 1_000);
-            self.overload.waited(self.now, us);
+            self.overload.record_lag(self.now, us);
         }
 
         fn windows(&mut self, count: u32, us: u64) {
@@ -292,7 +315,7 @@ mod tests {
             while self.now < until {
                 for at in self.now.0..self.now.plus_ms(PAUSE_MS + us / 1_000).0 {
                     if at % 100 == 0 {
-                        self.overload.assigned();
+                        self.overload.record_assignment();
                         assigned += 1;
                     }
                     if at % 50 == 0 && self.overload.admits(MonoMs(at), Work::NewBooking) {
@@ -340,7 +363,7 @@ mod tests {
             // The node assigns drivers to 100 bookings a second.
             let lasted_ms = u64::from(SAMPLES_PER_WINDOW) * (PAUSE_MS + wait_us / 1_000);
             node.overload.new_bookings.rate = 100_000;
-            (0..lasted_ms / 10).for_each(|_| node.overload.assigned());
+            (0..lasted_ms / 10).for_each(|_| node.overload.record_assignment());
             node.wait(wait_us);
             assert_eq!(node.admitted().1, expected, "{wait_us} us");
         }
@@ -391,10 +414,10 @@ mod tests {
     #[test]
     fn who_is_turned_away_comes_back_the_later_the_more_waits() {
         let mut node = Node::default();
-        assert_eq!(node.overload.back_in_ms(), 0);
+        assert_eq!(node.overload.retry_after_ms(), 0);
         for (waits_us, back_ms) in [(5_000, 50), (170_000, 1_700), (u64::MAX / 100, 3_000)] {
             node.windows(1, waits_us);
-            assert_eq!(node.overload.back_in_ms(), back_ms);
+            assert_eq!(node.overload.retry_after_ms(), back_ms);
         }
     }
 
@@ -402,11 +425,11 @@ mod tests {
     fn the_retry_delay_grows_while_an_overload_lasts_and_ends_with_it() {
         let mut node = Node::default();
         node.serve(1_000, SEVERE_LAG_US + 1);
-        assert_eq!(node.overload.back_in_ms(), 500);
+        assert_eq!(node.overload.retry_after_ms(), 500);
         node.serve(20_000, SEVERE_LAG_US + 1);
         node.windows(1, 0);
-        assert!((2_000..3_000).contains(&node.overload.back_in_ms()), "{:?}", node.overload);
+        assert!((2_000..3_000).contains(&node.overload.retry_after_ms()), "{:?}", node.overload);
         node.serve(15_000, 0);
-        assert_eq!(node.overload.back_in_ms(), 0);
+        assert_eq!(node.overload.retry_after_ms(), 0);
     }
 }

@@ -1,8 +1,9 @@
 //! The interface between the ledger and everything that uses it.
 
+use crate::packed_map::PackedMap;
 use crate::store::Pair;
+use proto::machine::RecentChanges;
 use proto::{GroupId, NodeId, WallMs};
-use rpds::RedBlackTreeMapSync;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::Bound;
@@ -61,24 +62,17 @@ pub struct LoggedPage {
 
 /// The live records of a group at one moment, without the archive. It is a copy that shares its
 /// memory with the group, so it takes constant time, and reading it delays no command.
-#[derive(Clone)]
-pub struct LiveRecords(pub(crate) RedBlackTreeMapSync<Vec<u8>, Vec<u8>>);
-
-impl std::fmt::Debug for LiveRecords {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LiveRecords").field("count", &self.0.size()).finish_non_exhaustive()
-    }
-}
+#[derive(Debug, Clone)]
+pub struct LiveRecords(pub(crate) PackedMap);
 
 impl LiveRecords {
     /// Returns the value of a key.
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        self.0.get(key).map(Vec::as_slice)
+        self.0.get(key)
     }
     /// Returns the keys from `first` on with their values, in order.
     pub fn starting_at(&self, first: Vec<u8>) -> impl Iterator<Item = (&[u8], &[u8])> {
-        let records = self.0.range::<Vec<u8>, _>((Bound::Included(first), Bound::Unbounded));
-        records.map(|(key, value)| (key.as_slice(), value.as_slice()))
+        self.0.iter_from(Bound::Included(first))
     }
 }
 
@@ -173,6 +167,9 @@ pub trait Ledger: Send + Sync + 'static {
 
     /// Returns the [index](Committed::index) and the time of the newest command that this node's replica has applied.
     fn applied_until(&self, group: GroupId) -> Result<(u64, WallMs), Refused>;
+
+    /// Returns which records this node's replica has changed after a log position.
+    fn changes(&self, group: GroupId, after: u64) -> Result<RecentChanges, Refused>;
 
     /// Returns a watch that changes when a replica on this node has applied commands. A follower does
     /// so when the next append or heartbeat tells it of their commit: up to 75 ms after the leader, or

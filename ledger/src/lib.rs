@@ -29,6 +29,7 @@
 
 mod contract;
 mod pace;
+mod packed_map;
 mod partitions;
 mod peers;
 pub mod replicated;

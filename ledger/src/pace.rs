@@ -1,54 +1,92 @@
 //! The pace of a node: the least time between two rounds of its threads.
 //!
 //! Waking a thread, a system call, a sync and a cold cache cost nearly the same for one command as for fifty. So a
-//! busy node lets work collect for some milliseconds, and a quiet one does not wait. Network cards do
-//! the same with their interrupts (adaptive interrupt coalescing), and databases with their logs
-//! (group commit).
+//! node that is short of CPU lets work collect for some milliseconds. Network cards do the same with their
+//! interrupts (adaptive interrupt coalescing), and databases with their logs (group commit).
 //!
-//! The pace follows the rate of log entries. Positions and searches write none, so they
-//! alone never slow a node down. A pace delays work, and never reorders it.
+//! The pace is the smaller of two times:
+//!
+//! * The *needed* pace grows while the node's threads wait for a core, and shrinks while they do not (an integral
+//!   controller). Where that wait is not measured, as in a simulation, it stays at the maximum.
+//! * The *useful* pace follows the work that rounds make cheaper: log entries, and positions on drivers' sockets.
+//!   So a quiet node has no pace even on a crowded machine. Gateways cause none, because they send batches.
+//!
+//! A pace delays work, and never reorders it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Up to this many log entries a second there is no pace. On three nodes, that is 13 rides a second.
+/// Up to this many log entries a second no pace is useful. On three nodes, that is 13 rides a second.
 const QUIET_PER_S: u32 = 150;
-/// From this many log entries a second on, the pace is at its maximum. It grows evenly in between.
+/// From this many log entries a second on, the maximum is useful. The useful pace grows evenly in between.
 const BUSY_PER_S: u32 = 400;
+/// This many sockets, each with a position a second, count as one log entry a second.
+const SOCKETS_PER_ENTRY: u32 = 2;
 /// The rate is a moving average over about this time, in milliseconds. A short burst causes no pace.
 const AVERAGING_WINDOW_MS: u64 = 1_000;
+/// The needed pace never falls below this, in microseconds. Shorter rounds collect too little to pay for their sleep.
+const NEEDED_MIN_US: u64 = 6_000;
+/// The share of their time that threads may wait for a core before the needed pace grows, in percent.
+const CPU_WAIT_TARGET_PCT: u64 = 20;
+/// The needed pace changes by the wait above or below the target, divided by this. A thread that waits
+/// for 40 % of a second adds 10 ms.
+const GAIN_DIVISOR: u64 = 20;
 
-/// The pace of one node. The ledger sets it. Clones share the same value. The default is always 0.
+/// The pace of one node. Clones share the same value. The default is always 0.
 #[derive(Debug, Clone, Default)]
-pub struct Pace {
-    max: Duration,
-    entries_per_s: Arc<AtomicU32>,
+pub struct Pace(Arc<PaceState>);
+
+#[derive(Debug, Default)]
+struct PaceState {
+    max_us: u64,
+    needed_us: AtomicU64,
+    entries_per_s: AtomicU32,
+    open_sockets: AtomicU32,
 }
 
 impl Pace {
     /// The usual maximum, in milliseconds. A command waits for four to five paces.
     pub const DEFAULT_MAX_MS: u8 = 20;
 
-    /// Creates a pace that grows to `max_ms` milliseconds on a busy node.
+    /// Creates a pace that grows to `max_ms` milliseconds on a busy node that is short of CPU.
     pub fn with_max_ms(max_ms: u8) -> Self {
-        Self { max: Duration::from_millis(max_ms.into()), entries_per_s: Arc::default() }
+        let max_us = u64::from(max_ms) * 1_000;
+        Self(Arc::new(PaceState { max_us, needed_us: max_us.into(), ..PaceState::default() }))
     }
 
     /// Returns the current pace.
     pub fn interval(&self) -> Duration {
-        let rate = self.entries_per_s.load(Ordering::Relaxed).clamp(QUIET_PER_S, BUSY_PER_S);
-        self.max * (rate - QUIET_PER_S) / (BUSY_PER_S - QUIET_PER_S)
+        let PaceState { max_us, needed_us, entries_per_s, open_sockets } = &*self.0;
+        let rate = entries_per_s.load(Ordering::Relaxed)
+            + open_sockets.load(Ordering::Relaxed) / SOCKETS_PER_ENTRY;
+        let above_quiet = rate.clamp(QUIET_PER_S, BUSY_PER_S) - QUIET_PER_S;
+        let useful_us = max_us * u64::from(above_quiet) / u64::from(BUSY_PER_S - QUIET_PER_S);
+        Duration::from_micros(useful_us.min(needed_us.load(Ordering::Relaxed)))
+    }
+
+    /// Records that a thread was ready but had no core for `waited_us` of the last `lasted_us` microseconds.
+    pub fn record_cpu_wait(&self, waited_us: u64, lasted_us: u64) {
+        let target_us = lasted_us * CPU_WAIT_TARGET_PCT / 100;
+        let raised_us = self.0.needed_us.load(Ordering::Relaxed) + waited_us / GAIN_DIVISOR;
+        let needed_us = raised_us.saturating_sub(target_us / GAIN_DIVISOR).max(NEEDED_MIN_US);
+        // If two threads get here at once, one sample is lost. The next ones make up for it.
+        self.0.needed_us.store(needed_us.min(self.0.max_us), Ordering::Relaxed);
+    }
+
+    /// Sets the number of drivers' sockets that are open on this node.
+    pub fn set_open_sockets(&self, count: usize) {
+        self.0.open_sockets.store(u32::try_from(count).unwrap_or(u32::MAX), Ordering::Relaxed);
     }
 
     /// Counts the log entries that the node has applied in the last `lasted_ms` milliseconds.
     pub(crate) fn record_applied(&self, entries: u64, lasted_ms: u64) {
-        let before = u64::from(self.entries_per_s.load(Ordering::Relaxed));
+        let before = u64::from(self.0.entries_per_s.load(Ordering::Relaxed));
         let rate =
             (before * AVERAGING_WINDOW_MS + entries * 1_000) / (AVERAGING_WINDOW_MS + lasted_ms);
         // With this limit, the pace ends two seconds after the load, however high that was.
         let rate = u32::try_from(rate).unwrap_or(u32::MAX).min(2 * BUSY_PER_S);
-        self.entries_per_s.store(rate, Ordering::Relaxed);
+        self.0.entries_per_s.store(rate, Ordering::Relaxed);
     }
 }
 
@@ -68,5 +106,21 @@ mod tests {
         assert_eq!(after(290, 100), 10);
         assert_eq!(after(50_000, 100), 20);
         assert_eq!(after(0, 20), 0);
+    }
+
+    #[test]
+    fn the_pace_of_a_busy_node_follows_its_wait_for_a_core() {
+        let pace = Pace::with_max_ms(20);
+        let after = |wait_pct: u64, tenths| {
+            (0..tenths).for_each(|_| pace.record_cpu_wait(wait_pct * 1_000, 100_000));
+            pace.interval().as_millis()
+        };
+        pace.set_open_sockets(5);
+        assert_eq!(after(90, 100), 0, "a village with a noisy neighbour");
+        pace.set_open_sockets(5_000);
+        assert_eq!(after(0, 30), 6, "a city with cores to spare");
+        assert_eq!(after(CPU_WAIT_TARGET_PCT + 20, 10), 16);
+        assert_eq!(after(CPU_WAIT_TARGET_PCT, 100), 16);
+        assert_eq!(after(90, 10), 20);
     }
 }

@@ -273,12 +273,15 @@ export class EventReader {
  * Opens a stream of server-sent events. `EventSource` cannot send the token. After 401 it calls
  * `refused`, and waits for a new token. Ends with the stream. Fails if no data comes for a while.
  * @param {Url} path
- * @param {{ signal: AbortSignal, refused?: () => void, silence_ms?: number, origin?: string }} options
+ * @param {{ signal: AbortSignal, refused?: () => void, silence_ms?: number, origin?: string, headers?: Record<string, string> }} options
  * @returns {AsyncGenerator<{ event: string, data: any, id?: string }>}
  */
-export async function* events(path, { signal, refused, silence_ms = STREAM_MS, origin = '' }) {
+export async function* events(
+    path,
+    { signal, refused, silence_ms = STREAM_MS, origin = '', headers = authorization() },
+) {
     const held = token();
-    const headers = { Accept: 'text/event-stream', ...authorization() };
+    headers = { Accept: 'text/event-stream', ...headers };
     const limit = limited(silence_ms, signal);
     const pending = fetch(origin + Url.text(path), { headers, cache: 'no-store', signal: limit.signal });
     const response = await pending.finally(limit.stop);

@@ -230,6 +230,8 @@ codes! {
     SplitClosed = 6017, "SPLIT_CLOSED", final;
     /// The trip has no split that names this rider.
     SplitNotFound = 6018, "SPLIT_NOT_FOUND", final;
+    /// Too many of the rider's bills wait for a review by staff; ask the office to decide them.
+    BillsInReview = 6019, "BILLS_IN_REVIEW", final;
 }
 
 impl fmt::Display for Code {

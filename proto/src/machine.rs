@@ -5,7 +5,9 @@ use crate::codec::CodecError;
 use crate::time::LogTime;
 use crate::units::{Correction, WallMs};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 /// A feature level. During a rolling upgrade, builds of different versions share one log. This
 /// works because the effect of a command depends only on the level stored with it. No level is
@@ -34,6 +36,32 @@ impl fmt::Display for Level {
     }
 }
 
+/// Names a record for its subscribers. It is a hash, and a collision only costs a needless read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Topic(pub u64);
+
+/// What a replica has changed after a log position.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecentChanges {
+    /// The changes up to this position are unknown, so any record may have changed.
+    pub unknown_upto: u64,
+    /// The later changes with their log positions, newest first.
+    pub topics: Vec<(u64, Topic)>,
+}
+
+impl RecentChanges {
+    /// Returns the log position of the last change, whether known or not.
+    pub fn last_position(&self) -> u64 {
+        self.topics.first().map_or(self.unknown_upto, |(position, _)| *position)
+    }
+
+    /// Returns true if a record may have changed after a log position.
+    pub fn may_include(&self, topic: Topic, after: u64) -> bool {
+        let mut later = self.topics.iter().take_while(|(position, _)| *position > after);
+        after < self.unknown_upto || later.any(|(_, changed)| *changed == topic)
+    }
+}
+
 /// The result of applying one command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
@@ -46,6 +74,26 @@ pub struct Applied {
     /// Keys and values that move to the archive, where they never change. The machine deletes them.
     /// The ledger reads them by key and by page, and [`StateMachine::class`] says how long.
     pub archived: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The records whose subscribers must read them again.
+    pub topics: Vec<Topic>,
+}
+
+/// The encoded values of a state machine at one moment. They never change.
+pub trait StoredValues: fmt::Debug + Send + Sync {
+    /// Returns the value of a key.
+    fn value(&self, key: &[u8]) -> Option<&[u8]>;
+    /// Returns all keys in order.
+    fn all_keys(&self) -> Vec<&[u8]>;
+}
+
+impl StoredValues for BTreeMap<Vec<u8>, Vec<u8>> {
+    fn value(&self, key: &[u8]) -> Option<&[u8]> {
+        self.get(key).map(Vec::as_slice)
+    }
+
+    fn all_keys(&self) -> Vec<&[u8]> {
+        self.keys().map(Vec::as_slice).collect()
+    }
 }
 
 /// A deterministic state machine over bytes: equal commands in equal order give equal states,
@@ -78,6 +126,11 @@ pub trait StateMachine: Send + 'static {
 
     /// Restores a stored value. Returns an error and changes nothing if the value can't be decoded.
     fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), CodecError>;
+
+    /// Gives the machine the ledger's copy of its values, which is up to date at this moment. The machine may
+    /// drop its own copies, and read these instead. Replicas do this at different moments, so it must not
+    /// change any result.
+    fn share_values(&mut self, _: Arc<dyn StoredValues>) {}
 
     /// Returns at most `max` keys and values after `after`, in key order. It returns fewer than
     /// `max` only at the end. All of them together are a snapshot.

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::time::Duration;
 
 /// Milliseconds since 1970-01-01 UTC by the clock of some node. For display, audit and retention;
 /// safety never depends on it.
@@ -19,6 +20,11 @@ impl WallMs {
     /// Returns the milliseconds since `earlier`, or zero if `earlier` is later.
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
+    }
+    /// Returns the time until the next multiple of `period_ms`, which must not be 0: from 1 ms to a whole
+    /// period. Timers that end on such multiples share one wake-up of their thread (timer coalescing).
+    pub const fn until_next_multiple(self, period_ms: u64) -> Duration {
+        Duration::from_millis(period_ms - self.0 % period_ms)
     }
 }
 

@@ -239,33 +239,41 @@ impl Roads {
     }
 
     pub(crate) fn route_between(&self, from: &Snap, to: &Snap) -> Route {
+        Route::from_legs(&self.network, &self.fastest_legs(from, to))
+    }
+
+    /// Returns the points of the fastest drive. That is cheaper than a [`Route`], which has a time for each.
+    pub fn line_between(&self, from: &Snap, to: &Snap) -> Vec<Point> {
+        let mut line = Vec::new();
+        for Leg { edge, from, to, .. } in self.fastest_legs(from, to) {
+            let (street, is_backward) = self.network.street_of(edge);
+            match (from, to, is_backward) {
+                (0, EDGE_UNITS, false) => line.extend(self.network.line_of(street)),
+                (0, EDGE_UNITS, true) => line.extend(self.network.line_of(street).iter().rev()),
+                _ => line.extend(self.network.edge_polyline(edge, from, to)),
+            }
+        }
+        line.dedup();
+        line
+    }
+
+    /// Returns the parts of edges that the fastest drive follows. If there is no way, the drive does not move.
+    fn fastest_legs(&self, from: &Snap, to: &Snap) -> Vec<Leg> {
         let streets = self.streets();
-        let request = |direction, sources: &[(u32, u32)], targets: &[u32]| {
-            self.hierarchy.times(&self.times, direction, sources, targets)
+        let (starts, goals) = (streets.departures(from), streets.arrivals(to));
+        let costs = |ends: &[Endpoint]| ends.iter().map(Endpoint::head_start).collect::<Vec<_>>();
+        let nearest = |ends: &[Endpoint], state: u32| {
+            ends.iter().filter(|end| end.state == state).min_by_key(|end| end.ms).copied()
         };
-        let starts = streets.departures(from);
-        let goals = streets.arrivals(to);
-        let sources: Vec<_> = starts.iter().map(Endpoint::head_start).collect();
-        let targets: Vec<_> = goals.iter().map(|end| end.state).collect();
-        let there = request(Direction::Out, &sources, &targets);
-        let total = |(end, ms): &(&Endpoint, u32)| end.total_ms(*ms);
-        let goal = goals.iter().zip(there).min_by_key(total);
         let direct = streets.same_edge_drive(from, to);
-        let through = goal.filter(|goal| direct.is_none_or(|(.., ms)| total(goal) < u64::from(ms)));
-        let Some((goal, _)) = through else {
-            let (on, at) = direct.map_or((from.on[0], from.on[0].at), |(a, b, _)| (a, b.at));
-            let leg = Leg { edge: on.edge, from: on.at, to: at, turn_ms: 0 };
-            return Route::from_legs(&self.network, &[leg]);
-        };
-        // Finds the start that belongs to the chosen end, with a query backwards from that end.
-        let firsts: Vec<_> = starts.iter().map(|end| end.state).collect();
-        let back = request(Direction::Into, &[goal.head_start()], &firsts);
-        let start = starts.iter().zip(back).min_by_key(total).map(|(start, _)| *start);
-        let path = start.and_then(|start| {
-            Some((start, self.hierarchy.path(&self.times, start.state, goal.state)?))
+        let path = self.hierarchy.path(&self.times, &costs(&starts), &costs(&goals));
+        let path = path.filter(|(ms, _)| direct.is_none_or(|(.., direct_ms)| *ms < direct_ms));
+        let path = path.and_then(|(_, states)| {
+            Some((nearest(&starts, *states.first()?)?, nearest(&goals, *states.last()?)?, states))
         });
-        let Some((start, states)) = path else {
-            return Route::stationary(from.on[0], &self.network);
+        let Some((start, goal, states)) = path else {
+            let (on, at) = direct.map_or((from.on[0], from.on[0].at), |(a, b, _)| (a, b.at));
+            return vec![Leg { edge: on.edge, from: on.at, to: at, turn_ms: 0 }];
         };
         let mut legs =
             vec![Leg { edge: start.on.edge, from: start.on.at, to: EDGE_UNITS, turn_ms: 0 }];
@@ -283,6 +291,6 @@ impl Roads {
         if let Some(last) = legs.last_mut() {
             last.to = goal.on.at;
         }
-        Route::from_legs(&self.network, &legs)
+        legs
     }
 }

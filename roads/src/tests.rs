@@ -34,6 +34,10 @@ fn corners(roads: &Roads, from: (f64, f64), to: (f64, f64)) -> Vec<(f64, f64)> {
     let mut corners: Vec<_> =
         route.stops.iter().map(|(_, at)| (tenth(at.lng() + 8.0), tenth(at.lat() - 41.0))).collect();
     corners.dedup();
+    let [start, goal] = [from, to].map(|(x, y)| roads.snap(xy(x, y)).unwrap());
+    let mut points: Vec<Point> = route.stops.iter().map(|(_, at)| *at).collect();
+    points.dedup();
+    assert_eq!(roads.line_between(&start, &goal), points);
     assert!(route.stops.is_sorted_by_key(|stop| stop.0));
     assert_eq!(route.duration_ms(), roads.eta_ms(xy(from.0, from.1), xy(to.0, to.1)).unwrap());
     corners

@@ -7,13 +7,15 @@ mod ledger;
 
 use node::clock::SystemClock;
 use sim_harness::bench::output::Output;
-use sim_harness::bench::{BenchError, ingest, nearby, rides};
+use sim_harness::bench::{BenchError, city, ingest, nearby, rides};
 use std::process::ExitCode;
 use std::sync::Arc;
 
 /// The benchmarks.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub(crate) enum Bench {
+    /// Measure how many drivers a cluster keeps online, with phones and rides in real time.
+    City(city::CityArgs),
     /// Measure how many transitions three ledgers make durable, at 1, 64 and 1,024 in flight.
     Ledger(ledger::LedgerArgs),
     /// Measure how many positions nodes apply from edge gateways, compared with Redis or a bare
@@ -41,6 +43,9 @@ pub(crate) enum Bench {
     /// Serve the bare handler that `ingest --compare axum` uses.
     #[command(hide = true)]
     Bare(bare::BareArgs),
+    /// Run a part of the phones of `city`.
+    #[command(hide = true)]
+    Phones,
 }
 
 /// Runs a benchmark. The exit status is 0 if there are figures, 1 if not, and 2 for invalid usage.
@@ -49,6 +54,8 @@ pub(crate) async fn run(bench: Bench) -> ExitCode {
     let shown = match bench {
         Bench::Ledger(args) => return ledger::run(args).await,
         Bench::Bare(args) => return bare::run(args).await,
+        Bench::City(args) => sim_harness::bench::city(args, clock()).await,
+        Bench::Phones => city::run_worker(clock()),
         Bench::Ingest { args, output } => sim_harness::bench::ingest(args, output, clock()).await,
         Bench::Nearby { args, output } => sim_harness::bench::nearby(args, output, clock()).await,
         Bench::Rides(args) => sim_harness::bench::rides(args, clock()).await,

@@ -8,11 +8,15 @@ use serde_json::Value;
 use testkit::eventually;
 
 fn bench(flags: &[&str]) -> Value {
+    run_for_json(&[flags, &["--runs", "1"]].concat())
+}
+
+fn run_for_json(flags: &[&str]) -> Value {
     let mut command = hansom();
     // Such a variable is for another node, and not for those that the benchmark starts.
     command.env("HANSOM_SINGLE", "1");
     command.env("HANSOM_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS);
-    let output = run_busy(command.arg("bench").args(flags).args(["--runs", "1", "--json"]));
+    let output = run_busy(command.arg("bench").args(flags).arg("--json"));
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{flags:?}: {stderr}");
     serde_json::from_slice(&output.stdout).unwrap()
@@ -20,6 +24,19 @@ fn bench(flags: &[&str]) -> Value {
 
 fn figure(row: &Value, name: &str) -> f64 {
     row[name].as_f64().unwrap_or_else(|| panic!("no `{name}` in {row}"))
+}
+
+#[test]
+fn the_phones_of_a_city_take_rides_and_riders_see_their_cars() {
+    let flags = ["--drivers", "12", "--ride-seconds", "10", "--seconds", "1", "--offers", "10"];
+    let report = run_for_json(&[&["city", "--nodes", "1"], &flags[..]].concat());
+    let row = &report["median"]["rows"][0];
+    // There are 8 riders, so some have ended a ride and booked again.
+    assert!(figure(&row["offers"], "all") >= 10.0, "{row}");
+    assert!(figure(&row["positions"], "timely") > 0.0 && figure(row, "reads_per_s") > 0.0, "{row}");
+    for code in ["BAD_REQUEST", "NOT_FOUND", "FORBIDDEN"] {
+        assert!(!row["errors"].to_string().contains(code), "{row}");
+    }
 }
 
 #[test]

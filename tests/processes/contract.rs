@@ -665,6 +665,8 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         .filter(|(_, code)| !payments::CODES_TESTED_ELSEWHERE.contains(&&**code))
         // These clusters have no tokens. `node/tests/it/logins.rs` reaches it.
         .filter(|(_, code)| code != "TOO_MANY_REVOCATIONS")
+        // It takes three inflated bills. `node/tests/it/bills.rs` reaches it.
+        .filter(|(_, code)| code != "BILLS_IN_REVIEW")
         // A share can be paid for three days. `domain/tests/wallets.rs` reaches the end of them.
         .filter(|(endpoint, code)| !(endpoint.ends_with("/split/pay") && code == "SPLIT_CLOSED"))
         // The tests of copies on phones reach theirs.

@@ -77,6 +77,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("DELETE /v1/bookings/{id}/link", "RGOPS"),
     // No token is a link, so all get the same 404.
     ("GET /v1/track", "RrDdGOPSAVB"),
+    ("GET /v1/track/stream", "RrDdGOPSAVB"),
     // This cluster sends no SMS, so the request reveals the link. `node/tests/it/logins.rs` has what
     // dispatchers may do.
     ("POST /v1/invitations", "O"),

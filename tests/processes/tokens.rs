@@ -176,7 +176,7 @@ async fn the_rate_limit_gives_a_retry_time_and_affects_no_other_caller() {
 #[tokio::test]
 async fn a_revoked_token_fails_on_all_nodes_and_its_socket_closes() {
     let issuer = Issuer::new();
-    let cluster = cluster(&issuer).await;
+    let mut cluster = cluster(&issuer).await;
     let driver = cluster.driver_at(1, "dee").await;
     let stolen = issuer.token("driver", Some(&driver));
     let mut phone = Phone::open(&cluster.at(2).with_token(&stolen), &driver).await;
@@ -199,6 +199,16 @@ async fn a_revoked_token_fails_on_all_nodes_and_its_socket_closes() {
     }
     let why = "the token was revoked; sign in again".to_owned();
     assert_eq!(phone.closed_with().await, Some((1008, why)));
+
+    // The token's owner may be the one who is locked out. They can call for help, even without a quorum.
+    cluster.kill(1);
+    cluster.kill(2);
+    let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
+    cluster.request_sos(3, "POST /v1/sos/help").token(&stolen).json(&tap).send().await.expect(201);
+    let agent = issuer.token("support", Some("sam"));
+    let shown =
+        cluster.request_sos(3, "GET /v1/sos/help").token(&agent).send().await.expect(200).json;
+    assert_eq!((&shown["verified"], &shown["driver_id"]), (&json!(true), &json!(driver)));
 }
 
 #[tokio::test]

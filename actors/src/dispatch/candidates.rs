@@ -10,7 +10,7 @@ use crate::queue;
 use crate::stages::DispatchPart;
 use crate::store::Store;
 use crate::supply::replicas::ReadPreference;
-use crate::supply::search::{NearbyQuery, NearbyResult, SearchPurpose, Searcher};
+use crate::supply::search::{NearbyQuery, NearbyResult, OwnerResponse, SearchPurpose, Searcher};
 use domain::geo::{BLUR_MAX_M, blur_position, distance_m};
 use domain::load_shedding::Work;
 use domain::matching::advice::CallLimiter;
@@ -18,6 +18,7 @@ use domain::matching::dispatch;
 use domain::matching::dispatch::{
     CANDIDATES_MAX, Findings, Prospect, SEARCH_RADII_M, WIDEST_RADIUS_M, cost,
 };
+use domain::matching::empty_nodes::{EmptyNodes, SearchKey};
 use domain::matching::reassign::CheckResult;
 use domain::policy::Policy;
 use futures_util::future::join;
@@ -27,7 +28,8 @@ use proto::record::positions::cell::{Crowd, Demand, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::record::{Booking, TripState};
 use proto::rpc::{Found, LastPosition, Search};
-use proto::{DriverId, Point, Scope, TripId};
+use proto::{DriverId, NodeId, Point, Scope, TripId};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Number of drivers in a search for a better one: those next to the pickup, some of whom were asked before.
@@ -65,6 +67,7 @@ pub struct Matcher {
     pub(crate) searcher: Arc<Searcher>,
     pub(crate) shedder: Arc<LoadShedder>,
     pub(super) advice_calls: Mutex<CallLimiter>,
+    empty_nodes: Mutex<EmptyNodes>,
 }
 
 impl Matcher {
@@ -80,6 +83,7 @@ impl Matcher {
             searcher: searcher.clone(),
             shedder: shedder.clone(),
             advice_calls: Mutex::default(),
+            empty_nodes: Mutex::default(),
         })
     }
 
@@ -237,7 +241,11 @@ impl Matcher {
                 owners.entry(member.id).or_default();
             }
         }
-        let responses = self.searcher.query_owners(request, owners).await;
+        let responses = if post.is_none() && radius_m >= WIDEST_RADIUS_M {
+            self.query_unless_empty(SearchKey::new(need, pickup, radius_m), request, owners).await
+        } else {
+            self.searcher.query_owners(request, owners).await
+        };
         let requested = responses.iter().map(|(node, ring_keys, response)| SearchedNode {
             node: *node,
             ring_keys: ring_keys.clone(),
@@ -253,6 +261,25 @@ impl Matcher {
                 .merge_responses(responses.into_iter().map(|(.., response)| response), max),
             requested,
         )
+    }
+
+    /// Queries the owners for a quote, except for other nodes that have lately had no such car.
+    async fn query_unless_empty(
+        &self,
+        key: SearchKey,
+        request: Search,
+        mut owners: BTreeMap<NodeId, Vec<u64>>,
+    ) -> Vec<OwnerResponse> {
+        let (me, now) = (self.env.node, self.env.clock.mono());
+        owners.retain(|node, _| *node == me || !self.empty_nodes.lock().contains(key, *node, now));
+        let responses = self.searcher.query_owners(request, owners).await;
+        for (node, _, response) in &responses {
+            if let Some(Ok(found)) = response {
+                let has_cars = !found.candidates.is_empty() || !found.ending.is_empty();
+                self.empty_nodes.lock().record(key, *node, has_cars, now);
+            }
+        }
+        responses
     }
 
     /// Adds driving times to the result of a search. `queued` is true if a queue has named its drivers.

@@ -139,7 +139,7 @@ impl Actor for DispatchActor {
                 {
                     running.found = true;
                     self.env.counters.assignments.add(1);
-                    self.matcher.shedder.overload().assigned();
+                    self.matcher.shedder.overload().record_assignment();
                     let Env { stages, clock, .. } = &*self.env;
                     stages.assigned(clock.wall().since(running.booking.opened_at));
                 }

@@ -23,6 +23,7 @@ use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
 use crate::supply::replicas::Topology;
 use domain::matching::claim::{Claim, Claims};
+use domain::rides::driver::has_open_work;
 use domain::rides::itinerary::room_beside;
 use ledger::Partitions;
 use proto::code::{Code, Refusal};
@@ -39,7 +40,7 @@ use std::time::Duration;
 use tracing::debug;
 use tracker::DriverTracker;
 
-/// An actor without work stops after this time.
+/// An actor without work stops after this time, also while its driver is on a trip. It takes about 10 KB.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) enum Message {
@@ -145,9 +146,8 @@ impl Actor for DriverActor {
         if matches!(message, Message::Restarted) {
             self.refresh().await;
         }
-        if self.record.is_none() && matches!(message, Message::Claim { .. }) {
-            // A claim promises nothing, so it need not wait for a quorum. The hold is decided in `apply`.
-            self.record = self.store.applied_as_leader(Key::Driver(self.id));
+        if self.record.is_none() {
+            self.record = self.read_without_quorum(&message);
         }
         if self.record.is_none() {
             match self.store.driver(self.id).await {
@@ -285,10 +285,20 @@ fn refuse(message: Message, refusal: Refusal) {
 }
 
 impl DriverActor {
+    /// Returns the leader's applied record, if that is enough for a message. A claim promises nothing, and the
+    /// release of a known job is decided in `apply`.
+    fn read_without_quorum(&self, message: &Message) -> Option<Driver> {
+        let applied = || self.store.applied_as_leader::<Driver>(Key::Driver(self.id));
+        if let Message::Release { offer, .. } = message {
+            return applied().filter(|driver| driver.job(*offer).is_some());
+        }
+        matches!(message, Message::Claim { .. }).then(applied)?
+    }
+
     fn stop_if_idle(&mut self, ctx: &Context<Self>) {
-        let committed = self.record.as_ref().is_some_and(|driver| !driver.jobs.is_empty());
+        let has_work = self.record.as_ref().is_some_and(has_open_work);
         let now = self.env.clock.mono();
-        if self.was_active || committed || !self.claims.is_idle(now) || self.assigning.is_some() {
+        if self.was_active || has_work || !self.claims.is_idle(now) || self.assigning.is_some() {
             self.was_active = false;
             ctx.send_after(IDLE_TIMEOUT, Message::IdleCheck);
         } else {

@@ -20,7 +20,7 @@ use crate::deps::RecoveredAt;
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::outbox::Outbox;
-use crate::store::Store;
+use crate::store::{Store, read_applied};
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
 use collect::Progress;
 use domain::payments::provider::Provider;
@@ -384,7 +384,14 @@ impl Payments {
         }
         let read = request.payments.into_iter().map(|id| async move {
             match self.store.payment(id).await {
-                Ok(payment) => with_refunds(&self.store, payment, None).await.map(Some),
+                Ok(payment) => {
+                    // The barrier of the payment covers its refunds.
+                    let refunds = match payment.state == PaymentState::Paid {
+                        true => read_applied(&self.store.partitions, Key::Refunds(id))?,
+                        false => None,
+                    };
+                    Ok(Some(PaymentReply { payment, refunds, client_secret: None }))
+                }
                 Err(refusal) if refusal.code == Code::PaymentNotFound => Ok(None),
                 Err(refusal) => Err(refusal),
             }

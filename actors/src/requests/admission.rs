@@ -118,9 +118,11 @@ const fn runs_inline(request: &ActorRequest) -> bool {
         request,
         ActorRequest::GetBooking(_)
             | ActorRequest::GetTrip(_)
+            | ActorRequest::GetRide(_)
             | ActorRequest::GetRider(_)
             | ActorRequest::GetDriver(_)
             | ActorRequest::Follow(_)
+            | ActorRequest::GetChanges(_)
             | ActorRequest::Search(_)
             | ActorRequest::Pings(_)
             | ActorRequest::GetAvailability(_)

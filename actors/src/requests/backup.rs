@@ -26,6 +26,7 @@ use exchange::{BackupExchange, PhoneCopy};
 use phones::PhoneRegistry;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{BackupOrders, PhoneState};
+use proto::record::{Driver, Key};
 use proto::rpc::BackUp;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -57,7 +58,16 @@ impl PhoneBackups {
         for found in self.phones.check(driver, &keys) {
             vault.count_check(driver, &app, found);
         }
-        let record = match self.store.driver(driver).await {
+        // Usually the phone names exactly the driver's trips. Their own partitions then decide, with a barrier.
+        let on_phone: BTreeSet<_> = keys.iter().map(|key| key.trip).collect();
+        let is_routine = |record: &Driver| {
+            values.is_empty() && !on_phone.is_empty() && on_phone == record.trips().collect()
+        };
+        let record = match self.store.applied_as_leader(Key::Driver(driver)).filter(is_routine) {
+            Some(record) => Ok(record),
+            None => self.store.driver(driver).await,
+        };
+        let record = match record {
             Ok(record) => Some(record),
             Err(refusal) if refusal.code == Code::DriverNotFound => None,
             Err(refusal) => return Err(refusal),

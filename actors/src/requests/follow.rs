@@ -3,7 +3,7 @@
 //!
 //! A log position is the same on every replica. So any replica can respond, and a follower can continue
 //! on another node. No follower is registered here, because each query contains its log position. A
-//! query costs a check for new log entries. Records are read only if there are some.
+//! query costs a check for new log entries. Records are read only if they have changed.
 
 mod page;
 mod tail;
@@ -14,11 +14,12 @@ use crate::store::Store;
 use futures_util::future::join_all;
 use ledger::Cursor;
 use page::{FollowedEvents, PageCache, cursor, mark};
-use proto::GroupId;
 use proto::code::{Code, Refusal};
+use proto::machine::RecentChanges;
 use proto::record::events::event::EventKind;
 use proto::record::{Booking, Key, Trip};
 use proto::rpc::{CurrentRecords, FollowTarget, Followed, FollowedEvent, Following, Mark};
+use proto::{GroupId, codec};
 use std::sync::Arc;
 use std::time::Duration;
 use tail::Tails;
@@ -30,40 +31,24 @@ const QUERIES_PER_REQUEST_MAX: usize = 256;
 /// waits half a second for it. A query whose records are late gets its response the next time, and
 /// does not delay the others.
 const READ_TIMEOUT: Duration = Duration::from_millis(300);
-/// Maximum size of the responses in one reply, in bytes, by the estimates below. A frame takes 1
+/// Maximum size of the responses in one reply, in bytes. A frame takes 1
 /// MiB. A query whose response does not fit gets it the next time.
 const REPLY_BYTES_MAX: usize = 700_000;
-/// Size of an event. The largest is an offer to a driver.
-const EVENT_BYTES_MAX: usize = 256;
-/// Size of a booking with 64 offers and a trip with a hundred pauses.
-const BOOKING_BYTES_MAX: usize = 24_000;
-/// Size of a driver with four jobs and the outcomes of the last offers.
-const DRIVER_BYTES_MAX: usize = 5_000;
+/// Maximum number of partitions in a request for changes. Each has up to 20 KB of them.
+pub const FEEDS_PER_REQUEST_MAX: usize = 32;
 
-/// Returns true if a response contains the records. For a driver, the events are enough after the
-/// first response.
-const fn wants_records(query: &Following, response: &Followed) -> bool {
-    match query.of {
-        FollowTarget::Booking { .. } => {
-            query.confirm || response.afresh || !response.events.is_empty()
-        }
-        FollowTarget::Former { .. } => true,
-        FollowTarget::Driver(_) => response.afresh,
-    }
-}
-
-/// Returns the maximum size of a response in a reply, in bytes.
-const fn response_bytes_max(query: &Following, response: &Followed) -> usize {
-    let records = match query.of {
-        FollowTarget::Booking { .. } | FollowTarget::Former { .. } => BOOKING_BYTES_MAX,
-        FollowTarget::Driver(_) => DRIVER_BYTES_MAX,
-    };
-    let records = if wants_records(query, response) { records } else { 0 };
-    records + EVENT_BYTES_MAX * response.events.len()
+/// Returns true if a response contains the records.
+fn wants_records(query: &Following, response: &Followed, changes: &RecentChanges) -> bool {
+    let after = query.after.map_or(0, |mark| mark.index);
+    query.confirm
+        || response.afresh
+        || !response.events.is_empty()
+        || matches!(query.of, FollowTarget::Former { .. })
+        || query.of.topics().any(|topic| changes.may_include(topic, after))
 }
 
 /// Serves the streams that follow bookings and drivers.
-pub struct Followers {
+pub(crate) struct Followers {
     tails: Tails,
     store: Arc<Store>,
     tracker: Arc<DriverTracker>,
@@ -72,6 +57,18 @@ pub struct Followers {
 impl Followers {
     pub(crate) fn new(infra: &Infra, tracker: &Arc<DriverTracker>) -> Self {
         Self { tails: Tails::default(), store: infra.store.clone(), tracker: tracker.clone() }
+    }
+
+    /// Returns the changes of each partition after a log position.
+    pub(crate) fn changes(
+        &self,
+        after: &[(GroupId, u64)],
+    ) -> Result<Vec<Option<RecentChanges>>, Refusal> {
+        if after.len() > FEEDS_PER_REQUEST_MAX {
+            return Err(Code::TooLarge.into());
+        }
+        let ledger = self.store.partitions.ledger();
+        Ok(after.iter().map(|(group, after)| ledger.changes(*group, *after).ok()).collect())
     }
 
     /// Responds to each query from its log position on.
@@ -97,42 +94,46 @@ impl Followers {
             let Following { of, after, .. } = follows[*place];
             (partitions.group(of.slot()), after)
         });
-        let mut end: Option<(GroupId, Option<Cursor>)> = None;
-        for place in order {
-            let query = &follows[place];
-            let group = partitions.group(query.of.slot());
-            if end.is_none_or(|(of, _)| of != group) {
-                end = Some((group, self.extend_tail(group).await));
+        let group_of = |place: &usize| partitions.group(follows[*place].of.slot());
+        let by_group: Vec<&[usize]> = order.chunk_by(|a, b| group_of(a) == group_of(b)).collect();
+        for places in by_group {
+            let group = group_of(&places[0]);
+            let Some(newest) = self.extend_tail(group).await else { continue };
+            let mut found = Vec::new();
+            for &place in places {
+                let response = self.new_events(&follows[place], newest, &mut cache).await;
+                found.extend(response.map(|response| (place, response)));
             }
-            let Some((_, Some(newest))) = end else { continue };
-            let response = self.new_events(query, newest, &mut cache).await;
-            let left =
-                response.as_ref().and_then(|it| room.checked_sub(response_bytes_max(query, it)));
-            room = left.unwrap_or(room);
-            responses[place] = response.filter(|_| left.is_some());
-        }
-        for (query, place) in follows.iter().zip(&mut responses) {
-            if let Some(response) = place
-                && self.attach_records(query, response).await.is_none()
-            {
-                *place = None;
+            // The changes are read after the events, so they reach as far as each response.
+            let oldest = places.iter().find_map(|place| follows[*place].after);
+            let oldest = oldest.map_or(newest.index, |mark| mark.index);
+            let Ok(changes) = partitions.ledger().changes(group, oldest) else { continue };
+            for (place, mut response) in found {
+                let query = &follows[place];
+                if wants_records(query, &response, &changes) {
+                    let Some(()) = self.attach_records(query, &mut response).await else {
+                        continue;
+                    };
+                    let bytes = codec::encode(&response).len();
+                    let Some(left) = room.checked_sub(bytes) else { continue };
+                    room = left;
+                }
+                responses[place] = Some(response);
             }
         }
         Ok(responses)
     }
 
-    /// Adds the records to a response that needs them. Returns `None` if it must not be sent.
+    /// Adds the records to a response. Returns `None` if it must not be sent.
     async fn attach_records(&self, query: &Following, response: &mut Followed) -> Option<()> {
-        if wants_records(query, response) {
-            // The events were read here, so the records are at least as new.
-            let now = self.applied_records(query.of)?;
-            // The records must match the response's log position. Otherwise the next response
-            // would repeat events that they already contain.
-            if response.afresh && self.has_later_events(&now, response.upto).await? {
-                return None;
-            }
-            response.now = Some(now);
+        // The events were read here, so the records are at least as new.
+        let now = self.applied_records(query.of)?;
+        // The records must match the response's log position. Otherwise the next response
+        // would repeat events that they already contain.
+        if response.afresh && self.has_later_events(&now, response.upto).await? {
+            return None;
         }
+        response.now = Some(now);
         for FollowedEvent { what, .. } in &mut response.events {
             if let EventKind::OfferPut { offer } = what {
                 self.tracker.set_time_left(offer);
@@ -198,6 +199,8 @@ impl Followers {
             }
         };
         let (events, upto, more) = self.page(query.of, after, cache).await?;
+        // The position also passes commands without events, so that their changes are sent only once.
+        let upto = if more { upto } else { upto.max(mark(newest)) };
         Some(Followed { upto, afresh: false, more, events, now: None })
     }
 

@@ -11,8 +11,8 @@ use proto::record::logins::Person;
 use proto::record::notifications::RecipientDetails;
 use proto::record::people::party::Party;
 use proto::record::regions::PersonCopy;
-use proto::record::{Driver, Key, Trip};
-use proto::rpc::{GetDriver, HasSocket, RateTrip};
+use proto::record::{Booking, Driver, Key, Trip};
+use proto::rpc::{GetDriver, GetRide, HasSocket, RateTrip};
 use proto::{DriverId, TripId};
 
 /// Timeout for the node that has the driver's socket, in milliseconds. If it does not respond, the
@@ -93,10 +93,27 @@ impl Handlers {
         self.peers.request_within(HasSocket { session }, SOCKET_TIMEOUT_MS).await.unwrap_or(false)
     }
 
-    /// Returns a trip with the name and number of its driver. For an archived trip, they come from the
-    /// driver's record, and stay empty if the driver was erased.
+    /// Returns a booking and its trip, after at most one read barrier.
+    pub(crate) async fn ride(&self, request: GetRide) -> Result<(Booking, Option<Trip>), Refusal> {
+        let GetRide { booking: id, linearizable } = request;
+        let applied =
+            if linearizable { None } else { self.store.applied_as_leader(Key::Booking(id)) };
+        let booking = match applied {
+            Some(booking) => booking,
+            None => self.store.booking(id).await?,
+        };
+        let Some(trip) = booking.trip else { return Ok((booking, None)) };
+        let trip = self.store.applied_or(Key::Trip(trip), Code::TripNotFound)?;
+        Ok((booking, Some(self.add_driver_details(trip).await?)))
+    }
+
+    /// Returns a trip with the name and number of its driver.
     pub(crate) async fn trip_with_driver(&self, id: TripId) -> Result<Trip, Refusal> {
-        let mut trip = self.store.trip(id).await?;
+        self.add_driver_details(self.store.trip(id).await?).await
+    }
+
+    /// Adds the name and number of the driver to an archived trip. They stay empty if the driver was erased.
+    async fn add_driver_details(&self, mut trip: Trip) -> Result<Trip, Refusal> {
         if history::lacks_driver(&trip) {
             let read = GetDriver { driver: trip.driver };
             match self.peers.request(read).await {

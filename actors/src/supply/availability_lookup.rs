@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How long requests are collected, in milliseconds. A rider does not notice it. Each node gets at
-/// most twenty rounds of messages a second, whatever the number of cells.
-const BATCH_INTERVAL_MS: u64 = 50;
+/// How long requests are collected, for each peer, in milliseconds. With up to nine nodes, each then
+/// sends at most 40 messages a second, whatever the number of cells.
+const BATCH_INTERVAL_PER_PEER_MS: u64 = 25;
 /// Maximum number of requests that wait: a node's share of 100,000 drivers who all appear within
 /// one period.
 const QUEUED_LOOKUPS_MAX: usize = 32_768;
@@ -76,7 +76,9 @@ impl Cells {
                     self.env.spawn("look up availability", query);
                 }
             }
-            tokio::time::sleep(Duration::from_millis(BATCH_INTERVAL_MS)).await;
+            // That is 50 to 200 ms, which a rider does not notice.
+            let peers = self.peers.membership.view().members().len().clamp(3, 9) as u64 - 1;
+            tokio::time::sleep(Duration::from_millis(peers * BATCH_INTERVAL_PER_PEER_MS)).await;
         }
     }
 

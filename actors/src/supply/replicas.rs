@@ -34,7 +34,7 @@ const PAST_TOPOLOGIES_MAX: usize = 16;
 pub(crate) enum ReadPreference {
     /// The owner, which has every acknowledged ping while it is healthy. For decisions.
     Owner,
-    /// This node's copy if it has a warm one, which may be a tenth of a second behind. For displays.
+    /// This node's copy if it has a warm one, which may be a quarter of a second behind. For displays.
     Local,
 }
 

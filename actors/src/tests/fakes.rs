@@ -146,6 +146,9 @@ impl Ledger for Fakes {
     fn applied_until(&self, _: GroupId) -> Result<(u64, WallMs), Refused> {
         unimplemented!()
     }
+    fn changes(&self, _: GroupId, _: u64) -> Result<proto::machine::RecentChanges, Refused> {
+        unimplemented!()
+    }
     fn applied(&self) -> watch::Receiver<()> {
         unimplemented!()
     }

@@ -41,6 +41,17 @@ async fn a_trip_actor_releases_the_driver_and_stops() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_trip_under_way_needs_no_actors() {
+    let world = World::with_driver().await;
+    let trip = world.start_trip().await;
+    advance(90_000).await;
+    assert_eq!([ActorKind::Driver, ActorKind::Trip].map(|kind| world.stats(kind)), [(0, 0); 2]);
+    world.ping(dee(), point()).await;
+    world.end_trip(&trip).await.unwrap();
+    assert_eq!(world.free_cars().await, [dee()]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_actors_of_a_lost_partition_stop_and_cells_stay() {
     let world = World::with_driver().await;
     world.book().await;

@@ -85,7 +85,7 @@ impl Trips {
     /// Returns what it would cost the rider to cancel a trip now, in minor units.
     pub(crate) async fn cancellation_fee(&self, id: TripId) -> Result<u64, Refusal> {
         let trip = self.store.trip(id).await?;
-        let booking = self.store.booking(trip.booking).await?;
+        let booking = self.store.applied_or(Key::Booking(trip.booking), Code::BookingNotFound)?;
         let car = if trip.state == TripState::Arrived {
             car_position(&self.peers, &trip).await
         } else {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;
 
-/// Minimum interval between the batches of a partition, in milliseconds.
+/// Interval between the batches of a busy partition, in milliseconds.
 const FLUSH_INTERVAL_MS: u64 = 1_000;
 /// Maximum size of a batch, in bytes. It holds some 12,000 points of moving cars, and is below the
 /// log's limit for a command.
@@ -69,9 +69,13 @@ impl Actor for TrailActor {
                 if !self.is_flush_scheduled {
                     self.is_flush_scheduled = true;
                     let now = self.env.clock.mono();
-                    let elapsed_ms = self.flushed_at.map_or(FLUSH_INTERVAL_MS, |at| now.since(at));
-                    let wait_ms = FLUSH_INTERVAL_MS.saturating_sub(elapsed_ms);
-                    ctx.send_after(Duration::from_millis(wait_ms), Message::Flush);
+                    // Busy partitions flush at the same moment, so that they share frames and syncs.
+                    let wait = match self.flushed_at.filter(|at| now.since(*at) < FLUSH_INTERVAL_MS)
+                    {
+                        Some(_) => self.env.clock.wall().until_next_multiple(FLUSH_INTERVAL_MS),
+                        None => Duration::ZERO,
+                    };
+                    ctx.send_after(wait, Message::Flush);
                 }
             }
             Message::Flush => self.flush().await,
@@ -128,14 +132,21 @@ impl TrailActor {
 impl Trips {
     /// Adds a piece to a trip's trail. The state machine decides whether a point counts. This
     /// function only rejects what can't count, to keep it out of the log.
+    ///
+    /// A usual upload needs no read barrier: the leader's own state admits it, and the commit proves that the leader
+    /// was current. Any other response needs the barrier, because a deposed leader does not know a new trip.
     pub(crate) async fn add_trail(&self, request: AddTrail) -> Result<Trip, Refusal> {
         let AddTrail { trip, driver, piece } = request;
-        let before = self.store.trip(trip).await?;
-        if before.driver != driver {
-            return Err(Code::UnauthorizedDriver.into());
-        }
-        if before.state.is_over() || piece.is_empty() {
-            return Ok(before);
+        let may_count =
+            |trip: &Trip| trip.driver == driver && !trip.state.is_over() && !piece.is_empty();
+        if !self.store.applied_as_leader(Key::Trip(trip)).is_some_and(|trip| may_count(&trip)) {
+            let confirmed = self.store.trip(trip).await?;
+            if confirmed.driver != driver {
+                return Err(Code::UnauthorizedDriver.into());
+            }
+            if !may_count(&confirmed) {
+                return Ok(confirmed);
+            }
         }
         let Ok(_permit) = self.trail_permits.try_acquire() else {
             return Err(Code::Overloaded.into());
@@ -143,7 +154,7 @@ impl Trips {
 
         let group = self.store.partitions.group(trip.slot());
         self.trails.call(group, |reply| Message::Add { trip, driver, piece, reply }).await?;
-        self.store.trip(trip).await
+        self.store.applied_or(Key::Trip(trip), Code::Retry)
     }
 
     /// Returns a trip's trail, newest piece first.
@@ -152,9 +163,9 @@ impl Trips {
         request: ReadTrail,
     ) -> Result<Vec<(WallMs, TrailPiece)>, Refusal> {
         let ReadTrail { trip, before, max } = request;
-        self.store.trip(trip).await?;
         let before = before.map(|before| Key::TripTrail(trip, before).to_bytes());
         let page = self.store.archived(trip.slot(), Key::trail_prefix(trip), before, max).await?;
+        self.store.applied_or::<Trip>(Key::Trip(trip), Code::TripNotFound)?;
         page.into_iter().map(store::piece).collect()
     }
 }

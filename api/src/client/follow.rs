@@ -49,6 +49,7 @@ pub struct Follow {
     cursor: Option<String>,
     events: EventStream,
     ended: bool,
+    with_state: bool,
 }
 
 impl Client {
@@ -58,7 +59,7 @@ impl Client {
     pub fn follow(&self, booking: BookingId, cursor: Option<String>) -> Follow {
         let client = self.clone();
         let events = EventStream::default();
-        Follow { client, booking, rider: None, cursor, events, ended: false }
+        Follow { client, booking, rider: None, cursor, events, ended: false, with_state: false }
     }
 }
 
@@ -67,6 +68,12 @@ impl Follow {
     /// starts the trip, and the booking of another rider is refused.
     pub fn by(self, rider: RiderId) -> Self {
         Self { rider: Some(rider), ..self }
+    }
+
+    /// Also returns the current state after each reconnect, and after changes that have no event.
+    /// The payment follows the ride, so there is no last event. Drop this value to stop.
+    pub fn with_state(self) -> Self {
+        Self { with_state: true, ..self }
     }
 
     /// Returns the next event. `None` after the last one. If a node fails, another continues
@@ -85,7 +92,8 @@ impl Follow {
             let booking = self.booking;
             let party = self.rider.map(Party::Rider);
             let cursor = self.cursor.as_deref();
-            let request = || Request { party, ..stream_request(client, booking, cursor) };
+            let request =
+                || Request { party, ..stream_request(client, booking, cursor, self.with_state) };
             self.events.receive(client, RECONNECT_DELAY, request).await?;
         }
         Ok(None)
@@ -108,8 +116,14 @@ impl Follow {
 }
 
 /// Returns the request for the stream of a booking, from its beginning or after a cursor.
-fn stream_request(client: &Client, booking: BookingId, cursor: Option<&str>) -> Request {
+fn stream_request(
+    client: &Client,
+    booking: BookingId,
+    cursor: Option<&str>,
+    with_state: bool,
+) -> Request {
     let path = url_path!("/v1/bookings/{}/stream", booking).query("cursor", cursor);
+    let path = path.query("state", with_state.then_some("true"));
     let request = Request::follow(path).of(booking.slot());
     Request { key: client.new_key(), ..request }
 }

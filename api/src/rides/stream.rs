@@ -4,7 +4,7 @@ use super::booking::Booking;
 use super::itinerary::Itinerary;
 use super::offer::Offer;
 use super::trip::{Trip, TripStatus};
-use crate::people::party::Initiator;
+use crate::people::party::{Driver, Initiator};
 use crate::place::LatLng;
 use crate::positions::Fix;
 use crate::schema::api_enum;
@@ -133,6 +133,17 @@ pub enum DriverMessage {
         /// What was wrong.
         detail: String,
     },
+    /// The driver's record, on a socket with `state=true`: after `hello`, and after each change.
+    DriverState {
+        /// The driver.
+        driver: Box<Driver>,
+    },
+    /// One of the driver's trips, on a socket with `state=true`: after `hello`, and after each
+    /// change up to its end. It has neither the car's position nor a driving time.
+    TripState {
+        /// The trip.
+        trip: Box<Trip>,
+    },
     /// A message that this version does not know.
     #[serde(other, skip_serializing)]
     Unknown,
@@ -150,7 +161,11 @@ impl DriverMessage {
             | Self::Trip { cursor, .. }
             | Self::OffDuty { cursor }
             | Self::Cursor { cursor } => cursor.as_deref(),
-            Self::Advice { .. } | Self::Error { .. } | Self::Unknown => None,
+            Self::Advice { .. }
+            | Self::DriverState { .. }
+            | Self::TripState { .. }
+            | Self::Error { .. }
+            | Self::Unknown => None,
         }
     }
 }
@@ -255,6 +270,9 @@ api_enum! {
         SearchWidened,
         /// The app asks the rider whether they are safe.
         SafetyCheck,
+        /// The current state, on a stream with `state=true`: after a reconnect, or after a change
+        /// that has no event, such as that of a note, a price or the payment.
+        Changed,
         /// An event that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -314,4 +332,15 @@ pub struct DriverPosition {
     /// emergency button. It asks once for each trip, also if the event `SAFETY_CHECK` follows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub safety_check: Option<SafetyCheck>,
+}
+
+/// The data of the event `approach`: how a car that also serves other riders comes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct CarApproach {
+    /// How many stops of other riders come before the next place of this trip.
+    pub stops_before: u8,
+    /// Estimated time to that place with these stops, in seconds.
+    pub eta_sec: Option<u32>,
+    /// True if no positions come, because they would reveal the address of another rider.
+    pub hidden: bool,
 }

@@ -101,3 +101,14 @@ pub struct TrackedStop {
     #[serde(flatten)]
     pub place: Place,
 }
+
+/// The data of the event `position` in the stream of a tracking link.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct TrackedPosition {
+    /// The last position of the car.
+    pub position: LatLng,
+    /// How old that position is, in seconds.
+    pub position_age_sec: u64,
+    /// Estimated driving time to the next stop, in seconds, without the stops of other riders.
+    pub eta_sec: u32,
+}

@@ -12,24 +12,26 @@ const SILENCE_MS = 25_000;
 /** The longest event, in characters. A booking with 64 offers and its trip take some 40 KB. */
 const EVENT_MAX = 1 << 20;
 /** Events of other types come from a newer cluster, and are skipped. */
-const TYPES = ['booking', 'trip', 'position', 'end', 'replaced'];
+const TYPES = ['booking', 'trip', 'position', 'approach', 'end', 'replaced'];
 
 /**
  * An event of a booking. After its `cursor`, another stream can continue.
  *
  * - `booking`, `trip`: the booking or its trip has changed, and `what` says how.
  * - `position`: where the driver is, each second on the way.
+ * - `approach`: the stops of other riders that come first. Only with the option `state`.
  * - `end`: the last event.
  * - `replaced`: the last event. The driver has cancelled, and `booking_id` continues the search.
  */
 export type BookingUpdate =
     | ({ type: 'booking' | 'trip' | 'end' | 'replaced'; cursor: string } & Schemas['BookingEvent'])
+    | ({ type: 'approach'; cursor: string } & Schemas['CarApproach'])
     | ({ type: 'position'; cursor: string } & Schemas['DriverPosition']);
 
 /** Yields the events of a booking, up to its last one. */
 export async function* bookingStream(transport: Transport, id: string, options: StreamOptions) {
     const updates = resume(transport, options, async (cursor, limits) => {
-        const target = urlOf('/v1/bookings/{id}/stream', { id }, { cursor });
+        const target = urlOf('/v1/bookings/{id}/stream', { id }, { cursor, state: options.state });
         return transport.send({ method: 'GET', target, ...limits }, open);
     });
     for await (const update of updates) {

@@ -11,6 +11,8 @@ type Message = Schemas['DriverMessage'] & { cursor?: string | null };
 
 /** A node sends a cursor every 30 seconds. */
 const SILENCE_MS = 60_000;
+/** With the option `state`, it does so every 5 seconds. */
+const STATE_SILENCE_MS = 15_000;
 /** With so many unread messages, the socket is closed. The next one brings the rest. */
 const UNREAD_MAX = 256;
 
@@ -39,10 +41,11 @@ export function driverStream(transport: Transport, id: string, options: StreamOp
             await response.text();
             const { node, token, signal } = attempt;
             throwIfAborted(signal);
-            const url = node.replace('http', 'ws') + urlOf('/v1/drivers/{id}/stream', { id }, { cursor });
+            const query = { cursor, state: options.state };
+            const url = node.replace('http', 'ws') + urlOf('/v1/drivers/{id}/stream', { id }, query);
             // A browser cannot set headers here, so the token is a subprotocol.
             socket = new WebSocket(url, token ? ['hansom', `hansom.token.${token}`] : []);
-            return open(socket, attempt);
+            return open(socket, attempt, options.state ? STATE_SILENCE_MS : SILENCE_MS);
         });
     });
     return {
@@ -55,7 +58,11 @@ export function driverStream(transport: Transport, id: string, options: StreamOp
     };
 }
 
-async function open(socket: WebSocket, { node, signal }: Try): Promise<Connection<Message>> {
+async function open(
+    socket: WebSocket,
+    { node, signal }: Try,
+    silenceMs: number,
+): Promise<Connection<Message>> {
     const unread: string[] = [];
     let isClosed = false;
     let wake = () => {};
@@ -80,7 +87,7 @@ async function open(socket: WebSocket, { node, signal }: Try): Promise<Connectio
     await arrival(); // of `hello`
     return {
         node,
-        silenceMs: SILENCE_MS,
+        silenceMs,
         async receive() {
             await arrival();
             return unread.splice(0).map((text) => JSON.parse(text));

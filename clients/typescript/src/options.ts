@@ -49,6 +49,11 @@ export interface CallOptions {
 export interface StreamOptions {
     /** The `cursor` of the last event that the app has handled. Default: begin with the current state. */
     cursor?: string;
+    /**
+     * Also yields the current records after each connect and each change, so that the app needs no other
+     * reads. The payment follows the ride, so a booking's stream then has no last event: leave the loop.
+     */
+    state?: boolean;
     /** How long the stream tries to connect, each time anew, in milliseconds. Default: five minutes. */
     timeoutMs?: number;
     /** Closes the stream. Its loop then throws the signal's reason. */

@@ -32,7 +32,6 @@ use proto::record::people::party::Party;
 use proto::record::rides::trip::Ended;
 use proto::record::{Booking, Driver, Initiator, Key, Offer, Trip, TripState};
 use proto::{BookingId, Code, RegionId, TripId, WallMs};
-use std::collections::btree_map::Entry;
 
 impl Machine {
     /// Binds a driver to a trip that their phone has brought back.
@@ -52,8 +51,8 @@ impl Machine {
             return Err(Code::UnauthorizedDriver);
         }
         // Nothing below refuses a new driver, because they have no offers.
-        if let Entry::Vacant(place) = self.drivers.entry(id) {
-            place.insert(backup::driver_copy(copy));
+        if !self.drivers.contains_key(&id) {
+            self.drivers.insert(id, backup::driver_copy(copy));
             effects.changed(Key::Driver(id), vec![EventKind::Registered]);
         }
         self.update_driver(at, id, effects, |driver, events| {
@@ -93,9 +92,9 @@ impl Machine {
             Method::Card.name().clone_into(&mut booking.payment_method);
         }
         let is_refused = self.is_refused(at, &booking, &trip);
-        if let Entry::Vacant(place) = self.riders.entry(rider.id) {
+        if !self.riders.contains_key(&rider.id) {
             effects.changed(Key::Rider(rider.id), vec![EventKind::Registered]);
-            place.insert(rider);
+            self.riders.insert(rider.id, rider);
         }
         if is_refused {
             self.refuse(stamp, booking, trip, effects)
@@ -143,11 +142,11 @@ impl Machine {
         let rider = self.riders.get(&trip.rider);
         let current = self.own_ride(trip.rider).and_then(|booking| booking.trip);
         let booking_of = |trip| self.bookings.get(&self.trips.get(&trip)?.booking);
-        let last = rider.and_then(|rider| rider.last_trip).map(|last| last.trip);
+        let last = rider.as_ref().and_then(|rider| rider.last_trip).map(|last| last.trip);
         let last = last.filter(|last| !booking_of(*last).is_some_and(Booking::is_by_dispatcher));
         let known = self.bookings.get(&trip.booking);
         // If the rider may have many such trips at once, only a later one of the same booking counts.
-        let has_many = rider.is_some_and(|rider| !rider::is_exclusive(rider, copy));
+        let has_many = rider.is_some_and(|rider| !rider::is_exclusive(&rider, copy));
         let others = match has_many {
             true => [known.and_then(|booking| booking.trip), None],
             false => [current, last],

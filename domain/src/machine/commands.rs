@@ -28,7 +28,7 @@ impl Machine {
             Command::RegisterRider { rider: id, external_id, name, profile } => {
                 let new = rider::new_rider(id, external_id, name, profile);
                 let mut events = Vec::new();
-                let rider = rider::register(self.riders.get(&id), new, &mut events)?;
+                let rider = rider::register(self.riders.get(&id).as_deref(), new, &mut events)?;
                 self.riders.insert(id, rider.clone());
                 effects.changed(Key::Rider(id), events);
                 Ok(Entity::Rider(Box::new(rider)))

@@ -55,7 +55,7 @@ impl Machine {
         let Archived { owner, key, value, anonymous } = record;
         let key = key.to_bytes();
         let value = match owner.map(|owner| (owner, self.secrets.get(&owner))) {
-            Some((owner, Some(secret))) => erasure::seal((owner, secret), &key, &value, anonymous),
+            Some((owner, Some(secret))) => erasure::seal((owner, &secret), &key, &value, anonymous),
             Some((owner, None)) if self.tombstones.contains_key(&owner) => anonymous?,
             Some((_, None)) | None => value,
         };
@@ -108,7 +108,7 @@ impl Machine {
                 let rider = self.riders.get(&id).ok_or(Code::RiderNotFound)?;
                 // A refund does not name its payer, but it has their slot.
                 let mut refunds = self.refunds.values().filter(|it| it.payment.slot() == id.slot());
-                erasure::rider_obstacle(rider).is_some()
+                erasure::rider_obstacle(&rider).is_some()
                     || self.is_open(Key::Rider(id))
                     || refunds.any(|refunds| refunds.state == RefundState::Processing)
                     || self.bookings_of(id).any(|booking| !self.has_ended(booking))
@@ -137,7 +137,7 @@ impl Machine {
                 self.write_off_balances(id, effects);
                 return Ok(());
             }
-            Party::Rider(id) => self.riders.get(&id).cloned(),
+            Party::Rider(id) => self.riders.cloned(&id),
         };
         let Some(rider) = rider else { return Ok(()) };
         for id in rider.bookings() {

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Maximum number of stored keys of one party.
 pub const KEYS_MAX: usize = 64;
-/// Maximum number of responses in the table of a partition, at about 2 KB each.
+/// Maximum number of responses in the table of a partition, at about 1 KB each.
 pub const RESPONSES_MAX: usize = 1_024;
 /// How long a key is stored, in milliseconds: 24 hours.
 pub const RETENTION_MS: u64 = 24 * 60 * 60 * 1000;
@@ -53,11 +53,30 @@ impl ResponseKeys for Party {
 /// The responses of all parties of a partition.
 #[derive(Debug, Default)]
 pub struct IdempotencyTable {
-    by_key: BTreeMap<(Party, u64), StoredResponse>,
+    by_key: BTreeMap<(Party, u64), EncodedResponse>,
     /// Each party's keys, oldest first. Keys of drivers in a rider's partition have their own list.
     order: BTreeMap<(Party, bool), VecDeque<u64>>,
     /// All keys, by their position in the log.
     by_age: BTreeSet<(u64, Party, u64)>,
+}
+
+/// A [`StoredResponse`] as bytes, which take a fraction of its memory. Few responses are ever read.
+#[derive(Debug)]
+struct EncodedResponse {
+    at: WallMs,
+    position: u64,
+    bytes: Box<[u8]>,
+}
+
+impl EncodedResponse {
+    fn new(response: &StoredResponse) -> Self {
+        let bytes = codec::encode(response).as_slice().into();
+        Self { at: response.at, position: response.position, bytes }
+    }
+
+    fn decode(&self) -> StoredResponse {
+        codec::decode(&self.bytes).expect("this build has encoded the response")
+    }
 }
 
 /// Returns what a stored response means for a request with its key: the first outcome, or an error if
@@ -86,7 +105,7 @@ pub struct Evicted {
 impl IdempotencyTable {
     /// Returns the outcome of a repeated request; see [`replay_response`]. `None` if the key is new.
     pub fn known(&self, party: Party, idempotency: Idempotency, now: WallMs) -> Option<Outcome> {
-        replay_response(self.get(party, idempotency.key)?, idempotency, now)
+        replay_response(&self.by_key.get(&(party, idempotency.key))?.decode(), idempotency, now)
     }
 
     /// Returns true if a response from after this position may have moved to the archive.
@@ -107,8 +126,8 @@ impl IdempotencyTable {
         let Idempotency { key, body } = idempotency;
         self.remove(party, key); // it may be used again after its retention time
         self.by_age.insert((position, party, key));
-        self.by_key
-            .insert((party, key), StoredResponse { body, at, position, outcome: outcome.clone() });
+        let response = StoredResponse { body, at, position, outcome: outcome.clone() };
+        self.by_key.insert((party, key), EncodedResponse::new(&response));
         let keys = self.order.entry((party, is_driver_key(key))).or_default();
         keys.push_back(key);
         let surplus = keys.front().copied().filter(|_| keys.len() > KEYS_MAX);
@@ -118,7 +137,7 @@ impl IdempotencyTable {
         [key].into_iter().chain(surplus).map(|key| party.key(key)).collect()
     }
 
-    fn remove(&mut self, party: Party, key: u64) -> Option<StoredResponse> {
+    fn remove(&mut self, party: Party, key: u64) -> Option<EncodedResponse> {
         let response = self.by_key.remove(&(party, key))?;
         self.by_age.remove(&(response.position, party, key));
         if let Entry::Occupied(mut keys) = self.order.entry((party, is_driver_key(key))) {
@@ -133,12 +152,12 @@ impl IdempotencyTable {
     /// Removes the oldest response, if it is too old or the table is too large.
     pub fn evict(&mut self, now: WallMs) -> Option<Evicted> {
         let (_, party, key) = self.by_age.first().copied()?;
-        let counts = now.since(self.get(party, key)?.at) <= RETENTION_MS;
+        let counts = now.since(self.by_key.get(&(party, key))?.at) <= RETENTION_MS;
         if counts && self.by_key.len() <= RESPONSES_MAX {
             return None;
         }
         let response = self.remove(party, key)?;
-        let archived = counts.then(|| (party.old_key(key), codec::encode(&response)));
+        let archived = counts.then(|| (party.old_key(key), response.bytes.into_vec()));
         Some(Evicted { party, key: party.key(key), archived })
     }
 
@@ -152,14 +171,20 @@ impl IdempotencyTable {
 
     /// Lets all responses keep their age when a clock is corrected. Returns the changed keys.
     pub fn correct_times(&mut self, correction: Correction) -> Vec<Key> {
-        let all = self.by_key.iter_mut();
-        all.filter_map(|((party, key), it)| correction.apply(&mut it.at).then(|| party.key(*key)))
-            .collect()
+        let mut changed = Vec::new();
+        for ((party, key), response) in &mut self.by_key {
+            if correction.apply(&mut response.at) {
+                *response =
+                    EncodedResponse::new(&StoredResponse { at: response.at, ..response.decode() });
+                changed.push(party.key(*key));
+            }
+        }
+        changed
     }
 
-    /// Returns a stored response.
-    pub fn get(&self, party: Party, key: u64) -> Option<&StoredResponse> {
-        self.by_key.get(&(party, key))
+    /// Returns an encoded [`StoredResponse`].
+    pub fn encoded(&self, party: Party, key: u64) -> Option<Vec<u8>> {
+        self.by_key.get(&(party, key)).map(|response| response.bytes.to_vec())
     }
 
     /// Returns all keys in key order of their kind, for snapshots.
@@ -168,11 +193,11 @@ impl IdempotencyTable {
     }
 
     /// Restores a stored response, at its position.
-    pub fn restore(&mut self, party: Party, key: u64, response: StoredResponse) {
+    pub fn restore(&mut self, party: Party, key: u64, response: &StoredResponse) {
         let Self { by_key, order, by_age } = self;
         let position = response.position;
         by_age.insert((position, party, key));
-        by_key.insert((party, key), response);
+        by_key.insert((party, key), EncodedResponse::new(response));
         let keys = order.entry((party, is_driver_key(key))).or_default();
         let place = keys.partition_point(|known| {
             by_key
@@ -285,7 +310,7 @@ mod tests {
         }
         let mut second = IdempotencyTable::default();
         for key in [9, 5, 1, 3] {
-            second.restore(PARTY, key, first.get(PARTY, key).cloned().expect("kept"));
+            second.restore(PARTY, key, &first.by_key[&(PARTY, key)].decode());
         }
         let order: Vec<u64> = second.order[&(PARTY, false)].iter().copied().collect();
         assert_eq!(order, [5, 3, 9, 1]);

@@ -62,7 +62,7 @@ impl Machine {
         for queue in self.queues.values() {
             crate::matching::queue::check_invariants(queue);
         }
-        let changes = self.stamps.iter().map(|(person, stamps)| (stamps.position, *person));
+        let changes = self.stamps.values().map(|stamps| stamps.position).zip(self.stamps.ids());
         assert_eq!(self.changes, changes.collect(), "`changes` is wrong");
         self.check_payments();
         self.check_wallets();

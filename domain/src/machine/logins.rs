@@ -28,7 +28,7 @@ impl Machine {
                 Party::Driver(_) => Code::DriverNotFound,
             });
         }
-        let mut changed = self.logins.get(&person).cloned().unwrap_or_default();
+        let mut changed = self.logins.cloned(&person).unwrap_or_default();
         let before = changed.generation;
         logins::change(&mut changed, change, min_generation, at)?;
         if let Person::Party(party) = person
@@ -58,7 +58,7 @@ impl Machine {
         devices: &[Login],
         effects: &mut Effects,
     ) {
-        let logins = self.logins.entry(person).or_default();
+        let logins = self.logins.insert(person, self.logins.cloned(&person).unwrap_or_default());
         let before = logins.generation;
         logins::raise_generation(logins, generation);
         logins.devices = devices.to_vec();
@@ -80,7 +80,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let person = Person::Party(party);
-        if self.logins.get(&person).is_some_and(logins::was_invited) {
+        if self.logins.get(&person).as_deref().is_some_and(logins::was_invited) {
             return self.change_logins(at, person, LoginsChange::LockOut, None, effects);
         }
         self.revoke_all_links(party, effects);
@@ -91,7 +91,8 @@ impl Machine {
     /// that came in messages.
     fn revoke_all_links(&mut self, party: Party, effects: &mut Effects) {
         let Party::Rider(id) = party else { return };
-        let open: Vec<_> = self.riders.get(&id).into_iter().flat_map(Rider::bookings).collect();
+        let open: Vec<_> =
+            self.riders.get(&id).as_deref().into_iter().flat_map(Rider::bookings).collect();
         for booking in open {
             let _has_ended = self.revoke_links(booking, effects);
         }
@@ -102,7 +103,7 @@ impl Machine {
     fn remove_passenger_phones(&mut self, party: Party, effects: &mut Effects) {
         let Party::Rider(id) = party else { return };
         let rider = self.riders.get(&id).filter(|rider| !rider.profile.account);
-        let open: Vec<_> = rider.into_iter().flat_map(Rider::bookings).collect();
+        let open: Vec<_> = rider.as_deref().into_iter().flat_map(Rider::bookings).collect();
         for id in open {
             if let Some(mut passenger) =
                 self.bookings.get(&id).and_then(Booking::passenger).cloned()

@@ -8,6 +8,7 @@
 //! a wrong start code, which uses up one try.
 
 mod backup;
+mod boxed_map;
 mod commands;
 mod correction;
 mod daybook;
@@ -23,11 +24,14 @@ mod pricing;
 mod regions;
 mod rides;
 mod stored;
+mod table;
 mod tenants;
 mod travel_times;
 mod wallets;
 
+use crate::machine::boxed_map::BoxedMap;
 use crate::machine::idempotency::IdempotencyTable;
+use crate::machine::table::Table;
 use crate::payments::{payment, split};
 use crate::people::erasure::has_expired;
 use crate::people::{rating, strikes};
@@ -61,10 +65,10 @@ use std::iter;
 /// The state machine of one partition's log.
 #[derive(Debug, Default)]
 pub struct Machine {
-    riders: BTreeMap<RiderId, Rider>,
-    drivers: BTreeMap<DriverId, Driver>,
-    bookings: BTreeMap<BookingId, Booking>,
-    trips: BTreeMap<TripId, Trip>,
+    riders: Table<Rider>,
+    drivers: BoxedMap<DriverId, Driver>,
+    bookings: BoxedMap<BookingId, Booking>,
+    trips: BoxedMap<TripId, Trip>,
     /// The queues that contain at least one driver.
     queues: BTreeMap<ZoneId, Queue>,
     /// The last two surge tables of each city, by minute.
@@ -76,19 +80,19 @@ pub struct Machine {
     /// The accounts of each slot in use.
     accounts: BTreeMap<Slot, Accounts>,
     /// The parties that can be reached by mail or push, or have named people for an emergency.
-    contacts: BTreeMap<Party, Contacts>,
+    contacts: Table<Contacts>,
     /// The people who were ever invited.
-    logins: BTreeMap<Person, Logins>,
+    logins: Table<Logins>,
     /// The cursors of sinks, under the first slot of the partition.
     cursors: BTreeMap<Slot, Cursors>,
     /// The newest points of each trail, with the arrival of the first one. They move to the archive
     /// when they are many, or with their trip.
     trails: BTreeMap<TripId, (WallMs, TrailPiece)>,
     /// The secret of each person, which seals their archived records.
-    secrets: BTreeMap<Party, Secret>,
+    secrets: Table<Secret>,
     tombstones: BTreeMap<Party, Tombstone>,
     /// When the parts of each person were changed. Those who were erased are here with their tombstone.
-    stamps: BTreeMap<Person, Stamps>,
+    stamps: Table<Stamps>,
     /// The change feed: the people of `stamps`, in the order of their last changes.
     changes: BTreeSet<(u64, Person)>,
     /// Copies from other regions that cannot be merged before a ride has ended.
@@ -116,7 +120,10 @@ pub struct Machine {
 struct Effects {
     /// The time of the command.
     time: LogTime,
+    /// These records are stored, and their streams send them again.
     changed: BTreeSet<Key>,
+    /// These records are only stored.
+    changed_silently: BTreeSet<Key>,
     events: Vec<Event>,
     archived: Vec<Archived>,
 }
@@ -135,6 +142,12 @@ struct Archived {
 impl Effects {
     fn archive(&mut self, owner: impl Into<Option<Party>>, (key, value): (Key, Vec<u8>)) {
         self.archived.push(Archived { owner: owner.into(), key, value, anonymous: None });
+    }
+
+    /// Notes a change that concerns neither streams nor indexes. It is for the meters of a trip,
+    /// which change every few seconds.
+    fn changed_silently(&mut self, key: Key) {
+        self.changed_silently.insert(key);
     }
 
     fn changed(&mut self, subject: Key, events: Vec<EventKind>) {
@@ -337,9 +350,7 @@ impl Machine {
                 let is_next = trip.after.is_some() && trip.state == TripState::Assigned;
                 is_under_way || is_next || trip.release_due && !payment::awaits_cash(trip)
             }),
-            Key::Driver(id) => self.drivers.get(&id).is_some_and(|driver| {
-                driver.jobs.iter().any(|job| job.trip().is_none() || driver.is_next(job))
-            }),
+            Key::Driver(id) => self.drivers.get(&id).is_some_and(driver::has_open_work),
             Key::Queue(id) => self.queues.contains_key(&id),
             // The leader sends ratings and paid trips to the drivers' partitions, and shares to the
             // bookers'.
@@ -427,7 +438,7 @@ impl Machine {
             return Err(Code::Retry);
         }
         let mut copy = Self::default();
-        copy.trips.extend(trips.into_iter().map(|trip| (trip.id, trip)));
+        trips.into_iter().for_each(|trip| copy.trips.insert(trip.id, trip));
         copy.bookings.insert(booking.id, booking);
         copy.command(at, command, &mut Effects::default())
     }

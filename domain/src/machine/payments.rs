@@ -28,7 +28,8 @@ impl Machine {
     /// in cash, on account or from a wallet goes to the archive at once, unless it is in review.
     pub(super) fn open_payment(&mut self, at: WallMs, trip: &Trip, effects: &mut Effects) {
         let Some(booking) = self.bookings.get(&trip.booking) else { return };
-        let card = booking.card.as_ref().or_else(|| self.riders.get(&trip.rider)?.card.as_ref());
+        let rider = self.riders.get(&trip.rider);
+        let card = booking.card.as_ref().or_else(|| rider.as_ref()?.card.as_ref());
         let Some(payment) = payment::open(trip, booking, card, at) else { return };
         let is_paid = payment.state.is_settled();
         let payer = match trip.method {
@@ -74,7 +75,7 @@ impl Machine {
         let payment = self.payments.get_mut(&id).ok_or(Code::PaymentNotFound)?;
         let before = payment.state;
         let rider = self.riders.get(&payment.payer);
-        change(payment, rider)?;
+        change(payment, rider.as_deref())?;
         let payment = payment.clone();
         let state = payment.state;
         let what = (state != before).then_some(EventKind::PaymentChanged { state });

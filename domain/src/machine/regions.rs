@@ -49,20 +49,20 @@ impl Machine {
     }
 
     fn copy_of(&self, person: Person) -> Option<PersonCopy> {
-        let Stamps { parts, home, erasure, .. } = self.stamps.get(&person)?.clone();
+        let Stamps { parts, home, erasure, .. } = self.stamps.cloned(&person)?;
         Some(PersonCopy { person, home, erasure, parts: zip(parts, self.parts(person)).collect() })
     }
 
     /// Returns the parts of a person. A rider or driver who is not registered has none.
     fn parts(&self, person: Person) -> Vec<Part> {
-        let logins = regions::login_part(self.logins.get(&person));
+        let logins = regions::login_part(self.logins.get(&person).as_deref());
         let Person::Party(party) = person else { return vec![logins] };
         let own = match party {
-            Party::Rider(id) => self.riders.get(&id).map(regions::rider_parts),
+            Party::Rider(id) => self.riders.get(&id).as_deref().map(regions::rider_parts),
             Party::Driver(id) => self.drivers.get(&id).map(regions::driver_parts),
         };
         let Some(own) = own else { return Vec::new() };
-        let contacts = regions::contact_parts(self.contacts.get(&party));
+        let contacts = regions::contact_parts(self.contacts.get(&party).as_deref());
         own.into_iter().chain(contacts).chain([logins]).collect()
     }
 
@@ -97,14 +97,18 @@ impl Machine {
     pub(super) fn stamp(&mut self, at: WallMs, before: PersonBefore, effects: &mut Effects) {
         let PersonBefore { person, parts: old, is_requested } = before;
         let new = self.parts(person);
+        if new == old && !new.is_empty() {
+            return;
+        }
         let known = self.stamps.get(&person);
+        let known = known.as_deref();
         let tombstone = match person {
             Person::Party(party) if new.is_empty() => self.tombstones.get(&party).copied(),
             Person::Party(_) | Person::Staff(_) => None,
         };
         let known_erasure = known.and_then(|known| known.erasure);
         let erasure = tombstone.max(known_erasure);
-        if new == old && erasure == known_erasure {
+        if new.is_empty() && old.is_empty() && erasure == known_erasure {
             return;
         }
         let Stamps { parts, home, .. } =
@@ -223,7 +227,8 @@ impl Machine {
                 return self.drivers.get(&id).is_some_and(|it| !it.jobs.is_empty());
             }
         };
-        let unpaid = self.riders.get(&id).into_iter().flat_map(|rider| &rider.unpaid);
+        let rider = self.riders.get(&id);
+        let unpaid = rider.iter().flat_map(|rider| &rider.unpaid);
         // A refund does not name its payer, but it has their slot.
         let is_own = |payment: &&PaymentId| payment.slot() == id.slot();
         let refunds = self.refunds.keys().filter(is_own).map(|payment| Key::Refunds(*payment));
@@ -243,7 +248,7 @@ impl Machine {
             self.add_placeholder_person(party, &parts, effects);
         }
         let old = self.parts(person);
-        let known = self.stamps.get(&person).cloned().unwrap_or_default();
+        let known = self.stamps.cloned(&person).unwrap_or_default();
         let mut stamps = Vec::new();
         for (index, (stamp, part)) in parts.into_iter().enumerate() {
             let is_set = old.get(index) == Some(&part) || self.set_part(at, person, part, effects);
@@ -295,7 +300,9 @@ impl Machine {
         if let Part::Contact(_) | Part::Devices(_) = part {
             let mut contacts = self.contacts.remove(&party).unwrap_or_default();
             regions::set_in_contacts(&mut contacts, part);
-            self.contacts.extend((contacts != Contacts::default()).then_some((party, contacts)));
+            if contacts != Contacts::default() {
+                self.contacts.insert(party, contacts);
+            }
             effects.changed.insert(Key::Contacts(party));
             return true;
         }
@@ -330,7 +337,7 @@ impl Machine {
 
     /// Returns the keys of the records of this module.
     pub(super) fn copy_keys(&self) -> impl Iterator<Item = Key> {
-        let stamps = self.stamps.keys().map(|person| Key::Stamps(*person));
+        let stamps = self.stamps.ids().map(Key::Stamps);
         let changes = self.changes.iter().map(|(position, person)| Key::Change(*position, *person));
         let waiting = self.waiting.keys().map(|person| Key::DeferredPersonCopy(*person));
         let cursors = self.copy_cursors.keys().map(|slot| Key::CopyCursors(*slot));

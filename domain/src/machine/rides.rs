@@ -69,8 +69,11 @@ impl Machine {
         }
         let rider = self.riders.get(&booking.rider).ok_or(Code::RiderNotFound)?;
         let own = self.own_ride(rider.id);
-        let admission =
-            if is_served { rider::can_open(rider, booking, own, at) } else { Err(Code::NotServed) };
+        let admission = if is_served {
+            rider::can_open(&rider, booking, own, at)
+        } else {
+            Err(Code::NotServed)
+        };
         let (card, was_scheduled) = (rider.card.clone(), booking.state == BookingState::Scheduled);
         let outcome = self.update_booking(at, id, effects, |booking, events| {
             if was_scheduled {
@@ -142,7 +145,7 @@ impl Machine {
                 let mut events = Vec::new();
                 let rider = self.riders.get(&booking.rider);
                 let parties = trip::Parties {
-                    rider: desk::card(booking, rider),
+                    rider: desk::card(booking, rider.as_deref()),
                     pin: rider.and_then(|rider| rider.profile.pin),
                     driver: card,
                     after,
@@ -253,7 +256,7 @@ impl Machine {
         for booking in rider.bookings().filter_map(|id| self.bookings.get(&id)) {
             let Some(trip) = booking.trip.and_then(|id| self.trips.get_mut(&id)) else { continue };
             let name = trip.rider_card.name.clone();
-            let card = RiderCard { name, ..desk::card(booking, Some(rider)) };
+            let card = RiderCard { name, ..desk::card(booking, Some(&rider)) };
             if trip.rider_card != card {
                 trip.rider_card = card;
                 effects.changed(Key::Trip(trip.id), Vec::new());
@@ -278,7 +281,7 @@ impl Machine {
         if let Some(booking) = self.bookings.get(&id)
             && let Some(trip) = booking.trip.and_then(|id| self.trips.get_mut(&id))
         {
-            trip.rider_card = desk::card(booking, self.riders.get(&booking.rider));
+            trip.rider_card = desk::card(booking, self.riders.get(&booking.rider).as_deref());
             trip.quote = booking.quote;
             effects.changed(Key::Trip(trip.id), Vec::new());
         }
@@ -340,7 +343,7 @@ impl Machine {
             let (before, rider) = (trip.meter.clone(), trip.rider);
             let new = trip::trail(trip, driver, &piece, at);
             if trip.meter != before {
-                effects.changed(Key::Trip(id), Vec::new());
+                effects.changed_silently(Key::Trip(id));
             }
             if !new.is_empty() {
                 let (since, newest) = self.trails.entry(id).or_insert((at, TrailPiece::default()));
@@ -376,7 +379,7 @@ impl Machine {
         for (id, point) in seen {
             if self.trips.get_mut(&id).is_some_and(|trip| trip::add_live_position(trip, point, at))
             {
-                effects.changed(Key::Trip(id), Vec::new());
+                effects.changed_silently(Key::Trip(id));
             }
         }
         Ok(Entity::Nothing)

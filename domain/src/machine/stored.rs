@@ -5,13 +5,14 @@ use super::{Effects, Machine};
 use crate::events;
 use crate::people::erasure;
 use proto::codec::{self, CodecError};
-use proto::machine::{Applied, Class, Level, StateMachine};
+use proto::machine::{Applied, Class, Level, StateMachine, StoredValues};
 use proto::record::Key;
 use proto::record::command::{Proposal, StoredResponse};
 use proto::record::people::party::Party;
 use proto::time::LogTime;
 use proto::units::Correction;
 use proto::{Code, WallMs};
+use std::sync::Arc;
 
 /// How many bookings for later are among the open work: the first ones, however many there are. The
 /// machine has no clock, so the leader decides which of them are due.
@@ -19,7 +20,7 @@ const DUE_MAX: usize = 256;
 
 impl Machine {
     pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
-        let riders = self.riders.keys().map(|id| Key::Rider(*id));
+        let riders = self.riders.ids().map(Key::Rider);
         let drivers = self.drivers.keys().map(|id| Key::Driver(*id));
         let bookings = self.bookings.keys().map(|id| Key::Booking(*id));
         let trips = self.trips.keys().map(|id| Key::Trip(*id));
@@ -31,13 +32,13 @@ impl Machine {
         let payments = self.payments.keys().map(|id| Key::Payment(*id));
         let refunds = self.refunds.keys().map(|id| Key::Refunds(*id));
         let accounts = self.accounts.keys().map(|slot| Key::Accounts(*slot));
-        let contacts = self.contacts.keys().map(|party| Key::Contacts(*party));
+        let contacts = self.contacts.ids().map(Key::Contacts);
         let cursors = self.cursors.keys().map(|slot| Key::Cursors(*slot));
         let others = queues.chain(surge_tables).chain(payments).chain(refunds).chain(accounts);
         let others = others.chain(contacts);
         let others = others.chain(cursors);
-        let others = others.chain(self.logins.keys().map(|person| Key::Logins(*person)));
-        let others = others.chain(self.secrets.keys().map(|party| Key::Secret(*party)));
+        let others = others.chain(self.logins.ids().map(Key::Logins));
+        let others = others.chain(self.secrets.ids().map(Key::Secret));
         let others = others.chain(self.tombstones.keys().map(|party| Key::Tombstone(*party)));
         let others = others.chain(self.travel_times.keys().map(|id| Key::TravelTimes(*id)));
         let others = others.chain(self.copy_keys());
@@ -48,7 +49,12 @@ impl Machine {
     fn applied(&self, outcome: Vec<u8>, effects: Effects) -> Applied {
         Applied {
             outcome,
-            changed: effects.changed.into_iter().map(Key::to_bytes).collect(),
+            topics: effects.changed.iter().filter_map(|key| key.topic()).collect(),
+            changed: effects
+                .changed
+                .union(&effects.changed_silently)
+                .map(|key| key.to_bytes())
+                .collect(),
             events: effects.events.iter().map(codec::encode).collect(),
             archived: effects.archived.into_iter().filter_map(|it| self.sealed(it)).collect(),
         }
@@ -77,7 +83,7 @@ impl StateMachine for Machine {
 
     fn read(&self, key: &[u8]) -> Option<Vec<u8>> {
         match Key::from_bytes(key).ok()? {
-            Key::Rider(id) => self.riders.get(&id).map(codec::encode),
+            Key::Rider(id) => self.riders.encoded(&id),
             Key::Driver(id) => self.drivers.get(&id).map(codec::encode),
             Key::Booking(id) => self.bookings.get(&id).map(codec::encode),
             Key::Trip(id) => self.trips.get(&id).map(codec::encode),
@@ -89,15 +95,11 @@ impl StateMachine for Machine {
             Key::Payment(id) => self.payments.get(&id).map(codec::encode),
             Key::Refunds(id) => self.refunds.get(&id).map(codec::encode),
             Key::Accounts(slot) => self.accounts.get(&slot).map(codec::encode),
-            Key::Contacts(party) => self.contacts.get(&party).map(codec::encode),
-            Key::Logins(person) => self.logins.get(&person).map(codec::encode),
+            Key::Contacts(party) => self.contacts.encoded(&party),
+            Key::Logins(person) => self.logins.encoded(&person),
             Key::Cursors(slot) => self.cursors.get(&slot).map(codec::encode),
-            Key::RiderResponse(id, key) => {
-                self.responses.get(Party::Rider(id), key).map(codec::encode)
-            }
-            Key::DriverResponse(id, key) => {
-                self.responses.get(Party::Driver(id), key).map(codec::encode)
-            }
+            Key::RiderResponse(id, key) => self.responses.encoded(Party::Rider(id), key),
+            Key::DriverResponse(id, key) => self.responses.encoded(Party::Driver(id), key),
             Key::RiderBooking(rider, id) => {
                 let own = self.bookings.get(&id).is_some_and(|booking| booking.rider == rider);
                 own.then(Vec::new)
@@ -106,13 +108,13 @@ impl StateMachine for Machine {
                 let newest = self.trails.get(&trip).filter(|(since, _)| *since == at);
                 newest.map(|(_, piece)| codec::encode(piece))
             }
-            Key::Stamps(person) => self.stamps.get(&person).map(codec::encode),
+            Key::Stamps(person) => self.stamps.encoded(&person),
             Key::Change(position, person) => {
                 self.changes.contains(&(position, person)).then(Vec::new)
             }
             Key::DeferredPersonCopy(person) => self.waiting.get(&person).map(codec::encode),
             Key::CopyCursors(slot) => self.copy_cursors.get(&slot).map(codec::encode),
-            Key::Secret(party) => self.secrets.get(&party).map(codec::encode),
+            Key::Secret(party) => self.secrets.encoded(&party),
             Key::Tombstone(party) => self.tombstones.get(&party).map(codec::encode),
             Key::DriverTrip(..)
             | Key::Adjustment(..)
@@ -127,43 +129,41 @@ impl StateMachine for Machine {
     fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), CodecError> {
         let key = Key::from_bytes(key)?;
         match key {
-            Key::Rider(id) => self.riders.insert(id, codec::decode(value)?).map(drop),
-            Key::Driver(id) => self.drivers.insert(id, codec::decode(value)?).map(drop),
-            Key::Booking(id) => self.bookings.insert(id, codec::decode(value)?).map(drop),
-            Key::Trip(id) => self.trips.insert(id, codec::decode(value)?).map(drop),
-            Key::Queue(id) => self.queues.insert(id, codec::decode(value)?).map(drop),
+            Key::Rider(id) => _ = self.riders.insert(id, codec::decode(value)?),
+            Key::Driver(id) => self.drivers.insert(id, codec::decode(value)?),
+            Key::Booking(id) => self.bookings.insert(id, codec::decode(value)?),
+            Key::Trip(id) => self.trips.insert(id, codec::decode(value)?),
+            Key::Queue(id) => _ = self.queues.insert(id, codec::decode(value)?),
             Key::SurgeTable(city, minute) => {
-                self.surge_tables.insert((city, minute), codec::decode(value)?).map(drop)
+                self.surge_tables.insert((city, minute), codec::decode(value)?);
             }
-            Key::TravelTimes(id) => self.travel_times.insert(id, codec::decode(value)?).map(drop),
-            Key::Payment(id) => self.payments.insert(id, codec::decode(value)?).map(drop),
-            Key::Refunds(id) => self.refunds.insert(id, codec::decode(value)?).map(drop),
-            Key::Accounts(slot) => self.accounts.insert(slot, codec::decode(value)?).map(drop),
-            Key::Contacts(party) => self.contacts.insert(party, codec::decode(value)?).map(drop),
-            Key::Logins(person) => self.logins.insert(person, codec::decode(value)?).map(drop),
-            Key::Cursors(slot) => self.cursors.insert(slot, codec::decode(value)?).map(drop),
+            Key::TravelTimes(id) => _ = self.travel_times.insert(id, codec::decode(value)?),
+            Key::Payment(id) => _ = self.payments.insert(id, codec::decode(value)?),
+            Key::Refunds(id) => _ = self.refunds.insert(id, codec::decode(value)?),
+            Key::Accounts(slot) => _ = self.accounts.insert(slot, codec::decode(value)?),
+            Key::Contacts(party) => _ = self.contacts.insert(party, codec::decode(value)?),
+            Key::Logins(person) => _ = self.logins.insert(person, codec::decode(value)?),
+            Key::Cursors(slot) => _ = self.cursors.insert(slot, codec::decode(value)?),
             Key::TripTrail(trip, at) => {
-                self.trails.insert(trip, (at, codec::decode(value)?)).map(drop)
+                self.trails.insert(trip, (at, codec::decode(value)?));
             }
-            Key::Stamps(person) => self.stamps.insert(person, codec::decode(value)?).map(drop),
-            Key::Change(position, person) => self.changes.replace((position, person)).map(drop),
+            Key::Stamps(person) => _ = self.stamps.insert(person, codec::decode(value)?),
+            Key::Change(position, person) => _ = self.changes.replace((position, person)),
             Key::DeferredPersonCopy(person) => {
-                self.waiting.insert(person, codec::decode(value)?).map(drop)
+                self.waiting.insert(person, codec::decode(value)?);
             }
             Key::CopyCursors(slot) => {
-                self.copy_cursors.insert(slot, codec::decode(value)?).map(drop)
+                self.copy_cursors.insert(slot, codec::decode(value)?);
             }
-            Key::Secret(party) => self.secrets.insert(party, codec::decode(value)?).map(drop),
-            Key::Tombstone(party) => self.tombstones.insert(party, codec::decode(value)?).map(drop),
+            Key::Secret(party) => _ = self.secrets.insert(party, codec::decode(value)?),
+            Key::Tombstone(party) => _ = self.tombstones.insert(party, codec::decode(value)?),
             Key::RiderResponse(id, key) => {
                 let response: StoredResponse = codec::decode(value)?;
-                self.responses.restore(Party::Rider(id), key, response);
-                None
+                self.responses.restore(Party::Rider(id), key, &response);
             }
             Key::DriverResponse(id, key) => {
                 let response: StoredResponse = codec::decode(value)?;
-                self.responses.restore(Party::Driver(id), key, response);
-                None
+                self.responses.restore(Party::Driver(id), key, &response);
             }
             // `RiderBooking` follows from the bookings. The others are stored in the archive only.
             Key::RiderBooking(..)
@@ -173,10 +173,18 @@ impl StateMachine for Machine {
             | Key::Daybook(..)
             | Key::OldRiderResponse(..)
             | Key::OldDriverResponse(..)
-            | Key::Due(..) => None,
-        };
+            | Key::Due(..) => {}
+        }
         self.update_indexes(key);
         Ok(())
+    }
+
+    fn share_values(&mut self, values: Arc<dyn StoredValues>) {
+        self.riders.evict_stored(&values);
+        self.secrets.evict_stored(&values);
+        self.stamps.evict_stored(&values);
+        self.logins.evict_stored(&values);
+        self.contacts.evict_stored(&values);
     }
 
     fn scan(&self, after: Option<&[u8]>, max: usize) -> Vec<(Vec<u8>, Vec<u8>)> {
@@ -205,7 +213,7 @@ impl StateMachine for Machine {
     }
 
     fn open(&self, key: &[u8], archived: Vec<u8>) -> Option<Vec<u8>> {
-        erasure::open(key, archived, |party| self.secrets.get(&party))
+        erasure::open(key, archived, |party| self.secrets.cloned(&party))
     }
 
     fn sweep(&mut self, time: LogTime, _: Level) -> Applied {

@@ -6,6 +6,7 @@
 pub mod advice;
 pub mod claim;
 pub mod dispatch;
+pub mod empty_nodes;
 pub mod hedge;
 pub mod insertion;
 pub mod queue;

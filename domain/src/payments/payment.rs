@@ -209,16 +209,24 @@ pub fn note_debt(rider: &mut Rider, payment: &Payment, trip: Option<&Trip>) {
     }
 }
 
-/// Returns true if the rider must pay for an earlier ride before the next booking. A payment whose
-/// result is unknown counts only after `grace_ms`, so that riders can book while the provider is
-/// down. Payments in review count from the third on.
-pub fn is_due(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
-    let counts = |unpaid: &Unpaid| unpaid.failed || now.since(unpaid.opened_at) > grace_ms;
-    rider.unpaid.len() + rider.bookings().count() >= UNPAID_MAX
-        || rider.unpaid.iter().filter(|unpaid| unpaid.in_review.is_none()).any(counts)
-        || rider.unpaid.iter().filter(|unpaid| unpaid.in_review == Some(true)).count()
-            >= IN_REVIEW_MAX
-        || wallet::has_debt(&rider.wallet)
+/// Checks that the bills of a rider's earlier rides allow another booking.
+///
+/// # Errors
+/// `PAYMENT_DUE` if the rider must pay first. A payment whose result is unknown counts only after `grace_ms`, so
+/// that riders can book while the provider is down. `BILLS_IN_REVIEW` if staff must decide first.
+pub fn check_debts(rider: &Rider, grace_ms: u64, now: WallMs) -> Result<(), Code> {
+    let is_overdue = |unpaid: &Unpaid| {
+        unpaid.in_review.is_none() && (unpaid.failed || now.since(unpaid.opened_at) > grace_ms)
+    };
+    if rider.unpaid.iter().any(is_overdue) || wallet::has_debt(&rider.wallet) {
+        return Err(Code::PaymentDue);
+    }
+    let reviews = || rider.unpaid.iter().filter_map(|unpaid| unpaid.in_review);
+    let is_full = rider.unpaid.len() + rider.bookings().count() >= UNPAID_MAX;
+    if !is_full && reviews().filter(|counts| *counts).count() < IN_REVIEW_MAX {
+        return Ok(());
+    }
+    Err(if reviews().next().is_some() { Code::BillsInReview } else { Code::PaymentDue })
 }
 
 /// Begins a refund of a payment. `known` are its refunds so far.
@@ -304,7 +312,10 @@ mod tests {
         let bill = Unpaid { payment, opened_at: WallMs(0), failed: false, in_review: Some(true) };
         let rider =
             |count| Rider { unpaid: vec![bill; count], ..samples::rider(samples::ada(), "ada") };
-        assert_eq!([2, 3].map(|count| is_due(&rider(count), 0, WallMs(9))), [false, true]);
+        assert_eq!(
+            [2, 3].map(|count| check_debts(&rider(count), 0, WallMs(9))),
+            [Ok(()), Err(Code::BillsInReview)]
+        );
     }
 
     #[test]

@@ -109,10 +109,10 @@ pub fn seal(
 
 /// Opens an archived value, which need not be sealed. `None` if its owner was erased. They may have
 /// registered again since, with another secret.
-pub fn open<'a>(
+pub fn open(
     key: &[u8],
     archived: Vec<u8>,
-    secret_of: impl FnOnce(Party) -> Option<&'a Secret>,
+    secret_of: impl FnOnce(Party) -> Option<Secret>,
 ) -> Option<Vec<u8>> {
     let Some(record) = archived.strip_prefix(&[SEALED]) else { return Some(archived) };
     let SealedRecord { owner, sealed, anonymous } = codec::decode(record).ok()?;

@@ -35,6 +35,7 @@
 pub mod approval;
 pub mod charges;
 pub(crate) mod coverage;
+pub mod repricing;
 
 use crate::pricing::meter;
 use charges::Extent;
@@ -226,7 +227,7 @@ pub fn with_total(quote: Quote) -> Quote {
 pub fn bill(trip: &Trip) -> Option<Bill> {
     let ended = trip.transitions.last()?;
     match trip.state {
-        TripState::Completed => Some(ride(trip, ended.taken_at())),
+        TripState::Completed => Some(bill_ride(trip, ended.taken_at())),
         TripState::Cancelled if ended.reason == NO_SHOW => {
             let fee_minor = trip.quote.tariff.cancel_fee_minor.into();
             (fee_minor > 0 && !is_locked(trip)).then_some(Bill::NoShow { fee_minor })
@@ -253,10 +254,9 @@ fn is_locked(trip: &Trip) -> bool {
 }
 
 /// Returns the bill of a completed ride.
-fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
+fn bill_ride(trip: &Trip, ended_at: WallMs) -> Bill {
     let Quote { tariff, surge_bp, distance_m, duration_s, discount_bp, .. } = &trip.quote;
     let started_at = started_at(trip).unwrap_or(ended_at);
-    let quoted_mm = u64::from(*distance_m) * 1_000;
     let quoted_ms = u64::from(*duration_s) * 1_000;
     let seen_at = trip.meter.settled_at.max(trip.live.settled_at).max(started_at);
     let is_silent = ended_at.since(seen_at) > SILENT_MS;
@@ -272,6 +272,8 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
 
     // A driver who ends a forgotten ride is no longer where the rider got out.
     let dropoff = trip.ending.as_ref().and_then(|ending| ending.dropoff).filter(|_| !is_silent);
+    let overrun_mm = dropoff.and_then(|dropoff| distance_beyond_quote_mm(trip, dropoff));
+    let quoted_mm = overrun_mm.unwrap_or(u64::from(*distance_m) * 1_000);
     let reach_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at));
     let estimated_mm = dropoff.map_or(quoted_mm, |dropoff| part_of_quote(trip, quoted_mm, dropoff));
     let (upload_mm, live_mm) =
@@ -286,7 +288,7 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
 
     let is_checked = trip.top_speed_kmh > 0;
     let is_private = trip.spec.company == Company::Alone;
-    let is_metered = is_private && trip.quote.set_price_minor().is_none();
+    let is_metered = is_private && (trip.quote.set_price_minor().is_none() || overrun_mm.is_some());
     // A destination that is moved far away does not make the driven way too short.
     let shortest_m = trip.route.shortest_m.unwrap_or(u32::MAX).min(trip.quote.distance_m);
     let is_short = distance_mm < u64::from(shortest_m) * 1_000 / 100 * TOO_SHORT_PCT;
@@ -340,6 +342,16 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     }
 }
 
+/// Returns the straight line from the pickup to the drop-off, if the rider's changed way is too short to get there.
+/// It then takes the place of the quoted distance. Otherwise a rider could name a place beside the pickup at the end
+/// of a long ride, while the driver's phone sends no positions.
+fn distance_beyond_quote_mm(trip: &Trip, dropoff: Point) -> Option<u64> {
+    let is_changed_by_rider = trip.route.changes > 0 && trip.quote.accepted_minor.is_none();
+    let straight_mm = meter::distance_mm(trip.pickup.point, dropoff);
+    let longest_mm = u64::from(trip.quote.distance_m) * 1_000 + ARRIVAL_RADIUS_MM;
+    (is_changed_by_rider && straight_mm > longest_mm).then_some(straight_mm)
+}
+
 /// Returns why a car has not earned the price of its quoted way: no car gets that far in the time of the ride, or
 /// it ended far from the destination.
 fn missed_destination(trip: &Trip, ended_at: WallMs) -> Option<Doubt> {
@@ -378,7 +390,7 @@ pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
 
 /// Returns how far and how long a trip under way has come, in metres and seconds. A new quote builds on that, so it
 /// counts only as far as the old quote makes it believable.
-pub fn so_far(trip: &Trip, now: WallMs) -> (u32, u32) {
+pub fn distance_and_time_so_far(trip: &Trip, now: WallMs) -> (u32, u32) {
     let driven_mm = meter::so_far(&trip.meter, trip.top_speed_kmh).max(trip.live.settled_mm);
     let most_mm = DISTANCE_REVIEW_THRESHOLD.over(u64::from(trip.quote.distance_m) * 1_000);
     let moving_ms = moving_ms(trip, now)

@@ -35,11 +35,11 @@ pub(crate) const GAP_MS: u64 = 30_000;
 /// by distance, and so send little from a traffic jam.
 const SHORT_STEP_MM: u64 = 100_000;
 /// The length of 1e-7 degrees of latitude, in micrometres, on H3's sphere.
-const E7_UM: i128 = 11_119;
+const E7_UM: i64 = 11_119;
 /// The fraction of that length, in billionths of a micrometre.
-const E7_UM_FRACTION: i128 = 505_197_523;
+const E7_UM_FRACTION: i64 = 505_197_523;
 /// The factor of cosines in integers.
-const COS_ONE: i128 = 1 << 30;
+const COS_ONE: i64 = 1 << 30;
 
 /// Adds a point that was recorded during the trip. Returns true if it is new and plausible.
 pub fn add(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> bool {
@@ -165,25 +165,25 @@ fn skip_outlier(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
 pub(crate) fn distance_mm(a: Point, b: Point) -> u64 {
     let (lat_a, lng_a) = a.to_e7();
     let (lat_b, lng_b) = b.to_e7();
-    let north = i128::from(lat_b) - i128::from(lat_a);
+    let north = i64::from(lat_b) - i64::from(lat_a);
     // The shorter way, also across the antimeridian.
-    let whole_turn = 3_600_000_000_i128;
-    let east = (i128::from(lng_b) - i128::from(lng_a)).rem_euclid(whole_turn);
+    let whole_turn = 3_600_000_000_i64;
+    let east = (i64::from(lng_b) - i64::from(lng_a)).rem_euclid(whole_turn);
     let east = east.min(whole_turn - east);
-    let middle = i128::midpoint(lat_a.into(), lat_b.into());
-    let um = |e7: i128| e7 * E7_UM + e7 * E7_UM_FRACTION / 1_000_000_000;
-    let north_um = um(north);
-    let east_um = um(east) * cos(middle) / COS_ONE;
+    let middle = i64::midpoint(lat_a.into(), lat_b.into());
+    let um = |e7: i64| e7 * E7_UM + e7 * E7_UM_FRACTION / 1_000_000_000;
+    let north_um = i128::from(um(north));
+    let east_um = i128::from(um(east)) * i128::from(cos(middle)) / i128::from(COS_ONE);
     let squared = north_um * north_um + east_um * east_um;
     u64::try_from(squared.unsigned_abs().isqrt() / 1_000).unwrap_or(u64::MAX)
 }
 
 /// Returns the cosine of a latitude in 1e-7 degrees, times [`COS_ONE`]. It is the Taylor series to
 /// its 12th power, with an error below 1e-8 at the poles. Bhaskara's formula has an error of 0.16
-/// %.
-fn cos(lat_e7: i128) -> i128 {
+/// %. No product exceeds 2^62.
+fn cos(lat_e7: i64) -> i64 {
     // pi / 180 / 1e7 times the square of COS_ONE.
-    const RADIANS_E7: i128 = 2_012_227_627;
+    const RADIANS_E7: i64 = 2_012_227_627;
     let angle = lat_e7 * RADIANS_E7 / COS_ONE;
     let square = angle * angle / COS_ONE;
     let mut term = COS_ONE;

@@ -86,6 +86,7 @@ fn add_offer(booking: &mut Booking, offer: &Offer) -> Result<(), Code> {
         let repeated = (0..offers.len()).find(|at| drivers[at + 1..].contains(&drivers[*at]));
         offers.remove(repeated.ok_or(Code::OfferExpired)?);
     }
+    offers.reserve_exact(1); // most bookings have one offer, and a `Vec` would allocate four
     offers.push((offer.clone(), OfferState::Pending));
     booking.attempt = offer.attempt;
     Ok(())

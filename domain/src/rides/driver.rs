@@ -212,6 +212,7 @@ pub fn hold(
         }
         _ => return Err(Code::DriverBusy),
     };
+    driver.jobs.reserve_exact(1); // most drivers have one job, and a `Vec` would allocate four
     driver.jobs.push(Job { offer: offer.clone(), after, state: JobState::Offered });
     if !itinerary::are_compatible(&driver.vehicle, &driver.jobs)
         && !seeded_bugs.has(SeededBug::HoldIgnoresRoom)
@@ -382,6 +383,11 @@ pub fn release(
     }
     go_offline_if_ineligible(driver, now, events);
     Some(left)
+}
+
+/// Returns true if the driver's actor must attend to a job: it has no trip yet, or waits for another ride.
+pub fn has_open_work(driver: &Driver) -> bool {
+    driver.jobs.iter().any(|job| job.trip().is_none() || driver.is_next(job))
 }
 
 /// Returns how an offer ended for the driver. Only the last [`OUTCOMES_MAX`] outcomes are kept.

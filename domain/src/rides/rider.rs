@@ -102,9 +102,11 @@ fn admit(rider: &Rider, full: Option<Code>, terms: PaymentTerms, now: WallMs) ->
         _ if is_banned(rider.ban.as_ref(), now) => Err(Code::RiderBanned),
         _ if terms.method == Method::Account && !rider.profile.account => Err(Code::Unauthorized),
         Some(code) => Err(code),
-        None if payment::is_due(rider, terms.grace_ms, now) => Err(Code::PaymentDue),
-        None if terms.method == Method::Card && rider.card.is_none() => Err(Code::CardMissing),
-        None => Ok(()),
+        None => {
+            payment::check_debts(rider, terms.grace_ms, now)?;
+            let lacks_card = terms.method == Method::Card && rider.card.is_none();
+            if lacks_card { Err(Code::CardMissing) } else { Ok(()) }
+        }
     }
 }
 

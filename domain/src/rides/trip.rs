@@ -324,7 +324,7 @@ fn apply_step<'a>(
             route::reach(trip, *stop, *version, mover, age_ms.is_some())?
         }
         TripStep::Reroute(new) => {
-            return route::change(trip, new, mover.by).map(|()| STOPS_CHANGED);
+            return route::change(trip, new, mover.by, at).map(|()| STOPS_CHANGED);
         }
         TripStep::NoShow => return waiting::check(trip, mover, at).map(|()| NO_SHOW),
         TripStep::Undeliverable => {

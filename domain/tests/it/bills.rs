@@ -541,3 +541,96 @@ fn a_tip_for_a_long_way_is_not_charged_for_a_short_one() {
     let world = World::play(&case, SeededBugs::default());
     assert_eq!((world.trip().bill.unwrap().total_minor(), world.charged_minor()), (3_142, 0));
 }
+
+/// Returns a ride by card that the driver has just started.
+fn started_ride(price: Price, is_by_dispatcher: bool, north_m: u32) -> World {
+    let steps = vec![start(Sender::Party)];
+    let case = Case { method: Method::Card, price, is_by_dispatcher, north_m, steps };
+    World::play(&case, SeededBugs::default())
+}
+
+impl World {
+    /// Ends the ride where the car is. Returns the total of the bill, and what is charged.
+    fn end_here(&mut self, by: Sender) -> (u64, u64) {
+        let ending = Ending { dropoff: Some(north(self.car_m).point), ..Ending::default() };
+        assert!(self.step_trip(by, TripStep::End(ending)));
+        (self.trip().bill.unwrap().total_minor(), self.charged_minor())
+    }
+}
+
+#[test]
+fn a_destination_that_the_car_never_reaches_allows_no_larger_tip() {
+    let mut world = started_ride(Price::Metered, false, 900);
+    world.drive(900, true);
+    world.take(&Step::Reroute { by: Sender::Party, north_m: 80_000, fixed_minor: 0 });
+    world.take(&Step::Tip { minor: 12_000 });
+    assert_eq!(world.end_here(Sender::Party), (12_642, 0));
+}
+
+#[test]
+fn a_fixed_price_binds_once_half_of_its_way_is_driven() {
+    // The booking, the way before the changes, and the rider's new destinations with their fixed prices => charged
+    for (price, booked_m, driven_m, changes, charged_minor) in [
+        (Price::Fixed(15_000), 30_000, 0, &[(900, 0)][..], 642),
+        (Price::Metered, 900, 900, &[(30_000, 15_000), (30_000, 15_000), (900, 0)], 642),
+        (Price::Fixed(2_500), 900, 500, &[(900, 0)], 2_500),
+        (Price::Fixed(2_500), 900, 900, &[(30_000, 0), (900, 0)], 2_500),
+        (Price::Metered, 400, 900, &[(900, 2_500), (30_000, 0), (900, 0)], 2_500),
+    ] {
+        for is_seen in [true, false] {
+            let mut world = started_ride(price, false, booked_m);
+            world.drive(driven_m, is_seen);
+            for &(north_m, fixed_minor) in changes {
+                world.take(&Step::Reroute { by: Sender::Party, north_m, fixed_minor });
+            }
+            world.drive(900, is_seen);
+            assert_eq!(world.end_here(Sender::Party).1, charged_minor, "{changes:?}, {is_seen}");
+        }
+    }
+}
+
+#[test]
+fn a_rider_cannot_shorten_a_way_that_was_driven_without_positions() {
+    for fixed_minor in [0, 700] {
+        let mut world = started_ride(Price::Metered, false, 4_000);
+        world.drive(4_000, false);
+        let quote =
+            fare::quote(Tariff { fixed_minor, ..samples::quote().tariff }, 10_000, 100, 410);
+        let new = NewRoute { version: 0, stops: Vec::new(), destination: north(100), quote };
+        assert!(world.step_trip(Sender::Party, TripStep::Reroute(Box::new(new))));
+        assert_eq!(world.end_here(Sender::Party).0, 995);
+    }
+}
+
+#[test]
+fn a_desk_booking_without_a_trail_is_charged_if_its_driver_ends_it_at_the_destination() {
+    use Sender::{Dispatcher, DispatcherAsParty, Party};
+    for (price, by, driven_m, charged_minor) in [
+        (Price::Metered, Party, 4_000, 995),
+        (Price::Fixed(2_500), Party, 4_000, 2_500),
+        (Price::Agreed(9_000), Party, 4_000, 0),
+        (Price::Metered, Party, 3_000, 0),
+        (Price::Metered, DispatcherAsParty, 4_000, 0),
+        (Price::Metered, Dispatcher, 4_000, 0),
+    ] {
+        let mut world = started_ride(price, true, 4_000);
+        world.drive(driven_m, false);
+        assert_eq!(world.end_here(by).1, charged_minor, "{price:?}, {by:?}, {driven_m}");
+        assert!(world.trip().bill.unwrap().doubt().is_some(), "the earnings are held");
+    }
+}
+
+#[test]
+fn a_shared_ride_costs_its_quote_after_a_detour_and_less_if_it_ends_early() {
+    for is_by_dispatcher in [false, true] {
+        let mut world = started_ride(Price::Shared, is_by_dispatcher, 20_000);
+        let quoted_minor = world.trip().quote.total_minor;
+        world.drive(28_000, true);
+        world.drive(20_000, true);
+        assert_eq!(world.end_here(Sender::Party), (quoted_minor, quoted_minor));
+
+        let mut world = started_ride(Price::Shared, is_by_dispatcher, 20_000);
+        world.drive(900, true);
+        assert_eq!(world.end_here(Sender::Party), (642, if is_by_dispatcher { 0 } else { 642 }));
+    }
+}

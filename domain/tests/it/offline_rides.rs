@@ -8,9 +8,10 @@ use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, StepReport, TripStep};
 use proto::record::pricing::fare::{Bill, Doubt, Measure, ONE_BP, Tariff};
 use proto::record::rides::booking::Terms;
+use proto::record::rides::itinerary::Company;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
-use proto::record::rides::trip::Ending;
-use proto::record::{Key, Trip};
+use proto::record::rides::trip::{Ending, StopState};
+use proto::record::{Key, Place, Trip};
 use proto::{Point, WallMs, codec};
 use samples::{ada, dee, trip_id};
 use std::ops::Range;
@@ -30,6 +31,9 @@ struct Ride {
     no_gps: Range<u32>,
     /// Whether the app also records and sends positions while its `end` waits.
     is_careless: bool,
+    company: Company,
+    /// When the driver reports a booked stop. They resume 10 s later.
+    stop_s: Option<u32>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -55,6 +59,8 @@ impl Ride {
             no_network: 0..0,
             no_gps: 0..0,
             is_careless: false,
+            company: Company::Alone,
+            stop_s: None,
         }
     }
 
@@ -83,7 +89,8 @@ impl Ride {
     }
 
     fn assignment(&self) -> Vec<Command> {
-        let offer = samples::nth_offer(1);
+        let mut offer = samples::nth_offer(1);
+        offer.spec.company = self.company;
         let tariff = Tariff { minimum_minor: 0, ..samples::quote().tariff };
         let quote = fare::quote(
             tariff,
@@ -94,6 +101,8 @@ impl Ride {
         let mut book =
             samples::create_booking(offer.booking, ada(), Terms { quote, ..samples::terms() });
         if let Command::CreateBooking { details, .. } = &mut book {
+            let stop = |second| Place { point: self.place(second), address: String::new() };
+            details.stops.extend(self.stop_s.map(stop));
             details.pickup.point = self.place(START_S);
             details.destination.point = self.place(START_S + self.duration_s());
         }
@@ -105,7 +114,7 @@ impl Ride {
     }
 
     /// Plays the ride second by second. The phone records every other one, and sends what waits when it can.
-    fn bill(&self, seeded_bugs: SeededBugs) -> Billed {
+    fn play(&self, seeded_bugs: SeededBugs) -> Trip {
         let mut machine = Machine::with_seeded_bugs(seeded_bugs);
         let mut apply =
             |second, command| drop(machine.apply(time(second), Level::KNOWN, &system(command)));
@@ -120,13 +129,20 @@ impl Ride {
                 car.report =
                     Some(StepReport { age_ms: 1_000 * (arrival(pressed_s) - pressed_s), point });
                 car.seen_at = seen_at;
+                car.at = fix(arrival(pressed_s));
             }
             command
         };
         let (mut trail, mut seen_at) = (Vec::new(), None);
+        let mut presses = vec![(START_S, TripStep::Start { pin: None })];
+        if let Some(stop_s) = self.stop_s {
+            presses.push((stop_s, TripStep::Reach { stop: 1, version: None }));
+            presses.push((stop_s + 10, TripStep::Resume));
+        }
         for second in 1..=arrival(end_s) {
-            if second == arrival(START_S) {
-                apply(second, step(TripStep::Start { pin: None }, START_S, fix(START_S), seen_at));
+            for (pressed_s, pressed) in presses.iter().filter(|(at_s, _)| arrival(*at_s) == second)
+            {
+                apply(second, step(pressed.clone(), *pressed_s, fix(*pressed_s), seen_at));
             }
             let records = second % 2 == 1 && (second < end_s || self.is_careless);
             let Some(point) = fix(second).filter(|_| records) else { continue };
@@ -144,8 +160,11 @@ impl Ride {
         let end = TripStep::End(Ending { dropoff: fix(end_s), ..Ending::default() });
         apply(arrival(end_s), step(end, end_s, None, None));
 
-        let trip: Trip =
-            codec::decode(&machine.read(&Key::Trip(trip).to_bytes()).unwrap()).unwrap();
+        codec::decode(&machine.read(&Key::Trip(trip).to_bytes()).unwrap()).unwrap()
+    }
+
+    fn bill(&self, seeded_bugs: SeededBugs) -> Billed {
+        let trip = self.play(seeded_bugs);
         let Some(Bill::Ride { distance_m, measure, moving_ms, doubt, .. }) = trip.bill else {
             panic!("{trip:?}")
         };
@@ -164,7 +183,7 @@ prop_compose! {
     ) -> Ride {
         // The meter can take back only the positions in its reorder buffer.
         let is_careless = is_careless && for_s < 250;
-        Ride { streets_s, speed_m_per_s, quoted_pct, no_network: from_s..from_s + for_s, no_gps: 0..0, is_careless }
+        Ride { streets_s, speed_m_per_s, quoted_pct, no_network: from_s..from_s + for_s, is_careless, ..Ride::plain() }
     }
 }
 
@@ -245,4 +264,34 @@ fn a_page_that_is_hidden_until_the_destination_is_not_billed_by_the_straight_lin
 fn a_short_ride_keeps_its_first_and_last_stretch() {
     let ride = Ride { streets_s: vec![21], speed_m_per_s: 21, ..Ride::plain() };
     assert_eq!(ride.bill(SeededBugs::default()).distance_m, 441);
+}
+
+#[test]
+fn a_stop_without_a_network_counts_from_its_press_although_the_car_has_left() {
+    for no_network in [0..0, 99..200, 105..200, 1..381] {
+        let ride = Ride { no_network, stop_s: Some(100), ..Ride::plain() };
+        let trip = ride.play(SeededBugs::default());
+        let Some(Bill::Ride { moving_ms, paused_ms, doubt, .. }) = trip.bill else {
+            panic!("{trip:?}")
+        };
+        assert_eq!(
+            (trip.route.stops[0].1, moving_ms, paused_ms, doubt),
+            (StopState::Reached, 150_000, 10_000, None),
+            "{ride:?}"
+        );
+    }
+}
+
+#[test]
+fn a_shared_ride_without_a_network_costs_its_quote_although_the_car_drives_on() {
+    for no_network in [219..381, 59..150, 1..381] {
+        let ride =
+            Ride { no_network, company: Company::Riders, is_careless: true, ..Ride::plain() };
+        let Trip { bill, quote, approved_minor, .. } = ride.play(SeededBugs::default());
+        assert_eq!(
+            (approved_minor, bill.unwrap().doubt()),
+            (Some(quote.total_minor), None),
+            "{ride:?}"
+        );
+    }
 }

@@ -203,7 +203,7 @@ impl Replicated {
             }
             Part::Segment(id, segment) if image.archive().segments().get(id) == Some(segment) => {
                 let bytes = match image.archive().unsaved_segment(*id) {
-                    Some(sealed) => sealed.bytes.clone(),
+                    Some(sealed) => sealed.to_bytes(),
                     None => {
                         let loaded = self.0.deps.segments.load((group, *id), *segment).await;
                         loaded.map_err(|error| log_read_error(group, &error))?

@@ -335,12 +335,7 @@ impl StateMachine for ClusterMachine {
         if self.splits.version != before.1 {
             changed.push(SPLITS_KEY.to_vec());
         }
-        Applied {
-            outcome: codec::encode(&outcome),
-            changed,
-            events: Vec::new(),
-            archived: Vec::new(),
-        }
+        Applied { outcome: codec::encode(&outcome), changed, ..Applied::default() }
     }
 
     fn read(&self, key: &[u8]) -> Option<Vec<u8>> {

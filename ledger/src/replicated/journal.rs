@@ -233,7 +233,8 @@ impl<S: Store> Writer<S> {
                 },
             };
             let linger = pace.interval() / LINGER_DIVISOR;
-            if !linger.is_zero() && !is_due {
+            // The timer would round a shorter wait up to a millisecond.
+            if linger >= Duration::from_millis(1) && !is_due {
                 sleep(linger).await;
                 let room = WRITES_PER_BATCH_MAX - round.len();
                 round.extend(std::iter::from_fn(|| jobs.try_recv().ok()).take(room));

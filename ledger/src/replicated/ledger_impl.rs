@@ -6,6 +6,7 @@ use crate::contract::{
 };
 use crate::replicated::state::segment_files::SegmentError;
 use crate::store::Pair;
+use proto::machine::RecentChanges;
 use proto::{GroupId, NodeId, WallMs};
 use tokio::sync::watch;
 
@@ -104,6 +105,10 @@ impl Ledger for Replicated {
         let progress =
             self.local_replica(group)?.replica.store().lock().state.without_write_back().progress;
         Ok((progress.index.saturating_add(progress.offset), progress.at))
+    }
+
+    fn changes(&self, group: GroupId, after: u64) -> Result<RecentChanges, Refused> {
+        Ok(self.local_replica(group)?.replica.store().lock().state.changes(after))
     }
 
     fn applied(&self) -> watch::Receiver<()> {

@@ -162,7 +162,7 @@ pub fn inspect(
         let contents = state.snapshot();
         let segments = kept.as_ref().map_or(0, |kept| kept.snapshot.archive().len());
         let fingerprint = contents.fingerprint();
-        let keys = contents.keys().cloned().collect();
+        let keys = contents.keys().map(<[u8]>::to_vec).collect();
         groups.push(GroupOnDisk {
             group,
             vote,

@@ -39,7 +39,7 @@ pub struct Settings {
     pub sync_delay: Duration,
     /// The highest feature level that this build supports.
     pub level: Level,
-    /// The ledger sets this pace, and syncs its log by it. The node's threads follow it too.
+    /// The ledger reports its entries to this pace, and syncs its log by it. The node's threads follow it too.
     pub pace: Pace,
 }
 
@@ -76,7 +76,7 @@ pub struct HistoryRetention {
 
 impl Default for Retention {
     /// A day of events, so that a phone or a feed can be offline overnight. For each group, events
-    /// take at most about 400 KiB of memory, and records in an unfinished segment 256 KiB.
+    /// take at most about 200 KiB of memory, and records in an unfinished segment 256 KiB.
     fn default() -> Self {
         Self {
             ms: 24 * 60 * 60 * 1000,

@@ -3,9 +3,11 @@
 //!
 //! A ride changes its booking, trip and driver many times within seconds. So the copy is not updated
 //! for each command, but when it is needed (write-back). What it contains then does not depend on when
-//! that was, so replicas need not do it at the same moments.
+//! that was, so replicas need not do it at the same moments. The machine then gets the copy too, and can
+//! drop the records that it rarely needs.
 
 pub(crate) mod archive;
+mod change_feed;
 pub(super) mod segment_files;
 pub(super) mod snapshot;
 pub(super) mod snapshot_files;
@@ -15,20 +17,21 @@ pub(super) mod values;
 
 use super::settings::Retention;
 use crate::contract::{Committed, Cursor, LoggedEvent};
+use crate::packed_map::PackedMap;
 use crate::replicated::state::snapshot::{SnapshotError, StateSnapshot};
 use crate::replicated::state::sweep::Sweep;
-use crate::replicated::state::values::{
-    EventPosition, Piece, Segment, SegmentId, Track, Values, digest,
-};
+use crate::replicated::state::values::{EventPosition, Piece, Segment, SegmentId, Track, digest};
 use crate::store::scan_back_to;
+use change_feed::ChangeFeed;
 use proto::WallMs;
-use proto::machine::{Applied, Class, Level, StateMachine};
+use proto::machine::{Applied, Class, Level, RecentChanges, StateMachine};
 use proto::time::LogTime;
 use proto::units::Correction;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
+use std::sync::Arc;
 
 /// Maximum number of changes that wait for a write-back. It then takes about 10 ms, in which the
 /// thread for consensus does nothing else.
@@ -47,6 +50,7 @@ pub(crate) struct State {
     changed: Vec<Vec<u8>>,
     retention: Retention,
     differs: bool,
+    feed: ChangeFeed,
 }
 
 /// What a key leads to.
@@ -75,6 +79,7 @@ impl State {
             changed: Vec::new(),
             retention,
             differs: false,
+            feed: ChangeFeed::default(),
         }
     }
 
@@ -121,8 +126,13 @@ impl State {
             }
         };
         self.changed.extend(applied.changed);
+        if correction.is_some() {
+            self.feed.restart_at(position);
+        }
+        self.feed.append(position, applied.topics);
         for (n, event) in (0u32..).zip(applied.events) {
-            events.insert_mut((position, n), (at, event));
+            // The copy frees the encoder's buffer, which is several times as large as most events.
+            events.insert_mut((position, n), (at, event.as_slice().to_vec()));
         }
         let upto = (position, u32::MAX);
         // A clock that is behind must not make records old.
@@ -162,19 +172,23 @@ impl State {
 
     /// Copies the values that have changed from the state machine.
     fn write_back(&mut self) {
+        if !self.changed.is_empty() {
+            self.write_back_prefix(&[]);
+            self.machine.share_values(Arc::new(self.snapshot.values.clone()));
+        }
+    }
+
+    /// Updates the copies of the values whose keys begin with `prefix`.
+    fn write_back_prefix(&mut self, prefix: &[u8]) {
         let StateSnapshot { values, progress, .. } = &mut self.snapshot;
-        self.changed.sort_unstable();
-        self.changed.dedup();
-        for key in self.changed.drain(..) {
-            let old = values.get(&key).map(|old| digest(&key, old));
-            progress.digest = progress.digest.wrapping_sub(old.unwrap_or(0));
-            if let Some(mut value) = self.machine.read(&key) {
-                progress.digest = progress.digest.wrapping_add(digest(&key, &value));
-                value.shrink_to_fit();
-                values.insert_mut(key, value);
-            } else if old.is_some() {
-                values.remove_mut(&key);
-            }
+        let mut keys: Vec<_> = self.changed.extract_if(.., |key| key.starts_with(prefix)).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        for key in keys {
+            let new = self.machine.read(&key);
+            let old = values.set(&key, new.as_deref());
+            let [new, old] = [new, old].map(|value| value.map_or(0, |value| digest(&key, &value)));
+            progress.digest = progress.digest.wrapping_sub(old).wrapping_add(new);
         }
     }
 
@@ -235,7 +249,7 @@ impl State {
 
     /// Returns a value, or a record that the index does not have yet.
     pub(crate) fn read(&self, key: &[u8]) -> Option<Lookup> {
-        let record = || self.snapshot.archive.get(key).cloned().map(Lookup::Record);
+        let record = || self.snapshot.archive.get(key).map(<[u8]>::to_vec).map(Lookup::Record);
         self.machine.read(key).map(Lookup::Value).or_else(record)
     }
 
@@ -252,15 +266,22 @@ impl State {
         before: Option<&[u8]>,
         max: usize,
     ) -> BTreeMap<Vec<u8>, Lookup> {
-        let last = |values: &Values, found: fn(Vec<u8>) -> Lookup| -> Vec<(Vec<u8>, Lookup)> {
-            let range = (Bound::Included(prefix.to_vec()), scan_back_to(prefix, before));
-            let pairs = values.range(range).rev().take(max);
-            pairs.map(|(key, value)| (key.clone(), found(value.clone()))).collect()
+        let to = scan_back_to(prefix, before);
+        let last = |values: &PackedMap, found: fn(Vec<u8>) -> Lookup| -> Vec<(Vec<u8>, Lookup)> {
+            let pairs = values.iter_back(to.as_ref().map(Vec::as_slice));
+            let pairs = pairs.take_while(|(key, _)| *key >= prefix).take(max);
+            pairs.map(|(key, value)| (key.to_vec(), found(value.to_vec()))).collect()
         };
-        let StateSnapshot { values, archive, .. } = self.current();
+        // A whole write-back would encode every trip that has moved, for each page that a rider reads.
+        self.write_back_prefix(prefix);
+        let StateSnapshot { values, archive, .. } = &self.snapshot;
         // Values come last, because they replace a record with the same key.
         let records = archive.records().flat_map(|records| last(records, Lookup::Record));
         records.chain(last(values, Lookup::Value)).collect()
+    }
+
+    pub(crate) fn changes(&self, after: u64) -> RecentChanges {
+        self.feed.after(after)
     }
 
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {
@@ -270,7 +291,7 @@ impl State {
     pub(crate) fn events(&self, after: Cursor, max: usize) -> EventsLocation {
         let StateSnapshot { events, archive, .. } = &self.snapshot;
         if let Some((id, segment)) = archive.events_after(after) {
-            let bytes = archive.unsaved_segment(id).map(|sealed| sealed.bytes.clone());
+            let bytes = archive.unsaved_segment(id).map(|sealed| sealed.to_bytes());
             return EventsLocation::Sealed(id, segment, bytes);
         }
         let from = (Bound::Excluded((after.index, after.n)), Bound::Unbounded);
@@ -333,9 +354,11 @@ impl State {
         snapshot: &StateSnapshot,
     ) -> Result<(), SnapshotError> {
         self.machine = machine;
+        self.feed.restart_at(snapshot.progress.index.saturating_add(snapshot.progress.offset));
         for (key, value) in snapshot.values.iter() {
             self.machine.restore(key, value)?;
         }
+        self.machine.share_values(Arc::new(snapshot.values.clone()));
         self.snapshot = snapshot.clone();
         self.changed.clear();
         Ok(())
@@ -647,6 +670,7 @@ mod tests {
             eager.apply(n, &command);
             eager.write_back();
             lazy.replay(n, &command);
+            assert_eq!(lazy.scan_back(b"k5", None, 9), eager.scan_back(b"k5", None, 9));
         }
         assert_eq!(lazy.read(b"k3"), Some(Lookup::Value(b"500".into())));
         assert_eq!(lazy.snapshot().header(), eager.snapshot().header());

@@ -31,7 +31,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, fs};
 
-/// Cached blocks, in bytes. A log is read only at the start, from end to end.
+/// Cached blocks, in bytes. A log is read only at the start and for a follower that lags, in order.
 const CACHE_BYTES: u64 = 2 << 20;
 /// The table in memory, in bytes. A larger one saves writes and costs memory. With 16 MiB, a burst
 /// of 1,024 commands was a third faster, and the process used half as much memory again.

@@ -263,12 +263,7 @@ impl StateMachine for Hashed {
     fn apply(&mut self, _: WallMs, _: Level, command: &[u8]) -> Applied {
         *self.map.entry(command.to_vec()).or_default() += 1;
         self.order = self.map.keys().flatten().copied().collect();
-        Applied {
-            outcome: Vec::new(),
-            changed: vec![b"order".to_vec()],
-            events: Vec::new(),
-            archived: Vec::new(),
-        }
+        Applied { outcome: Vec::new(), changed: vec![b"order".to_vec()], ..Applied::default() }
     }
     fn read(&self, _: &[u8]) -> Option<Vec<u8>> {
         Some(self.order.clone())

@@ -31,7 +31,7 @@ impl StateMachine for Toy {
         assert!(command != b"panic", "a bug in the machine, as requested");
         let Some(equals) = command.iter().position(|byte| *byte == b'=') else {
             let outcome = b"refused".into();
-            return Applied { outcome, changed: vec![], events: vec![], archived: vec![] };
+            return Applied { outcome, ..Applied::default() };
         };
         let (command, equals, archive) = match command.split_first() {
             Some((b'+', rest)) => (rest, equals - 1, true),
@@ -46,7 +46,13 @@ impl StateMachine for Toy {
             true => self.0.remove(&key),
             false => self.0.insert(key.clone(), value),
         };
-        Applied { outcome: old.unwrap_or_default(), changed: vec![key], events, archived }
+        Applied {
+            outcome: old.unwrap_or_default(),
+            changed: vec![key],
+            events,
+            archived,
+            topics: Vec::new(),
+        }
     }
 
     fn read(&self, key: &[u8]) -> Option<Vec<u8>> {

@@ -19,6 +19,7 @@ const { Live, next, readWarnings, warningCount } = await import('../live.js');
 const { loadNames } = await import('../names.js');
 const { actions, anotherDriver, endOf } = await import('../pages/booking-actions.js');
 const { attention, members, together } = await import('../pages/cluster.js');
+const { advance, lengthM } = await import('../route.js');
 const { losses, nodesOf, regionOf, spans } = await import('../run.js');
 const { Tracks } = await import('../tracks.js');
 const { single } = await import('../ui.js');
@@ -471,4 +472,16 @@ test('no part changes the meaning of a path, and a finished path is refused', as
         assert.deepEqual([...searchParams], [['why', id]]);
     }
     await assert.rejects(get('/v1/riders/rdr_1#/ban'), TypeError);
+});
+
+test('a route gets shorter along a street that it uses twice, and is read again after a detour', () => {
+    const north = (metres, lng = 0) => ({ lat: metres / 111_319, lng });
+    const route = { line: [0, 100, 200, 100, 0].map((metres) => north(metres)), read_at_ms: 0 };
+    const left = (car) => [advance(route, car), Math.round(lengthM(route.line))];
+    assert.deepEqual(left(north(150)), [false, 250]);
+    assert.deepEqual(left(north(195)), [false, 205]);
+    assert.deepEqual(left(north(120)), [false, 120]);
+    assert.deepEqual(left(north(100, 0.001)), [true, 120]);
+    route.read_at_ms = Date.now();
+    assert.deepEqual(left(north(100, 0.001)), [false, 120]);
 });

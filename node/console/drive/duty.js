@@ -4,22 +4,34 @@
 import { token } from '../api.js';
 import { me } from '../phone/account.js';
 import { pendingSteps } from '../phone/commands.js';
-import { background, backoff, call, network, origin } from '../phone/network.js';
+import { background, backoff, call, isSilent, network, origin } from '../phone/network.js';
 import { here } from '../phone/position.js';
 import { render } from '../phone/shell.js';
 import { url } from '../url.js';
 import { setAdvice } from './advice.js';
 import { actionOf, afterSteps } from './offline.js';
-import { backUp, hasBegun, isOnDuty, offer, readShift, setOffer, settle, shift } from './shift.js';
+import {
+    backUp,
+    followRoute,
+    hasBegun,
+    isOnDuty,
+    offer,
+    readShift,
+    setOffer,
+    settle,
+    shift,
+    stream,
+    takeMessage,
+} from './shift.js';
 import { record, upload } from './trail.js';
 
 const TICK_MS = 1_000;
 /** A driver whose last position is older gets no offers, in milliseconds. */
 const GAP_MS = 10_000;
-/** A socket without a message for so long is dead. Nodes send a cursor more often. */
-const SILENCE_MS = 60_000;
-/** Every so many ticks: a position of the trail, a reading without and with a socket, an upload, an exchange. */
-const EVERY = { trail: 2, poll: 3, read: 10, upload: 15, exchange: 60 };
+/** A socket without a message for so long is dead. Nodes send a cursor every five seconds. */
+const SILENCE_MS = 15_000;
+/** Every so many ticks: a position of the trail, a reading without a socket, an upload, an exchange. */
+const EVERY = { trail: 2, poll: 3, upload: 15, exchange: 60 };
 /** In `localStorage`, because a browser may discard a page in the background without telling it. */
 const LAST_SENT = 'hansom.drive.sent';
 
@@ -31,6 +43,7 @@ let socket = null;
 let cursor = '';
 let heardAt = 0;
 let failures = 0;
+let ticksWithoutSocket = 0;
 /** @type {Promise<WakeLockSentinel | null> | null} */
 let wakeLock = null;
 /** @type {AudioContext | undefined} */
@@ -72,7 +85,10 @@ function tick(ticks) {
     const aboard = shift.jobs.filter(({ trip }) => hasBegun(afterSteps(trip, pendingSteps())));
     if (here.now && isDue('trail')) for (const { trip } of aboard) void record(trip.trip_id, here.now);
     if (isDue('upload')) uploadTrails();
-    if (isDue(isConnected ? 'read' : 'poll')) readShift();
+    // After the loss of a node, thousands of phones reconnect. Their cursors spare them all reads.
+    ticksWithoutSocket = stream.isLive ? 0 : ticksWithoutSocket + 1;
+    if (isDue('poll') && (ticksWithoutSocket > EVERY.poll || isSilent())) readShift();
+    followRoute();
     if (shift.jobs.length && isDue('exchange')) backUp();
     if (offer && Date.now() < offer.until_ms) ring();
     render();
@@ -97,27 +113,31 @@ function noteSent() {
 }
 
 function connect() {
-    const query = cursor ? url`?cursor=${cursor}` : '';
+    const query = url`?state=true&cursor=${cursor}`;
     const address = `${origin()?.replace('http', 'ws')}${url`${me.path}/stream${query}`}`;
     const own = new WebSocket(address, token() ? ['hansom', `hansom.token.${token()}`] : []);
     [socket, heardAt] = [own, Date.now()];
-    own.onmessage = ({ data }) => own === socket && heard(JSON.parse(data));
-    own.onclose = () => backoff(failures++).then(() => own === socket && hangUp());
+    own.onmessage = ({ data }) => own === socket && onMessage(JSON.parse(data));
+    own.onclose = () => {
+        if (own === socket) stream.isLive = false;
+        return backoff(failures++).then(() => own === socket && hangUp());
+    };
 }
 
 /** The next tick connects again, if the driver is on duty. */
 function hangUp() {
     socket?.close();
     socket = null;
+    stream.isLive = false;
 }
 
 /** @param {any} message of the driver's stream */
-function heard(message) {
+function onMessage(message) {
     [heardAt, failures, cursor] = [Date.now(), 0, message.cursor ?? cursor];
     if (message.type === 'offer') setOffer(message);
     if (message.type === 'advice') setAdvice(message);
     if (message.type === 'offer_ended' && message.offer_id === offer?.offer_id) setOffer(null);
-    if (['hello', 'trip', 'itinerary', 'off_duty'].includes(message.type)) readShift();
+    takeMessage(message);
 }
 
 /** Keeps the screen on during duty. Browsers release the lock whenever the page is hidden. */

@@ -35,8 +35,10 @@ import {
     isCashDue,
     isOver,
     jobOf,
+    nextStop,
     readShift,
     save,
+    secondsTo,
     shift,
     shownTrip,
     stopsAhead,
@@ -242,7 +244,8 @@ function itinerary({ trip_id: current }) {
             readShift();
             return save();
         };
-        const end = typeof stop.eta_sec === 'number' && minutes(stop.eta_sec);
+        const seconds = secondsTo(stop);
+        const end = seconds !== null && minutes(seconds);
         return row({
             title: stopTitle(stop),
             detail: nameOf(stop.place),
@@ -256,7 +259,8 @@ function itinerary({ trip_id: current }) {
 /** @param {Job} job @param {Next} next @returns {Child[]} */
 function underWay(job, { title, place, label, act, other }) {
     const { trip } = job;
-    const { delivery, currency, fixed_minor, tip_minor, pickup_at_ms, eta_sec } = trip;
+    const { delivery, currency, fixed_minor, tip_minor, pickup_at_ms } = trip;
+    const eta_sec = secondsTo(nextStop());
     const person = delivery && hasBegun(trip) && !delivery.returned ? delivery.recipient : trip.rider;
     const price = trip.taximeter
         ? 'Taximeter'
@@ -412,7 +416,8 @@ export function jobScreen(job) {
     return {
         name: `${trip.trip_id} ${trip.status}`,
         scene: {
-            route: next.place === trip.destination ? shift.line : lineUpTo(next.place, shift.line),
+            route:
+                next.place === trip.destination ? shift.route?.line : lineUpTo(next.place, shift.route?.line),
             pins: [...own, ...others.map(({ place }) => ({ ...place, kind: /** @type {const} */ ('stop') }))],
         },
         frame: [here.last, next.place],

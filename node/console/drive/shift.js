@@ -1,19 +1,23 @@
 // What the page knows of the driver's work: duty, offer, trips and itinerary. The cluster has the truth,
-// and `readShift` fetches it after each change. The phone keeps enough to continue in another region.
+// and the socket brings each change. The phone keeps enough to continue in another region.
 
 import { Refusal, sleep } from '../api.js';
 import { Url, url } from '../url.js';
 import { me } from '../phone/account.js';
-import { requestOptions, stalledSteps } from '../phone/commands.js';
+import { isPending, requestOptions, stalledSteps } from '../phone/commands.js';
 import { background, call, codeOf, network, unlessRetryable } from '../phone/network.js';
+import { lineUpTo } from '../phone/parts.js';
+import { here } from '../phone/position.js';
 import { complain, render, say } from '../phone/shell.js';
 import { recall, remember, Table } from '../phone/store.js';
+import { advance, legOf, lengthM } from '../route.js';
 import { copiedTrips, exchange, finishedTrips, forgetOld } from './backup.js';
 import { afterSteps } from './offline.js';
 import { prune, upload, uploadAgain } from './trail.js';
 
 /** @import { Command } from '../phone/commands.js' */
-/** @import { Driver, AllowedExtra, ItineraryStop, LatLng, Offer, Trip } from '../dev/types' */
+/** @import { Route } from '../route.js' */
+/** @import { Driver, AllowedExtra, ItineraryStop, Offer, Trip } from '../dev/types' */
 /**
  * A trip, from its acceptance until the driver has seen its end.
  * @typedef {object} Job
@@ -34,13 +38,17 @@ const EXCHANGE_AGAIN_MS = 5_000;
 const EXCHANGE_LATER_MS = 30_000;
 
 /**
- * `chosen` is a trip that the driver serves out of the planned order, and `line` the way of the current one.
+ * `chosen` is a trip that the driver serves out of the planned order, and `route` the way of the current one.
+ * `next_stop_m` is how far its next stop was when the times of `stops` were read.
  * `dismissed` has ended jobs that have left the screen, while their sealed copies still say that they are under way.
- * @type {{ driver?: Driver, jobs: Job[], dismissed: Job[], stops: ItineraryStop[], chosen?: string | null, line?: LatLng[] }}
+ * @type {{ driver?: Driver, jobs: Job[], dismissed: Job[], stops: ItineraryStop[], chosen?: string | null, route?: Route, next_stop_m?: number }}
  */
 export const shift = { jobs: [], dismissed: [], stops: [] };
 /** The open offer, and the times between which it is shown. @type {(Offer & { from_ms: number, until_ms: number }) | null} */
 export let offer = null;
+
+/** `isLive` is true while a socket brings the changes. */
+export const stream = { isLive: false };
 
 const copies = new Table('copies');
 /** The trips whose end the phone had a copy of after the last exchange. @type {Set<string>} */
@@ -49,7 +57,7 @@ let finished = new Set();
 let isNewRegion = false;
 /** @type {Promise<void> | null} */
 let restoring = null;
-/** Counts the responses to commands. A reading that began before the last one may be older than it. */
+/** Counts the responses to commands, and the states from the socket. A reading that began before the last one may be older than it. */
 let changes = 0;
 
 export const isOnDuty = () => !!shift.driver && shift.driver.status !== 'offline';
@@ -123,13 +131,16 @@ export function applied(command, response) {
     changes += 1;
     if (command.name === 'duty') shift.driver = response;
     if (['accept', 'step', 'cash'].includes(command.name)) {
-        const job = take(response);
+        // The socket may have brought this step already, and a newer note with it.
+        const known = command.name !== 'cash' && jobOf(response.trip_id);
+        const job =
+            known && known.trip.transitions.length >= response.transitions.length ? known : take(response);
         if (command.name === 'step') job.steps.push({ ...command, sequence: response.transitions.length });
         if (command.name === 'cash') job.cash = command;
         if (response.status !== 'DRIVER_ARRIVED' && response.status !== 'PAUSED') shift.chosen = null;
         shift.stops = response.itinerary?.stops ?? shift.stops;
     }
-    readShift();
+    readMissing();
     return save();
 }
 
@@ -142,8 +153,60 @@ export function dismiss(job) {
     changes += 1;
     if (!finished.has(job.trip.trip_id)) shift.dismissed.push(job);
     shift.jobs = shift.jobs.filter((other) => other !== job);
-    readShift();
+    readMissing();
     return save();
+}
+
+/** Takes a message of the socket. What contradicts the page may be late, so a read decides. @param {any} message */
+export function takeMessage({ type, afresh, driver, trip, stops }) {
+    stream.isLive = true;
+    if (type === 'hello' && afresh) readShift();
+    if (!['driver_state', 'trip_state', 'itinerary'].includes(type)) return;
+    changes += 1;
+    if (isNewRegion) return readShift();
+    if (driver) {
+        const id = driver.current_trip_id;
+        const isUnknown = id && !jobOf(id) && !isPending('accept');
+        // The office has recorded the cash.
+        const isReleased =
+            !isPending('cash') && shift.jobs.some(({ trip }) => isCashDue(trip) && trip.trip_id !== id);
+        if (driver.status === 'offline' || !isOnDuty() || isUnknown || isReleased) readShift();
+        else shift.driver = driver;
+    } else if (trip) {
+        const known = jobOf(trip.trip_id);
+        if (known ? !isOver(known.trip) : isPending('accept') && !isOver(trip)) take(trip);
+        else if (!known && !isOver(trip)) readShift();
+    } else {
+        shift.stops = stops;
+        measureNextStop();
+    }
+    readDetails();
+    void save();
+}
+
+/** Reads what the socket does not bring, or everything if there is none. */
+const readMissing = () => (stream.isLive ? readDetails() : readShift());
+
+/** Returns the next stop of the trip on the screen. */
+export const nextStop = () => stopsAhead().find(({ trip_id }) => trip_id === currentJob()?.trip.trip_id);
+
+/** @param {ItineraryStop} [stop] */
+const metresTo = (stop) => (stop ? lengthM(lineUpTo(stop.place, shift.route?.line)) : 0);
+const measureNextStop = () => (shift.next_stop_m = metresTo(nextStop()));
+
+/** Returns the seconds until a stop. They fall with the way that the car has driven. @param {ItineraryStop} [stop] */
+export function secondsTo(stop) {
+    if (typeof stop?.eta_sec !== 'number') return null;
+    const next = nextStop();
+    const driven = shift.next_stop_m ? Math.max(0, 1 - metresTo(next) / shift.next_stop_m) : 0;
+    return Math.max(0, stop.eta_sec - driven * (next?.eta_sec ?? 0));
+}
+
+/** Shortens the route to the car's position. */
+export function followRoute() {
+    if (!shift.route?.leg || !here.now || !advance(shift.route, here.now)) return;
+    delete shift.route.leg;
+    readDetails();
 }
 
 async function read() {
@@ -162,7 +225,7 @@ async function read() {
     const trips = await Promise.all(
         [...new Set(named)].filter(Boolean).map((id) => call('GET', url`/v1/trips/${id}`)),
     );
-    if (before !== changes) return;
+    if (before !== changes) return readShift();
     // An exchange can also restore a trip without a move, in a region that has lost its disks.
     if (trips.some((trip) => !isOver(trip) && isDismissed(trip.trip_id))) {
         isNewRegion = true;
@@ -170,15 +233,17 @@ async function read() {
     }
     Object.assign(shift, { driver, stops });
     for (const trip of trips) if (jobOf(trip.trip_id) || !isOver(trip) || isCashDue(trip)) take(trip);
+    measureNextStop();
     if (offer && !driver.current_offer_id && Date.now() > offer.until_ms) setOffer(null);
     await save();
     if (driver.current_offer_id && !offer)
         setOffer((await call('GET', url`${me.path}/offers`)).offers[0] ?? null);
-    await readDetails();
+    readDetails();
 }
 
-/** Reads what the current screen shows besides the trip. */
-async function readDetails() {
+/** Reads what the current screen shows besides the trip, unless the page has it. */
+const readDetails = background(async () => {
+    await settle();
     const job = currentJob();
     if (!job) return;
     const { trip_id, booking_id } = job.trip;
@@ -186,10 +251,20 @@ async function readDetails() {
         job.earned_minor ??= (await call('GET', url`/v1/trips/${trip_id}/receipt`)).driver_minor ?? 0;
     } else {
         job.extras ??= (await call('GET', url`/v1/trips/${trip_id}/extras`)).extras;
-        shift.line = (await call('GET', url`/v1/bookings/${booking_id}/route`)).line;
+        const leg = legOf(job.trip);
+        if (shift.route?.leg !== leg) {
+            const known = shift.stops;
+            const [route, { stops }] = await Promise.all([
+                call('GET', url`/v1/bookings/${booking_id}/route`),
+                call('GET', url`${me.path}/itinerary`),
+            ]);
+            shift.route = { ...route, leg, read_at_ms: Date.now() };
+            if (shift.stops === known) shift.stops = stops;
+            measureNextStop();
+        }
     }
     await save();
-}
+}, complain);
 
 /** Reads all of `shift` again. A region that no longer knows the driver or a trip may have lost its disks. */
 export const readShift = background(async () => {

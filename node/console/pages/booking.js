@@ -37,8 +37,6 @@ import { actions } from './booking-actions.js';
 /** Changes that come together lead to one update. */
 const TOGETHER_MS = 120;
 const AGAIN_MS = 1_000;
-/** How often a page without a stream looks whether the ride is paid. */
-const PAYMENT_MS = 5_000;
 /** The most pages of a trail. */
 const TRAIL_PAGES = 10;
 
@@ -95,8 +93,9 @@ export async function open({ main, signal, id }) {
     }, 1_000);
     signal.addEventListener('abort', () => clearInterval(timer));
     let late = 0;
-    const path = url`/v1/bookings/${booking_id}/stream`;
-    while (known && !ended(known)) {
+    const path = url`/v1/bookings/${booking_id}/stream?state=true`;
+    // The card is charged after the ride.
+    while (known && (!ended(known) || known.payment?.status === 'PROCESSING')) {
         await seen(signal);
         try {
             for await (const { event, data } of events(path, { signal: whileSeen(signal) })) {
@@ -108,6 +107,7 @@ export async function open({ main, signal, id }) {
                     draw();
                     continue;
                 }
+                if (event === 'approach') continue;
                 clearTimeout(late);
                 late = window.setTimeout(() => void load().catch(fail), TOGETHER_MS);
             }
@@ -116,12 +116,6 @@ export async function open({ main, signal, id }) {
             if (isSeen()) fail(error);
         }
         await sleep(AGAIN_MS, signal);
-    }
-    // The card is charged after the ride.
-    while (known?.payment?.status === 'PROCESSING') {
-        await sleep(PAYMENT_MS, signal);
-        await seen(signal);
-        await load().catch(fail);
     }
 }
 

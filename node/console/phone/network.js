@@ -75,8 +75,8 @@ export function unlessRetryable(error) {
     return null;
 }
 
-/** @param {boolean} silent */
-function heard(silent) {
+/** Notes whether a request got no response. If so, the next one goes to another address. @param {boolean} silent */
+export function setSilent(silent) {
     if (silent) turn += 1;
     if (silent === isSilent()) return;
     silentSince = silent ? Date.now() : null;
@@ -86,7 +86,7 @@ function heard(silent) {
 /** @param {number} number */
 function move(number) {
     region = number;
-    heard(false);
+    setSilent(false);
     network.dispatchEvent(new Event('move'));
 }
 
@@ -128,11 +128,11 @@ export async function call(method, path, options) {
         request(method, path, { ...options, origin: origin(number), retry_timeout_ms: 0 });
     try {
         const response = await send();
-        if (asked === region) heard(false);
+        if (asked === region) setSilent(false);
         return response;
     } catch (error) {
         if (!(error instanceof Refusal)) throw error;
-        if (asked === region) heard(isNoResponse(error));
+        if (asked === region) setSilent(isNoResponse(error));
         void lookAround();
         const named = error.problem.code === 'WRONG_REGION' ? error.problem.region : null;
         if (!named || !origin(named)) throw error;

@@ -127,6 +127,7 @@ const REFUSALS = {
     CARD_MISSING: 'Add a card first.',
     CARD_NOT_READY: 'No card was saved.',
     PAYMENT_DUE: 'Pay for your last ride first.',
+    BILLS_IN_REVIEW: 'We are still checking the prices of your last rides. Call the office to book again.',
     WALLET_TOO_LOW: 'Your wallet has too little for this ride. Top it up, or pay in another way.',
     OFFER_EXPIRED: 'This ride is no longer on offer.',
     OFFER_TAKEN: 'This ride is no longer on offer.',

@@ -119,15 +119,15 @@ function openMenu() {
 async function applied({ name }, response) {
     if (name === 'book') await follow(response);
     if (name === 'cancel') take({ booking: response });
-    if (name === 'stops') take({ trip: response });
+    // The stream may have brought this change already, and a newer price with it.
+    if (name === 'stops' && response.stops_version !== journey?.trip?.stops_version) take({ trip: response });
     if (name === 'book' || name === 'stops') await setDraft(null);
     if (name === 'card') rider.record = response;
     if (name === 'pay' && response.status === 'FAILED') say('The payment has failed again.');
     if (name === 'unshare') say('Earlier links no longer work.');
     if (name === 'safety' && response.incident_id && !emergency.open) new Incident(response.incident_id, 1);
     if (name === 'contacts') readContacts();
-    readRider();
-    readJourney();
+    if (!['rating', 'tip', 'stops'].includes(name)) readRider();
 }
 
 /** @param {Command} command @param {unknown} refusal */

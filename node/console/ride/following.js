@@ -174,10 +174,9 @@ function searching(journey) {
 }
 
 /** @param {Journey} journey @param {Trip} trip */
-function headline({ car, stops_before }, trip) {
+function headline({ eta_sec, stops_before }, trip) {
     const name = firstName(trip.driver.name);
-    const seconds = car?.eta_sec ?? trip.eta_sec;
-    const eta = typeof seconds === 'number' && minutes(seconds);
+    const eta = typeof eta_sec === 'number' && minutes(eta_sec);
     const others = !!stops_before && `${some(stops_before, 'other stop')} first`;
     const [stop] = stopsAhead(trip);
     if (trip.status === 'DRIVER_ASSIGNED')
@@ -327,7 +326,8 @@ function failed(journey) {
 
 /** @param {Journey} journey @param {() => SosCaller} caller @returns {Screen} */
 export function journeyScreen(journey, caller) {
-    const { booking, trip, car, line } = journey;
+    const { booking, trip, car } = journey;
+    const line = journey.route?.line;
     const pins = pinsOf(trip ?? booking).filter(({ done }) => !done);
     const still = { scene: { pins }, frame: pins };
     if (trip?.status === 'COMPLETED') return { ...still, name: 'completed', sheet: completed(journey, trip) };

@@ -1,21 +1,24 @@
 // The booking that the rider follows. Its stream brings each change, and continues from its cursor at
 // any node. What the page knows is stored, so that a reload without a network still shows the car.
 
-import { events } from '../api.js';
-import { background, backoff, call, codeOf, network, origin } from '../phone/network.js';
+import { events, Refusal } from '../api.js';
+import { background, backoff, call, codeOf, network, origin, setSilent } from '../phone/network.js';
 import { render, say } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
+import { advance, legOf } from '../route.js';
 import { url } from '../url.js';
 import { readRider } from './rider.js';
 
+/** @import { Route } from '../route.js' */
 /** @import { Booking, BookingEvent, LatLng, Trip } from '../dev/types' */
 /**
  * @typedef {object} Journey
  * @property {Booking} booking
  * @property {Trip | null} [trip]
- * @property {LatLng & { eta_sec?: number | null }} [car]
+ * @property {LatLng} [car]
+ * @property {number | null} [eta_sec] the time to the next place
  * @property {number | null} [stops_before] the stops of other riders that come first
- * @property {LatLng[]} [line] the way ahead
+ * @property {Route} [route] the way ahead
  * @property {string} [cursor]
  * @property {'asked' | 'answered'} [safety] the question whether the rider is safe
  * @property {boolean} [was_unpaid] true if the payment has failed, so that only a card can settle it
@@ -23,16 +26,20 @@ import { readRider } from './rider.js';
  * @property {number} [missing_since_ms] since when the region has not known the booking
  */
 
-/** How often the route is read again, and a payment that is being charged, in milliseconds. */
-const ROUTE_MS = 10_000;
-const PAYMENT_MS = 1_500;
+/** How often the booking is read while there is no stream, in milliseconds. */
+const POLL_MS = 3_000;
+/** A node closes each stream after a little more than this time. */
+const STREAM_LIFETIME_MS = 60_000;
 /** How long a driver's phone may take to bring the trip to a new region. */
 const RESTORE_MS = 60_000;
 
 /** @type {Journey | null} */
 export let journey = null;
 let listening = new AbortController();
-let timer = 0;
+/** Since when there is no stream. @type {number | null} */
+let downSince = null;
+/** Counts the states from the stream. A reading that began before the last one may be older than it. */
+let changes = 0;
 
 /** @param {Booking} booking */
 export const isOpen = ({ status }) => ['SCHEDULED', 'PENDING', 'ASSIGNED'].includes(status);
@@ -41,9 +48,20 @@ export const isOpen = ({ status }) => ['SCHEDULED', 'PENDING', 'ASSIGNED'].inclu
 export const isLost = ({ trip, missing_since_ms }) =>
     !!missing_since_ms && (!trip || Date.now() - missing_since_ms > RESTORE_MS);
 
+/** Returns true until the ride is over and paid. @param {Journey} journey */
+function mayChange({ booking, trip }) {
+    if (isOpen(booking) || booking.replaced_by) return true;
+    if (!trip) return !!booking.trip_id;
+    const { status, payment_status, payment_method } = trip;
+    const isSettled =
+        !payment_method || ['PAID', 'NOTHING_TO_PAY'].includes(payment_status ?? 'NOTHING_TO_PAY');
+    return !['COMPLETED', 'CANCELLED'].includes(status) || !isSettled;
+}
+
 /** Continues the stored journey. */
 export async function startJourney() {
     network.addEventListener('move', () => journey && open({ ...journey, cursor: '' }));
+    setInterval(() => downSince && Date.now() - downSince >= POLL_MS && readJourney(), POLL_MS);
     const stored = await recall('journey');
     if (stored) open(stored);
 }
@@ -56,8 +74,8 @@ function open(next) {
     listening.abort();
     listening = new AbortController();
     journey = next;
+    downSince = null;
     if (next) void listen(next, listening.signal);
-    readJourney();
     return update({});
 }
 
@@ -77,50 +95,92 @@ export function take({ booking, trip }) {
         if (isOpen(known) && !isOpen(booking)) readRider();
     }
     if (journey.trip && journey.trip.trip_id !== journey.booking.trip_id)
-        Object.assign(journey, { trip: null, car: undefined });
+        Object.assign(journey, { trip: null, car: undefined, eta_sec: null, stops_before: null });
     const steps = journey.trip?.transitions.length ?? 0;
-    if (trip && trip.trip_id === journey.booking.trip_id && trip.transitions.length >= steps)
+    if (trip && trip.trip_id === journey.booking.trip_id && trip.transitions.length >= steps) {
+        // The rider's record has the debt.
+        const [before, now] = [journey.trip?.payment_status, trip.payment_status];
+        journey.was_unpaid ||= now === 'FAILED';
+        if (journey.was_unpaid && before !== now) readRider();
+        if (trip.transitions.length > steps) journey.stops_before = null;
         journey.trip = trip;
+    }
+    readRoute();
     void update({});
 }
 
 /** @param {Journey} own @param {AbortSignal} signal */
 async function listen(own, signal) {
-    for (let failures = 0; !signal.aborted && isOpen(own.booking); await backoff(failures++)) {
-        const query = own.cursor ? url`?cursor=${own.cursor}` : '';
+    for (let failures = 0; !signal.aborted && mayChange(own);) {
+        const path = url`/v1/bookings/${own.booking.booking_id}/stream?state=true&cursor=${own.cursor ?? ''}`;
+        downSince ??= Date.now();
+        const openedAt = Date.now();
+        let failure;
         try {
-            const stream = events(url`/v1/bookings/${own.booking.booking_id}/stream${query}`, {
-                origin: origin(),
-                signal,
-            });
-            for await (const { event, data, id } of stream) {
+            for await (const { event, data, id } of events(path, { origin: origin(), signal })) {
                 if (signal.aborted) return;
-                failures = 0;
+                if (downSince) setSilent(false);
+                [failures, downSince] = [0, null];
                 own.cursor = id ?? own.cursor ?? '';
-                heard(own, event, data);
+                onEvent(own, event, data);
+                if (!mayChange(own)) return;
             }
-        } catch {
-            // A request finds out why, and whether another node or region must be used.
-            readJourney();
+        } catch (error) {
+            // A banned rider may not follow a ride that has ended.
+            if (signal.aborted || codeOf(error) === 'FORBIDDEN') break;
+            // The next address gets a try. Only if that fails too, a request finds out why.
+            if (failures > 0 || error instanceof Refusal) readJourney();
+            else setSilent(true);
+            failure = error;
         }
+        // A backoff after each regular end would cost the rider positions.
+        if (failure || Date.now() - openedAt < STREAM_LIFETIME_MS) await backoff(failures++, failure);
     }
+    if (!signal.aborted) downSince = null;
 }
 
 /** @param {Journey} own @param {string} event @param {any} data */
-function heard(own, event, data) {
+function onEvent(own, event, data) {
     if (data.safety_check) own.safety ??= 'asked';
-    if (event === 'position') {
-        own.car = { ...data, eta_sec: own.stops_before ? own.car?.eta_sec : data.eta_sec };
-        return render();
-    }
     if (data.what === 'REASSIGNED') say('A nearer driver is coming instead.');
-    take(data);
-    if (event !== 'booking' || data.trip) readJourney();
+    if (event === 'position') {
+        moveCar(own, data);
+        if (!own.stops_before) own.eta_sec = data.eta_sec;
+    } else if (event === 'approach') {
+        [own.stops_before, own.eta_sec] = [data.stops_before, data.eta_sec];
+        if (data.hidden) delete own.car;
+    } else if (data.booking?.replaced_by) {
+        readJourney();
+    } else if (data.booking) {
+        changes += 1;
+        delete own.missing_since_ms;
+        take(data);
+    }
+    render();
 }
 
-/** Reads what the stream lacks: the route, the stops of others, and the payment after its end. */
+/** @param {Journey} own @param {LatLng} car */
+function moveCar(own, { lat, lng }) {
+    own.car = { lat, lng };
+    if (!own.route?.leg || !advance(own.route, own.car)) return;
+    delete own.route.leg;
+    readRoute();
+}
+
+/** Reads the route, unless the page has that of the current leg. */
+const readRoute = background(async () => {
+    const own = journey;
+    if (!own || !isOpen(own.booking)) return;
+    const { booking_id } = own.booking;
+    const leg = own.trip ? legOf(own.trip) : booking_id;
+    if (own.route?.leg === leg) return;
+    const route = await call('GET', url`/v1/bookings/${booking_id}/route`);
+    own.route = { ...route, leg, read_at_ms: Date.now() };
+    await update({});
+});
+
+/** Reads the booking and its trip, for a page without a stream. It also follows a replacement. */
 export const readJourney = background(async () => {
-    clearTimeout(timer);
     const own = journey;
     if (!own) return;
     try {
@@ -129,15 +189,13 @@ export const readJourney = background(async () => {
         if (!['BOOKING_NOT_FOUND', 'TRIP_NOT_FOUND'].includes(codeOf(error) ?? '')) throw error;
         own.missing_since_ms ??= Date.now();
     } finally {
-        const isCharged = own.trip?.payment_status === 'PROCESSING' || !!own.missing_since_ms;
-        const isDue = isOpen(own.booking) || own.trip?.payment_status === 'PENDING';
-        if (isCharged || isDue) timer = setTimeout(readJourney, isCharged ? PAYMENT_MS : ROUTE_MS);
         void update({});
     }
 });
 
 /** @param {Journey} own */
 async function read(own) {
+    const before = changes;
     const path = url`/v1/bookings/${own.booking.booking_id}`;
     /** @type {Booking} */
     const booking = await call('GET', path);
@@ -149,15 +207,11 @@ async function read(own) {
     }
     /** @type {Trip | null} */
     const trip = booking.trip_id ? await call('GET', url`/v1/trips/${booking.trip_id}`) : null;
-    if (own !== journey) return;
+    if (own !== journey || before !== changes) return;
     delete own.missing_since_ms;
     take({ booking, trip });
     own.stops_before = trip?.stops_before ?? null;
-    if (trip?.current_location) own.car = { ...trip.current_location, eta_sec: trip.eta_sec ?? null };
+    own.eta_sec = trip?.eta_sec ?? null;
+    if (trip?.current_location) moveCar(own, trip.current_location);
     else if (typeof trip?.eta_sec === 'number') delete own.car; // It is hidden while it serves other riders.
-    if (trip?.payment_status === 'FAILED') {
-        own.was_unpaid = true;
-        readRider();
-    }
-    own.line = isOpen(booking) ? (await call('GET', url`${path}/route`)).line : [];
 }

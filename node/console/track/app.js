@@ -1,8 +1,9 @@
 // The page of a tracking link. It shows a ride or an emergency to a person without an account, and stores nothing.
 
-import { get, Refusal, sleep } from '../api.js';
+import { events, get, Refusal, sleep } from '../api.js';
 import { h, show } from '../dom.js';
 import { duration } from '../format.js';
+import { advance } from '../route.js';
 import { StreetMap } from '../street-map.js';
 import { url } from '../url.js';
 
@@ -10,7 +11,9 @@ import { url } from '../url.js';
 /** @import { Tracking } from '../dev/types' */
 /** @import { Pin } from '../street-map.js' */
 
+/** The pause between two reads without a stream, in milliseconds: while something moves, and after the end. */
 const POLL_MS = 3_000;
+const ENDED_POLL_MS = 30_000;
 /** The page says so if a position is older than this, in seconds. */
 const OLD_S = 30;
 /** @type {Record<string, Pin['kind']>} */
@@ -140,21 +143,53 @@ function draw({ status, stops, position, route, trail }) {
     isFitted = true;
 }
 
+const headers = { Authorization: `Bearer ${encodeURIComponent(location.hash.slice(1))}` };
+/** @type {Tracking | null} */
+let ride = null;
+let readAt = 0;
+
+/** @param {Tracking} next */
+function setRide(next) {
+    show(sheet, ...details(next));
+    draw(next);
+    return (ride = next);
+}
+
+async function read() {
+    readAt = Date.now();
+    return setRide(await get(url`/v1/track`, { anonymous: true, headers, retry_timeout_ms: POLL_MS }));
+}
+
+/** Shows the events of one stream, until it ends. @param {Tracking} shown */
+async function listen(shown) {
+    const { signal } = new AbortController();
+    let stops_before = 0;
+    for await (const { event, data } of events(url`/v1/track/stream`, { headers, signal })) {
+        if (event === 'changed') [shown, stops_before] = [await read(), 0];
+        if (event === 'approach') {
+            ({ stops_before } = data);
+            const position = data.hidden ? null : shown.position;
+            const route = position && !stops_before ? shown.route : [];
+            shown = setRide({ ...shown, eta_sec: data.eta_sec, position, route });
+        }
+        if (event === 'position') {
+            const route = { line: shown.route, read_at_ms: readAt };
+            const eta_sec = stops_before ? shown.eta_sec : data.eta_sec;
+            const hasLeft = !stops_before && advance(route, data.position);
+            shown = hasLeft ? await read() : setRide({ ...shown, ...data, eta_sec, route: route.line });
+        }
+    }
+}
+
 async function follow() {
-    const options = {
-        anonymous: true,
-        headers: { Authorization: `Bearer ${encodeURIComponent(location.hash.slice(1))}` },
-    };
-    /** @type {Tracking | null} */
-    let ride = null;
     show(sheet, lead('Follow the ride', 'Loading…'));
     for (;;) {
+        const began = Date.now();
         try {
-            const next = (ride = /** @type {Tracking} */ (
-                await get(url`/v1/track`, { ...options, retry_timeout_ms: POLL_MS })
-            ));
-            show(sheet, ...details(next));
-            draw(next);
+            const shown = await read();
+            if (['COMPLETED', 'CANCELLED', 'EXPIRED'].includes(shown.status)) await sleep(ENDED_POLL_MS);
+            // The next read finds out why a stream has failed.
+            else if (shown.status !== 'EMERGENCY') await listen(shown).catch(() => {});
         } catch (error) {
             if (!(error instanceof Refusal)) throw error;
             if (error.problem.status === 404) break;
@@ -165,7 +200,7 @@ async function follow() {
             );
             show(sheet, ...(ride ? details(ride) : [lead('Follow the ride', '')]), note);
         }
-        await sleep(POLL_MS);
+        await sleep(Math.min(POLL_MS, began + POLL_MS - Date.now()));
     }
     map.show({});
     show(sheet, lead('This link has ended', 'The ride is over, or is no longer shared with you.'));

@@ -174,7 +174,8 @@ macro_rules! lists {
         ) -> Reply {
             let of = $listed(filter.state);
             let RawListPage { rows, next_cursor, partial } = page(&app, &call, &wanted, of).await?;
-            Ok(Json($list { $rows: $view(call.reader(), rows)?, next_cursor, partial }).into_response())
+            let view = |reader| Ok($list { $rows: $view(reader, rows)?, next_cursor, partial });
+            Ok(Json(call.reader().view(view)?).into_response())
         }
     )*};
 }
@@ -228,8 +229,8 @@ pub(crate) async fn holds(
 ) -> Reply {
     let RawListPage { rows, next_cursor, partial } =
         page(&app, &call, &wanted, ListKind::Holds).await?;
-    Ok(Json(HoldList { holds: listed_holds(call.reader(), rows)?, next_cursor, partial })
-        .into_response())
+    let view = |reader| Ok(HoldList { holds: listed_holds(reader, rows)?, next_cursor, partial });
+    Ok(Json(call.reader().view(view)?).into_response())
 }
 
 access!(payments: SUPPORT | ACCOUNTANT, Filtered);
@@ -255,6 +256,7 @@ pub(crate) async fn payments(
     }
     let RawListPage { rows, next_cursor, partial } =
         page(&app, &call, &wanted, ListKind::Payments).await?;
-    Ok(Json(PaymentList { payments: listed_payments(call.reader(), rows)?, next_cursor, partial })
-        .into_response())
+    let view =
+        |reader| Ok(PaymentList { payments: listed_payments(reader, rows)?, next_cursor, partial });
+    Ok(Json(call.reader().view(view)?).into_response())
 }

@@ -5,7 +5,7 @@ use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
+use crate::http::response::{Json, Reply, Sendable};
 use api::{Addresses, Cluster, Lookup, Partitions, Readiness};
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -99,6 +99,8 @@ pub(crate) enum ClusterOrAddresses {
     /// For all others: the addresses for clients.
     Addresses(Addresses),
 }
+
+impl Sendable for ClusterOrAddresses {}
 
 access!(cluster: RIDER | DRIVER | GATEWAY | STAFF | SERVICE, Filtered, before_ready);
 /// Lists the nodes, and which share of the cells each owns.

@@ -61,7 +61,7 @@ pub(crate) async fn search(
         Some(results) => results,
         None => by_text(&app, &call, text).await?,
     };
-    Ok(Json(results).into_response())
+    Ok(Json(call.reader().show_to_office(DataKind::Dispatch, results)?).into_response())
 }
 
 /// Returns the record with this id. `None` if the text does not begin like an id.

@@ -12,8 +12,8 @@ pub struct Limits {
     #[arg(long, env = "HANSOM_THREADS", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_024))]
     pub threads: Option<u16>,
 
-    /// Longest time for which a busy node lets work collect, in milliseconds, 0 to 30. A change takes
-    /// four to five times as long. Less gives faster responses for more CPU. A quiet node never waits.
+    /// Longest time for which a node that is short of CPU lets work collect, in milliseconds, 0 to 30. A change takes
+    /// four to five times as long. With CPU to spare a busy node waits 6 ms, and a quiet node never waits.
     #[arg(long, env = "HANSOM_PACE_MAX_MS", default_value_t = ledger::Pace::DEFAULT_MAX_MS, value_name = "MS", value_parser = clap::value_parser!(u8).range(..=30))]
     pub pace_max_ms: u8,
 
@@ -26,7 +26,7 @@ pub struct Limits {
     #[arg(long, env = "HANSOM_HTTP_BODY_MAX_BYTES", default_value_t = 256 << 10, value_name = "BYTES")]
     pub http_body_max_bytes: usize,
 
-    /// Most client connections at once, HTTP and WebSocket. A further one replaces one that has
+    /// Most client connections at once, including drivers' WebSockets and riders' streams. A further one replaces one that has
     /// shown no token, or whose client has more than their share.
     #[arg(long, env = "HANSOM_CONNECTIONS_MAX", default_value_t = 16_384, value_name = "N")]
     pub connections_max: usize,

@@ -9,8 +9,8 @@ use crate::http::gate::platform_only;
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
 use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
-use crate::logins::lock_out_old_staff_phones;
+use crate::http::response::{Json, Reply, Sendable};
+use crate::logins::lock_out_changed_staff;
 use api::input::{ChangeReason, Check};
 use axum::extract::State;
 use axum::response::IntoResponse;
@@ -94,6 +94,11 @@ pub struct VersionsPage {
     /// The `cursor` of the next page. `null` on the last one.
     pub next_cursor: Option<String>,
 }
+
+// Documents are configuration. `check_access` decides by their names who reads them.
+impl Sendable for DocumentView {}
+impl Sendable for DocumentsView {}
+impl Sendable for VersionsPage {}
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -205,7 +210,7 @@ pub(crate) async fn set_document(
     if name == staff::NAME && !dry_run {
         let new = app.documents.check(&name, edit.clone(), app.clock.wall())?;
         let new = serde_json::from_slice(&new.body).unwrap_or_default(); // it has passed the check
-        lock_out_old_staff_phones(&app, &call, &new).await?;
+        lock_out_changed_staff(&app, &call, &new).await?;
     }
     let document = match dry_run {
         true => app.documents.check(&name, edit, app.clock.wall())?,

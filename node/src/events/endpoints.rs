@@ -7,7 +7,7 @@ use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::reader::Reader;
-use crate::http::response::{Json, Reply};
+use crate::http::response::{Json, JsonSchema, Reply};
 use actors::deps::Context;
 use api::{DeadLetter, Event, EventsPage, NewCursor, Sink, SinkPartition};
 use axum::extract::State;
@@ -102,7 +102,9 @@ pub(crate) async fn events(
         let page = app.router.send(request, call.context()).await.value()?;
         let is_late = app.clock.mono() >= until;
         if !page.messages.is_empty() || page.lost_upto.is_some() || is_late {
-            let page = page_view(call.reader(), after, partitions.groups().count(), page)?;
+            let page = call
+                .reader()
+                .view(|reader| page_view(reader, after, partitions.groups().count(), page))?;
             return Ok(Json(page).into_response());
         }
         // Many events have no message, so the log may go on after this page.
@@ -153,7 +155,7 @@ pub(crate) async fn event_schema(Id(topic): Id<String>) -> Reply {
     let schema = topics::event_schema(&topic).ok_or_else(|| {
         Refusal::new(Code::NoSuchPath, format!("there is no topic {topic}; see /v1/openapi.json"))
     })?;
-    Ok(Json(schema).into_response())
+    Ok(Json(JsonSchema(schema)).into_response())
 }
 
 fn known_partitions(app: &App) -> Result<&Partitions, Refusal> {
@@ -242,7 +244,7 @@ pub(crate) async fn sink(
 ) -> Reply {
     let of = |slot| GetSink { slot, sink: name.clone() };
     let responses = query_all_partitions(&app, call.context(), of).await?;
-    Ok(Json(known_sink(name, responses)?).into_response())
+    Ok(Json(call.reader().show_to_operator(known_sink(name, responses)?)?).into_response())
 }
 
 access!(rewind_sink: OPERATOR, Platform);
@@ -294,7 +296,8 @@ pub(crate) async fn forget_sink(
     let of = |slot| ForgetSink { slot, sink: name.clone() };
     let known = require_all(query_all_partitions(&app, call.context(), of).await?)?;
     match known.contains(&true) {
-        true => Ok(Json(Sink { name, partitions: Vec::new() }).into_response()),
+        true => Ok(Json(call.reader().show_to_operator(Sink { name, partitions: Vec::new() })?)
+            .into_response()),
         false => Err(sink_not_found(&name)),
     }
 }

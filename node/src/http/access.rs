@@ -1,4 +1,4 @@
-//! What an endpoint declares about its callers: roles, tenancy, limits and auditing.
+//! What an endpoint declares about its callers: roles, tenancy, limits, priority and auditing.
 //!
 //! The declaration stands above the handler, and [`super::gate`] enforces it before the handler runs:
 //!
@@ -12,6 +12,7 @@
 //! token names its [`Authentication`] in place of the first two. `routes!` does not compile for a handler
 //! without a declaration.
 
+use axum::http::Method;
 use std::ops::BitOr;
 
 /// A set of roles. Operators are in every set, and all other roles are denied unless they are named.
@@ -75,7 +76,7 @@ pub(crate) enum Authentication {
     Signed,
     /// `emergency`: nothing. The request has a principal if its token counts in an emergency.
     Emergency,
-    /// `public`: nothing. The gate applies no limits either.
+    /// `public`: nothing. The gate applies no limits either, unless the endpoint is `sheddable`.
     Public,
 }
 
@@ -89,7 +90,12 @@ pub(crate) struct Access {
     pub(crate) metered: bool,
     /// A `GET` that does not count against them, because a phone needs it for the next step of a trip.
     pub(crate) unmetered: bool,
-    /// Exempt from load shedding, and served before the node is ready. For monitoring.
+    /// An overloaded node may refuse it, as it may any `GET` that is open to riders or drivers. For other
+    /// reads that can wait, such as tiles.
+    pub(crate) sheddable: bool,
+    /// Such a `GET` that an overloaded node still serves, because it delivers offers or replaces polls.
+    pub(crate) essential: bool,
+    /// Exempt from all shared limits, and served before the node is ready. For monitoring.
     pub(crate) unlimited: bool,
     /// No line in the audit log although it is no `GET`. For what changes no record, for positions, and
     /// for incidents, which record their agents themselves.
@@ -105,10 +111,22 @@ impl Access {
             before_ready: false,
             metered: false,
             unmetered: false,
+            sheddable: false,
+            essential: false,
             unlimited: false,
             unaudited: false,
             untraced: false,
         }
+    }
+
+    /// Returns true if a request gives way to offers, steps and positions on an overloaded node. Endpoints
+    /// for staff or for repairs do not: their callers are few, and need them most in an overload.
+    pub(super) fn is_sheddable(self, method: &Method) -> bool {
+        let is_for_phones = matches!(
+            self.authentication,
+            Authentication::Token(roles, _) if roles.contains(RIDER) || roles.contains(DRIVER)
+        );
+        self.sheddable || is_for_phones && method.is_safe() && !self.essential && !self.before_ready
     }
 }
 
@@ -136,3 +154,19 @@ macro_rules! access {
     };
 }
 pub(crate) use access;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_reads_of_phones_are_sheddable_unless_the_declaration_says_otherwise() {
+        let open_to = |roles| Access::new(Authentication::Token(roles, Tenancy::Trip));
+        let for_drivers = open_to(DRIVER | SUPPORT);
+        assert!(for_drivers.is_sheddable(&Method::GET) && !for_drivers.is_sheddable(&Method::POST));
+        assert!(!Access { essential: true, ..for_drivers }.is_sheddable(&Method::GET));
+        assert!(Access { sheddable: true, ..for_drivers }.is_sheddable(&Method::POST));
+        assert!(!open_to(STAFF).is_sheddable(&Method::GET));
+        assert!(!Access::new(Authentication::Emergency).is_sheddable(&Method::GET));
+    }
+}

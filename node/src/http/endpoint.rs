@@ -140,3 +140,32 @@ macro_rules! routes {
     }};
 }
 pub(crate) use routes;
+
+#[cfg(test)]
+mod tests {
+    use super::{Access, Routes};
+    use crate::http::access::access;
+
+    access!(declared: public);
+    #[utoipa::path(get, path = "/declared")]
+    async fn declared() {}
+
+    #[utoipa::path(get, path = "/undeclared")]
+    async fn undeclared() {}
+
+    /// Turns the compiler's error into a panic. This function is used only where the compiler finds no other.
+    trait Otherwise {
+        fn declared_access() -> Access {
+            panic!("no function `declared_access`")
+        }
+    }
+
+    impl<T> Otherwise for T {}
+
+    #[test]
+    fn a_route_without_a_declaration_does_not_compile() {
+        let compiles = |routes: fn() -> Routes| std::panic::catch_unwind(routes).is_ok();
+        assert!(compiles(|| routes![declared]));
+        assert!(!compiles(|| routes![undeclared]));
+    }
+}

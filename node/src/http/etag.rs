@@ -1,14 +1,13 @@
 //! Responses that clients keep. An `ETag` names the version of a response, and a client that has
 //! this version gets 304 without a body.
 
-use super::response::Reply;
+use super::response::{Reply, Sendable};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use proto::slot::frozen_hash;
-use serde::Serialize;
 
 /// Returns the value as JSON, or 304 if the client has it.
-pub(crate) fn conditional_json<V: Serialize>(headers: &HeaderMap, value: &V) -> Reply {
+pub(crate) fn conditional_json<V: Sendable>(headers: &HeaderMap, value: &V) -> Reply {
     // Every type of the API can be written as JSON.
     let body = serde_json::to_vec(value).unwrap_or_default();
     let tag = format!("\"{:016x}\"", frozen_hash(&body));
@@ -40,7 +39,7 @@ mod tests {
         let request = |known: &str| {
             let known = HeaderValue::from_str(known).unwrap();
             let headers = HeaderMap::from_iter([(header::IF_NONE_MATCH, known)]);
-            conditional_json(&headers, &[1, 2]).unwrap()
+            conditional_json(&headers, &api::Empty {}).unwrap()
         };
         let first = request("\"other\"");
         assert_eq!(first.status(), StatusCode::OK);

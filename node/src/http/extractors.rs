@@ -2,6 +2,7 @@
 //! query and the body.
 
 use super::access::OPERATOR;
+use super::fields;
 use super::principal::Principal;
 use super::problem::Problem;
 use super::reader::Reader;
@@ -228,7 +229,7 @@ pub(crate) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
     })
 }
 
-/// The JSON body; an empty body counts as `{}`.
+/// The JSON body; an empty body counts as `{}`. It has no [field](fields) that the caller may not write.
 #[derive(Debug)]
 pub(crate) struct JsonBody<T> {
     /// The parsed value.
@@ -252,12 +253,17 @@ impl<T> JsonBody<T> {
     }
 }
 
-impl<T: DeserializeOwned> FromRequest<App> for JsonBody<T> {
+impl<T: DeserializeOwned + 'static> FromRequest<App> for JsonBody<T> {
     type Rejection = Problem;
     async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
-        let bytes = read_body(request, app).await?;
+        let (parts, body) = request.into_parts();
+        let bytes = read_limited(&parts.headers, body, app).await?;
         let text: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
-        Ok(Self { value: parse(text)?, bytes })
+        let value: T = parse(text)?;
+        if let Some(principal) = parts.extensions.get() {
+            fields::authorize(principal, &value)?;
+        }
+        Ok(Self { value, bytes })
     }
 }
 

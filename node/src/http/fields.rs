@@ -1,45 +1,41 @@
-//! Which role may write which field. A field without a row is open to all who may call its endpoint.
+//! Which role may write which field. `JsonBody` checks this table before the handler runs. A field without a row
+//! is open to all who may call its endpoint.
+//!
+//! Who may change a phone number depends on the stored record, so `check_phone_change` decides that.
 
-use super::access::{ACCOUNTANT, DISPATCHER, GATEWAY, OPERATOR, RIDER, Roles, SUPPORT};
+use super::access::{ACCOUNTANT, DISPATCHER, GATEWAY, OPERATOR, RIDER, SUPPORT};
+use super::principal::Principal;
+use api::AdjustmentKind::{Release, Withhold};
+use proto::code::Refusal;
+use std::any::Any;
 
-/// A field of a request that only some of the endpoint's roles may write.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Field {
-    Account,
-    Tier,
-    /// A new phone number of a person who signs in with an identity provider.
-    Phone,
-    /// A new phone number to which invitations go.
-    SignInPhone,
-    City,
-    KycVerified,
-    /// An amount that is posted to a driver's balance.
-    PostedAmount,
-    /// The link of an invitation in the response, instead of an SMS.
-    Reveal,
-    Tip,
-    /// What the desk adds to a booking: `agreed_minor` and `by_staff`.
-    DeskTerms,
-}
-
-impl Field {
-    /// Returns the roles that may write the field, and the words that complete "the role … may not".
-    pub(super) fn rule(self) -> (Roles, &'static str) {
-        match self {
-            Self::Account => (OPERATOR, "set account"),
-            Self::Tier => (DISPATCHER | SUPPORT, "set tier"),
-            // Dispatchers send invitations. If they also changed numbers, they could sign in as anyone.
-            Self::Phone => (RIDER | GATEWAY | SUPPORT, "change a phone number; ask support"),
-            Self::SignInPhone => (
-                GATEWAY | SUPPORT,
-                "change the phone number to which invitations go; ask the office",
-            ),
-            Self::City => (GATEWAY, "change city_id; ask an operator"),
-            Self::KycVerified => (GATEWAY, "set kyc_verified"),
-            Self::PostedAmount => (ACCOUNTANT, "post amounts, only RELEASE and WITHHOLD"),
-            Self::Reveal => (OPERATOR, "read the link of an invitation"),
-            Self::Tip => (RIDER | GATEWAY, "set tip_minor, which is the rider's money"),
-            Self::DeskTerms => (DISPATCHER, "set agreed_minor or by_staff"),
-        }
+/// Fails with `FORBIDDEN` if a request's body sets a field that the principal may not write.
+pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Refusal> {
+    // A row has the body's type, when it applies, the roles, and the words that complete "the role … may not".
+    macro_rules! rules {
+        ($($name:ident($it:ident) if $is_set:expr => $roles:expr, $action:expr;)+) => {$(
+            if body.downcast_ref::<api::$name>().is_some_and(|$it| $is_set) {
+                principal.require_role($roles, $action)?;
+            }
+        )+};
     }
+    // The desk cannot book without naming the rider, so that takes no right from it here.
+    let desk = if principal.is_forwarded() { DISPATCHER | RIDER } else { DISPATCHER };
+    let (terms, tip) =
+        ("set agreed_minor or by_staff", "set tip_minor, which is the rider's money");
+    rules! {
+        NewRider(it) if it.account => OPERATOR, "set account";
+        RiderChanges(it) if it.account.is_some() => OPERATOR, "set account";
+        RiderChanges(it) if it.tier.is_some() => DISPATCHER | SUPPORT, "set tier";
+        NewDriver(it) if it.kyc_verified => GATEWAY, "set kyc_verified";
+        DriverChanges(it) if it.city_id.is_some() => GATEWAY, "change city_id; ask an operator";
+        NewInvitation(it) if it.reveal => OPERATOR, "read the link of an invitation";
+        NewBooking(it) if it.by_staff || it.agreed_minor.is_some() => desk, terms;
+        NewBooking(it) if it.tip_minor.is_some() => RIDER | GATEWAY, tip;
+        BookingChanges(it) if it.agreed_minor.is_some() => desk, terms;
+        BookingChanges(it) if it.tip_minor.is_some() => RIDER | GATEWAY, tip;
+        NewAdjustment(it) if !matches!(it.kind, Release | Withhold)
+            => ACCOUNTANT, "post amounts, only RELEASE and WITHHOLD";
+    }
+    Ok(())
 }

@@ -42,6 +42,7 @@ async fn serve(
     mut request: Request,
 ) -> Result<Response, Problem> {
     let access = endpoint.access;
+    let is_sheddable = access.is_sheddable(request.method());
     let (roles, tenancy) = match access.authentication {
         Authentication::Token(roles, tenancy) => (roles, tenancy),
         Authentication::Signed => {
@@ -56,6 +57,10 @@ async fn serve(
             return Ok(endpoint.run(request, app).await);
         }
         Authentication::Public | Authentication::Emergency => {
+            if is_sheddable {
+                // Strangers keep no permit, or their waiting requests could shut out the reads of riders.
+                drop(guard::admit_sheddable(app).await?);
+            }
             return Ok(endpoint.run(request, app).await);
         }
     };
@@ -80,6 +85,7 @@ async fn serve(
             is_metered.then(|| tenant_limits::begin_request(app, &principal)).transpose()?;
         let (request, _permit) = guard::admit(app, principal.holder(), request).await?;
         endpoint.check_query(request.uri())?;
+        let _read = if is_sheddable { guard::admit_sheddable(app).await? } else { None };
         Ok::<_, Problem>(endpoint.run(request, app).await)
     };
     let mut response = served.await.into_response();

@@ -10,6 +10,7 @@ use crate::http::extractors::{Trace, read_limited};
 use crate::http::problem::format_trace_id;
 use crate::http::request_trace::{RequestTrace, Untraced};
 use crate::telemetry::metrics::{HttpLabels, PathLabels};
+use actors::{ReadPermit, Runtime};
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
@@ -63,7 +64,7 @@ pub(crate) async fn common_middleware(
         // While the node is overloaded, only reads get a longer retry delay. Steps of a trip do
         // not.
         if method == "GET" {
-            problem.with_min_retry_delay((app.min_retry_delay_ms)());
+            problem.with_min_retry_delay(app.runtime.get().map_or(0, Runtime::retry_after_ms));
         }
         let title = title(&app, languages.as_ref(), problem.refusal.code);
         response = problem.write(&response, trace, title);
@@ -116,6 +117,12 @@ pub(crate) async fn admit(
 pub(crate) fn begin_request(app: &App, holder: Holder) -> Result<Permit, Problem> {
     let permit = app.in_flight.try_acquire(holder);
     permit.ok_or_else(|| refusal(Code::Overloaded, "this node has too many requests in progress"))
+}
+
+/// Admits a read that can wait. Fails with `OVERLOADED` if the node needs its CPU for rides.
+pub(crate) async fn admit_sheddable(app: &App) -> Result<Option<ReadPermit>, Problem> {
+    let Some(runtime) = app.runtime.get() else { return Ok(None) };
+    Ok(Some(runtime.admit_read().await?))
 }
 
 /// Refuses requests until this node has seen enough of its cluster. A node that is cut off later

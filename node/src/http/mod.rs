@@ -21,7 +21,7 @@ pub(crate) mod cors;
 pub(crate) mod endpoint;
 pub(crate) mod etag;
 pub(crate) mod extractors;
-pub(crate) mod fields;
+mod fields;
 pub(crate) mod gate;
 pub(crate) mod guard;
 pub(crate) mod openapi;

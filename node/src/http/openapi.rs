@@ -157,7 +157,7 @@ endpoints! {
     Locate: BadCoordinate;
     Nearby: BadCoordinate;
     Supply: BadCoordinate;
-    Book: UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy TooManyBookings PaymentDue CardMissing WalletTooLow KeyReused WrongRegion;
+    Book: UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy TooManyBookings PaymentDue BillsInReview CardMissing WalletTooLow KeyReused WrongRegion;
     ReadBooking: BookingNotFound WrongRegion;
     Explain: BookingNotFound WrongRegion;
     FollowBooking: BookingNotFound WrongRegion;

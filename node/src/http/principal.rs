@@ -9,7 +9,6 @@ use super::access::{
     ACCOUNTANT, BACKUP, DISPATCHER, DRIVER, GATEWAY, OPERATOR, RIDER, Roles, SERVICE, STAFF,
     SUPPORT,
 };
-use super::fields::Field;
 use super::problem::Problem;
 use crate::auth::{Identity, StaffRole, TokenError, VerifiedToken, Verifier};
 use crate::router::scope::check_visible;
@@ -201,14 +200,6 @@ impl Principal {
             false => format!("the role {name} may not {action}"),
         };
         Err(Refusal::new(Code::Forbidden, why))
-    }
-
-    /// Fails with `FORBIDDEN` unless the principal may write the field.
-    pub(crate) fn require_write(&self, field: Field) -> Result<(), Refusal> {
-        let (roles, action) = field.rule();
-        // The desk cannot book without naming the rider, so that takes no right from it here.
-        let is_for_caller = field == Field::DeskTerms && self.is_forwarded();
-        self.require_role(if is_for_caller { roles | RIDER } else { roles }, action)
     }
 
     /// Returns true if the principal may see how the cluster is doing, which tenants may not.

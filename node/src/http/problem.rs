@@ -56,7 +56,9 @@ pub const fn status(code: Code) -> StatusCode {
         Code::BadRequest | Code::BadCoordinate | Code::InvalidOtp | Code::BadSignature => {
             StatusCode::BAD_REQUEST
         }
-        Code::PaymentDue | Code::CardMissing | Code::WalletTooLow => StatusCode::PAYMENT_REQUIRED,
+        Code::PaymentDue | Code::BillsInReview | Code::CardMissing | Code::WalletTooLow => {
+            StatusCode::PAYMENT_REQUIRED
+        }
         Code::WrongRegion => StatusCode::MISDIRECTED_REQUEST,
         Code::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         Code::UnsupportedEncoding => StatusCode::UNSUPPORTED_MEDIA_TYPE,

@@ -1,11 +1,26 @@
 //! The reader of a response. A *view* converts a stored record to its JSON type, and takes the reader as its first
 //! argument. It refuses a reader who has no part in the record, and leaves out what the others may not see. So the
 //! same rules hold for a read, the response to a change, its idempotent replay and a stream.
+//!
+//! A body with personal data can be sent only as a [`Viewed`], which only a reader makes.
 
 use crate::auth::{Identity, StaffRole};
 use proto::code::{Code, Refusal};
 use proto::record::people::party::Party;
 use proto::{DriverId, RiderId, WallMs};
+use serde::Serialize;
+
+/// A body that was made or checked for its [`Reader`].
+#[derive(Debug, Serialize)]
+#[serde(transparent)]
+pub(crate) struct Viewed<T>(T);
+
+impl<T> Viewed<T> {
+    /// Returns the body, to add what takes a further read.
+    pub(crate) const fn body_mut(&mut self) -> &mut T {
+        &mut self.0
+    }
+}
 
 /// Who gets a response, and when. Some details are visible only for a while.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,6 +118,29 @@ impl Reader {
             | Audience::Service
             | Audience::Backup => false,
         }
+    }
+
+    /// Runs a view for this reader.
+    pub(crate) fn view<T>(
+        self,
+        view: impl FnOnce(Self) -> Result<T, Refusal>,
+    ) -> Result<Viewed<T>, Refusal> {
+        view(self).map(Viewed)
+    }
+
+    /// The view of a body that the office sees in full, and nobody else.
+    pub(crate) fn show_to_office<T>(self, kind: DataKind, body: T) -> Result<Viewed<T>, Refusal> {
+        self.require_office(kind).map(|()| Viewed(body))
+    }
+
+    /// The view of a body that its owner sees in full, as does the office except accountants.
+    pub(crate) fn show_to_owner<T>(self, owner: Party, body: T) -> Result<Viewed<T>, Refusal> {
+        self.require_owner(DataKind::Dispatch, owner).map(|()| Viewed(body))
+    }
+
+    /// The view of a body that only operators see.
+    pub(crate) fn show_to_operator<T>(self, body: T) -> Result<Viewed<T>, Refusal> {
+        require(self.audience == Audience::Operator).map(|()| Viewed(body))
     }
 
     /// Refuses all readers but the office with `FORBIDDEN`.

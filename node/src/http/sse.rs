@@ -2,8 +2,8 @@
 
 use crate::App;
 use crate::http::Principal;
+use crate::http::response::Sendable;
 use axum::response::sse::Event;
-use serde::Serialize;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -15,7 +15,11 @@ use tokio::time::{sleep, timeout};
 pub(crate) const STREAM_LIFETIME_MS: (u64, u64) = (60_000, 70_000);
 
 /// How often an open stream checks whether its token is still valid.
-const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The periodic timers of all connections end on multiples of this time, in milliseconds, so that
+/// thousands of them cause four wake-ups a second.
+pub(crate) const TIMER_GRID_MS: u64 = 250;
 
 /// Interval of comments while nothing happens, so that proxies keep the connection open.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
@@ -34,13 +38,14 @@ pub(crate) async fn wait_for_expiry(app: App, caller: Principal) {
     let lasts = random_duration(STREAM_LIFETIME_MS, app.rng.random());
     let valid = async {
         while caller.revalidate(app.verifier.as_deref()).is_ok() {
-            sleep(TOKEN_CHECK_INTERVAL).await;
+            let past_grid = Duration::from_millis(app.clock.wall().0 % TIMER_GRID_MS);
+            sleep(TOKEN_CHECK_INTERVAL.saturating_sub(past_grid)).await;
         }
     };
     let _ = timeout(lasts, valid).await;
 }
 
 /// Writes the data as JSON. It has no line breaks, which the data of an event may not contain.
-pub(crate) fn json(event: Event, data: &impl Serialize) -> Event {
+pub(crate) fn json(event: Event, data: &impl Sendable) -> Event {
     event.data(serde_json::to_string(data).unwrap_or_default())
 }

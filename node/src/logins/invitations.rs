@@ -7,9 +7,8 @@ use super::lock_out::{lock_out, min_generation, valid_invitation};
 use super::owner::{Details, LoginOwner};
 use crate::App;
 use crate::auth::Role;
-use crate::http::access::{OPERATOR, access};
+use crate::http::access::{GATEWAY, OPERATOR, RIDER, SUPPORT, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
-use crate::http::fields::Field;
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
@@ -63,9 +62,6 @@ pub(super) async fn invite(
     let NewInvitation { person, reveal } = sent.value;
     let holder: LoginOwner = person.parse().map_err(|why| Problem::bad_request("person", why))?;
     check_may_manage(&call, &holder)?;
-    if reveal {
-        call.require_write(Field::Reveal)?;
-    }
     if app.verifier.as_ref().is_some_and(|verifier| !verifier.can_issue()) {
         let why = "cannot sign in, because --auth-keys has no shared secret to sign tokens; add one \
                    with `hansom token new-key`";
@@ -136,7 +132,8 @@ pub(crate) async fn check_phone_change(
     party: Party,
     change: &mut Option<Option<Phone>>,
 ) -> Result<(), Problem> {
-    let (Some(new), Err(refusal)) = (change.as_ref(), call.require_write(Field::SignInPhone))
+    let action = "change the phone number to which invitations go; ask the office";
+    let (Some(new), Err(refusal)) = (change.as_ref(), call.require_role(GATEWAY | SUPPORT, action))
     else {
         return Ok(());
     };
@@ -150,7 +147,8 @@ pub(crate) async fn check_phone_change(
     if !has_other_login || was_invited(&owner.logins(app, call.context()).await?) {
         return Err(refusal.into());
     }
-    Ok(call.require_write(Field::Phone)?)
+    // Dispatchers send invitations. If they also changed numbers, they could sign in as anyone.
+    Ok(call.require_role(RIDER | GATEWAY | SUPPORT, "change a phone number; ask support")?)
 }
 
 /// Returns the name of the tenant whose service sends an invitation. Staff get theirs from the platform.
@@ -237,7 +235,12 @@ pub(super) async fn logins(
     }
     let invited_at = valid_invitation(&app, &logins)?;
     let invited_until_ms = invited_at.map(|at| at.plus_ms(INVITATION_TTL_MS).0);
-    Ok(Json(Logins { devices, invited_until_ms }).into_response())
+    let logins = Logins { devices, invited_until_ms };
+    let shown = match holder.person {
+        Person::Party(party) => call.reader().show_to_owner(party, logins)?,
+        Person::Staff(_) => call.reader().show_to_operator(logins)?,
+    };
+    Ok(Json(shown).into_response())
 }
 
 access!(remove_logins: SUPPORT, Filtered);

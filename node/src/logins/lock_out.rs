@@ -13,7 +13,7 @@ use crate::http::extractors::RequestContext;
 use domain::logins::open_invitation;
 use domain::people::profile::is_same_phone;
 use proto::WallMs;
-use proto::code::Refusal;
+use proto::code::{Code, Refusal};
 use proto::record::Phone;
 use proto::record::logins::{Generation, Logins, LoginsChange, Person};
 use proto::record::people::party::Party;
@@ -57,10 +57,10 @@ pub(crate) async fn publish_phone_change(
     publish_stored(app, call, &LoginOwner::party(party)).await
 }
 
-/// Locks out the members whose phone number `new` replaces, because a stranger may have got their invitation.
-/// Call it before the document is stored, so that a retry still sees the old numbers. The author stays signed
-/// in, since they may be the only operator.
-pub(crate) async fn lock_out_old_staff_phones(
+/// Locks out the members who leave the staff or their tenant with the document `new`. Also locks out those who get
+/// another phone number, because a stranger may have got their invitation. That spares the author, who may be
+/// the only operator. Call it before the document is stored, so that a retry still sees the old members.
+pub(crate) async fn lock_out_changed_staff(
     app: &App,
     call: &RequestContext,
     new: &Staff,
@@ -68,12 +68,23 @@ pub(crate) async fn lock_out_old_staff_phones(
     let phone = |member: &Member| member.phone.clone().map(Phone);
     let staff = app.documents.current().staff.load_full().unwrap_or_default();
     for old in &staff.members {
-        let is_replaced = |new: &Member| !is_same_phone(phone(old).as_ref(), phone(new).as_ref());
+        let owner = LoginOwner::staff(&old.id);
+        let Some(new) = new.member(&old.id).filter(|new| new.tenant == old.tenant) else {
+            // The document itself ends their devices, so a removal needs no partition.
+            let holder = owner.token_holder(app);
+            match publish(app, call, holder, next_generation(app, holder)).await {
+                Err(error) if error.code == Code::TooManyRevocations => {
+                    tracing::warn!(person = old.id, %error, "failed to revoke tokens; removing member of staff anyway");
+                }
+                published => published?,
+            }
+            continue;
+        };
         if old.phone.is_some()
             && old.id != call.author()
-            && new.member(&old.id).is_some_and(is_replaced)
+            && !is_same_phone(phone(old).as_ref(), phone(new).as_ref())
         {
-            lock_out(app, call, &LoginOwner::staff(&old.id)).await?;
+            lock_out(app, call, &owner).await?;
         }
     }
     Ok(())

@@ -4,17 +4,19 @@ use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::reader::DataKind;
+use crate::http::reader::{DataKind, Reader};
 use crate::http::response::{Json, Reply};
-use crate::rides::itinerary::approach;
+use crate::rides::car::Car;
+use crate::rides::itinerary::other_stops;
 use crate::rides::views::driver_of;
 use api::RouteLine;
 use axum::extract::State;
 use axum::response::IntoResponse;
+use proto::code::Refusal;
 use proto::record::Trip;
 use proto::record::rides::itinerary::Stage;
 use proto::record::rides::trip::StopState;
-use proto::rpc::{GetBooking, GetTrip};
+use proto::rpc::GetRide;
 use proto::{BookingId, Point};
 use roads::Roads;
 
@@ -24,10 +26,12 @@ pub(crate) fn line(app: &App, car: Option<Point>, stops: &[Point]) -> RouteLine 
     let mut points = Vec::from_iter(places.first().copied());
     let mut on_roads = true;
     for leg in places.windows(2) {
-        let find = if car == Some(leg[0]) { Roads::route_of_car } else { Roads::route };
-        let route = app.roads.as_deref().and_then(|roads| find(roads, leg[0], leg[1]).ok());
-        on_roads &= route.is_some();
-        points.extend(route.into_iter().flat_map(|route| route.stops).map(|(_, point)| point));
+        let snap = if car == Some(leg[0]) { Roads::snap_car } else { Roads::snap };
+        let line = app.roads.as_deref().and_then(|roads| {
+            Some(roads.line_between(&snap(roads, leg[0]).ok()?, &roads.snap(leg[1]).ok()?))
+        });
+        on_roads &= line.is_some();
+        points.extend(line.unwrap_or_default());
         points.push(leg[1]);
     }
     points.dedup();
@@ -55,21 +59,41 @@ pub(crate) async fn route(
     call: RequestContext,
     Id(booking): Id<BookingId>,
 ) -> Reply {
-    let booking = app.router.send(GetBooking { booking }, call.context()).await.result?;
-    call.reader().relation(DataKind::Dispatch, booking.rider, driver_of(&booking))?;
-    let (car, stops) = match booking.trip {
+    let read = async |linearizable| {
+        let ride =
+            app.router.send(GetRide { booking, linearizable }, call.context()).await.result?;
+        call.reader().relation(DataKind::Dispatch, ride.0.rider, driver_of(&ride.0))?;
+        Ok::<_, Refusal>(ride)
+    };
+    // A line needs no quorum, but a refusal does: a deposed leader does not know a new driver.
+    let (booking, trip) = match read(false).await {
+        Err(refusal) if !refusal.code.retryable() => read(true).await?,
+        ride => ride?,
+    };
+    let (car, stops) = match trip {
         _ if booking.state.is_over() => (None, Vec::new()),
-        Some(trip) => {
-            let trip = app.router.send(GetTrip { trip }, call.context()).await.result?;
-            let car = approach(&app, call.context(), &trip).await.position(call.reader());
-            (car.map(|car| car.point), remaining_stops(&trip))
-        }
+        Some(trip) => (visible_car(&app, call.reader(), &trip).await, remaining_stops(&trip)),
         None => {
             let places = [&booking.pickup].into_iter().chain(&booking.stops);
             (None, places.chain([&booking.destination]).map(|place| place.point).collect())
         }
     };
-    Ok(Json(line(&app, car, &stops)).into_response())
+    let shown = call.reader().view(|reader| {
+        reader.relation(DataKind::Dispatch, booking.rider, driver_of(&booking))?;
+        Ok(line(&app, car, &stops))
+    });
+    Ok(Json(shown?).into_response())
+}
+
+/// Returns where the car of a trip is, if that is known and the reader may see it.
+async fn visible_car(app: &App, reader: Reader, trip: &Trip) -> Option<Point> {
+    trip.heading()?;
+    let car = Car::new(trip, app.streams.last_position(trip.driver).await?);
+    let others = match car.may_be_hidden_from(reader) {
+        true => other_stops(app, (trip.driver, trip.id)).await,
+        false => None,
+    };
+    Some(car.position(reader, others.as_ref())?.point)
 }
 
 /// Returns the places that a trip has not reached yet.

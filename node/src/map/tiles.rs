@@ -8,7 +8,7 @@ use crate::http::problem::Problem;
 use crate::http::response::Json;
 use crate::http::response::Reply;
 use crate::http::{etag, openapi};
-use crate::net::connections::{ClientAddress, ConnectionPermit};
+use crate::net::connections::ClientAddress;
 use api::{MapBounds, MapInfo, MapShape, MapTile};
 use axum::Router;
 use axum::extract::rejection::PathRejection;
@@ -16,12 +16,12 @@ use axum::extract::{FromRef, Path, Request, State};
 use axum::http::{HeaderValue, header};
 use axum::routing::get;
 use connectors::limiter::Limiter;
+use domain::quota::{FairPool, Permit};
 use governor::Quota;
 use ipnet::IpNet;
 use proto::code::{Code, Refusal};
 use proto::units::Clock;
 use roads::{ClippedFeature, Roads, Tile, ZOOM_MAX};
-use std::net::Ipv4Addr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -30,6 +30,8 @@ use tokio::task::spawn_blocking;
 /// The tiles that one address may request each second, and at once. A wall screen shows 60.
 const TILES_PER_SECOND: NonZeroU32 = NonZeroU32::new(50).expect("it is not zero");
 const TILES_BURST: NonZeroU32 = NonZeroU32::new(500).expect("it is not zero");
+/// Maximum number of requests that wait for their tile. One address gets 192 places, as for three wall screens.
+const WAITING_MAX: usize = 512;
 /// Tiles change only with the road file. After an hour, a client asks with the `ETag`.
 const TILE_CACHE_CONTROL: &str = "public, max-age=3600";
 
@@ -43,6 +45,7 @@ pub(crate) struct Tiles {
     settings: MapSettings,
     addresses: Limiter<ClientAddress>,
     proxies: Vec<IpNet>,
+    waiting: FairPool,
     /// One tile is cut at a time, so that strangers never get more than one core.
     render_permit: Arc<Semaphore>,
 }
@@ -67,6 +70,7 @@ impl Tiles {
                 clock,
             ),
             proxies: config.trusted_proxies.clone(),
+            waiting: FairPool::new(WAITING_MAX),
             render_permit: Arc::new(Semaphore::new(1)),
         })
     }
@@ -77,13 +81,11 @@ impl Tiles {
         routes.route("/v1/map/{z}/{x}/{y}", get(tile)).with_state(self)
     }
 
-    fn admit(&self, request: &Request) -> Result<(), Refusal> {
-        let place = request.extensions().get::<Arc<ConnectionPermit>>();
-        let peer = place.map_or(Ipv4Addr::UNSPECIFIED.into(), |place| place.peer);
-        let forwarded = request.headers().get_all("x-forwarded-for").iter();
-        let forwarded = forwarded.filter_map(|list| list.to_str().ok());
-        let source = ClientAddress::behind_proxies(peer, forwarded, &self.proxies);
-        self.addresses.admit_one(&source, "this address requests too many tiles")
+    fn admit(&self, request: &Request) -> Result<Permit, Refusal> {
+        let address = ClientAddress::of(request.extensions(), request.headers(), &self.proxies);
+        self.addresses.admit_one(&address, "this address requests too many tiles")?;
+        let full = || Refusal::new(Code::Overloaded, "too many requests wait for tiles");
+        self.waiting.try_acquire(address.holder()).ok_or_else(full)
     }
 }
 
@@ -115,7 +117,7 @@ pub(crate) async fn info(State(tiles): State<Arc<Tiles>>) -> Json<MapInfo> {
     Json(MapInfo { bounds, raster_url, credit, credit_url })
 }
 
-access!(tile: public);
+access!(tile: public, sheddable);
 /// Returns a tile of the map.
 ///
 /// Needs no token. Tiles are numbered as on other web maps, and are meant for about 512 pixels. A tile is
@@ -150,9 +152,8 @@ pub(crate) async fn tile(
             format!("z must be 0 to {ZOOM_MAX}, x and y below 2^z"),
         ));
     };
-    tiles.admit(&request)?;
+    let _place = tiles.admit(&request)?;
     let headers = request.into_parts().0.headers;
-    // Each connection waits with one request, and the timeout of requests ends the wait.
     let turn = Arc::clone(&tiles.render_permit).acquire_owned().await;
     let cut = spawn_blocking(move || {
         let _turn = turn;

@@ -21,7 +21,7 @@ const STORED_BYTES_MAX: u64 = 64 << 20;
 const AGE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The cache of the index in memory, in bytes. It is small, because most explanations are never
 /// read.
-pub(crate) const CACHE_BYTES: u64 = 8 << 20;
+pub(crate) const CACHE_BYTES: u64 = 2 << 20;
 /// Maximum number of explanations that wait to be written. At 3 KB each, they take 6 MB.
 const QUEUED_WRITES_MAX: usize = 2_048;
 /// The time between two writes.

@@ -19,6 +19,7 @@ use domain::policy::tenants::Tenants;
 use domain::policy::zone::{QueueZone, QueueZones};
 use proto::code::Refusal;
 use proto::record::matching::queue;
+use proto::record::people::party::Party;
 use proto::rpc::GetQueue;
 use proto::{Code, DriverId, ZoneId, record};
 use serde_json::Map;
@@ -169,7 +170,9 @@ pub(crate) async fn place(
             app.router.send(GetQueue { zone: zone.id() }, call.context()).await;
         let view = result.map(|queue| driver_position(zone, &queue, driver)).transpose();
         if let Some(result) = view {
-            return call.respond(StatusCode::OK, Served { result, by, hops }, |_, place| Ok(place));
+            return call.respond(StatusCode::OK, Served { result, by, hops }, |reader, place| {
+                reader.require_owner(DataKind::Dispatch, Party::Driver(driver)).map(|()| place)
+            });
         }
     }
     Err(Refusal::from(Code::NotQueued).into())

@@ -7,6 +7,7 @@
 //!
 //! A token protects only its holder's share of the connections, so there is always one to evict.
 
+use super::coalescing::CoalescingSwitch;
 use axum::http::{Extensions, HeaderMap};
 use domain::quota::{FairPool, Holder, Permit, Shares};
 use ipnet::IpNet;
@@ -25,6 +26,8 @@ const PROTECTED_PER_PARTY_MAX: usize = 32;
 const PROTECTED_PER_PARTY_MIN: usize = 3;
 /// One in this many connections is never protected, so that a new client can show their token.
 const UNPROTECTED_DIVISOR: usize = 32;
+/// A listener is crowded if tokens protect all but one in this many of its connections.
+const CROWDED_DIVISOR: usize = 8;
 
 /// Where a client comes from: an IPv4 address, or the /64 of an IPv6 address, because a single
 /// phone or home has all of that.
@@ -133,6 +136,7 @@ pub(crate) struct ConnectionPermit {
     number: u64,
     /// The other end of the connection.
     pub(crate) peer: IpAddr,
+    pub(crate) coalescing: CoalescingSwitch,
 }
 
 impl Connections {
@@ -158,11 +162,26 @@ impl Connections {
         table.next += 1;
         let (ends, replaced) = oneshot::channel();
         table.update_unauthenticated(peer.into(), |own| own.insert(number, ends));
-        (ConnectionPermit { connections: Arc::clone(self), number, peer }, replaced)
+        (
+            ConnectionPermit {
+                connections: Arc::clone(self),
+                number,
+                peer,
+                coalescing: CoalescingSwitch::default(),
+            },
+            replaced,
+        )
     }
 }
 
 impl ConnectionPermit {
+    /// Returns true if few further connections can be protected, as after the phones of a dead node have
+    /// arrived. Strangers cannot cause that.
+    pub(crate) fn is_listener_crowded(&self) -> bool {
+        let Connections { max, table, .. } = &*self.connections;
+        table.lock().authenticated.len() > max - max / CROWDED_DIVISOR
+    }
+
     /// Records that the client has shown a valid token, so that no new connection replaces this
     /// one. Does nothing if the holder has reached their share.
     pub(crate) fn mark_authenticated(&self, holder: Holder) {

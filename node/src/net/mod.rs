@@ -1,6 +1,7 @@
 //! The network as a trait: connect and listen. A real node uses TCP, and a simulation uses its own
 //! streams. Nothing else in this crate names a socket type.
 
+pub(crate) mod coalescing;
 pub(crate) mod connections;
 pub mod tls;
 
@@ -15,7 +16,7 @@ use tokio::net::{TcpSocket, TcpStream};
 /// Maximum number of connections that the operating system keeps until they are accepted. After a
 /// node was killed, all its phones connect to the other nodes within a second. Connections beyond
 /// this limit are delayed by seconds. Linux lowers it to `net.core.somaxconn`, 4,096 by default.
-const BACKLOG: u32 = 4_096;
+const BACKLOG: u32 = 65_535;
 
 /// Opens streams and listeners.
 pub trait Net: Send + Sync + fmt::Debug + 'static {

@@ -6,19 +6,21 @@
 //! # Not done
 //!
 //! The mails of a partition follow one another. One that the server never takes delays the others
-//! by some 20 minutes, or by days if the node sends no mail of another partition meanwhile.
+//! by some 20 minutes, or by days if the node sends no mail of another partition meanwhile. While other
+//! mails flow, each holder can cause that once a day, and again after each of their mails that was taken.
 
 use super::{KILL_SWITCH, Notifier, OutgoingNotification};
 use crate::http::problem;
 use actors::refusal;
 use connectors::events::{ConfiguredSink, MAIL, Sink, SinkError, Start};
-use connectors::notifications::{Service, SmtpError};
+use connectors::notifications::{Budget, Service, SmtpError};
 use domain::notifications::{Medium, sources};
+use domain::quota::Holder;
 use ledger::{BoxFuture, Cursor, Ledger as _};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::record::events::event::Event;
-use proto::{EventId, GroupId, MonoMs, codec};
+use proto::{EventId, GroupId, MonoMs, Scope, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +34,8 @@ const BACKOFF_MAX_MS: u64 = 60_000;
 /// How long a mail waits for a server that takes others, in milliseconds. Some servers refuse the
 /// first mail of a sender for some minutes.
 const WAIT_MAX_MS: u64 = 15 * 60_000;
+/// For how long the failing mails of a holder who has used up that wait get no further one, in milliseconds.
+const NO_WAIT_MS: u64 = 24 * 60 * 60_000;
 /// The status of a mail without a response: a local error of the server (RFC 5321).
 const NO_RESPONSE: u16 = 451;
 
@@ -67,10 +71,18 @@ impl Receipts {
         {
             let sent = notifier.channels.receipt(&key, &notification).await;
             let now = notifier.clock.mono();
+            let holders = MailHolders {
+                recipient: if let Budget::Rides(party) = notification.budget {
+                    Some(Holder::person(party))
+                } else {
+                    None
+                },
+                tenant: notification.tenant.as_deref().map(|name| Holder::named(Scope::All, name)),
+            };
             match sent {
-                Ok(()) => self.waiting.lock().on_accepted(event, now),
+                Ok(()) => self.waiting.lock().on_accepted(event, holders, now),
                 Err(smtp_error) => {
-                    return Err(self.waiting.lock().classify(event, smtp_error, now));
+                    return Err(self.waiting.lock().classify(event, holders, smtp_error, now));
                 }
             }
         }
@@ -134,6 +146,14 @@ fn read_error(refusal: Refusal) -> SinkError {
     }
 }
 
+/// Whom it counts against if a mail delays those behind it: the recipient if their mailbox is the cause, or else the
+/// tenant, which may have a server of its own.
+#[derive(Debug, Clone, Copy, Default)]
+struct MailHolders {
+    recipient: Option<Holder>,
+    tenant: Option<Holder>,
+}
+
 /// The mails that the server has not taken. They tell a server that is down from one that does not
 /// want a single mail.
 #[derive(Debug, Default)]
@@ -142,27 +162,53 @@ struct DeferredMails {
     since: BTreeMap<GroupId, (EventId, MonoMs)>,
     /// When the server last took a mail.
     last_accepted_at: Option<MonoMs>,
+    /// When a holder's mail was given up after the full wait. Each partition adds at most 96 a day.
+    given_up_at: BTreeMap<Holder, MonoMs>,
 }
 
 impl DeferredMails {
-    fn on_accepted(&mut self, event: EventId, now: MonoMs) {
+    fn on_accepted(&mut self, event: EventId, holders: MailHolders, now: MonoMs) {
+        for holder in holders.recipient.iter().chain(&holders.tenant) {
+            self.given_up_at.remove(holder);
+        }
         self.since.remove(&event.partition);
         self.last_accepted_at = Some(now);
     }
 
     /// Returns whether a mail must wait for the server, or is refused. The sender gives up a mail
     /// that is refused several times.
-    fn classify(&mut self, event: EventId, smtp_error: SmtpError, now: MonoMs) -> SinkError {
+    fn classify(
+        &mut self,
+        event: EventId,
+        holders: MailHolders,
+        smtp_error: SmtpError,
+        now: MonoMs,
+    ) -> SinkError {
         let first = self.since.entry(event.partition).or_insert((event, now));
         if first.0 != event {
             *first = (event, now);
         }
         let since = first.1;
         let takes_others = self.last_accepted_at.is_some_and(|at| at > since);
+        // In an outage of all servers, every mail waits.
+        let is_mail_flowing = self.last_accepted_at.is_some_and(|at| now.since(at) < WAIT_MAX_MS);
+        let holder = if matches!(smtp_error.0, Some(450..=452)) {
+            holders.recipient
+        } else {
+            holders.tenant
+        };
+        self.given_up_at.retain(|_, at| now.since(*at) < NO_WAIT_MS);
         match smtp_error.0 {
             // 530 to 538 refuse the login of the nodes, and not the mail.
             Some(status @ (500..=529 | 539..)) => SinkError::Rejected(status),
+            status
+                if is_mail_flowing
+                    && holder.is_some_and(|it| self.given_up_at.contains_key(&it)) =>
+            {
+                SinkError::Rejected(status.unwrap_or(NO_RESPONSE))
+            }
             status if takes_others && now.since(since) >= WAIT_MAX_MS => {
+                self.given_up_at.extend(holder.map(|it| (it, now)));
                 SinkError::Rejected(status.unwrap_or(NO_RESPONSE))
             }
             Some(_) | None => SinkError::Failed(smtp_error.to_string()),
@@ -188,7 +234,12 @@ mod tests {
         status: Option<u16>,
         m: u64,
     ) -> Option<u16> {
-        match waiting.classify(event, SmtpError(status), MonoMs(m * MINUTE_MS)) {
+        match waiting.classify(
+            event,
+            MailHolders::default(),
+            SmtpError(status),
+            MonoMs(m * MINUTE_MS),
+        ) {
             SinkError::Rejected(status) => Some(status),
             SinkError::Failed(_) => None,
         }
@@ -197,7 +248,7 @@ mod tests {
     #[test]
     fn a_mail_waits_for_a_server_that_is_down_and_for_a_password() {
         let mut waiting = DeferredMails::default();
-        waiting.on_accepted(event(1, 1), MonoMs(0));
+        waiting.on_accepted(event(1, 1), MailHolders::default(), MonoMs(0));
         for minute in 1..3 * 24 * 60 {
             for status in [None, Some(421), Some(451), Some(535)] {
                 assert_eq!(refused(&mut waiting, event(1, 2), status, minute), None);
@@ -210,11 +261,35 @@ mod tests {
     fn a_mail_that_the_server_never_takes_gives_way_to_others() {
         let mut waiting = DeferredMails::default();
         assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 1), None);
-        waiting.on_accepted(event(2, 9), MonoMs(2 * MINUTE_MS));
+        waiting.on_accepted(event(2, 9), MailHolders::default(), MonoMs(2 * MINUTE_MS));
         assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 15), None, "it may be early");
         assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 16), Some(450));
         assert_eq!(refused(&mut waiting, event(1, 2), None, 17), Some(451));
         assert_eq!(refused(&mut waiting, event(1, 3), None, 18), None, "the next one waits too");
+    }
+
+    #[test]
+    fn a_mailbox_or_a_tenant_delays_the_mails_of_others_only_once() {
+        let of = |name| {
+            let holder = Some(Holder::named(Scope::All, name));
+            MailHolders { recipient: holder, tenant: holder }
+        };
+        for status in [Some(450), None] {
+            let mut mails = DeferredMails::default();
+            mails.on_accepted(event(2, 1), of("ada"), MonoMs(1));
+            let waits = |mails: &mut DeferredMails, index, name, ms| {
+                let error =
+                    mails.classify(event(1, index), of(name), SmtpError(status), MonoMs(ms));
+                matches!(error, SinkError::Failed(_))
+            };
+            assert!(waits(&mut mails, 1, "eve", 0) && !waits(&mut mails, 1, "eve", WAIT_MAX_MS));
+            assert!(
+                !waits(&mut mails, 2, "eve", WAIT_MAX_MS)
+                    && waits(&mut mails, 3, "ada", WAIT_MAX_MS)
+            );
+            mails.on_accepted(event(1, 4), of("eve"), MonoMs(WAIT_MAX_MS));
+            assert!(waits(&mut mails, 5, "eve", WAIT_MAX_MS));
+        }
     }
 
     #[test]

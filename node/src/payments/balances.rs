@@ -3,9 +3,9 @@
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
-use crate::http::fields::Field;
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
+use crate::http::reader::DataKind;
 use crate::http::response::{Json, Reply};
 use crate::payments::charges::require_idempotency_key;
 use crate::payments::{validate, views};
@@ -58,7 +58,7 @@ pub(crate) async fn accounts(State(app): State<App>, call: RequestContext) -> Re
             }
         }
     }
-    Ok(Json(accounts).into_response())
+    Ok(Json(call.reader().show_to_office(DataKind::Accounts, accounts)?).into_response())
 }
 
 access!(adjust: SUPPORT | ACCOUNTANT, Driver);
@@ -88,9 +88,6 @@ pub(crate) async fn adjust(
 ) -> Reply {
     let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
     let (change, reason) = validate::adjustment(sent.value)?;
-    if let BalanceChange::Post { .. } = change {
-        call.require_write(Field::PostedAmount)?;
-    }
     review_payment(&app, &call, driver, change).await?;
     let signature = Signature { by: call.author().to_owned(), reason };
     let command = Command::AdjustBalance { driver, change, signature };

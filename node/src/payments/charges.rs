@@ -17,7 +17,7 @@ use proto::record::command::Idempotency;
 use proto::record::payments::{Method, PaymentState};
 use proto::record::{Booking, BookingState, Trip};
 use proto::rpc::{
-    GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash, RefundPayment, WriteOff,
+    GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash, RefundPayment, Rpc, WriteOff,
 };
 use proto::{Code, PaymentId};
 use std::collections::BTreeSet;
@@ -25,6 +25,17 @@ use std::collections::BTreeSet;
 /// How long a request waits that needs a payment service, in milliseconds. The payment's owner
 /// responds after 8 s, even without a response of the service.
 pub(crate) const PROVIDER_TIMEOUT_MS: u32 = 9_000;
+
+/// Sends a request for which the payment's owner may call the payment service. It counts against the caller's quota
+/// of such calls, and waits long enough for one.
+async fn send_to_provider<A: Rpc>(
+    app: &App,
+    call: &RequestContext,
+    request: A,
+) -> Result<Served<A::Response>, Problem> {
+    app.rate_limits.admit_provider_call(call)?;
+    Ok(app.router.send(request, call.context().within_ms(PROVIDER_TIMEOUT_MS)).await)
+}
 
 /// Returns the key of a request that moves money.
 pub(crate) fn require_idempotency_key(
@@ -82,10 +93,8 @@ pub(crate) async fn pay(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    app.rate_limits.admit_provider_call(&call)?;
     let request = PayAgain { payment, rider: call.rider()?, idempotency: call.idempotency(&sent) };
-    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
-    call.respond(StatusCode::OK, app.router.send(request, context).await, views::payment)
+    call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)
 }
 
 access!(look_up: RIDER | GATEWAY | SUPPORT | ACCOUNTANT, Payment);
@@ -107,16 +116,14 @@ pub(crate) async fn look_up(
     Id(payment): Id<PaymentId>,
 ) -> Reply {
     read(&app, &call, payment).await.value()?;
-    app.rate_limits.admit_provider_call(&call)?;
-    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
     let request = LookUpPayment { payment, audit: call.has_role(STAFF) };
-    call.respond(StatusCode::OK, app.router.send(request, context).await, views::payment)
+    call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)
 }
 
 access!(refund: SUPPORT, Payment);
 /// Refunds a payment, or a part of it.
 ///
-/// For operators. The `Idempotency-Key` is required. A payment can be refunded for 120 days. The refund
+/// The `Idempotency-Key` is required. A payment can be refunded for 120 days. The refund
 /// of a ride in cash or on account is only recorded: you give the money back, or leave it off the
 /// invoice. The driver keeps the earnings, unless you also post a `DEBIT` for them.
 #[utoipa::path(
@@ -140,16 +147,14 @@ pub(crate) async fn refund(
         %payment, amount_minor = minor, reason, author = call.author(),
         "audit: refund requested by staff"
     );
-    app.rate_limits.admit_provider_call(&call)?;
     let request = RefundPayment { payment, minor, idempotency };
-    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
-    call.respond(StatusCode::CREATED, app.router.send(request, context).await, views::refund)
+    call.respond(StatusCode::CREATED, send_to_provider(&app, &call, request).await?, views::refund)
 }
 
 access!(write_off: SUPPORT | ACCOUNTANT, Payment);
 /// Gives up an unpaid amount.
 ///
-/// For operators. The rider can book again, and the card will not be charged any more.
+/// The rider can book again, and the card will not be charged any more.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/write-off",
@@ -164,10 +169,8 @@ pub(crate) async fn write_off(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    app.rate_limits.admit_provider_call(&call)?;
     let request = WriteOff { payment, idempotency: call.idempotency(&sent) };
-    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
-    call.respond(StatusCode::OK, app.router.send(request, context).await, views::payment)
+    call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)
 }
 
 access!(record_cash: SUPPORT | ACCOUNTANT, Payment);
@@ -190,20 +193,19 @@ pub(crate) async fn record_cash(
     sent: JsonBody<Empty>,
 ) -> Reply {
     let request = RecordCash { payment, idempotency: call.idempotency(&sent) };
-    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
-    call.respond(StatusCode::OK, app.router.send(request, context).await, views::payment)
+    call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)
 }
 
 /// Returns the current status of a trip's payment, and what was refunded of it. `None` if the
 /// cluster does not charge the rider, or if the payment can't be read now.
 pub(crate) async fn status_of(
     app: &App,
-    call: &RequestContext,
+    context: actors::deps::Context,
     trip: Option<&Trip>,
 ) -> Option<(PaymentStatus, u64)> {
     let payment = PaymentId::of(trip.filter(|trip| is_charged(trip))?.id);
     let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
-    let found = app.router.send(request, call.context()).await.result.ok()?;
+    let found = app.router.send(request, context).await.result.ok()?;
     let PaymentReply { payment, refunds, .. } = found.first()?;
     let status = views::payment_status(payment.state);
     Some((status, refunds.map_or(0, |refunds| refunds.refunded_minor)))

@@ -101,7 +101,7 @@ pub(crate) async fn read(
     Id(trip): Id<TripId>,
 ) -> Reply {
     let (booker, split) = find(&app, &call, trip).await?;
-    Ok(Json(views::split(call.reader(), booker, &split)?).into_response())
+    Ok(Json(call.reader().view(|reader| views::split(reader, booker, &split))?).into_response())
 }
 
 access!(pay: RIDER | GATEWAY, Trip);

@@ -4,7 +4,6 @@ use crate::App;
 use crate::http::access::{GATEWAY, STAFF, access};
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
-use crate::http::fields::Field;
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
@@ -47,9 +46,6 @@ pub(crate) async fn register_rider(
 ) -> Reply {
     sent.exclude_from_digest("pin");
     app.cluster_info.check_disk_space()?;
-    if sent.value.account {
-        call.require_write(Field::Account)?;
-    }
     let idempotency = call.idempotency(&sent);
     let NewPerson { external_id, name, profile } = validate::rider(sent.value)?;
     let home = registration_scope(&app, &call)?;
@@ -135,12 +131,6 @@ pub(crate) async fn change_rider(
     mut sent: JsonBody<RiderChanges>,
 ) -> Reply {
     sent.exclude_from_digest("pin");
-    if sent.value.account.is_some() {
-        call.require_write(Field::Account)?;
-    }
-    if sent.value.tier.is_some() {
-        call.require_write(Field::Tier)?;
-    }
     let idempotency = call.idempotency(&sent);
     let mut changes = validate::rider_changes(sent.value)?;
     check_phone_change(&app, &call, Party::Rider(rider), &mut changes.phone).await?;
@@ -176,7 +166,6 @@ pub(crate) async fn change_driver(
     // A gateway that names the driver forwards a request of their phone.
     let by = if call.has_role(GATEWAY) { Initiator::System } else { Initiator::Driver };
     if let Some(city) = sent.value.city_id {
-        call.require_write(Field::City)?;
         check_city_exists(&app, driver, CityId(city))?;
     }
     let idempotency = call.idempotency(&sent);
@@ -297,7 +286,6 @@ pub(crate) async fn register_driver(
     check_city_exists(&app, driver, city)?;
     let mut kyc = None;
     if kyc_verified {
-        call.require_write(Field::KycVerified)?;
         let until = app.clock.wall().plus_ms(Kyc::DEFAULT_VALIDITY_MS);
         kyc = Some(Kyc { until, by: call.author().to_owned() });
     }

@@ -146,7 +146,7 @@ pub(crate) async fn nearby(
     let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope };
     let mut nearby = app.router.nearby(wanted).await?;
     nearby.partial |= app.cluster_info.ready().is_err();
-    Ok(Json(view(call.reader(), nearby)?).into_response())
+    Ok(Json(call.reader().view(|reader| view(reader, nearby))?).into_response())
 }
 
 fn view(reader: Reader, nearby: NearbyResult) -> Result<api::Nearby, Refusal> {

@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use proto::NodeId;
 pub use proto::record::positions::cell::PingResult;
 use proto::record::positions::cell::{Ping, PingCounts};
+use proto::units::Clock;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -37,6 +38,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Receives positions from all sources.
 pub struct Ingest {
     me: NodeId,
+    membership: Membership,
+    clock: Arc<dyn Clock>,
     router: Arc<NodeRouter>,
     runtime: Arc<OnceLock<Runtime>>,
     metrics: Arc<Metrics>,
@@ -55,6 +58,7 @@ struct Outboxes {
 impl Ingest {
     /// Creates the intake. Until `runtime` is set, pings for this node's own cells are refused.
     pub fn new(
+        clock: Arc<dyn Clock>,
         router: Arc<NodeRouter>,
         membership: &Membership,
         runtime: Arc<OnceLock<Runtime>>,
@@ -63,7 +67,16 @@ impl Ingest {
     ) -> Arc<Self> {
         let me = membership.view().me();
         let outboxes = Mutex::default();
-        Arc::new(Self { me, router, runtime, metrics, monitor, outboxes })
+        Arc::new(Self {
+            me,
+            membership: membership.clone(),
+            clock,
+            router,
+            runtime,
+            metrics,
+            monitor,
+            outboxes,
+        })
     }
 
     /// Returns a writer for a client that sends many pings.
@@ -122,7 +135,11 @@ impl Ingest {
         let Outboxes { by_node, senders } = &mut *outboxes;
         let outbox = by_node.entry(node).or_insert_with(|| {
             let outbox = Outbox::new(node, Arc::clone(&self.metrics));
-            let sending = Arc::clone(&outbox).send_all(Arc::clone(&self.router));
+            let sending = Arc::clone(&outbox).send_all(
+                Arc::clone(&self.router),
+                self.membership.clone(),
+                Arc::clone(&self.clock),
+            );
             senders.spawn(self.monitor.must_run("positions for other nodes", sending));
             outbox
         });

@@ -8,6 +8,7 @@ use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::DataKind;
 use crate::http::response::{Json, Reply};
 use crate::payments::views::zone_name;
 use actors::deps::Context;
@@ -280,7 +281,7 @@ pub(crate) async fn rows(
         rows: lines.into_iter().map(view).collect::<Result<_, _>>()?,
         next_cursor: next.map(|Position { at, booking }| format!("{}.{booking}", at.0)),
     };
-    Ok(Json(page).into_response())
+    Ok(Json(call.reader().show_to_office(DataKind::Accounts, page)?).into_response())
 }
 
 /// What the rows of one total have in common.
@@ -381,5 +382,5 @@ pub(crate) async fn totals(
         time_zone: report.time_zone.clone(),
         totals: totals.collect::<Result<_, _>>()?,
     };
-    Ok(Json(totals).into_response())
+    Ok(Json(call.reader().show_to_office(DataKind::Accounts, totals)?).into_response())
 }

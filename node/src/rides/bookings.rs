@@ -83,11 +83,6 @@ pub(crate) async fn create(
 ) -> Reply {
     let rider = call.rider()?;
     let idempotency = call.idempotency(&sent);
-    desk::check_field_access(
-        &call,
-        sent.value.by_staff || sent.value.agreed_minor.is_some(),
-        sent.value.tip_minor.is_some(),
-    )?;
     let mut valid = validate::new_booking(sent.value, || app.rng.pin())?;
     if let Proof::SmsWebhook(_) = call.proof() {
         valid.details.desk.get_or_insert_default().by_sms = Some(true);

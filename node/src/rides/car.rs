@@ -8,7 +8,7 @@ use domain::geo::{BLUR_MAX_M, blur_position, distance_m};
 use proto::record::rides::itinerary::Company;
 use proto::record::{Trip, TripState};
 use proto::rpc::LastPosition;
-use proto::{DriverId, Point, RiderId, TripId};
+use proto::{Point, RiderId};
 
 /// A rider can see a car with their own eyes from this distance, in metres.
 const IN_SIGHT_M: u32 = 100;
@@ -20,7 +20,6 @@ const HIDDEN_RADIUS_M: u32 = BLUR_MAX_M + 50;
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Car {
     position: LastPosition,
-    trip: TripId,
     rider: RiderId,
     /// The pickup, while the car may serve other riders on its way there.
     shared_way_to: Option<Point>,
@@ -54,13 +53,12 @@ impl Car {
     pub(crate) fn new(trip: &Trip, position: LastPosition) -> Self {
         let is_shared = trip.state == TripState::Assigned && may_serve_others(trip);
         let shared_way_to = is_shared.then_some(trip.pickup.point);
-        Self { position, trip: trip.id, rider: trip.rider, shared_way_to }
+        Self { position, rider: trip.rider, shared_way_to }
     }
 
-    /// Returns the driver and the trip, if [`Self::position`] needs their other stops for this reader.
-    pub(crate) fn itinerary_to_read(&self, reader: Reader) -> Option<(DriverId, TripId)> {
-        (self.shared_way_to.is_some() && reader.follows(self.rider))
-            .then_some((self.position.driver, self.trip))
+    /// Returns true if [`Self::position`] needs the other stops for this reader.
+    pub(crate) fn may_be_hidden_from(&self, reader: Reader) -> bool {
+        self.shared_way_to.is_some() && reader.follows(self.rider)
     }
 
     /// Returns the position, if the reader may see it. Unknown other stops hide a car that may have some.

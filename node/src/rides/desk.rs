@@ -4,7 +4,6 @@
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
-use crate::http::fields::Field;
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::reader::DataKind;
@@ -48,7 +47,6 @@ pub(crate) async fn change(
 ) -> Reply {
     let rider = call.rider_or_staff()?;
     let BookingChanges { agreed_minor, tip_minor, .. } = sent.value;
-    check_field_access(&call, agreed_minor.is_some(), tip_minor.is_some())?;
     let idempotency = call.idempotency(&sent);
     let changes = Box::new(validate::changes(sent.value)?);
     let command = Command::ChangeBooking { booking, rider, changes };
@@ -61,21 +59,6 @@ pub(crate) async fn change(
     call.respond(StatusCode::OK, served, |reader, it| {
         Ok(views::with_time_zone(&app, views::booking(reader, it)?))
     })
-}
-
-/// Checks whether the caller may send fields that are for staff, and a tip, which is the rider's money.
-pub(super) fn check_field_access(
-    call: &RequestContext,
-    for_staff: bool,
-    tip: bool,
-) -> Result<(), Problem> {
-    if for_staff {
-        call.require_write(Field::DeskTerms)?;
-    }
-    if tip {
-        call.require_write(Field::Tip)?;
-    }
-    Ok(())
 }
 
 /// Returns a quote with an agreed price and a tip, or names the one that is above its limit.

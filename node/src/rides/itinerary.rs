@@ -45,8 +45,11 @@ impl DriverTrips {
         Self::of(app, context, app.router.send(GetDriver { driver }, context).await.result?).await
     }
 
-    /// Reads the trips and the position of a driver.
+    /// Reads the trips of a driver, and their position if they have any.
     pub(crate) async fn of(app: &App, context: Context, driver: Driver) -> Result<Self, Refusal> {
+        if driver.accepted().next().is_none() {
+            return Ok(Self { driver, trips: Vec::new(), car: None });
+        }
         let trips = try_join_all(driver.accepted().map(|job| trip_of(app, context, job)));
         let (trips, car) = tokio::join!(trips, app.streams.last_position(driver.id));
         let trips = trips?.into_iter().flatten().collect();
@@ -75,15 +78,15 @@ impl DriverTrips {
     /// Returns the same, and the stops of an offer among them.
     fn itinerary_with_offer(&self, app: &App, offer: Option<OfferId>) -> Itinerary {
         let book = app.documents.current().policy.load();
-        let mut car = self.car.map(|car| (car.point, 0));
+        let mut car = self.car.map(|car| (car.point, 0_u64));
         let mut eta_sec = |to: Point| {
             let (from, leaves_ms) = car?;
             let eta = app.eta.of(self.driver.city);
             let arrives_ms: u64 = match leaves_ms {
                 0 => eta.to_one(&book, &[from], to)[0],
-                _ => leaves_ms + eta.drive(&book, from, to).ms,
+                _ => leaves_ms.saturating_add(eta.between_stops(&book, from, to)),
             };
-            car = Some((to, arrives_ms + u64::from(book.stop_ms)));
+            car = Some((to, arrives_ms.saturating_add(book.stop_ms.into())));
             u32::try_from(arrives_ms.div_ceil(1_000)).ok()
         };
         let mut stops = Vec::new();
@@ -170,8 +173,8 @@ pub(crate) async fn itinerary(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    Ok(Json(DriverTrips::read(&app, call.context(), driver).await?.itinerary(&app, call.reader())?)
-        .into_response())
+    let trips = DriverTrips::read(&app, call.context(), driver).await?;
+    Ok(Json(call.reader().view(|reader| trips.itinerary(&app, reader))?).into_response())
 }
 
 /// Adds what accepting would mean to the offer for a driver who has trips. The offer stays as it is if they can't be
@@ -179,10 +182,10 @@ pub(crate) async fn itinerary(
 pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::Offer) {
     let read =
         DriverTrips::read(app, context.within_ms(OFFER_DETAILS_TIMEOUT_MS), offer.driver_id).await;
-    let Some(workload) = read.ok().filter(|it| !it.trips.is_empty()) else { return };
+    let Some(trips) = read.ok().filter(|it| !it.trips.is_empty()) else { return };
     let (with, without) = (
-        workload.itinerary_with_offer(app, Some(offer.offer_id)),
-        workload.itinerary_with_offer(app, None),
+        trips.itinerary_with_offer(app, Some(offer.offer_id)),
+        trips.itinerary_with_offer(app, None),
     );
     let ends = |itinerary: &Itinerary| itinerary.stops.last().map_or(Some(0), |last| last.eta_sec);
     offer.adds_sec =
@@ -208,15 +211,15 @@ pub(crate) async fn after_step(
 pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approach {
     let Some(to) = trip.heading() else { return Approach::default() };
     if may_serve_others(trip)
-        && let Ok(workload) = Box::pin(DriverTrips::read(
+        && let Ok(trips) = Box::pin(DriverTrips::read(
             app,
             context.within_ms(OFFER_DETAILS_TIMEOUT_MS),
             trip.driver,
         ))
         .await
-        && let Some((others, eta_sec)) = workload.way_to(app, trip.id)
+        && let Some((others, eta_sec)) = trips.way_to(app, trip.id)
     {
-        let car = workload.car.map(|position| Car::new(trip, position));
+        let car = trips.car.map(|position| Car::new(trip, position));
         return Approach { car, eta_sec, others: Some(others) };
     }
     let car = app.streams.last_position(trip.driver).await;

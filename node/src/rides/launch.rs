@@ -31,6 +31,7 @@ use domain::rides::rider;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, join_all};
 use proto::code::{Code, Refusal};
+use proto::record::people::party::Party;
 use proto::record::people::party::is_banned;
 use proto::record::pricing::fare::ONE_BP;
 use proto::record::rides::booking::{Need, Terms};
@@ -114,7 +115,7 @@ pub(crate) async fn launch(
         )
     });
     let city = city.map(|city| city_view(&book, city)).ok_or(Refusal::from(Code::NotServed));
-    Ok(Json(Launch {
+    let launch = Launch {
         city: city.map_err(error_view).into(),
         can_book: can_book.map_err(|refusal| error_view(refusal.clone())).into(),
         current: current.map_err(error_view).into(),
@@ -123,8 +124,8 @@ pub(crate) async fn launch(
         cars: cars.map_err(error_view).into(),
         places: places.map_err(error_view).into(),
         flags: LaunchFlags::Ok(flags::evaluate_all(book.flags(), &subject, Some(id.to_raw()))),
-    })
-    .into_response())
+    };
+    Ok(Json(call.reader().show_to_owner(Party::Rider(id), launch)?).into_response())
 }
 
 /// Limits the time for a part.

@@ -5,6 +5,7 @@ pub(crate) mod session_refresh;
 
 use actors::deps::Sockets;
 use futures_util::future::BoxFuture;
+use ledger::Pace;
 use parking_lot::Mutex;
 use proto::rpc::{Push, Session};
 use proto::{DriverId, NodeId, OfferId, WallMs};
@@ -26,6 +27,7 @@ pub struct SocketRegistry {
     open: Mutex<BTreeMap<u64, SocketEntry>>,
     last_id: AtomicU64,
     dropped: AtomicU64,
+    pace: Pace,
 }
 
 /// One open socket, as the registry stores it.
@@ -33,10 +35,11 @@ pub struct SocketRegistry {
 struct SocketEntry {
     driver: DriverId,
     session: Session,
-    queue: mpsc::Sender<QueuedPush>,
+    queue: mpsc::Sender<Box<QueuedPush>>,
 }
 
-/// A waiting message. `written` is notified when the message has been written.
+/// A waiting message. `written` is notified when the message has been written. It is queued in a
+/// box, because even an empty channel has room for 32 values.
 #[derive(Debug)]
 struct QueuedPush {
     push: Push,
@@ -47,7 +50,7 @@ struct QueuedPush {
 /// was written.
 #[derive(Debug)]
 pub struct Queue {
-    waiting: mpsc::Receiver<QueuedPush>,
+    waiting: mpsc::Receiver<Box<QueuedPush>>,
     /// Notified when the message that was taken last has been written.
     writing: Option<oneshot::Sender<()>>,
     ended_offers: VecDeque<OfferId>,
@@ -61,7 +64,7 @@ impl Queue {
             let _nobody_waits = written.send(());
         }
         loop {
-            let QueuedPush { push, written } = self.waiting.recv().await?;
+            let QueuedPush { push, written } = *self.waiting.recv().await?;
             match &push {
                 // The end of this offer arrived first. Dropping `written` also notifies the sender.
                 Push::Offer(offer) if self.ended_offers.contains(&offer.id) => continue,
@@ -90,6 +93,10 @@ pub struct Connection {
 }
 
 impl SocketRegistry {
+    /// Creates a registry that reports its number of sockets to the node's pace.
+    pub fn new(pace: Pace) -> Self {
+        Self { pace, ..Self::default() }
+    }
     /// Adds a driver's socket, opened at `epoch`. `node` is the id of this node.
     pub fn open(self: &Arc<Self>, driver: DriverId, node: NodeId, epoch: WallMs) -> Connection {
         let (sender, waiting) = mpsc::channel(QUEUE_MAX);
@@ -97,6 +104,7 @@ impl SocketRegistry {
         let connection = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let session = Session { epoch: epoch.0, node, connection };
         self.open.lock().insert(connection, SocketEntry { driver, session, queue: sender });
+        self.pace.set_open_sockets(self.count());
         Connection { session, queue, registry: Arc::clone(self) }
     }
     /// Returns the drivers and sessions of all open sockets, in the order of their numbers.
@@ -122,7 +130,7 @@ impl SocketRegistry {
         let table = self.open.lock();
         // The sender may address a socket that this node had before its last restart.
         let open = table.get(&session.connection).filter(|open| open.session == session);
-        let sent = open.is_some_and(|open| open.queue.try_send(waiting).is_ok());
+        let sent = open.is_some_and(|open| open.queue.try_send(Box::new(waiting)).is_ok());
         drop(table);
         if !sent {
             self.dropped.fetch_add(1, Ordering::Relaxed);
@@ -154,6 +162,7 @@ impl Sockets for SocketRegistry {
 impl Drop for Connection {
     fn drop(&mut self) {
         self.registry.open.lock().remove(&self.session.connection);
+        self.registry.pace.set_open_sockets(self.registry.count());
     }
 }
 

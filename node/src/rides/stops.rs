@@ -10,8 +10,7 @@ use crate::pricing::quotes;
 use crate::pricing::seal::RidePlan;
 use crate::rides::trips::respond;
 use axum::extract::State;
-use domain::pricing::fare;
-use domain::rides::trip::route;
+use domain::pricing::fare::{self, repricing};
 use proto::code::Refusal;
 use proto::record::command::{NewRoute, TripStep};
 use proto::record::pricing::fare::Quote;
@@ -103,7 +102,7 @@ async fn estimate(
         &RidePlan { stops, ..RidePlan::direct(ahead.pickup, here) },
     );
     let ahead = quotes::estimate_drive(app, &book, city, &RidePlan { pickup: here, ..ahead });
-    let (driven_m, driven_s) = fare::so_far(trip, app.clock.wall());
+    let (driven_m, driven_s) = fare::distance_and_time_so_far(trip, app.clock.wall());
     let distance_m = behind.road_m.max(driven_m).saturating_add(ahead.road_m);
     let duration_s = behind.seconds().max(driven_s).saturating_add(ahead.seconds());
     book.cities().allows(city, distance_m)?;
@@ -115,8 +114,8 @@ async fn estimate(
         quotes::tariff(&book, &policy, booking.need.city)
     };
     let direct_m = quotes::estimate_drive(app, &book, city, &direct).road_m;
-    let is_direct = !has_stops && route::is_direct(distance_m, direct_m);
+    let is_direct = !has_stops && repricing::is_direct(distance_m, direct_m);
     let current = [trip.destination.point, direct.destination].map(tariff_to);
-    let tariff = route::changed_tariff(trip.quote.tariff, current, is_direct);
+    let tariff = repricing::changed_tariff(trip.quote.tariff, current, is_direct);
     Ok(fare::with_total(Quote { tariff, distance_m, duration_s, ..trip.quote }))
 }

@@ -1,70 +1,62 @@
 //! The streams of riders and drivers that are open on this node, and the tasks that send events to
 //! them.
 //!
-//! The node follows the event log of each partition of which it has a replica. When a booking, trip or
-//! driver gets an event there, their streams read it at once, from that replica. So do streams for
-//! which a push has announced an event.
+//! Each replica has a *change feed*: the bookings, trips and drivers that its last commands have changed.
+//! The node reads it for each partition that its streams follow, from its own replica or else from the
+//! leader. A change or a push wakes a stream, which then queries the events and records after its
+//! position in the log. It repeats that in each *turn*, four times a second, until the leader has
+//! nothing new. So the cost follows the number of changes, and hardly the number of streams.
 //!
-//! Polls cover the rest: partitions without a replica here, a replica that is stuck, and new streams.
-//! A few times a second, each leader gets one message for all streams that follow its partitions. It
-//! contains the last event that was sent on each stream, and the response contains the newer ones. No
-//! other state exists: a client that reconnects to another node sends its last position in the log, and
-//! the stream continues there.
+//! Leaders keep no subscriptions. A client that reconnects to another node sends its last position in
+//! the log, and the stream continues there.
 //!
 //! Once a second, the owners of the cells are queried for the drivers' positions.
 
 mod booking;
 mod driver;
+mod estimates;
+mod feeds;
 mod table;
 
 use crate::router::NodeRouter;
-use actors::Runtime;
+use actors::FEEDS_PER_REQUEST_MAX;
 use actors::deps::Context;
 use actors::eta::Estimator;
 use actors::locate::DriverLocator;
 use arc_swap::ArcSwap;
 use booking::BookingStream;
-pub(crate) use booking::{Records, RiderUpdate};
+pub(crate) use booking::{Audience, Records, RiderUpdate};
 use domain::policy::rulebook::Rulebook;
 use driver::DriverStream;
 pub(crate) use driver::{DriverCursor, DriverEvent, DriverUpdate, Job, OfferEnding};
+use estimates::{ArrivalEstimates, DriverDestination};
+use feeds::{Feeds, Wakeups};
 use futures_util::future::join_all;
+use ledger::Partitions;
 use membership::Membership;
 use parking_lot::Mutex;
-use proto::record::{Booking, CityId, Key};
-use proto::rpc::{Follow, Following, LastPosition, Mark, Push, Rpc};
+use proto::record::{Booking, CityId};
+use proto::rpc::{Follow, Following, GetChanges, LastPosition, Mark, Push, Rpc};
 use proto::{DriverId, GroupId, NodeId, Point};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
-use table::{StreamId, StreamState, Table};
-use tokio::sync::{Notify, mpsc, watch};
+use table::{StreamId, StreamState, TURNS_PER_SECOND, Table, Updates};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{MissedTickBehavior, interval};
 
-/// Maximum number of streams of riders. Each has a booking and its trip in memory, 20 KB at most
-/// and usually 2 KB, and a connection. 4,096 are a city's current rides at one of several nodes.
-pub(crate) const STREAMS_MAX: usize = 4_096;
-/// Maximum number of streams of drivers, half a KB each. This equals the default limit of
-/// connections.
-pub(crate) const SOCKETS_MAX: usize = 16_384;
-/// How often the leaders are polled for events of bookings.
+/// The time between two turns.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How often the leaders are polled for events of drivers. Pushes trigger earlier polls.
-const DRIVER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Positions are sent in every fourth interval: once a second.
 const POLLS_PER_POSITION: u32 = 4;
+/// How many riders get their position before other tasks run. Writing these takes about 5 ms. Thousands at once
+/// would fill the task queue, and an offer would wait behind them.
+const POSITIONS_PER_YIELD: usize = 128;
 /// Maximum number of queries in one message. A leader accepts no more.
 const BATCH_MAX: usize = 256;
 /// How long a node may take to respond, in milliseconds. The other streams wait for it.
 const REQUEST_TIMEOUT_MS: u32 = 500;
-
-/// How many driving times are estimated before other tasks run. With roads, one takes up to about
-/// 0.1 ms, so this many take 3 ms.
-const ESTIMATES_PER_YIELD: usize = 32;
-
-/// A driver, and the place to which they are heading.
-type DriverDestination = (DriverId, Point, CityId);
 
 /// The role of the replica that responds to a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,10 +73,10 @@ pub(crate) struct StreamDeps {
     pub(crate) policy: Arc<ArcSwap<Rulebook>>,
     pub(crate) eta: Arc<Estimator>,
     pub(crate) node: NodeId,
-    /// Set once the node has started its actors.
-    pub(crate) runtime: Arc<OnceLock<Runtime>>,
     /// Changes when a replica on this node has applied commands.
     pub(crate) applied: watch::Receiver<()>,
+    /// The node's limit of connections. Each stream has one, so streams need no lower limit.
+    pub(crate) connections_max: usize,
 }
 
 /// The streams of one kind of client.
@@ -99,15 +91,18 @@ impl<S: StreamState> StreamSet<S> {
         Self { table: Mutex::new(Table::new(max)), poll_now: Notify::new() }
     }
 
-    fn open(&self, stream: S) -> Option<(StreamId, mpsc::Receiver<S::Update>)> {
+    fn open(&self, stream: S) -> Option<(StreamId, Updates<S::Update>)> {
         let opened = self.table.lock().open(stream);
         self.poll_now.notify_one();
         opened
     }
 
-    /// Polls the streams that follow these records immediately.
-    fn wake(&self, subjects: &[Key]) {
-        if self.table.lock().wake(subjects) {
+    /// Polls the streams whose records have changed.
+    fn wake(&self, partitions: &Partitions, Wakeups { topics, groups }: &Wakeups) {
+        if !groups.is_empty() {
+            self.table.lock().activate_where(|slot| groups.contains(&partitions.group(slot)));
+        }
+        if !topics.is_empty() && self.table.lock().wake(topics) {
             self.poll_now.notify_one();
         }
     }
@@ -118,6 +113,9 @@ pub struct Streams {
     deps: StreamDeps,
     riders: StreamSet<BookingStream>,
     drivers: StreamSet<DriverStream>,
+    feeds: Mutex<Feeds>,
+    /// The next batch of [`Self::last_position`]. Each entry belongs to a request or stream, which bounds them.
+    position_lookups: Mutex<Vec<(DriverId, oneshot::Sender<Option<LastPosition>>)>>,
 }
 
 impl fmt::Debug for Streams {
@@ -134,7 +132,7 @@ pub(crate) struct DriverStreamHandle {
     streams: Arc<Streams>,
     /// The events to send, in order. The channel ends if the driver's phone reads too slowly, or if
     /// the driver has too many streams.
-    pub(crate) events: mpsc::Receiver<DriverUpdate>,
+    pub(crate) events: Updates<DriverUpdate>,
 }
 
 impl DriverStreamHandle {
@@ -158,9 +156,15 @@ impl DriverStreamHandle {
 
 impl Streams {
     pub(crate) fn new(deps: StreamDeps) -> Arc<Self> {
-        let riders = StreamSet::new(STREAMS_MAX);
-        let drivers = StreamSet::new(SOCKETS_MAX);
-        Arc::new(Self { deps, riders, drivers })
+        let riders = StreamSet::new(deps.connections_max);
+        let drivers = StreamSet::new(deps.connections_max);
+        Arc::new(Self {
+            deps,
+            riders,
+            drivers,
+            feeds: Mutex::default(),
+            position_lookups: Mutex::default(),
+        })
     }
 
     /// Opens a stream of the events of a booking after a mark in the log. Without a mark, it begins
@@ -170,8 +174,9 @@ impl Streams {
         &self,
         booking: &Booking,
         after: Option<Mark>,
-    ) -> Option<mpsc::Receiver<RiderUpdate>> {
-        Some(self.riders.open(BookingStream::new(booking, after))?.1)
+        audience: Audience,
+    ) -> Option<Updates<RiderUpdate>> {
+        Some(self.riders.open(BookingStream::new(booking, after).with_audience(audience))?.1)
     }
 
     /// Opens a stream of the events of a driver, under the same rules.
@@ -179,8 +184,10 @@ impl Streams {
         self: &Arc<Self>,
         driver: DriverId,
         after: Option<DriverCursor>,
+        sends_state: bool,
     ) -> Option<DriverStreamHandle> {
-        let (id, events) = self.drivers.open(DriverStream::new(driver, after))?;
+        let (id, events) =
+            self.drivers.open(DriverStream::new(driver, after).with_state(sends_state))?;
         Some(DriverStreamHandle { id, streams: Arc::clone(self), events })
     }
 
@@ -192,30 +199,76 @@ impl Streams {
     /// Sends events to the streams until dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         tokio::join!(
-            self.poll_periodically(&self.riders, POLL_INTERVAL),
-            self.poll_periodically(&self.drivers, DRIVER_POLL_INTERVAL),
+            self.poll_periodically(&self.riders),
+            self.poll_periodically(&self.drivers),
             self.poll_on_demand(&self.riders),
             self.poll_on_demand(&self.drivers),
             self.follow_replicas(),
+            self.follow_leaders(),
             self.poll_positions(),
         );
     }
 
-    /// Wakes the streams whose records get events on this node's replicas.
+    /// Wakes the streams whose records change on this node's replicas.
     async fn follow_replicas(&self) {
         let mut applied = self.deps.applied.clone();
         while applied.changed().await.is_ok() {
-            if let Some(runtime) = self.deps.runtime.get() {
-                let subjects = runtime.followers().changed_subjects().await;
-                self.riders.wake(&subjects);
-                self.drivers.wake(&subjects);
+            let Some(partitions) = self.deps.router.partitions() else { continue };
+            let mut wakeups = Wakeups::default();
+            for (group, feed) in &mut self.feeds.lock().0 {
+                if let Ok(changes) = partitions.ledger().changes(*group, feed.local) {
+                    feed.local = wakeups.add(*group, feed.local, &changes);
+                }
             }
+            self.riders.wake(partitions, &wakeups);
+            self.drivers.wake(partitions, &wakeups);
         }
     }
 
-    /// Polls for all streams of a kind, in each interval.
-    async fn poll_periodically<S: StreamState>(&self, kind: &StreamSet<S>, every: Duration) {
-        let mut every = interval(every);
+    /// Reads the change feeds of other leaders in each turn. For a partition with a replica on this
+    /// node it does so only once a second, in case that replica is stuck.
+    async fn follow_leaders(&self) {
+        let mut every = interval(POLL_INTERVAL);
+        every.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        for turn in (0..TURNS_PER_SECOND).cycle() {
+            every.tick().await;
+            let Some(partitions) = self.deps.router.partitions() else { continue };
+            let (ledger, me) = (partitions.ledger(), self.deps.node);
+            let mut by_leader: BTreeMap<NodeId, Vec<(GroupId, u64)>> = BTreeMap::new();
+            self.feeds.lock().begin_turn();
+            for (&group, feed) in &self.feeds.lock().0 {
+                if (turn == 0 || !ledger.replicas(group).contains(&me))
+                    && let Some(leader) = ledger.leader(group).filter(|leader| *leader != me)
+                {
+                    by_leader.entry(leader).or_default().push((group, feed.leader.max(feed.local)));
+                }
+            }
+            let mut requests = Vec::new();
+            for (node, after) in &by_leader {
+                for batch in after.chunks(FEEDS_PER_REQUEST_MAX) {
+                    requests.push(self.read_feeds(partitions, *node, batch));
+                }
+            }
+            join_all(requests).await;
+        }
+    }
+
+    /// Wakes the streams whose records have changed on another node.
+    async fn read_feeds(&self, partitions: &Partitions, node: NodeId, after: &[(GroupId, u64)]) {
+        let responses = self.request(GetChanges { node, after: after.to_vec() }).await;
+        let mut wakeups = Wakeups::default();
+        for (&(group, after), changes) in after.iter().zip(responses.unwrap_or_default()) {
+            if let Some((feed, changes)) = self.feeds.lock().0.get_mut(&group).zip(changes) {
+                feed.leader = wakeups.add(group, after, &changes);
+            }
+        }
+        self.riders.wake(partitions, &wakeups);
+        self.drivers.wake(partitions, &wakeups);
+    }
+
+    /// Polls for the active streams of a kind, in each turn.
+    async fn poll_periodically<S: StreamState>(&self, kind: &StreamSet<S>) {
+        let mut every = interval(POLL_INTERVAL);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for turn in 0.. {
             every.tick().await;
@@ -233,11 +286,13 @@ impl Streams {
     }
 
     async fn poll_positions(&self) {
+        let mut estimates = ArrivalEstimates::default();
         let mut every = interval(POLL_INTERVAL * POLLS_PER_POSITION);
-        every.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Most ticks of a busy node are late. With `Delay` that would add up, and riders would miss positions.
+        every.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             every.tick().await;
-            self.send_positions().await;
+            self.send_positions(&mut estimates).await;
         }
     }
 
@@ -247,10 +302,11 @@ impl Streams {
     async fn send_new_events<S: StreamState>(&self, kind: &StreamSet<S>, turn: Option<u64>) {
         let Some(partitions) = self.deps.router.partitions() else { return };
         let me = self.deps.node;
-        let is_here = |group: &GroupId| partitions.ledger().replicas(*group).contains(&me);
-        let here: BTreeSet<GroupId> = partitions.groups().filter(is_here).collect();
-        let has_replica = |slot| here.contains(&partitions.group(slot));
-        let queries = kind.table.lock().queries(turn, has_replica);
+        let has_replica = |slot| partitions.ledger().replicas(partitions.group(slot)).contains(&me);
+        let queries = kind.table.lock().queries(turn);
+        for (_, query) in &queries {
+            self.feeds.lock().subscribe(partitions.group(query.of.slot()));
+        }
         let is_local = |(_, query): &(StreamId, Following)| {
             let slot = query.of.slot();
             turn.is_none()
@@ -260,7 +316,7 @@ impl Streams {
         };
         let (local, mut for_leaders): (Vec<_>, Vec<_>) = queries.into_iter().partition(is_local);
         for batch in local.chunks(BATCH_MAX) {
-            for_leaders.extend(self.query_node(kind, me, batch, ReplicaRole::Follower).await);
+            for_leaders.extend(self.query_node(kind, me, batch, ReplicaRole::Follower, turn).await);
         }
         let mut by_leader: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
         for (id, query) in for_leaders {
@@ -271,7 +327,7 @@ impl Streams {
         let requests = by_leader.iter().flat_map(|(node, queries)| {
             queries
                 .chunks(BATCH_MAX)
-                .map(|batch| self.query_node(kind, *node, batch, ReplicaRole::Leader))
+                .map(|batch| self.query_node(kind, *node, batch, ReplicaRole::Leader, turn))
         });
         join_all(requests.collect::<Vec<_>>()).await;
     }
@@ -284,6 +340,7 @@ impl Streams {
         node: NodeId,
         batch: &[(StreamId, Following)],
         source: ReplicaRole,
+        turn: Option<u64>,
     ) -> Vec<(StreamId, Following)> {
         let follows = batch.iter().map(|(_, query)| *query).collect();
         let responses = self.request(Follow { node, follows }).await.unwrap_or_default();
@@ -295,6 +352,9 @@ impl Streams {
             if source == ReplicaRole::Follower && table.needs_leader(*id, &response) {
                 for_leaders.push((*id, *query));
             } else {
+                if turn.is_some() && response.now.is_none() && !response.more {
+                    table.note_up_to_date(*id);
+                }
                 due |= table.apply_events(*id, query, response);
             }
         }
@@ -306,29 +366,55 @@ impl Streams {
     }
 
     /// Gets the positions of drivers who are on their way, and sends them to the riders.
-    async fn send_positions(&self) {
-        let ways: BTreeSet<DriverDestination> = self
+    async fn send_positions(&self, estimates: &mut ArrivalEstimates) {
+        let (watchers, ways): (Vec<StreamId>, BTreeSet<DriverDestination>) = self
             .riders
             .table
             .lock()
             .states()
-            .filter_map(BookingStream::driver_destination)
-            .collect();
-        if ways.is_empty() {
-            return;
-        }
+            .filter_map(|(id, stream)| Some((id, stream.driver_destination()?)))
+            .unzip();
         let positions = self.positions(ways.iter().map(|(driver, ..)| *driver).collect()).await;
         let eta_s = |city, from, to| self.eta_s(Some(city), from, to);
-        let estimates = estimates(ways, &positions, eta_s).await;
-        self.riders.table.lock().broadcast(|stream| {
-            let (fix, eta_s) = estimates.get(&stream.driver_destination()?)?;
-            stream.position(*fix, *eta_s)
-        });
+        estimates.update(ways, &positions, eta_s).await;
+        let position = |stream: &BookingStream| {
+            let way @ (driver, ..) = stream.driver_destination()?;
+            stream.position(*positions.get(&driver)?, estimates.eta_s(way)?)
+        };
+        for batch in watchers.chunks(POSITIONS_PER_YIELD) {
+            for &id in batch {
+                let mut table = self.riders.table.lock();
+                table.send_with(id, |stream| position(stream).into_iter().collect());
+            }
+            if batch.len() == POSITIONS_PER_YIELD {
+                tokio::task::yield_now().await;
+            }
+        }
     }
 
     /// Returns the last position of a driver, if it is at most a minute old.
-    pub(crate) async fn last_position(&self, driver: DriverId) -> Option<LastPosition> {
-        self.positions(BTreeSet::from([driver])).await.remove(&driver)
+    ///
+    /// Concurrent calls share their requests to other nodes. The first call starts a task, which serves all calls
+    /// that came before it runs. So batches grow with the load, and a quiet node adds no delay.
+    pub(crate) async fn last_position(self: &Arc<Self>, driver: DriverId) -> Option<LastPosition> {
+        let (reply, response) = oneshot::channel();
+        let is_first = {
+            let mut lookups = self.position_lookups.lock();
+            lookups.push((driver, reply));
+            lookups.len() == 1
+        };
+        if is_first {
+            tokio::spawn(Arc::clone(self).serve_position_lookups());
+        }
+        response.await.ok()?
+    }
+
+    async fn serve_position_lookups(self: Arc<Self>) {
+        let lookups = std::mem::take(&mut *self.position_lookups.lock());
+        let positions = self.positions(lookups.iter().map(|(driver, _)| *driver).collect()).await;
+        for (driver, reply) in lookups {
+            let _caller_gone = reply.send(positions.get(&driver).copied());
+        }
     }
 
     /// Returns the estimated duration of a drive, in seconds, rounded up.
@@ -353,51 +439,5 @@ impl Streams {
 
     fn context(&self) -> Context {
         self.deps.router.internal_context(REQUEST_TIMEOUT_MS)
-    }
-}
-
-/// Returns the position of each driver, and the estimated time to their place in seconds. The lock
-/// of the table must be free meanwhile: a thousand rides take up to 0.1 s.
-async fn estimates(
-    ways: BTreeSet<DriverDestination>,
-    positions: &BTreeMap<DriverId, LastPosition>,
-    eta_s: impl Fn(CityId, Point, Point) -> u32,
-) -> BTreeMap<DriverDestination, (LastPosition, u32)> {
-    let mut estimates = BTreeMap::new();
-    for (driver, to, city) in ways {
-        let Some(fix) = positions.get(&driver) else { continue };
-        estimates.insert((driver, to, city), (*fix, eta_s(city, fix.point, to)));
-        if estimates.len().is_multiple_of(ESTIMATES_PER_YIELD) {
-            tokio::task::yield_now().await;
-        }
-    }
-    estimates
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use futures_util::FutureExt;
-    use proto::WallMs;
-    use std::cell::Cell;
-    use std::pin::pin;
-
-    #[tokio::test]
-    async fn other_tasks_run_while_the_driving_times_of_many_rides_are_estimated() {
-        const RIDES: usize = 3 * ESTIMATES_PER_YIELD + 1;
-        let point = Point::from_degrees(40.75, -73.98).unwrap();
-        let fix = |driver| LastPosition { driver, point, at: WallMs(1), accuracy_m: 0 };
-        let drivers = || (1..).take(RIDES).map(DriverId::from_raw);
-        let ways = drivers().map(|driver| (driver, point, CityId(1))).collect();
-        let positions = drivers().map(|driver| (driver, fix(driver))).collect();
-        let estimated = Cell::new(0);
-        let eta_s = |_, _, _| {
-            estimated.update(|times| times + 1);
-            60
-        };
-        let mut all = pin!(estimates(ways, &positions, eta_s));
-        assert_eq!(all.as_mut().now_or_never(), None);
-        assert_eq!(estimated.get(), ESTIMATES_PER_YIELD);
-        assert_eq!(all.await.len(), RIDES);
     }
 }

@@ -26,7 +26,7 @@ use proto::code::Refusal;
 use proto::record::people::party::Party;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::{BookingState, Key, Offer, OfferState, Trip};
-use proto::rpc::{AddTrail, GetBooking, GetDriver, GetRider, GetTrip, ReadTrail};
+use proto::rpc::{AddTrail, GetBooking, GetDriver, GetRide, GetRider, GetTrip, ReadTrail};
 use proto::{Code, DriverId, OfferId, TripId, WallMs};
 
 macro_rules! locate {
@@ -143,10 +143,12 @@ pub(crate) async fn receipt(
     Id(trip): Id<TripId>,
 ) -> Reply {
     let served = app.router.send(GetTrip { trip }, call.context()).await;
-    let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
+    let paid = charges::status_of(&app, call.context(), served.result.as_ref().ok()).await;
     let booking = match &served.result {
+        // The leader has just been confirmed for the trip, which is in the same partition.
         Ok(trip) => {
-            app.router.send(GetBooking { booking: trip.booking }, call.context()).await.result
+            let request = GetRide { booking: trip.booking, linearizable: false };
+            app.router.send(request, call.context()).await.result.map(|(booking, _)| booking)
         }
         Err(refusal) => Err(refusal.clone()),
     };
@@ -190,7 +192,7 @@ pub(crate) async fn trip(
     }
     let details = TripDetails {
         approach: car_approach(&app, &call, &served).await,
-        payment: charges::status_of(&app, &call, served.result.as_ref().ok()).await,
+        payment: charges::status_of(&app, call.context(), served.result.as_ref().ok()).await,
     };
     stale::with_stale_header(&call, served, old, |reader, trip| {
         views::trip_with(reader, trip, &details)
@@ -217,16 +219,18 @@ access!(active: RIDER | DRIVER | GATEWAY | DISPATCHER, Filtered, unmetered);
     responses((status = 200, description = "The trip", body = api::Trip), openapi::ActiveTrip),
 )]
 pub(crate) async fn active(State(app): State<App>, call: RequestContext) -> Reply {
-    let trip = match call.party()? {
-        Party::Driver(driver) => accepted_trip(&app, &call, driver).await?,
+    let served = match call.party()? {
+        Party::Driver(driver) => {
+            let trip = accepted_trip(&app, &call, driver).await?;
+            app.router.send(GetTrip { trip }, call.context()).await
+        }
         Party::Rider(rider) => {
             let rider = app.router.send(GetRider { rider }, call.context()).await;
             let booking = rider.and_then(|rider| or_no_active_trip(rider.active)).value()?;
-            let booking = app.router.send(GetBooking { booking }, call.context()).await;
-            booking.and_then(|booking| or_no_active_trip(booking.trip)).value()?
+            let ride = app.router.send(GetRide { booking, linearizable: true }, call.context());
+            ride.await.and_then(|(_, trip)| or_no_active_trip(trip))
         }
     };
-    let served = app.router.send(GetTrip { trip }, call.context()).await;
     let is_active = |trip: &Trip| !trip.state.is_over() || awaits_cash(trip);
     let served = served.and_then(|trip| or_no_active_trip(Some(trip).filter(is_active)));
     let details = TripDetails { approach: car_approach(&app, &call, &served).await, payment: None };

@@ -399,7 +399,7 @@ async fn add_refusal_details(
     problem
 }
 
-access!(offers: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver, unmetered);
+access!(offers: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver, unmetered, essential);
 /// Lists the offers that a driver can answer now.
 #[utoipa::path(
     get,

@@ -151,10 +151,10 @@ mod tests {
                 let counts = u64::from(at >= 30_000);
                 let wait_ms = if at < 10_000 { 0 } else { 51 };
                 if at % 25 == 0 {
-                    node.assigned();
+                    node.record_assignment();
                 }
                 if at >= measured_at + 25 + wait_ms {
-                    node.waited(now, wait_ms * 1_000);
+                    node.record_lag(now, wait_ms * 1_000);
                     measured_at = at;
                 }
                 let other = &mut others[usize::try_from(at / 3 % 3).unwrap()];

@@ -47,6 +47,7 @@ pub(super) fn check(scope: Scope, request: &Request) -> Result<(), Refusal> {
             Actor::GetRider(it) => check_visible(Key::Rider(it.rider)),
             Actor::GetDriver(it) => check_visible(Key::Driver(it.driver)),
             Actor::GetBooking(it) => check_visible(Key::Booking(it.booking)),
+            Actor::GetRide(it) => check_visible(Key::Booking(it.booking)),
             Actor::Explain(it) => check_visible(Key::Booking(it.booking)),
             Actor::GetTrip(it) => check_visible(Key::Trip(it.trip)),
             Actor::DriverStep(it) => check_visible(Key::Trip(it.trip)),

@@ -286,12 +286,9 @@ impl IncidentStore {
             true => limits::admit(&table, &sender, self.seeded_bugs)?,
             false => None,
         };
-        if let Some(incident) = known {
-            entries = entries
-                .into_iter()
-                .filter_map(|entry| limits::fit_to_quota(incident, entry))
-                .collect();
-        }
+        let identified =
+            sender.caller.filter(|it| limits::may_identify(&table, known, &entries, *it));
+        entries = limits::fit_request(&table, known, entries, identified.is_some());
         let mut own = Vec::new();
         if matches!(sender.caller, Some(SosCaller::LockedOut(_)))
             && known.is_none_or(|it| {
@@ -300,9 +297,7 @@ impl IncidentStore {
         {
             own.push(EntryKind::TokenRevoked);
         }
-        if let Some(caller) = sender.caller
-            && limits::may_identify(&table, known, &entries, caller)
-        {
+        if let Some(caller) = identified {
             own.push(EntryKind::Identified { party: caller.party() });
         }
         if let Origin::Cluster(caller) = sender.origin

@@ -121,10 +121,10 @@ impl<'a> TextContext<'a> {
     pub(crate) fn for_contact(&self, texts: &Texts, city_language: Option<&str>) -> String {
         let listed = |parts: &[&str]| {
             let known: Vec<&str> = parts.iter().copied().filter(|part| !part.is_empty()).collect();
-            if known.is_empty() { "?".to_owned() } else { known.join(", ") }
+            known.join(", ")
         };
         let place = self.place.map_or_else(
-            || listed(&[]),
+            String::new,
             |(at, IncidentAddress { street, plus_code, .. })| {
                 let coordinates = format!("{:.5},{:.5}", at.lat(), at.lng());
                 listed(&[street.as_deref().unwrap_or_default(), plus_code, &coordinates])
@@ -166,6 +166,17 @@ mod tests {
     use proto::record::Phone;
     use proto::record::notifications::Private;
     use proto::record::sos::incident::Numbered;
+
+    #[test]
+    fn a_contact_is_told_only_what_is_known() {
+        let text =
+            |it: &Incident| TextContext::new(it, None, "112").for_contact(&Texts::default(), None);
+        let mut incident = Incident::default();
+        assert_eq!(text(&incident), "A person has pressed the emergency button.");
+        let value = Caller { plate: "H 1".into(), ..Caller::default() };
+        incident.caller = Some(Numbered { n: 0, at: WallMs(1), value });
+        assert!(text(&incident).ends_with("button.\nCar: H 1."));
+    }
 
     #[test]
     fn a_task_can_be_read_aloud_and_nobody_calls_a_silent_caller() {

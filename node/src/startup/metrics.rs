@@ -14,6 +14,7 @@ use std::time::Duration;
 pub(super) fn refresh(parts: &NodeParts) {
     let metrics = &parts.metrics;
     metrics.sockets.set(gauge(parts.sockets.count()));
+    metrics.pace_seconds.set(parts.threads.pace.interval().as_secs_f64());
     let dropped = parts.sockets.dropped();
     metrics.explanations_dropped.inner().store(parts.explanations.dropped(), Ordering::Relaxed);
     metrics.pushes_dropped.inner().store(dropped, Ordering::Relaxed);

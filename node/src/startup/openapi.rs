@@ -83,6 +83,7 @@ impl Modify for Bearer {
     AppMessage,
     DriverMessage,
     DriverPosition,
+    api::CarApproach,
     LiveBookings,
     LiveJobs,
     LiveCars,

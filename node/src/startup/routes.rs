@@ -12,19 +12,21 @@ use crate::{
     positions, pricing, regions, rides, sos, tracking,
 };
 use axum::Router;
+use axum::body::Body;
 use axum::extract::State;
 use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::middleware::{from_fn_with_state, map_response};
 use axum::response::Response;
 use axum::routing::get;
 use bytes::Bytes;
+use futures_util::stream;
+use std::convert::Infallible;
 use std::future::ready;
 use std::sync::{Arc, LazyLock};
 use utoipa::OpenApi;
 use utoipa_swagger_ui::{Config, SwaggerUi};
 
-/// The content security policy of `/docs`. That page shares its origin with the secrets of signed-in
-/// devices, so it may run only its own scripts, and contact no other host.
+/// The content security policy of `/docs`. It may run only its own scripts, and contact no other host.
 const DOCS_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; \
     img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -65,7 +67,7 @@ pub(crate) fn endpoints(app: App, mut site: Site) -> Router {
     let router = api
         .merge(emergencies.with_state(app.emergencies.clone()))
         .merge(site.routes(&PAGES))
-        .merge(documentation())
+        .merge(documentation(app.verifier.is_some()))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .with_state(app.clone())
@@ -76,14 +78,31 @@ pub(crate) fn endpoints(app: App, mut site: Site) -> Router {
 
 /// Returns the routes of the OpenAPI document and its browser. As a tree the document takes several
 /// MiB, so it is built at its first request and kept as text.
-fn documentation() -> Router<App> {
+///
+/// The browser is third-party code. On a node with tokens it runs in a sandbox with an opaque origin, so that it cannot read the
+/// secrets of signed-in devices from `localStorage`. It can then send no requests, so its script contains the document.
+fn documentation(is_sandboxed: bool) -> Router<App> {
     const PATH: &str = "/v1/openapi.json";
     let render = || Bytes::from(document().to_json().expect("all keys of the document are texts"));
     let text: Arc<LazyLock<Bytes>> = Arc::new(LazyLock::new(render));
+    let mut browser =
+        Router::from(SwaggerUi::new("/docs").config(Config::from(PATH).validator_url("none")));
+    let mut policy = DOCS_POLICY.to_owned();
+    if is_sandboxed {
+        let text = Arc::clone(&text);
+        let script = move || {
+            let start =
+                "SwaggerUIBundle({ dom_id: '#swagger-ui', supportedSubmitMethods: [], spec: ";
+            let parts = [Bytes::from(start), Bytes::clone(&text), Bytes::from(" });")];
+            let body = Body::from_stream(stream::iter(parts.map(Ok::<_, Infallible>)));
+            ready(([(CONTENT_TYPE, "text/javascript; charset=utf-8")], body))
+        };
+        browser = browser.route("/docs/swagger-initializer.js", get(script));
+        policy += "; sandbox allow-scripts";
+    }
     let serve = move || ready(([(CONTENT_TYPE, "application/json")], Bytes::clone(&text)));
-    let browser = SwaggerUi::new("/docs").config(Config::from(PATH).validator_url("none"));
-    let protect = |page: Response| ready(([(CONTENT_SECURITY_POLICY, DOCS_POLICY)], page));
-    Router::from(browser).layer(map_response(protect)).route(PATH, get(serve))
+    let protect = move |page: Response| ready(([(CONTENT_SECURITY_POLICY, policy.clone())], page));
+    browser.layer(map_response(protect)).route(PATH, get(serve))
 }
 
 /// Returns the OpenAPI document.

@@ -23,6 +23,7 @@ use crate::positions::{edge, splits};
 use crate::pricing::surge::SurgeTables;
 use crate::random::SeededRandom;
 use crate::regions::{RegionDeps, RegionService};
+use crate::rides::sockets::SocketRegistry;
 use crate::rides::sockets::session_refresh::SessionRefresher;
 use crate::rides::streams::{self, Streams};
 use crate::sos::endpoints::SosApp;
@@ -37,7 +38,6 @@ use crate::startup::stores::{next_incarnation, open_explanations, open_stores};
 use crate::startup::{metrics, routes, starting};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
-use actors::Runtime;
 use domain::payments::provider::Provider;
 use domain::quota::FairPool;
 use ledger::{Ledger, StorageKeys, TaskMonitor, restart_on_panic};
@@ -266,7 +266,7 @@ fn assemble(
         emergencies,
         ledger,
         discovery,
-        sockets: Arc::default(),
+        sockets: Arc::new(SocketRegistry::new(threads.pace.clone())),
         explanations,
         metrics,
         channels: Arc::clone(channels),
@@ -421,6 +421,7 @@ impl NodeParts {
         tasks: &mut JoinSet<()>,
     ) {
         let pings = Ingest::new(
+            Arc::clone(&self.clock),
             Arc::clone(&self.router),
             &self.membership,
             Arc::clone(&self.runtime),
@@ -439,8 +440,8 @@ impl NodeParts {
             policy: Arc::clone(&self.documents.current().policy),
             eta: Arc::clone(&self.eta),
             node: self.ledger.member().node,
-            runtime: Arc::clone(&self.runtime),
             applied: self.ledger.applied(),
+            connections_max: self.config.limits.connections_max,
         });
         spawn_restarting(tasks, "streams", &streams, Streams::run);
         let node_parts = Arc::clone(self);
@@ -481,7 +482,7 @@ impl NodeParts {
                 metrics::set_stream_counts(&node_parts.metrics, open.counts());
                 metrics::set_token_keys_age(&node_parts.metrics, keys.as_deref());
             }),
-            min_retry_delay_ms: Box::new(move || runtime.get().map_or(0, Runtime::retry_after_ms)),
+            runtime,
             verifier,
             tenancy: self.config.tenancy,
             local_only: self.config.auth_keys.is_none() && !self.config.insecure_dev_auth,

@@ -11,9 +11,11 @@
 
 use crate::clock::SystemClock;
 use ledger::Pace;
+use parking_lot::Mutex;
 use proto::units::Clock;
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::{self, ThreadId};
 use std::time::Duration;
 use std::{io, panic};
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -21,6 +23,8 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// How many local tasks a thread runs before it takes one that another thread has woken, such as a
 /// stored command. By default such a task waits for 31 local tasks.
 const GLOBAL_QUEUE_INTERVAL: u32 = 2;
+/// How often a paced thread reports how long it has waited for a core, in microseconds.
+const CPU_WAIT_INTERVAL_US: u64 = 100_000;
 
 /// Starts a runtime with a thread for each core, and without a pace.
 pub fn threads(name: &str) -> io::Result<Runtime> {
@@ -43,13 +47,15 @@ pub(super) fn start_paced_threads(
 ) -> io::Result<Runtime> {
     let clock = SystemClock::new();
     let round_began_us = AtomicU64::new(0);
+    let cpu_waits = CpuWaits { pool_size: count.get() as u64, samples: Mutex::default() };
     let wait_for_next_round = move || {
+        cpu_waits.report(&pace, clock.precise_us());
         let interval = pace.interval();
         if interval.is_zero() {
             return;
         }
         let lasted_us = clock.precise_us().saturating_sub(round_began_us.load(Ordering::Relaxed));
-        std::thread::sleep(interval.saturating_sub(Duration::from_micros(lasted_us)));
+        thread::sleep(interval.saturating_sub(Duration::from_micros(lasted_us)));
         round_began_us.store(clock.precise_us(), Ordering::Relaxed);
         // A thread that finds tasks waiting does not look at its sockets, unless a task yields.
         tokio::spawn(tokio::task::yield_now());
@@ -58,6 +64,48 @@ pub(super) fn start_paced_threads(
     // First in, first out: the task that writes to a peer then finds the messages of the whole round.
     builder.disable_lifo_slot();
     builder.worker_threads(count.get()).on_thread_park(wait_for_next_round).build()
+}
+
+/// Measures how long the threads of a pool wait for a core.
+struct CpuWaits {
+    pool_size: u64,
+    /// The latest sample of each thread.
+    samples: Mutex<Vec<CpuWaitSample>>,
+}
+
+struct CpuWaitSample {
+    thread: ThreadId,
+    at_us: u64,
+    total_us: Option<u64>,
+}
+
+impl CpuWaits {
+    /// Reports the wait of the calling thread, if that is due. All threads of the pool together count as one.
+    fn report(&self, pace: &Pace, now_us: u64) {
+        let thread = thread::current().id();
+        let sample = || CpuWaitSample { thread, at_us: now_us, total_us: total_cpu_wait_us() };
+        let Some(mut samples) = self.samples.try_lock() else { return };
+        let Some(latest) = samples.iter_mut().find(|it| it.thread == thread) else {
+            return samples.push(sample());
+        };
+        let lasted_us = now_us.saturating_sub(latest.at_us);
+        if lasted_us < CPU_WAIT_INTERVAL_US {
+            return;
+        }
+        let before = std::mem::replace(latest, sample());
+        if let Some((total_us, before_us)) = latest.total_us.zip(before.total_us) {
+            let waited_us = total_us.saturating_sub(before_us);
+            pace.record_cpu_wait(waited_us / self.pool_size, lasted_us / self.pool_size);
+        }
+    }
+}
+
+/// Returns how long this thread has been in the kernel's run queue, in microseconds. `None` where the
+/// kernel does not count that. See `Documentation/scheduler/sched-stats.rst` of Linux.
+fn total_cpu_wait_us() -> Option<u64> {
+    let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
+    let waited_ns: u64 = statistics.split(' ').nth(1)?.parse().ok()?;
+    (waited_ns > 0).then_some(waited_ns / 1_000)
 }
 
 /// The threads for urgent work.
@@ -78,7 +126,7 @@ impl PriorityThreads {
     }
 
     /// Runs urgent work on the caller's runtime, because a simulation has one thread. Only the log
-    /// follows the pace there.
+    /// follows the pace there. No wait for a core is measured, so the pace depends on the load alone.
     pub fn shared() -> Self {
         Self { runtime: None, pace: Pace::with_max_ms(Pace::DEFAULT_MAX_MS) }
     }

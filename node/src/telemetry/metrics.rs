@@ -238,6 +238,7 @@ pub struct Metrics {
     pub queued_drivers: Gauge,
     /// How long ready work waits on this node.
     pub lag_seconds: Gauge<f64, AtomicU64>,
+    pub pace_seconds: Gauge<f64, AtomicU64>,
     /// How long ago the keys of clients' tokens were read from their URL, in seconds; 0 if they
     /// have none.
     pub token_keys_age_seconds: Gauge,
@@ -412,6 +413,7 @@ impl Default for Metrics {
             events_held_bytes: new(r, "events_held_bytes", "Events kept over a day for a sink"),
             queued_drivers: new(r, "queued_drivers", "Drivers in the queues kept here"),
             lag_seconds: new(r, "lag_seconds", "Mean time that ready work waits"),
+            pace_seconds: new(r, "pace_seconds", "Time for which work collects, to save CPU"),
             token_keys_age_seconds: new(
                 r,
                 "token_keys_age_seconds",

@@ -244,3 +244,19 @@ async fn a_doubted_ride_in_cash_is_listed_and_marked_in_the_daybook() {
     assert_eq!(it.firm.operator().read("/v1/holds").await["holds"], json!([]));
     it.firm.node.stop().await;
 }
+
+#[tokio::test]
+async fn a_rider_with_three_bills_in_review_is_told_why_they_cannot_book() {
+    let mut it = Scenario::new("--set=policy.tariff.taximeter=true").await;
+    for _ in 0..3 {
+        it.book(it.rider.clone(), json!({})).await;
+        it.driver.step(&it.dee, &it.trip, &["start"]).await;
+        assert_eq!(it.end(json!({ "meter_minor": 1_200 })).await["payment_status"], "IN_REVIEW");
+        it.driver.wait_until_free(&it.dee).await;
+    }
+    let body = json!({ "pickup": north(0), "destination": north(900) });
+    it.rider.try_book(&it.ada, &body).await.problem(402, "BILLS_IN_REVIEW");
+    assert_eq!(it.decide("support", "WITHHOLD").await, 201);
+    it.rider.try_book(&it.ada, &body).await.expect(201);
+    it.firm.node.stop().await;
+}

@@ -68,5 +68,8 @@ async fn no_response_is_cached_or_runs_scripts_unless_its_route_says_so() {
     for rule in ["default-src 'none';", "script-src 'self';", "connect-src 'self';"] {
         assert!(docs.header("content-security-policy").contains(rule), "{rule}");
     }
+    assert!(docs.header("content-security-policy").ends_with("; sandbox allow-scripts"));
+    let script = firm.node.get("/docs/swagger-initializer.js").await.expect(200);
+    assert!(script.text.contains("/v1/bookings"), "a sandboxed page cannot fetch the document");
     firm.node.stop().await;
 }

@@ -111,6 +111,8 @@ async fn what_an_operator_has_issued_ends_with_their_access() {
         if how == "removed" {
             firm.set_staff(&both).await;
             assert_eq!(firm.node.post("/v1/tokens", &redeem).await.status, 401, "the id is reused");
+            assert!(!is_signed_in(&eve).await, "their token does not return with the id");
+            firm.track(&link).await.expect(404);
         }
     }
     firm.node.stop().await;

@@ -6,6 +6,7 @@ mod advice;
 mod apps;
 mod backup;
 mod bad_input;
+mod barriers;
 mod bills;
 mod browsers;
 mod cheats;

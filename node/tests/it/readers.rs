@@ -49,6 +49,11 @@ async fn a_waiting_rider_never_sees_the_car_at_the_door_of_another() {
     until("Bob sees the car", async || bob.read(&trip).await["current_location"].is_object()).await;
     streamed += &read_stream_until(&mut stream, "40.7547").await;
     assert!(!streamed.contains(DOOR), "{streamed}");
+    let cursor = streamed.lines().filter_map(|line| line.strip_prefix("id: ")).next_back().unwrap();
+    for (query, expected) in [("", "40.7547"), ("&state=true", r#""hidden":false"#)] {
+        let resumed = bob.request(&format!("GET {booking}/stream?cursor={cursor}{query}"));
+        read_stream_until(&mut resumed.stream().await, expected).await;
+    }
     drop((stream, anns_stream));
     firm.node.stop().await;
 }

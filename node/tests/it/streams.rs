@@ -4,7 +4,7 @@ use crate::support::{solo, solo_with_clock};
 use serde_json::json;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use testkit::{Phone, booking_body, eventually, now_ms, text, until};
+use testkit::{Phone, booking_body, eventually, now_ms, read_stream_until, text, until};
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::{Error, Message};
@@ -36,6 +36,64 @@ async fn an_offer_reaches_the_socket_and_a_new_socket_is_told_of_it_again() {
     let trip = node.try_accept(&driver, &offer).await.expect(201).json;
     let told = second.recv().await.unwrap();
     assert_eq!((text(&told["type"]), &told["trip_id"]), ("trip".into(), &trip["trip_id"]));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_socket_whose_reads_are_coalesced_still_carries_positions_and_offers() {
+    let node = solo(LONG_OFFERS).await;
+    let mut others = Vec::new();
+    for n in 0..8 {
+        let driver = node.free_driver(&format!("other {n}"), (42.0, -73.98)).await;
+        for _ in 0..8 {
+            others.push(Phone::open(&node, &driver).await);
+        }
+    }
+    let driver = node.free_driver("bob", (42.0, -73.98)).await;
+    let mut socket = Phone::open(&node, &driver).await;
+    socket.stream().peek(&mut [0]).await.unwrap(); // the first heartbeat turns coalescing on
+    let ping = json!({ "type": "ping", "lat": 40.75, "lng": -73.98, "ts": now_ms() });
+    socket.send_text(ping.to_string()).await;
+    node.try_book(&node.rider("ada").await, &booking_body((40.75, -73.98))).await.expect(201);
+    socket.wait_for("offer").await;
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn changes_without_an_event_reach_both_apps_also_after_a_reconnect() {
+    let node = solo(&format!(r#"{LONG_OFFERS} --set=policy.payment_methods=["CASH"]"#)).await;
+    let rider = node.rider("ada").await;
+    let driver = node.free_driver("bob", (40.75, -73.98)).await;
+    let booking = format!("/v1/bookings/{}", node.book(&rider, (40.7501, -73.98)).await);
+    let trip = node.accept(&driver).await;
+    let connect = async |rider_cursor: &str, driver_cursor: &str| {
+        let stream = format!("GET {booking}/stream?state=true&cursor={rider_cursor}");
+        let socket = format!("/v1/drivers/{driver}/stream?state=true&cursor={driver_cursor}");
+        (node.request(&stream).stream().await, Phone::dial(&node, &socket).await.unwrap())
+    };
+    let patch = async |path: &str, body| node.send(&format!("PATCH {path}"), &body).await.ok();
+
+    let (mut stream, mut socket) = connect("", "").await;
+    let first = read_stream_until(&mut stream, "SNAPSHOT").await;
+    let rider_cursor = first.lines().find_map(|line| line.strip_prefix("id: ")).unwrap();
+    let driver_cursor = text(&socket.wait_for("trip").await["cursor"]);
+    for (note, reconnects) in [("red door", false), ("blue door", true)] {
+        patch(&booking, json!({ "note": note })).await;
+        if reconnects {
+            (stream, socket) = connect(rider_cursor, &driver_cursor).await;
+        }
+        assert!(read_stream_until(&mut stream, note).await.contains("CHANGED"));
+        while socket.wait_for("trip_state").await["trip"]["note"] != note {}
+    }
+    patch(&format!("/v1/drivers/{driver}"), json!({ "name": "Robert" })).await;
+    while socket.wait_for("driver_state").await["driver"]["name"] != "Robert" {}
+
+    node.step(&driver, &trip, &["start", "end"]).await;
+    read_stream_until(&mut stream, r#""payment_status":"PENDING""#).await;
+    let unpaid = json!({ "paid": false });
+    node.as_driver(&driver).post(&format!("/v1/trips/{trip}/cash"), &unpaid).await.ok();
+    read_stream_until(&mut stream, r#""payment_status":"FAILED""#).await;
+    drop(stream);
     node.stop().await;
 }
 

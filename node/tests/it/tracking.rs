@@ -3,7 +3,7 @@
 use crate::firm::{Firm, PUBLIC_URL, without_trace_id};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use testkit::{LatLng, Response, eventually, place, text, until};
+use testkit::{LatLng, Response, eventually, place, read_stream_until, text, until};
 
 const RIDER: &str = "+358401230001";
 const PASSENGER: &str = "+358401230002";
@@ -59,6 +59,35 @@ impl Firm {
             async || Some(self.track(link).await.json).filter(|it| it["position"].is_object());
         eventually("the car", seen).await
     }
+}
+
+#[tokio::test]
+async fn the_streams_of_a_link_have_no_ids_spare_the_riders_stream_and_end_with_the_link() {
+    let firm = Firm::open("").await;
+    let (ada, dee) = (firm.rider("ada", RIDER).await, firm.driver("Dee", 300).await);
+    let rider = firm.user("rider", &ada);
+    let booking = rider.book_with(&ada, &ride(0, 2_000, json!({}))).await;
+    let trip = firm.user("driver", &dee).accept(&dee).await;
+    let mut own = rider.request(&format!("GET /v1/bookings/{booking}/stream")).stream().await;
+    let guest = async || firm.node.with_token(&firm.link(&booking).await);
+    let mut streams = Vec::new();
+    for _ in 0..8 {
+        streams.push(guest().await.request("GET /v1/track/stream").stream().await);
+    }
+    let ninth = guest().await;
+    assert_eq!(ninth.request("GET /v1/track/stream").status().await, 429);
+    let seen = read_stream_until(&mut streams[0], "eta_sec").await;
+    assert!(seen.contains("event: changed") && !seen.contains("drv_"), "{seen}");
+
+    rider.send(&format!("DELETE /v1/bookings/{booking}/link"), &json!(null)).await.expect(204);
+    for stream in streams {
+        stream.text().await.unwrap();
+    }
+    ninth.get("/v1/track/stream").await.expect(404);
+    firm.user("driver", &dee).step(&dee, &trip, &["arrive"]).await;
+    read_stream_until(&mut own, "DRIVER_ARRIVED").await;
+    drop(own);
+    firm.node.stop().await;
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 use super::matching::travel_times::TravelTimesId;
 use crate::codec::CodecError;
 use crate::ids::{BookingId, DriverId, PaymentId, RiderId, TripId, ZoneId};
+use crate::machine::Topic;
 use crate::record::CityId;
 use crate::record::logins::Person;
 use crate::record::people::party::Party;
@@ -73,6 +74,20 @@ pub enum Key {
 }
 
 impl Key {
+    /// Returns the topic under which streams learn that this record has changed. A payment shares
+    /// the topic of its trip. `None` if no stream shows the record.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "streams show no other records")]
+    pub fn topic(self) -> Option<Topic> {
+        let id = match self {
+            Self::Driver(id) => id.to_raw().into(),
+            Self::Booking(id) => id.to_raw(),
+            Self::Trip(id) => id.to_raw(),
+            Self::Payment(id) => id.trip().to_raw(),
+            _ => return None,
+        };
+        Some(Topic(crate::slot::frozen_hash(&u128::to_le_bytes(id))))
+    }
+
     /// Returns the slot that owns the entity.
     pub fn slot(self) -> Slot {
         match self {

@@ -18,6 +18,7 @@ use crate::envelope::Route;
 use crate::ids::{
     BookingId, DriverId, IncidentId, NodeId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId,
 };
+use crate::machine::RecentChanges;
 use crate::record::admin::desk::{JobPage, JobQuery};
 use crate::record::admin::list::{ListPage, ListQuery};
 use crate::record::admin::map::{MapQuery, MapView};
@@ -674,6 +675,22 @@ Actors(ActorRequest) {
         payment: PaymentId,
         idempotency: Option<Idempotency>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
+    /// Reads a booking and its trip.
+    GetRide {
+        booking: BookingId,
+        /// If false, a leader that has the booking responds without a quorum. If it has been deposed, the records
+        /// may be old.
+        linearizable: bool,
+    } -> (Booking, Option<Trip>), |request| Route::Slot(request.booking.slot());
+
+    /// Returns which records have changed in each partition, so that the calling node wakes their
+    /// streams. A response is `None` if this node has no replica.
+    GetChanges {
+        /// The node that leads the partitions.
+        node: NodeId,
+        /// The partitions, at most 32, and the log position up to which the caller knows each.
+        after: Vec<(crate::GroupId, u64)>,
+    } -> Vec<Option<RecentChanges>>, |request| Route::Node(request.node);
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

@@ -1,6 +1,8 @@
 //! Responses that are not entities, and the parts of requests.
 
 use crate::ids::{BookingId, DriverId, NodeId, OfferId, TripId};
+use crate::machine::Topic;
+use crate::record::Key;
 use crate::record::events::event::EventKind;
 pub use crate::record::events::event::Mark;
 use crate::record::events::sink::DeadLetter;
@@ -164,6 +166,16 @@ pub enum FollowTarget {
 }
 
 impl FollowTarget {
+    /// Returns the topics of the followed records.
+    pub fn topics(self) -> impl Iterator<Item = Topic> {
+        let (own, trip) = match self {
+            Self::Booking { booking, trip } => (Key::Booking(booking), trip),
+            Self::Former { booking, trip } => (Key::Booking(booking), Some(trip)),
+            Self::Driver(driver) => (Key::Driver(driver), None),
+        };
+        [own].into_iter().chain(trip.map(Key::Trip)).filter_map(Key::topic)
+    }
+
     /// Returns the slot whose log contains the events.
     pub fn slot(self) -> Slot {
         match self {
@@ -217,7 +229,7 @@ pub struct Followed {
     /// The events, oldest first.
     pub events: Vec<FollowedEvent>,
     /// The records. If `afresh`, they show the state at `upto`. Otherwise they are at least as new
-    /// as the newest event, and a booking's are present only after an event or on request.
+    /// as `upto`, and present only on request or if they may have changed.
     pub now: Option<CurrentRecords>,
 }
 

@@ -9,17 +9,18 @@
 //! The crate's own query supports one source without a start cost. But a place on a two-way street
 //! is two sources, each with the rest of an edge to drive. A place at a junction is more sources.
 //! So this module walks up the elimination tree itself, for many sources with start costs and many
-//! targets at once. Many-to-one is the same with both directions swapped.
+//! targets at once. Many-to-one is the same with both directions swapped. The same walk finds the path of a drive.
 
 use crate::geometry::{interpolate, number};
 use crate::map::Road;
 use crate::network::Network;
 use crate::routing::perfect;
 use cch::graph::Graph;
-use cch::{Cch, INF_WEIGHT, Metric, PathQuery};
+use cch::{Cch, INF_WEIGHT, Metric};
 use parking_lot::Mutex;
 use proto::Point;
 use std::fmt;
+use std::iter::successors;
 
 /// No node. It marks the parent of a root.
 const NO_NODE: u32 = u32::MAX;
@@ -92,6 +93,8 @@ struct Scratch {
     /// The best known time of each node, by rank.
     ms: Vec<u32>,
     marked: Vec<bool>,
+    /// The node from which each node was reached, by rank. Only a search for a path writes it.
+    previous: Vec<u32>,
     /// Walks up the elimination tree, one after the other. Each ends where an earlier one passed.
     walks: Vec<u32>,
     /// The end of each walk in `walks`.
@@ -208,22 +211,75 @@ impl Hierarchy {
         sources: &[(u32, u32)],
         targets: &[u32],
     ) -> Vec<u32> {
-        let mut scratch = self.scratch.lock().pop().unwrap_or_else(|| Scratch::of(&self.cch));
-        let (out, back) = match direction {
+        let arcs = match direction {
             Direction::Out => (&times.out, &times.back),
             Direction::Into => (&times.back, &times.out),
         };
-        let response = scratch.run(&self.cch, (out, back), sources, targets);
+        self.with_scratch(|scratch| scratch.search::<false>(&self.cch, arcs, sources, targets))
+    }
+
+    /// Returns the shortest drive from any of `sources` to any of `targets`. Each is a state with a cost that
+    /// adds to the drive. The result has the time with both costs, and the states with both ends.
+    pub(crate) fn path(
+        &self,
+        times: &Times,
+        sources: &[(u32, u32)],
+        targets: &[(u32, u32)],
+    ) -> Option<(u32, Vec<u32>)> {
+        let goals: Vec<u32> = targets.iter().map(|(state, _)| *state).collect();
+        self.with_scratch(|scratch| {
+            let found =
+                scratch.search::<true>(&self.cch, (&times.out, &times.back), sources, &goals);
+            let reached = found.into_iter().zip(targets).filter(|(ms, _)| *ms < INF_WEIGHT);
+            let totals = reached.map(|(ms, (goal, rest_ms))| (ms.saturating_add(*rest_ms), *goal));
+            let (ms, goal) = totals.min_by_key(|(ms, _)| *ms)?;
+            let previous =
+                |rank: &u32| Some(scratch.previous[*rank as usize]).filter(|it| *it != NO_NODE);
+            // A stack of the nodes that lie ahead. A shortcut to the next one is replaced by its two halves.
+            let mut ahead: Vec<u32> =
+                successors(Some(self.cch.rank[goal as usize]), previous).collect();
+            let mut path = vec![ahead.pop()?];
+            while let Some((&here, &next)) = path.last().zip(ahead.last()) {
+                match self.bypassed_node(&times.metric, here, next) {
+                    Some(middle) => ahead.push(middle),
+                    None => path.extend(ahead.pop()),
+                }
+            }
+            Some((ms, path.into_iter().map(|rank| self.cch.order[rank as usize]).collect()))
+        })
+    }
+
+    /// Returns the lower node through which a shortcut leads. `None` if the arc is a single turn. Nodes are ranks.
+    fn bypassed_node(&self, metric: &Metric, from: u32, to: u32) -> Option<u32> {
+        let cch = &self.cch;
+        let arcs_of = |first: &[u32], rank: u32| {
+            first[rank as usize] as usize..first[rank as usize + 1] as usize
+        };
+        let (low, high) = (from.min(to), from.max(to));
+        let (along, against) = match from < to {
+            true => (&metric.forward, &metric.backward),
+            false => (&metric.backward, &metric.forward),
+        };
+        let ms_to_high = |rank| {
+            let arcs = arcs_of(&cch.up_first_out, rank);
+            Some(along[arcs.start + cch.up_head[arcs].binary_search(&high).ok()?])
+        };
+        let ms = ms_to_high(low)?;
+        // The highest candidates come first, because the node is usually just below the shortcut.
+        arcs_of(&cch.down_first_out, low).rev().find_map(|arc| {
+            let rest_ms = ms.checked_sub(against[cch.down_to_up[arc] as usize])?;
+            Some(cch.down_head[arc]).filter(|middle| ms_to_high(*middle) == Some(rest_ms))
+        })
+    }
+
+    fn with_scratch<T>(&self, query: impl FnOnce(&mut Scratch) -> T) -> T {
+        let mut scratch = self.scratch.lock().pop().unwrap_or_else(|| Scratch::of(&self.cch));
+        let result = query(&mut scratch);
         let mut kept = self.scratch.lock();
         if kept.len() < POOLED_SCRATCH_MAX {
             kept.push(scratch);
         }
-        response
-    }
-
-    /// Returns the states of a shortest drive, including both ends.
-    pub(crate) fn path(&self, times: &Times, from: u32, to: u32) -> Option<Vec<u32>> {
-        PathQuery::new(&self.cch.view()).path(&times.metric.view(), from, to)
+        result
     }
 }
 
@@ -233,22 +289,26 @@ impl Scratch {
         Self {
             ms: vec![INF_WEIGHT; nodes],
             marked: vec![false; nodes],
+            previous: vec![0; nodes],
             walks: vec![],
             ends: vec![],
         }
     }
 
-    fn run(
+    fn search<const RECORDS_PATH: bool>(
         &mut self,
         cch: &Cch,
         (out, back): (&UpwardArcs, &UpwardArcs),
         sources: &[(u32, u32)],
         targets: &[u32],
     ) -> Vec<u32> {
-        let Self { ms, marked, walks, ends } = self;
+        let Self { ms, marked, previous, walks, ends } = self;
         for (source, head_start_ms) in sources {
             let rank = cch.rank[*source as usize] as usize;
             ms[rank] = ms[rank].min(*head_start_ms);
+            if RECORDS_PATH {
+                previous[rank] = NO_NODE;
+            }
             mark_ancestors(cch, rank, marked, walks);
             ends.push(walks.len());
         }
@@ -262,7 +322,11 @@ impl Scratch {
                 if here_ms < INF_WEIGHT {
                     for (to, weight) in out.arcs_from(*rank) {
                         let there_ms = &mut ms[*to as usize];
-                        *there_ms = (*there_ms).min(here_ms.saturating_add(*weight));
+                        let new_ms = here_ms.saturating_add(*weight);
+                        if RECORDS_PATH && new_ms < *there_ms {
+                            previous[*to as usize] = *rank;
+                        }
+                        *there_ms = (*there_ms).min(new_ms);
                     }
                 }
             }
@@ -276,7 +340,11 @@ impl Scratch {
             for rank in walks[begin..].iter().rev() {
                 let mut best_ms = ms[*rank as usize];
                 for (from, weight) in back.arcs_from(*rank) {
-                    best_ms = best_ms.min(ms[*from as usize].saturating_add(*weight));
+                    let new_ms = ms[*from as usize].saturating_add(*weight);
+                    if RECORDS_PATH && new_ms < best_ms {
+                        previous[*rank as usize] = *from;
+                    }
+                    best_ms = best_ms.min(new_ms);
                 }
                 ms[*rank as usize] = best_ms;
             }

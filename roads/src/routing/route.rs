@@ -2,7 +2,6 @@
 
 use crate::geometry::{metres, whole};
 use crate::network::{EdgeId, Network, part_ms};
-use crate::routing::index::OnEdge;
 use proto::Point;
 
 /// A drive as a list of places with times.
@@ -37,12 +36,6 @@ impl Route {
     /// Returns the length in whole metres.
     pub fn whole_m(&self) -> u32 {
         whole(self.length_m())
-    }
-
-    /// Returns a drive that does not move.
-    pub(crate) fn stationary(on: OnEdge, network: &Network) -> Self {
-        let here = network.edge_polyline(on.edge, on.at, on.at);
-        Self { stops: vec![(0, here[0])] }
     }
 
     /// Returns the drive along these parts.

@@ -47,12 +47,7 @@ impl StateMachine for KeyValueMachine {
     fn apply(&mut self, _: WallMs, _: Level, command: &[u8]) -> Applied {
         let key = command.get(..8).unwrap_or_default().to_vec();
         self.0.insert(key.clone(), command.to_vec());
-        Applied {
-            outcome: Vec::new(),
-            changed: vec![key],
-            events: Vec::new(),
-            archived: Vec::new(),
-        }
+        Applied { outcome: Vec::new(), changed: vec![key], ..Applied::default() }
     }
     fn read(&self, key: &[u8]) -> Option<Vec<u8>> {
         self.0.get(key).cloned()

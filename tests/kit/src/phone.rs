@@ -41,7 +41,8 @@ impl Phone {
         Self::dial(client, &format!("/v1/drivers/{driver}/stream")).await
     }
 
-    async fn dial(client: &Client, path: &str) -> Result<Self, Box<Error>> {
+    /// Opens a socket at a path with a query.
+    pub async fn dial(client: &Client, path: &str) -> Result<Self, Box<Error>> {
         let address = client.address;
         let mut request = format!("ws://{address}{path}").into_client_request().unwrap();
         request.headers_mut().extend(client.headers.clone());

@@ -26,6 +26,7 @@ impl Contract {
         let (_, _, booking, _) = self.trip(57, &["start", "end"]).await;
         let revoke = format!("DELETE /v1/bookings/{booking}/link");
         self.assert_refused(&revoke, "BOOKING_ENDED", |request| request).await;
+        self.assert_refused("GET /v1/track/stream", "NO_SUCH_PATH", |request| request).await;
         self.assert_refused("GET /v1/track", "NO_SUCH_PATH", |request| request).await;
         self.assert_refused("DELETE /v1/sos/nobody/link", "INCIDENT_NOT_FOUND", |request| request)
             .await;

@@ -5,45 +5,42 @@ use super::PhoneBackups;
 use crate::{store, trip};
 use domain::backup;
 use domain::seeded_bugs::SeededBug;
-use ledger::LiveRecords;
+use proto::TripId;
 use proto::code::{Code, Refusal};
 use proto::record::backup::RideCopy;
 use proto::record::command::Command;
 use proto::record::{Booking, Key, Rider, Trip};
 use proto::rpc::SettleTrip;
-use proto::{TripId, codec};
-use serde::de::DeserializeOwned;
 use std::sync::Arc;
+
+/// How often the records of a ride are read before the phone is told to retry. They take microseconds to read,
+/// so a command rarely comes between them.
+const READ_ATTEMPTS_MAX: usize = 16;
 
 /// Returns the records of a ride as a phone stores them. The history of the search stays here.
 fn for_phone(rider: Rider, booking: Booking, trip: Trip) -> RideCopy {
     backup::ride_copy(rider, Booking { attempts: Vec::new(), variants: [].into(), ..booking }, trip)
 }
 
-/// Returns a record among the live ones.
-fn find<T: DeserializeOwned>(live: &LiveRecords, key: Key) -> Option<T> {
-    codec::decode(live.get(&key.to_bytes())?).ok()
-}
-
 impl PhoneBackups {
     /// Returns the records of a trip that its driver's phone stores.
     pub(crate) async fn ride_copy(&self, id: TripId) -> Result<RideCopy, Refusal> {
-        let partitions = &self.store.partitions;
-        let live = partitions.ledger().live(partitions.group(id.slot())).await;
-        // All three records must be of the same moment.
-        let live = live.map_err(store::refusal)?;
-        if let Some(trip) = find::<Trip>(&live, Key::Trip(id))
-            && let Some(booking) = find(&live, Key::Booking(trip.booking))
-            && let Some(rider) = find(&live, Key::Rider(trip.rider))
-        {
-            return Ok(for_phone(rider, booking, trip));
+        let store = &self.store;
+        let Trip { booking, rider, .. } = store.trip(id).await?;
+        let group = store.partitions.group(id.slot());
+        let log_position =
+            || store.partitions.ledger().applied_until(group).map_err(store::refusal);
+        // While the trip is under way, all three records must be of the same moment.
+        for _ in 0..READ_ATTEMPTS_MAX {
+            let before = log_position()?;
+            let trip: Trip = store.applied_or(Key::Trip(id), Code::TripNotFound)?;
+            let booking = store.applied_or(Key::Booking(booking), Code::BookingNotFound)?;
+            let rider = store.applied_or(Key::Rider(rider), Code::RiderNotFound)?;
+            if trip.state.is_over() || log_position()? == before {
+                return Ok(for_phone(rider, booking, trip));
+            }
         }
-        drop(live);
-        // An archived ride never changes.
-        let trip = self.store.trip(id).await?;
-        let booking = self.store.booking(trip.booking).await?;
-        let rider = self.store.rider(trip.rider).await?;
-        Ok(for_phone(rider, booking, trip))
+        Err(Refusal::new(Code::Retry, "the partition kept changing while the trip was read"))
     }
 
     /// Takes back a trip, or joins both versions. From then on, it has its actors as any trip.

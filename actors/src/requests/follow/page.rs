@@ -19,9 +19,9 @@ const EVENTS_PER_PAGE_MAX: usize = 1_024;
 /// Maximum number of events that one request reads, of all partitions. It takes some milliseconds.
 /// Queries that get no response are sent again, and those before them then have less to read.
 const EVENTS_PER_REQUEST_MAX: usize = 4_096;
-/// The tail keeps events for this long, in milliseconds. An idle stream asks every two seconds, but much
+/// The tail keeps events for this long, in milliseconds. An idle stream asks every ten seconds, but much
 /// later on an overloaded node. With 5 s, such a node spent 5 % of its CPU on reading events again.
-const TAIL_RETENTION_MS: u64 = 20_000;
+const TAIL_RETENTION_MS: u64 = 30_000;
 /// Maximum number of events in a tail, at about 300 bytes each.
 pub(super) const TAIL_EVENTS_MAX: usize = 8_192;
 /// Maximum number of events in one response. The next response contains the rest.
@@ -91,11 +91,6 @@ impl FollowedEvents {
             self.events.remove(&oldest);
             self.after = cursor(oldest.1);
         }
-    }
-
-    /// Returns the bookings, trips and drivers with events after a log position.
-    pub(super) fn subjects_after(&self, after: Cursor) -> impl Iterator<Item = Key> {
-        self.order.iter().rev().take_while(move |(_, at)| *at > mark(after)).map(|(id, _)| *id)
     }
 
     /// Returns the events of one record after a log position.
@@ -346,7 +341,6 @@ mod tests {
         tail.extend(&log[..3]);
         tail.extend(&log[1..]);
         assert_eq!(places(tail.events_for(FollowTarget::Driver(dee), START)), [1, 2, 3, 4]);
-        assert_eq!(tail.subjects_after(log[2].cursor).collect::<Vec<_>>(), [Key::Driver(dee)]);
         tail.evict_oldest();
         assert_eq!([0, 1].map(|n| tail.begins_by(log[n].cursor)), [false, true]);
         assert_eq!(places(tail.events_for(FollowTarget::Driver(dee), log[1].cursor)), [3, 4]);

@@ -1,11 +1,10 @@
-//! Follows the event log of each replica on this node, and says whose events are new.
+//! Keeps the newest events of each replica on this node in decoded form.
 
 use super::Followers;
 use super::page::{FollowedEvents, TAIL_EVENTS_MAX};
 use ledger::Cursor;
 use parking_lot::Mutex;
 use proto::GroupId;
-use proto::record::Key;
 use std::collections::BTreeMap;
 
 /// The newest events of each replica.
@@ -16,13 +15,11 @@ struct Tail {
     page: FollowedEvents,
     /// The end of the log when it was last read.
     read: Cursor,
-    /// The position up to which [`Followers::changed_subjects`] has returned the subjects.
-    announced: Cursor,
 }
 
 impl Tail {
     const fn at(end: Cursor) -> Self {
-        Self { page: FollowedEvents::empty(end), read: end, announced: end }
+        Self { page: FollowedEvents::empty(end), read: end }
     }
 }
 
@@ -73,19 +70,5 @@ impl Followers {
                 return Some(end);
             }
         }
-    }
-
-    /// Returns the bookings, trips and drivers that have got events on this node's replicas since the
-    /// last call. It may miss some while a replica catches up. Only one task may call it.
-    pub async fn changed_subjects(&self) -> Vec<Key> {
-        let mut subjects = Vec::new();
-        for group in self.store.partitions.groups() {
-            self.extend_tail(group).await;
-            if let Some(Tail { page, announced, .. }) = self.tails.0.lock().get_mut(&group) {
-                subjects.extend(page.subjects_after(*announced));
-                *announced = page.end_position();
-            }
-        }
-        subjects
     }
 }

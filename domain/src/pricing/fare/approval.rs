@@ -2,7 +2,7 @@
 //!
 //! Drivers, dispatchers and riders each enter parts of a bill, and limits on single fields would multiply. So
 //! [`approve`] checks the whole total, once, when the trip ends. A card or a wallet may pay the larger of two
-//! amounts, and the rider's tip up to the final quote:
+//! amounts, and the rider's tip up to that amount and the final quote:
 //!
 //! * The price that the payer accepted, if the car has reached the destination. Staff can't accept for them.
 //! * What the driven way justifies. That is never more than the review threshold of the quote.
@@ -13,7 +13,7 @@
 //! A trip that was never approved may cost nothing. So a new way to end a trip can't bypass this check.
 
 use super::{
-    DISTANCE_REVIEW_THRESHOLD, TIME_REVIEW_THRESHOLD, charges, fare_with_discount,
+    DISTANCE_REVIEW_THRESHOLD, TIME_REVIEW_THRESHOLD, charges, fare_with_discount, is_at,
     is_start_backdated, missed_destination, with_totals,
 };
 use proto::record::Trip;
@@ -60,30 +60,34 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
         return if is_accepted && ended.staff.is_none() { bill.total_minor() } else { 0 };
     };
     let is_payers_quote = quote.accepted_minor.is_none();
+    if trip.top_speed_kmh == 0 && is_payers_quote {
+        return fare.total_minor; // The policy believes every driver.
+    }
     let has_arrived = missed_destination(trip, ended.taken_at()).is_none();
-    let driven = Way { distance_mm: u64::from(distance_m) * 1_000, moving_ms, paused_ms };
-    let evidence = match (trip.top_speed_kmh > 0, is_payers_quote) {
-        (false, true) => return fare.total_minor, // The policy believes every driver.
-        (false, false) => Some(Way::quoted(quote)),
-        (true, true) if !involves_staff(trip) => Some(driven),
-        // An estimate is no evidence if staff have chosen the way, or have taken the steps.
-        (true, _) => (measure == Measure::Trail && doubt.is_none()).then_some(driven),
-    };
-    let justified_by = |tariff| {
-        evidence.map_or(0, |way| justified_minor(trip, tariff, way, has_arrived, fare.extras_minor))
-    };
-    // Staff could choose a dearer tariff by moving the destination.
-    let booked = trip.route.booked_tariff.as_deref().filter(|_| !is_payers_quote);
-    let justified = justified_by(&quote.tariff).min(booked.map_or(u64::MAX, justified_by));
+    let ride =
+        CompletedRide { trip, has_arrived, is_payers_quote, extras_minor: fare.extras_minor };
     let legs = 1 + u64::from(trip.is_returned());
+
     let accepted = if has_arrived { legs * quote.accepted_price_minor() } else { 0 };
-    // Only the driver's phone says that the ride began earlier. That can't raise its price above the quote.
-    let most = match is_start_backdated(trip) {
-        true if measure == Measure::Quote => legs * quote.total_minor,
-        true => legs * quote.total_minor + fare.waiting_minor + fare.extras_minor,
-        false => u64::MAX,
+    let justified = if trip.top_speed_kmh == 0 {
+        ride.justified_minor(Way::quoted(quote))
+    } else if ride.is_way_credible(measure, doubt) {
+        ride.justified_minor(Way {
+            distance_mm: u64::from(distance_m) * 1_000,
+            moving_ms,
+            paused_ms,
+        })
+    } else {
+        0
     };
-    accepted.max(justified).min(most) + fare.tip_minor.min(quote.total_minor)
+    let mut limit = accepted.max(justified);
+    if is_start_backdated(trip) {
+        // Only the driver's phone says that the ride began earlier. That can't raise its price above the quote.
+        let additions =
+            if measure == Measure::Quote { 0 } else { fare.waiting_minor + fare.extras_minor };
+        limit = limit.min(legs * quote.total_minor + additions);
+    }
+    limit + fare.tip_minor.min(quote.total_minor).min(limit)
 }
 
 /// The measures that a tariff prices.
@@ -106,49 +110,85 @@ impl Way {
     }
 }
 
-/// Returns the total that a driven way justifies, without the tip. It has room either for a detour and extras, or
-/// for a price above the tariff's.
-fn justified_minor(
-    trip: &Trip,
-    tariff: &Tariff,
-    driven: Way,
+/// The facts about a ride that decide what its way justifies.
+#[derive(Debug, Clone, Copy)]
+struct CompletedRide<'a> {
+    trip: &'a Trip,
+    /// Nothing contradicts that the car has reached the destination.
     has_arrived: bool,
+    /// The payer has chosen the final way and price, and not staff.
+    is_payers_quote: bool,
     extras_minor: u64,
-) -> u64 {
-    let quote = &trip.quote;
-    let is_payers_quote = quote.accepted_minor.is_none();
-    // The minimum may be the fixed price to a destination that staff chose, and that the car never reached.
-    let minimum_minor = if has_arrived || is_payers_quote { tariff.minimum_minor } else { 0 };
-    let tariff = Tariff { minimum_minor, ..*tariff };
-    let metered = |Way { distance_mm, moving_ms, paused_ms }| {
-        fare_with_discount(
-            &tariff,
-            (quote.surge_bp, quote.discount_bp),
-            distance_mm,
-            moving_ms,
-            paused_ms,
-        )
-    };
-    let quoted = Way::quoted(quote);
-    let earned_price_minor = match (has_arrived, is_payers_quote) {
-        (false, _) => 0,
-        (true, true) => quote.total_minor,
-        (true, false) => tariff.fixed_minor.into(),
-    };
-    let premium_minor = earned_price_minor.saturating_sub(metered(quoted).total_minor);
-    let waiting_minor = charges::waiting_minor(trip);
-    let price = |way| {
-        with_totals(&tariff, Fare { waiting_minor, ..metered(way) }, 0).total_minor + premium_minor
-    };
+}
 
-    let longest_ms = TIME_REVIEW_THRESHOLD.over(quoted.moving_ms);
-    let paused_ms = driven.paused_ms.min(longest_ms);
-    let threshold = Way { moving_ms: longest_ms - paused_ms, paused_ms, ..quoted.with_detour() };
-    let direct = Way {
-        distance_mm: driven.distance_mm.min(quoted.distance_mm),
-        moving_ms: driven.moving_ms.min(threshold.moving_ms),
-        paused_ms,
-    };
-    let with_extras_minor = price(direct.with_detour()) + extras_minor.min(price(direct));
-    with_extras_minor.max(price(direct) * PRICE_TOLERANCE_PCT / 100).min(price(threshold))
+impl CompletedRide<'_> {
+    /// Returns true if the billed way counts as driven. Staff could play a whole ride at their desk, so one that
+    /// involves them needs evidence from the car: a trail, or the driver's own end at the destination.
+    fn is_way_credible(self, measure: Measure, doubt: Option<Doubt>) -> bool {
+        match doubt {
+            _ if !involves_staff(self.trip) => true,
+            None if measure == Measure::Trail => true,
+            None | Some(Doubt::Unmeasured) => self.has_driver_ended_at_destination(),
+            Some(_) => false,
+        }
+    }
+
+    fn has_driver_ended_at_destination(self) -> bool {
+        let Trip { transitions, ending, meter, live, .. } = self.trip;
+        let reported = ending.as_ref().and_then(|ending| ending.dropoff);
+        let last_seen = [meter.anchor, live.anchor].into_iter().flatten().map(|seen| seen.point);
+        self.has_arrived
+            && transitions.last().is_some_and(|end| end.staff.is_none())
+            && last_seen.chain(reported).any(|car| is_at(self.trip.dropoff().point, car))
+    }
+
+    /// Returns the total that a driven way justifies, without the tip. A changed destination may have a dearer
+    /// tariff. That counts only if the payer chose it and the car got there.
+    fn justified_minor(self, driven: Way) -> u64 {
+        let by_final = self.justified_by_tariff(self.trip.quote.tariff, driven);
+        let booked = match (self.trip.route.booked_tariff.as_deref(), self.is_payers_quote) {
+            (Some(booked), false) => *booked,
+            (Some(booked), true) if !self.has_arrived => charges::without_fixed_price(*booked),
+            _ => return by_final,
+        };
+        by_final.min(self.justified_by_tariff(booked, driven))
+    }
+
+    /// The same by one tariff. It has room either for a detour and extras, or for a price above the tariff's.
+    fn justified_by_tariff(self, tariff: Tariff, driven: Way) -> u64 {
+        let quoted = Way::quoted(&self.trip.quote);
+        let longest_ms = TIME_REVIEW_THRESHOLD.over(quoted.moving_ms);
+        let paused_ms = driven.paused_ms.min(longest_ms);
+        let threshold =
+            Way { moving_ms: longest_ms - paused_ms, paused_ms, ..quoted.with_detour() };
+        let direct = Way {
+            distance_mm: driven.distance_mm.min(quoted.distance_mm),
+            moving_ms: driven.moving_ms.min(threshold.moving_ms),
+            paused_ms,
+        };
+        let price = |way| self.price_minor(tariff, way);
+        let with_extras_minor = price(direct.with_detour()) + self.extras_minor.min(price(direct));
+        with_extras_minor.max(price(direct) * PRICE_TOLERANCE_PCT / 100).min(price(threshold))
+    }
+
+    /// Returns the price of a way, with the wait at the pickup. If the car has earned a fixed or accepted price, it
+    /// includes what that price is above the tariff's estimate.
+    fn price_minor(self, tariff: Tariff, way: Way) -> u64 {
+        let quote = &self.trip.quote;
+        let (earned_minor, minimum_minor) = match (self.has_arrived, self.is_payers_quote) {
+            (true, true) => (quote.total_minor, tariff.minimum_minor),
+            (true, false) => (tariff.fixed_minor.into(), tariff.minimum_minor),
+            (false, true) => (0, tariff.minimum_minor),
+            // The minimum may be the fixed price to a destination that staff chose.
+            (false, false) => (0, 0),
+        };
+        let (tariff, factors) =
+            (Tariff { minimum_minor, ..tariff }, (quote.surge_bp, quote.discount_bp));
+        let metered = |way: Way| {
+            fare_with_discount(&tariff, factors, way.distance_mm, way.moving_ms, way.paused_ms)
+        };
+        let premium_minor = earned_minor.saturating_sub(metered(Way::quoted(quote)).total_minor);
+        let waiting_minor = charges::waiting_minor(self.trip);
+        with_totals(&tariff, Fare { waiting_minor, ..metered(way) }, 0).total_minor + premium_minor
+    }
 }

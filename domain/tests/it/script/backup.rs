@@ -30,7 +30,7 @@ pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
     let mut stage = Stage::default();
     let step = |line: &&str| match stage.apply(line) {
         Ok(applied) => {
-            stage.stored.follow(&stage.machine, &applied).unwrap();
+            stage.stored.follow(&mut stage.machine, &applied).unwrap();
             let events = applied.events.iter().map(|event| codec::decode(event).unwrap());
             stage.events = events.collect();
             say(&applied)

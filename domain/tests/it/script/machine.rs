@@ -34,7 +34,7 @@ pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
     let mut stored = Stored::default();
     let step = |line: &&str| match apply(&mut machine, &mut offers, line) {
         Ok(applied) => {
-            stored.follow(&machine, &applied).unwrap();
+            stored.follow(&mut machine, &applied).unwrap();
             say(&applied)
         }
         Err(shown) => shown,

@@ -30,7 +30,7 @@ pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
     let mut stored = Stored::default();
     let step = |line: &&str| match stage.apply(line) {
         Ok(applied) => {
-            stored.follow(&stage.machine, &applied).unwrap();
+            stored.follow(&mut stage.machine, &applied).unwrap();
             say(&applied)
         }
         Err(shown) => shown,

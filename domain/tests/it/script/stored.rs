@@ -7,6 +7,7 @@ use proto::WallMs;
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::Key;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The stored records, by key.
 #[derive(Default)]
@@ -14,7 +15,7 @@ pub(super) struct Stored(BTreeMap<Vec<u8>, Vec<u8>>);
 
 impl Stored {
     /// Stores the records that a command names. The error is another one that it has changed.
-    pub(super) fn follow(&mut self, machine: &Machine, applied: &Applied) -> Result<(), Key> {
+    pub(super) fn follow(&mut self, machine: &mut Machine, applied: &Applied) -> Result<(), Key> {
         for key in &applied.changed {
             match machine.read(key) {
                 Some(value) => self.0.insert(key.clone(), value),
@@ -25,7 +26,10 @@ impl Stored {
         let differs = |key: &&Vec<u8>| self.0.get(*key) != all.get(*key);
         match all.keys().chain(self.0.keys()).find(differs) {
             Some(key) => Err(Key::from_bytes(key).unwrap()),
-            None => Ok(()),
+            None => {
+                machine.share_values(Arc::new(all));
+                Ok(())
+            }
         }
     }
 
@@ -49,7 +53,7 @@ fn a_change_that_a_command_does_not_name_is_found() {
     let register = samples::register_rider(samples::rider(rider, ""));
     let mut machine = Machine::default();
     let mut applied = machine.apply(WallMs(1), Level::KNOWN, &system(register));
-    assert_eq!(Stored::default().follow(&machine, &applied), Ok(()));
+    assert_eq!(Stored::default().follow(&mut machine, &applied), Ok(()));
     applied.changed.clear();
-    assert_eq!(Stored::default().follow(&machine, &applied), Err(Key::Rider(rider)));
+    assert_eq!(Stored::default().follow(&mut machine, &applied), Err(Key::Rider(rider)));
 }

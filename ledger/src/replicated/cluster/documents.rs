@@ -120,7 +120,7 @@ impl Documents {
             changed = vec![VERSIONS_KEY.to_vec(), key(&name)];
             archived = vec![(archived_key(&name, document.version), codec::encode(document))];
         }
-        Applied { outcome: codec::encode(&outcome), changed, events: Vec::new(), archived }
+        Applied { outcome: codec::encode(&outcome), changed, archived, ..Applied::default() }
     }
 
     fn version(&self, name: &str) -> u64 {

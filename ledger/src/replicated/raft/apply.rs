@@ -80,10 +80,15 @@ impl RaftStateMachine<Types> for StateMachineStore {
         self.install(meta, snapshot).await
     }
 
+    /// A follower that needs a snapshot gets the current state, which is committed and at least as new as the
+    /// snapshot on disk. To keep that one in memory would soon double the state. The library also calls this
+    /// at its start, when both are equal.
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        let held = self.lock();
-        let snapshot = held.snapshot.clone();
-        Ok(snapshot.map(|(meta, contents)| Snapshot { meta, snapshot: contents }))
+        if self.lock().snapshot_at.is_none() {
+            return Ok(None);
+        }
+        let ReplicaSnapshotBuilder { meta, snapshot, .. } = self.get_snapshot_builder().await;
+        Ok(Some(Snapshot { meta, snapshot }))
     }
 }
 

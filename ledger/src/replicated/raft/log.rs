@@ -1,7 +1,7 @@
 //! The log storage for the Raft library: a group's log and vote in the node's one journal.
 //!
-//! All entries since the last purge are also in memory. Followers are mostly sent what was just
-//! written, and a restart reads everything anyway.
+//! The newest entries are also in memory, because followers are mostly sent what was just written. Older
+//! ones are read from the journal, for a follower that has been away.
 //!
 //! | key in the journal's store | value |
 //! |---|---|
@@ -31,7 +31,7 @@ use proto::{GroupId, NodeId, WallMs};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
-use std::ops::RangeBounds;
+use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
 const ENTRY_PREFIX: &[u8] = b"l";
@@ -51,6 +51,8 @@ fn entry_key(group: GroupId, index: u64) -> Vec<u8> {
 #[derive(Debug, Default)]
 pub(crate) struct StoredLog {
     entries: BTreeMap<u64, Entry>,
+    /// The indexes before `entries` that are only on disk. Empty until the replica runs.
+    evicted: Range<u64>,
     purged: Option<LogId>,
     vote: Option<Vote>,
     /// The last entry of a replica that was removed from this node. The group may have been added
@@ -227,6 +229,9 @@ pub(crate) struct GroupLog {
     group: GroupId,
     journal: Journal,
     tail: Arc<Mutex<StoredLog>>,
+    /// What this clone has last read from disk. The reader for a follower that is down asks for the same
+    /// entries five times a second. They are committed, so they never change.
+    last_read: (Range<u64>, Vec<Entry>),
     seeded_bugs: SeededBugs,
 }
 
@@ -243,7 +248,8 @@ impl GroupLog {
         tail: StoredLog,
         seeded_bugs: SeededBugs,
     ) -> Self {
-        Self { group, journal, tail: Arc::new(Mutex::new(tail)), seeded_bugs }
+        let tail = Arc::new(Mutex::new(tail));
+        Self { group, journal, tail, last_read: Default::default(), seeded_bugs }
     }
 
     /// Returns the index of the last entry.
@@ -259,7 +265,34 @@ impl GroupLog {
 
     /// Returns the number of entries in memory and on disk.
     pub(crate) fn len(&self) -> usize {
-        self.tail.lock().entries.len()
+        let tail = self.tail.lock();
+        tail.evicted.clone().count() + tail.entries.len()
+    }
+
+    /// Drops the entries before an index from memory. The entry at `index` must be applied: then all before it
+    /// are queued for the journal, and it is never truncated, so that the last entry stays in memory.
+    pub(crate) fn evict_before(&self, index: u64) {
+        let mut tail = self.tail.lock();
+        if tail.entries.contains_key(&index) {
+            tail.entries = tail.entries.split_off(&index);
+            tail.evicted = tail.purged.map_or(0, |id| id.index + 1)..index;
+        }
+    }
+
+    /// Reads entries from the journal. Those that are purged meanwhile are left out.
+    async fn read_evicted(&self, indexes: Range<u64>) -> io::Result<Vec<Entry>> {
+        let group = self.group;
+        let read = self.journal.read(move |store| {
+            indexes.map(|index| Ok((index, store.get(&entry_key(group, index))?))).collect()
+        });
+        let rows: Vec<(u64, Option<Vec<u8>>)> = read.await.map_err(failed)?;
+        let evicted = self.tail.lock().evicted.clone();
+        let rows = rows.into_iter().filter(|(index, row)| row.is_some() || evicted.contains(index));
+        let decode = |(index, row): (u64, Option<Vec<u8>>)| {
+            let missing = || io::Error::other(format!("log entry {index} of {group} is missing"));
+            format::decode(&row.ok_or_else(missing)?).map_err(failed)
+        };
+        rows.map(decode).collect()
     }
 
     /// Returns true if a replica removed from this node had a longer log than one that ends with
@@ -293,7 +326,8 @@ impl GroupLog {
             let mut tail = self.tail.lock();
             let gone = tail.last_before_removal.max(tail.last());
             tail.last_before_removal = gone;
-            for index in std::mem::take(&mut tail.entries).into_keys() {
+            let evicted = std::mem::take(&mut tail.evicted);
+            for index in evicted.chain(std::mem::take(&mut tail.entries).into_keys()) {
                 batch.delete(entry_key(self.group, index));
             }
             StoredLog { vote: tail.vote, last_before_removal: gone, ..StoredLog::default() }
@@ -307,12 +341,38 @@ impl GroupLog {
     }
 }
 
+fn intersect(indexes: &Range<u64>, with: &impl RangeBounds<u64>) -> Range<u64> {
+    let start = match with.start_bound() {
+        Bound::Included(first) => *first,
+        Bound::Excluded(before) => before.saturating_add(1),
+        Bound::Unbounded => 0,
+    };
+    let end = match with.end_bound() {
+        Bound::Included(last) => last.saturating_add(1),
+        Bound::Excluded(end) => *end,
+        Bound::Unbounded => u64::MAX,
+    };
+    indexes.start.max(start)..indexes.end.min(end)
+}
+
 impl RaftLogReader<Types> for GroupLog {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: R,
     ) -> Result<Vec<EntryOf<Types>>, io::Error> {
-        Ok(self.tail.lock().entries.range(range).map(|(_, entry)| entry.clone()).collect())
+        let (evicted, cached) = {
+            let tail = self.tail.lock();
+            let cached = tail.entries.range(range.clone()).map(|(_, entry)| entry.clone());
+            (intersect(&tail.evicted, &range), cached.collect::<Vec<_>>())
+        };
+        if evicted.is_empty() {
+            self.last_read = Default::default();
+            return Ok(cached);
+        }
+        if self.last_read.0 != evicted {
+            self.last_read = (evicted.clone(), self.read_evicted(evicted).await?);
+        }
+        Ok(self.last_read.1.iter().cloned().chain(cached).collect())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -374,7 +434,9 @@ impl RaftLogStorage<Types> for GroupLog {
         {
             let mut tail = self.tail.lock();
             let kept = tail.entries.split_off(&(upto.index + 1));
-            for index in std::mem::replace(&mut tail.entries, kept).into_keys() {
+            let evicted = tail.evicted.start..tail.evicted.end.min(upto.index + 1);
+            tail.evicted.start = tail.evicted.start.max(evicted.end);
+            for index in evicted.chain(std::mem::replace(&mut tail.entries, kept).into_keys()) {
                 batch.delete(entry_key(self.group, index));
             }
             let purged = tail.purged.map_or(upto, |known| known.max(upto));

@@ -7,9 +7,10 @@ use crate::replicated::raft::format::{self, Format};
 use crate::replicated::raft::types::{Entry, Snapshot, Types, Vote};
 use crate::replicated::rollback::{RollbackDetector, Stamp};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
+use crate::replicated::state::archive::Archive;
 use crate::replicated::state::segment_files::Segments;
 use crate::replicated::state::snapshot::StateSnapshot;
-use crate::replicated::state::values::{SegmentId, SegmentList};
+use crate::replicated::state::values::SegmentId;
 use crate::store::DiskId;
 use crate::task_monitor::TaskMonitor;
 use bytes::Bytes;
@@ -269,11 +270,11 @@ impl Client {
         let vote = format::encode(&vote).into();
         let meta = format::encode(&snapshot.meta).into();
         let header = snapshot.snapshot.header();
-        let segments = snapshot.snapshot.archive().segments();
+        let archive = snapshot.snapshot.archive();
         self.send_part(Part::Begin { transfer, vote, meta, header }).await?;
         for (number, pieces) in (0..).zip(snapshot.snapshot.chunks(SNAPSHOT_PART_BYTES)) {
             let missing = self.send_part(Part::Pieces { transfer, number, pieces }).await?;
-            self.send_segments(transfer, segments, &missing).await?;
+            self.send_segments(transfer, archive, &missing).await?;
         }
         let response = self.send_part(Part::End { transfer }).await?;
         format::decode(&response).map_err(|error| unreachable_error(error.to_string()))
@@ -284,14 +285,19 @@ impl Client {
     async fn send_segments(
         &self,
         transfer: u64,
-        segments: &SegmentList,
+        archive: &Archive,
         missing: &[u8],
     ) -> Result<(), StreamingError<Types>> {
         let missing = codec::decode::<Vec<SegmentId>>(missing);
         for id in missing.map_err(|error| unreachable_error(error.to_string()))? {
-            let segment =
-                segments.get(&id).ok_or_else(|| unreachable_error(format!("no {id:?}")))?;
-            let bytes = self.segments.load((self.group, id), *segment).await;
+            let segment = archive
+                .segments()
+                .get(&id)
+                .ok_or_else(|| unreachable_error(format!("no {id:?}")))?;
+            let bytes = match archive.unsaved_segment(id) {
+                Some(sealed) => Ok(sealed.to_bytes()),
+                None => self.segments.load((self.group, id), *segment).await,
+            };
             let bytes = bytes.map_err(|error| unreachable_error(error.to_string()))?.into();
             self.send_part(Part::Segment { transfer, id, bytes }).await?;
         }

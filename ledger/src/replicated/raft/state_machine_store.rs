@@ -41,8 +41,8 @@ pub(in crate::replicated) struct AppliedState {
     pub(in crate::replicated) state: State,
     pub(in crate::replicated) applied: Option<LogId>,
     pub(in crate::replicated) members: Members,
-    /// The newest snapshot with its Raft metadata. It shares memory with the state.
-    pub(in crate::replicated) snapshot: Option<(SnapshotMeta, StateSnapshot)>,
+    /// The time of the last command in the newest snapshot on disk.
+    pub(in crate::replicated) snapshot_at: Option<WallMs>,
     /// A feature level in the log that this build does not support.
     unsupported_level: Option<Level>,
 }
@@ -68,7 +68,7 @@ impl StateMachineStore {
         let mut held = AppliedState {
             applied: None,
             members: Members::default(),
-            snapshot: None,
+            snapshot_at: None,
             unsupported_level: None,
             state: State::new((deps.new_machine)(group), deps.retention),
         };
@@ -78,7 +78,7 @@ impl StateMachineStore {
             held.state.install(machine, &contents).map_err(|error| error.to_string())?;
             held.applied = meta.last_log_id;
             held.members = meta.last_membership.clone();
-            held.snapshot = Some((meta, contents));
+            held.snapshot_at = Some(contents.progress.at);
         }
         Ok(Self { group, inner: Arc::new(Mutex::new(held)), snapshot_lock: Arc::default(), deps })
     }
@@ -225,9 +225,7 @@ impl StateMachineStore {
     pub(crate) fn snapshot_age_ms(&self) -> u64 {
         let held = self.lock();
         let now = held.state.without_write_back().progress;
-        now.at.0.abs_diff(
-            held.snapshot.as_ref().map_or(now.swept.created_at, |(_, it)| it.progress.at).0,
-        )
+        now.at.0.abs_diff(held.snapshot_at.unwrap_or(now.swept.created_at).0)
     }
 
     /// Returns the number of segments in the archive.
@@ -290,11 +288,11 @@ impl StateMachineStore {
         *self.snapshot_lock.lock().await = true;
     }
 
-    /// Writes a snapshot and makes it the current one. Writes the segments that it refers to first.
+    /// Writes a snapshot to disk. Writes the segments that it refers to first.
     pub(in crate::replicated) async fn save_snapshot(
         &self,
         meta: SnapshotMeta,
-        mut snapshot: StateSnapshot,
+        snapshot: StateSnapshot,
     ) -> io::Result<()> {
         let StoreDeps { snapshots, segments, seeded_bugs, .. } = &self.deps;
         let index = meta.last_log_id.map_or(0, |id| id.index);
@@ -307,13 +305,13 @@ impl StateMachineStore {
         }
         if seeded_bugs.has(SeededBug::PurgeAboveSnapshot) {
             snapshots.list_unwritten(self.group, index);
-            self.lock().snapshot = Some((meta, snapshot));
+            self.lock().snapshot_at = Some(snapshot.progress.at);
             return Ok(());
         }
         let unsaved: Vec<_> = snapshot.archive().unsaved_segments().collect();
         for (id, segment, sealed) in &unsaved {
             if !seeded_bugs.has(SeededBug::SegmentNotWritten) {
-                let saved = segments.save((self.group, *id), *segment, sealed.bytes.clone()).await;
+                let saved = segments.save((self.group, *id), *segment, sealed.to_bytes()).await;
                 saved.map_err(io::Error::other)?;
             }
         }
@@ -323,9 +321,8 @@ impl StateMachineStore {
             let mut held = self.lock();
             for (id, ..) in unsaved {
                 held.state.mark_saved(id);
-                snapshot.archive.mark_saved(id);
             }
-            held.snapshot = Some((meta, snapshot.clone()));
+            held.snapshot_at = Some(snapshot.progress.at);
         }
         let mut needed = snapshots.referenced_segments(self.group);
         needed.extend(self.deps.images.segments(self.group));

@@ -8,8 +8,9 @@
 //! too old. A segment of events is deleted when its last event is too old and no longer wanted.
 
 use crate::contract::{Cursor, LoggedEvent};
+use crate::packed_map::PackedMap;
 use crate::replicated::state::values::{
-    EventPosition, Piece, Segment, SegmentId, SegmentList, Track, Values, digest,
+    EventPosition, Piece, Segment, SegmentId, SegmentList, Track, digest,
 };
 use proto::machine::Class;
 use proto::slot::frozen_hash;
@@ -21,11 +22,31 @@ use std::sync::Arc;
 
 /// The content of a segment that may not be on disk yet.
 #[derive(Debug)]
-pub(crate) struct SealedSegment {
+pub(crate) enum SealedSegment {
     /// A list of [`Piece`]s, encoded.
-    pub(crate) bytes: Vec<u8>,
-    /// The same records, for lookups until the index has them.
-    records: Values,
+    Events(Box<[u8]>),
+    /// Records stay in their map, for lookups until the index has them.
+    Records(Class, PackedMap),
+}
+
+impl SealedSegment {
+    /// Returns the segment as it is stored: a list of [`Piece`]s, encoded.
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        match self {
+            Self::Events(bytes) => bytes.to_vec(),
+            Self::Records(class, records) => {
+                let pieces = records.iter().map(|record| Piece::record(*class, record));
+                codec::encode(&pieces.collect::<Vec<_>>())
+            }
+        }
+    }
+
+    const fn records(&self) -> Option<&PackedMap> {
+        match self {
+            Self::Events(_) => None,
+            Self::Records(_, records) => Some(records),
+        }
+    }
 }
 
 /// The part of a snapshot that describes an archive.
@@ -41,7 +62,7 @@ pub(crate) struct Manifest {
 /// The records of one class that are in no segment yet.
 #[derive(Clone, Default)]
 struct UnsealedRecords {
-    records: Values,
+    records: PackedMap,
     bytes: usize,
     since: WallMs,
 }
@@ -76,17 +97,16 @@ impl Archive {
         self.recent
             .entry(class)
             .or_insert_with(|| UnsealedRecords { since: at, ..UnsealedRecords::default() });
-        self.put(class, key, value);
+        self.put(class, &key, &value);
     }
 
     /// Restores a record from a snapshot.
-    pub(crate) fn put(&mut self, class: Class, key: Vec<u8>, value: Vec<u8>) {
+    pub(crate) fn put(&mut self, class: Class, key: &[u8], value: &[u8]) {
         let UnsealedRecords { records, bytes, .. } = self.recent.entry(class).or_default();
         // A record replaces an earlier one with the same key, here as after a snapshot.
-        let before = records.get(&key).map_or(0, |old| key.len() + old.len());
+        let before = records.set(key, Some(value)).map_or(0, |old| key.len() + old.len());
         *bytes += key.len() + value.len();
         *bytes -= before;
-        records.insert_mut(key, value);
     }
 
     /// Seals the class that takes most space, if all waiting records together fill a segment. So they
@@ -116,11 +136,9 @@ impl Archive {
 
     fn seal_records(&mut self, class: Class, upto: EventPosition, at: WallMs) {
         let Some(UnsealedRecords { records, .. }) = self.recent.remove(&class) else { return };
-        let pieces: Vec<Piece> =
-            records.iter().map(|record| Piece::record(class, record)).collect();
         self.last.0 += 1;
         let id = SegmentId { track: Track::Records(class), number: self.last.0 };
-        self.seal(id, &pieces, records, upto, at);
+        self.seal(id, SealedSegment::Records(class, records), upto, at);
     }
 
     /// Seals events that are no longer kept in memory, oldest first.
@@ -128,22 +146,16 @@ impl Archive {
         if let Some(Piece::Event(index, n, at, _)) = events.last() {
             self.last.1 += 1;
             let id = SegmentId { track: Track::Events, number: self.last.1 };
-            self.seal(id, events, Values::default(), (*index, *n), *at);
+            let bytes = codec::encode(&events).as_slice().into();
+            self.seal(id, SealedSegment::Events(bytes), (*index, *n), *at);
         }
     }
 
-    fn seal(
-        &mut self,
-        id: SegmentId,
-        pieces: &[Piece],
-        records: Values,
-        upto: EventPosition,
-        at: WallMs,
-    ) {
-        let bytes = codec::encode(&pieces);
+    fn seal(&mut self, id: SegmentId, content: SealedSegment, upto: EventPosition, at: WallMs) {
+        let bytes = content.to_bytes();
         let segment = Segment { bytes: bytes.len() as u64, digest: frozen_hash(&bytes), upto, at };
         self.add_reference(id, segment);
-        self.unsaved.insert_mut(id, Arc::new(SealedSegment { bytes, records }));
+        self.unsaved.insert_mut(id, Arc::new(content));
     }
 
     /// Adds a reference to a segment, without its content.
@@ -208,20 +220,21 @@ impl Archive {
     }
 
     /// Returns a record that the index does not have yet.
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&Vec<u8>> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&[u8]> {
         // Newest first: a record replaces an earlier one with the same key.
-        let unsaved = || self.unsaved.iter().rev().find_map(|(_, sealed)| sealed.records.get(key));
+        let unsaved =
+            || self.unsaved.iter().rev().find_map(|(_, sealed)| sealed.records()?.get(key));
         self.recent.values().find_map(|recent| recent.records.get(key)).or_else(unsaved)
     }
 
     /// Returns the maps of records that the index does not have yet, oldest first.
-    pub(crate) fn records(&self) -> impl Iterator<Item = &Values> {
-        let unsaved = self.unsaved.values().map(|sealed| &sealed.records);
+    pub(crate) fn records(&self) -> impl Iterator<Item = &PackedMap> {
+        let unsaved = self.unsaved.values().filter_map(|sealed| sealed.records());
         unsaved.chain(self.unsealed_records().map(|(_, records)| records))
     }
 
     /// Returns the records that are in no segment yet.
-    pub(crate) fn unsealed_records(&self) -> impl Iterator<Item = (Class, &Values)> {
+    pub(crate) fn unsealed_records(&self) -> impl Iterator<Item = (Class, &PackedMap)> {
         self.recent.iter().map(|(class, recent)| (*class, &recent.records))
     }
 

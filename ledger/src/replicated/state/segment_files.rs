@@ -486,7 +486,7 @@ pub(crate) mod tests {
             archive.seal_if_full(1, (1, 0), WallMs(at));
         }
         for (id, segment, content) in archive.unsaved_segments() {
-            segments.save((GROUP, id), segment, content.bytes.clone()).await.unwrap();
+            segments.save((GROUP, id), segment, content.to_bytes()).await.unwrap();
         }
         (segments, archive)
     }

@@ -1,10 +1,11 @@
 //! A snapshot of a replica's state, copied in constant time. It is written or sent in pieces, and
 //! assembled again only if none is missing.
 
+use crate::packed_map::PackedMap;
 use crate::replicated::state::archive::{Archive, Manifest};
 use crate::replicated::state::sweep::SweepState;
 use crate::replicated::state::timeline::Timeline;
-use crate::replicated::state::values::{EventPosition, Events, Piece, Position, Values, digest};
+use crate::replicated::state::values::{EventPosition, Events, Piece, Position, digest};
 use proto::WallMs;
 use proto::codec::CodecError;
 use proto::machine::Level;
@@ -39,7 +40,7 @@ pub(crate) struct Progress {
 /// A snapshot of a replica's state.
 #[derive(Clone, Default)]
 pub(crate) struct StateSnapshot {
-    pub(in crate::replicated) values: Values,
+    pub(in crate::replicated) values: PackedMap,
     pub(in crate::replicated) events: Events,
     pub(in crate::replicated) archive: Archive,
     pub(in crate::replicated) progress: Progress,
@@ -85,8 +86,8 @@ impl StateSnapshot {
     }
 
     /// Returns the keys of all values.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &Vec<u8>> {
-        self.values.keys()
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.values.iter().map(|(key, _)| key)
     }
 
     /// Returns the number of values.
@@ -128,7 +129,7 @@ impl StateSnapshot {
             Position::Value(key) => Some(Bound::Excluded(key.clone())),
             Position::Record(..) | Position::Event(_) => None,
         };
-        let values = entries_from(&self.values, from);
+        let values = from.into_iter().flat_map(|from| self.values.iter_from(from));
         let records = self.archive.unsealed_records().flat_map(move |(class, records)| {
             let from = if let Position::Record(last, key) = after
                 && *last == class
@@ -137,7 +138,8 @@ impl StateSnapshot {
             } else {
                 (*after < Position::Record(class, Vec::new())).then_some(Bound::Unbounded)
             };
-            entries_from(records, from).map(move |record| Piece::record(class, record))
+            let records = from.into_iter().flat_map(|from| records.iter_from(from));
+            records.map(move |record| Piece::record(class, record))
         });
         let from = if let Position::Event(place) = after {
             Bound::Excluded(*place)
@@ -146,7 +148,7 @@ impl StateSnapshot {
         };
         let events = entries_from(&self.events, Some(from));
         (segments.map(|(id, segment)| Piece::Segment(*id, *segment)))
-            .chain(values.map(|(key, value)| Piece::Value(key.clone(), value.clone())))
+            .chain(values.map(|(key, value)| Piece::Value(key.to_vec(), value.to_vec())))
             .chain(records)
             .chain(events.map(Piece::event))
     }
@@ -215,12 +217,12 @@ impl SnapshotAssembler {
             match piece {
                 Piece::Value(key, value) => {
                     self.digest = self.digest.wrapping_add(digest(&key, &value));
-                    self.snapshot.values.insert_mut(key, value);
+                    self.snapshot.values.set(&key, Some(&value));
                 }
                 Piece::Event(index, n, at, event) => {
                     self.snapshot.events.insert_mut((index, n), (at, event));
                 }
-                Piece::Record(class, key, value) => self.snapshot.archive.put(class, key, value),
+                Piece::Record(class, key, value) => self.snapshot.archive.put(class, &key, &value),
                 Piece::Segment(id, segment) => self.snapshot.archive.add_reference(id, segment),
             }
         }

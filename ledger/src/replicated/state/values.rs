@@ -10,8 +10,6 @@ use serde::{Deserialize, Serialize};
 /// Maximum number of bytes of an encoded reference to a segment.
 const SEGMENT_BYTES_MAX: usize = 53;
 
-pub(crate) type Values = RedBlackTreeMapSync<Vec<u8>, Vec<u8>>;
-
 /// A position in the event log: index of the command, number of the event in it.
 pub(crate) type EventPosition = (u64, u32);
 
@@ -112,8 +110,8 @@ impl Piece {
         Self::Event(place.0, place.1, logged.0, logged.1.clone())
     }
 
-    pub(crate) fn record(class: Class, (key, value): (&Vec<u8>, &Vec<u8>)) -> Self {
-        Self::Record(class, key.clone(), value.clone())
+    pub(crate) fn record(class: Class, (key, value): (&[u8], &[u8])) -> Self {
+        Self::Record(class, key.to_vec(), value.to_vec())
     }
 
     /// Returns the place of this piece in its snapshot.

@@ -28,6 +28,9 @@ const SWEEPS_PER_SNAPSHOT: u64 = 6;
 /// A snapshot writes at most this many values and references to segments per entry since the last
 /// one. So a large state or a long history costs no more than the entries did.
 const VALUES_PER_ENTRY: u64 = 4;
+/// The applied entries that stay in memory are `snapshot_entries` divided by this: 256 by default. A follower
+/// that lags further is served from disk.
+const CACHED_ENTRIES_DIVISOR: u64 = 16;
 /// A replica that lacks more entries than this can neither become a voter nor be handed the
 /// leadership.
 const LAG_ENTRIES_MAX: u64 = 128;
@@ -241,6 +244,7 @@ impl Replicated {
         let (applied, values) = here.replica.store().applied_index_and_len();
         let covered = self.0.deps.snapshots.newest(group).unwrap_or(0);
         let least = self.0.settings.retention.snapshot_entries;
+        here.log.evict_before(applied.saturating_sub(least / CACHED_ENTRIES_DIVISOR));
         let written = values + here.replica.store().archived_segment_count();
         let enough = least.max(written as u64 / VALUES_PER_ENTRY);
         // Logs grow evenly. Without jitter, all replicas of all groups would write at the same moment.

@@ -160,7 +160,7 @@ const fn english(message: Message) -> [&'static str; 2] {
         ],
         Message::Emergency => [
             "Emergency",
-            "{name} has pressed the emergency button during a ride. Place: {place}. Car: {car}.",
+            "{name} has pressed the emergency button.\nPlace: {?place}.\nCar: {?car}.",
         ],
         Message::Refund => [
             "Refund: {amount}",
@@ -252,7 +252,7 @@ const fn hindi(message: Message) -> [&'static str; 2] {
             ["डिलीवरी", "{sender} की डिलीवरी रास्ते में है। सामान मिलने पर ड्राइवर को कोड {code} बताएँ।"]
         }
         Message::Emergency => {
-            ["आपात स्थिति", "{name} ने राइड के दौरान इमरजेंसी बटन दबाया है। जगह: {place}। गाड़ी: {car}।"]
+            ["आपात स्थिति", "{name} ने इमरजेंसी बटन दबाया है।\nजगह: {?place}।\nगाड़ी: {?car}।"]
         }
         Message::Refund => [
             "रिफ़ंड: {amount}",

@@ -3,24 +3,22 @@
 use crate::router::NodeRouter;
 use crate::telemetry::metrics::Metrics;
 use actors::deps::Context;
+use membership::Membership;
 use parking_lot::Mutex;
 use proto::envelope::Subject;
 use proto::record::positions::cell::{Ping, PingResult, PingResults};
 use proto::record::positions::pings::PingBatch;
 use proto::rpc::Pings;
+use proto::units::Clock;
 use proto::{DriverId, NodeId, Scope};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
-use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 
 /// A queue of this many pings is sent at once, even if no client waits for them.
 const FLUSH_THRESHOLD: usize = 256;
-/// The longest delay of a ping for which no client waits. Phones send a ping every one to four
-/// seconds, and a car moves about a metre in this time. Each node calls each other one this often.
-const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of pings in one call. With 28 bytes each, these are 112 KiB, which do not delay
 /// other calls for long.
 const PINGS_PER_CALL_MAX: usize = 4_096;
@@ -32,6 +30,18 @@ const CALLS_IN_FLIGHT_MAX: usize = 4;
 const QUEUED_DRIVERS_MAX: usize = 65_536;
 /// How long a call may take, in milliseconds.
 const CALL_TIMEOUT_MS: u32 = 1_000;
+
+/// Returns the longest delay of a ping for which no client waits, in milliseconds.
+///
+/// A call costs as much as dozens of pings. So a node with more peers calls each one less often. A car in a
+/// city moves 1 to 3 m in this time. Each value divides a second, so a phone's pings all wait equally long.
+const fn flush_interval_ms(members: usize) -> u64 {
+    match members {
+        0..=3 => 100,
+        4..=5 => 200,
+        _ => 250,
+    }
+}
 
 /// What the peer is for the cell of a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,12 +182,20 @@ impl Outbox {
     }
 
     /// Sends the queued pings, until dropped.
-    pub(crate) async fn send_all(self: Arc<Self>, router: Arc<NodeRouter>) {
+    pub(crate) async fn send_all(
+        self: Arc<Self>,
+        router: Arc<NodeRouter>,
+        membership: Membership,
+        clock: Arc<dyn Clock>,
+    ) {
         let permits = Arc::new(Semaphore::new(CALLS_IN_FLIGHT_MAX));
         loop {
             self.not_empty.notified().await;
+            // All queues of all nodes are sent at the same moments, so their calls share wake-ups.
+            let interval_ms = flush_interval_ms(membership.view().members().len());
+            let delay = clock.wall().until_next_multiple(interval_ms);
             // Both results are fine: the queue is urgent, or the time has passed.
-            let _ = tokio::time::timeout(FLUSH_INTERVAL, self.flush_now.notified()).await;
+            let _ = tokio::time::timeout(delay, self.flush_now.notified()).await;
             loop {
                 let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
                 let Some(batch) = self.waiting.lock().take() else { break };
@@ -263,6 +281,7 @@ impl PingQueue {
 mod tests {
     use super::*;
     use proto::{Point, WallMs};
+    use std::time::Duration;
 
     fn ping(driver: u64, at: u64) -> Ping {
         Ping {

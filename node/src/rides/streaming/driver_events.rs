@@ -2,9 +2,9 @@
 
 use super::cursor;
 use crate::http::reader::Reader;
-use crate::people::views::initiator;
+use crate::people::views::{driver, initiator};
 use crate::rides::streams::{DriverEvent, DriverUpdate, OfferEnding};
-use crate::rides::views::{offer, trip_status};
+use crate::rides::views::{offer, trip, trip_status};
 use api::{DriverMessage, Itinerary, OfferEndReason};
 use domain::matching::advice::DRIVE_MAX_MS;
 use proto::code::Refusal;
@@ -57,6 +57,12 @@ pub(crate) fn message(
             eta_sec: advice.eta_s,
             expires_in_ms: DRIVE_MAX_MS,
         },
+        DriverEvent::DriverState(record) => {
+            DriverMessage::DriverState { driver: Box::new(driver(reader, *record)?) }
+        }
+        DriverEvent::TripState(record) => {
+            DriverMessage::TripState { trip: Box::new(trip(reader, *record)?) }
+        }
         DriverEvent::Heartbeat => DriverMessage::Cursor { cursor },
     })
 }

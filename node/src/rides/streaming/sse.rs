@@ -11,30 +11,31 @@
 
 use crate::App;
 use crate::http::access::access;
-use crate::http::extractors::{Id, QueryParams, RequestContext};
+use crate::http::extractors::{Id, QueryParams, REQUEST_TIMEOUT_MS, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::reader::{DataKind, Reader};
 use crate::http::response::Reply;
 use crate::http::sse::{HEARTBEAT_INTERVAL, json, random_duration, wait_for_expiry};
+use crate::payments::charges;
 use crate::people::eligibility;
 use crate::people::views::initiator;
-use crate::rides::car::OtherStops;
-use crate::rides::itinerary;
+use crate::rides::streaming::car_view::CarView;
 use crate::rides::streaming::cursor::Cursor;
-use crate::rides::streams::{Records, RiderUpdate, STREAMS_MAX};
+use crate::rides::streams::{Audience, Records, RiderUpdate};
 use crate::rides::views::{self, trip_status};
 use api::{BookingEvent, DriverPosition, EventName, OfferEnd, SafetyCheck};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
+use domain::payments::payment::is_charged;
 use domain::sos::safety::Sign;
 use futures_util::{StreamExt, stream};
 use proto::code::{Code, Refusal};
 use proto::record::events::event::{EventKind, OfferCloseReason};
 use proto::rpc::{GetBooking, Mark};
-use proto::{BookingId, MonoMs, RegionId, TripId, WallMs};
+use proto::{BookingId, RegionId, WallMs};
 use serde::Deserialize;
 use std::convert::Infallible;
 use utoipa::IntoParams;
@@ -43,16 +44,23 @@ use utoipa::IntoParams;
 /// have thousands of them.
 const RIDER_RECONNECT_DELAY_MS: (u64, u64) = (250, 1_000);
 
-/// The position after which a stream continues.
+/// The position after which a stream continues, and what it sends.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct CursorQuery {
     /// The `id` of the last event, or the `cursor` of the last message, from any node. The header
     /// `Last-Event-ID` has precedence.
     cursor: Option<String>,
+    /// If true, the stream also sends the current records when it opens, and after every change. An
+    /// app then needs no other reads. The default is false.
+    state: Option<bool>,
 }
 
 impl CursorQuery {
+    pub(crate) fn wants_state(&self) -> bool {
+        self.state == Some(true)
+    }
+
     /// Returns the client's last position, and the name of the field that has it. An empty value
     /// counts as none: browsers without a previous event send no value or an empty one.
     pub(crate) fn resume_position(
@@ -81,7 +89,7 @@ pub(crate) struct LastEventIdHeader {
     id: Option<String>,
 }
 
-access!(follow: RIDER | GATEWAY | DISPATCHER | SUPPORT, Booking, unmetered);
+access!(follow: RIDER | GATEWAY | DISPATCHER | SUPPORT, Booking, unmetered, essential);
 /// Streams the changes of a booking until it ends, as server-sent events.
 ///
 /// | event | meaning |
@@ -100,6 +108,10 @@ access!(follow: RIDER | GATEWAY | DISPATCHER | SUPPORT, Booking, unmetered);
 /// * `OVERDUE`: it has no driver at the time of its pickup, and the search continues.
 /// * `SAFETY_CHECK`: ask the rider whether they are safe, and send their answer to
 ///   `/v1/trips/{id}/safety-check`.
+///
+/// With `state=true`, a `booking` event with `CHANGED` brings the changes that have no event of their
+/// own, such as a note, a price or the status of the payment. A shared ride also gets `approach`,
+/// with a `CarApproach`. There is no `end` or `replaced`: close the stream when you need no more.
 ///
 /// The node closes a stream after a minute, or when its token is no longer valid. It also closes a
 /// rider's oldest stream if the rider opens a ninth one at this node. Reconnect to any node with
@@ -122,6 +134,7 @@ pub(crate) async fn follow(
     headers: HeaderMap,
 ) -> Reply {
     let own = app.documents.current().region();
+    let audience = if since.wants_state() { Audience::State } else { Audience::Events };
     let after = match since.resume_position(&headers)? {
         Some((field, text)) => {
             let cursor: Cursor =
@@ -136,95 +149,96 @@ pub(crate) async fn follow(
     if booking.state.is_over() {
         eligibility::check_not_banned(&app, &call).await?;
     }
-    let news = app.streams.open_booking_stream(&booking, after).ok_or_else(|| {
-        let detail =
-            format!("your share of this node's {STREAMS_MAX} streams is in use, try another node");
+    let news = app.streams.open_booking_stream(&booking, after, audience).ok_or_else(|| {
+        let detail = "your share of this node's connections is in use, try another node";
         Refusal::new(Code::Overloaded, detail)
     })?;
     let come_back = random_duration(RIDER_RECONNECT_DELAY_MS, app.rng.random());
     let hello = Event::default().comment("following").retry(come_back);
-    let follower = Follower { app: app.clone(), reader: call.reader(), others: None };
-    let events = stream::unfold((news, follower), move |(mut news, mut follower)| async move {
-        loop {
-            if let Some(event) = follower.event_for(news.recv().await?, own).await {
-                return Some((event, (news, follower)));
-            }
-        }
+    let (reader, car) = (call.reader(), CarView::default());
+    let follower = Box::new(Follower { app: app.clone(), reader, own, audience, car });
+    let events = stream::unfold((news, follower), |(mut news, mut follower)| async move {
+        let update = news.recv().await?;
+        let events = Box::pin(follower.events_for(*update)).await?;
+        Some((stream::iter(events), (news, follower)))
     });
-    let events = stream::iter([hello]).chain(events).map(Ok::<_, Infallible>);
+    let events = stream::iter([hello]).chain(events.flatten()).map(Ok::<_, Infallible>);
     let events = events.take_until(Box::pin(wait_for_expiry(app, call.principal())));
     Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(HEARTBEAT_INTERVAL)).into_response())
 }
-
-/// How long a stream relies on the other stops of its car, in milliseconds. Reading them takes a request for each trip.
-const OTHER_STOPS_TTL_MS: u64 = 5_000;
 
 /// The reader of a stream.
 struct Follower {
     app: App,
     reader: Reader,
-    /// The last read of the other stops: for which trip, when, and its result.
-    others: Option<(TripId, MonoMs, Option<OtherStops>)>,
+    own: RegionId,
+    audience: Audience,
+    car: CarView,
 }
 
 impl Follower {
-    /// Returns the event for an update. `None` for a position that the reader may not see.
-    async fn event_for(&mut self, update: RiderUpdate, own: RegionId) -> Option<Event> {
-        let now = self.app.clock.mono();
-        if let RiderUpdate::Position { car, .. } = &update
-            && let Some((driver, trip)) = car.itinerary_to_read(self.reader)
-            && self
-                .others
-                .as_ref()
-                .is_none_or(|(of, at, _)| *of != trip || now.since(*at) >= OTHER_STOPS_TTL_MS)
-        {
-            self.others =
-                Some((trip, now, itinerary::other_stops(&self.app, (driver, trip)).await));
+    /// Returns the events for an update. `None` if the payment can't be read. That ends the stream,
+    /// and the next one tries again.
+    async fn events_for(&mut self, update: RiderUpdate) -> Option<Vec<Event>> {
+        let (app, own) = (&self.app, self.own);
+        let reader = self.reader.at(app.clock.wall());
+        let wants_state = self.audience == Audience::State;
+        let event = |name: &str, mark: Mark| {
+            Event::default().event(name).id(Cursor::new(own, mark).to_string())
+        };
+        let mut payment = None;
+        if let Some(records @ (_, trip)) = update.records() {
+            self.car = CarView::of(records);
+            if wants_state && trip.as_ref().is_some_and(is_charged) {
+                let context = app.router.internal_context(REQUEST_TIMEOUT_MS);
+                payment = Some(Box::pin(charges::status_of(app, context, trip.as_ref())).await?.0);
+            }
         }
-        let others = self.others.as_ref().and_then(|(.., others)| others.as_ref());
-        to_sse_event(self.reader.at(self.app.clock.wall()), update, own, others)
+        let state =
+            |what, now| reader.view(|reader| Ok(event_of(Some(what), Some(now), reader))).ok();
+        let (name, mark, mut shown) = match update {
+            RiderUpdate::Snapshot { mark, now } => {
+                ("booking", mark, state(EventName::Snapshot, now)?)
+            }
+            RiderUpdate::Changed { .. } if !wants_state => return Some(Vec::new()),
+            RiderUpdate::Changed { mark, now } => {
+                ("booking", mark, state(EventName::Changed, now)?)
+            }
+            RiderUpdate::End { mark, now } => ("end", mark, state(EventName::End, now)?),
+            RiderUpdate::Replaced { mark, by, now } => {
+                let mut data = state(EventName::Replaced, now)?;
+                data.body_mut().booking_id = Some(by);
+                ("replaced", mark, data)
+            }
+            RiderUpdate::Event { happened, now } => {
+                let is_step = matches!(happened.what, EventKind::TripMoved { .. });
+                let view = |reader| Ok(log_event_view(happened.at, &happened.what, now, reader));
+                let data = reader.view(view).ok()?;
+                (if is_step { "trip" } else { "booking" }, happened.mark, data)
+            }
+            RiderUpdate::Position { mark, car, eta_s, sign } => {
+                let (approach, fix) = self.car.update(app, reader, car, wants_state).await;
+                let position = fix.map(|fix| DriverPosition {
+                    driver_id: fix.driver,
+                    lat: fix.point.lat(),
+                    lng: fix.point.lng(),
+                    seen_at_ms: fix.at.0,
+                    eta_sec: eta_s,
+                    safety_check: sign.map(safety_check),
+                });
+                let approach = approach.map(|it| json(event("approach", mark), &it));
+                let position = position.map(|it| json(event("position", mark), &it));
+                return Some(approach.into_iter().chain(position).collect());
+            }
+        };
+        let data = shown.body_mut();
+        // Only the rider and the office may open this stream, and both see the whole status.
+        if let Some(trip) = &mut data.trip {
+            trip.payment_status = payment.or(trip.payment_status);
+        }
+        data.booking = data.booking.take().map(|booking| views::with_time_zone(app, booking));
+        Some(vec![json(event(name, mark), &shown)])
     }
-}
-
-fn to_sse_event(
-    reader: Reader,
-    update: RiderUpdate,
-    own: RegionId,
-    others: Option<&OtherStops>,
-) -> Option<Event> {
-    let event = |name: &str, mark: Mark| {
-        Event::default().event(name).id(Cursor::new(own, mark).to_string())
-    };
-    Some(match update {
-        RiderUpdate::Snapshot { mark, now } => {
-            json(event("booking", mark), &event_of(Some(EventName::Snapshot), Some(now), reader))
-        }
-        RiderUpdate::End { mark, now } => {
-            json(event("end", mark), &event_of(Some(EventName::End), Some(now), reader))
-        }
-        RiderUpdate::Replaced { mark, by, now } => {
-            let told = event_of(Some(EventName::Replaced), Some(now), reader);
-            let told = BookingEvent { booking_id: Some(by), ..told };
-            json(event("replaced", mark), &told)
-        }
-        RiderUpdate::Event { happened: news, now } => {
-            let trip = matches!(news.what, EventKind::TripMoved { .. });
-            let name = if trip { "trip" } else { "booking" };
-            json(event(name, news.mark), &log_event_view(news.at, &news.what, now, reader))
-        }
-        RiderUpdate::Position { mark, car, eta_s, sign } => {
-            let fix = car.position(reader, others)?;
-            let position = DriverPosition {
-                driver_id: fix.driver,
-                lat: fix.point.lat(),
-                lng: fix.point.lng(),
-                seen_at_ms: fix.at.0,
-                eta_sec: eta_s,
-                safety_check: sign.map(safety_check),
-            };
-            json(event("position", mark), &position)
-        }
-    })
 }
 
 const fn safety_check(sign: Sign) -> SafetyCheck {

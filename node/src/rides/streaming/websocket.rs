@@ -16,21 +16,25 @@ use crate::http::Principal;
 use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::problem::Problem;
-use crate::http::reader::Reader;
+use crate::http::reader::{Reader, Viewed};
 use crate::http::response::Reply;
 use crate::http::server::IDLE_TIMEOUT;
+use crate::http::sse::TIMER_GRID_MS;
 use crate::http::{openapi, subprotocol};
 use crate::input::place::{CheckedPings, ping};
 use crate::input::position;
+use crate::net::coalescing::CoalescingSwitch;
+use crate::net::connections::ConnectionPermit;
 use crate::regions::redirect;
 use crate::rides::fares;
 use crate::rides::itinerary::{self, DriverTrips};
 use crate::rides::sockets::Connection;
 use crate::rides::streaming::driver_events::message;
 use crate::rides::streaming::sse::{CursorQuery, LastEventIdHeader};
-use crate::rides::streams::{DriverEvent, DriverStreamHandle, DriverUpdate, SOCKETS_MAX};
+use crate::rides::streams::{DriverEvent, DriverStreamHandle, DriverUpdate};
 use actors::deps::Context;
 use api::{AppMessage, DriverMessage};
+use axum::Extension;
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
@@ -43,6 +47,7 @@ use proto::record::CityId;
 use proto::record::rides::itinerary::Placement;
 use proto::rpc::RegisterSession;
 use proto::{DriverId, MonoMs, WallMs};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_tungstenite::tungstenite;
@@ -51,9 +56,9 @@ use tokio_tungstenite::tungstenite::error::ProtocolError;
 /// The largest message from an app, in bytes: a batch of a hundred positions. One with all fields
 /// and digits has 166 bytes, and perhaps further fields, which the node ignores.
 const MESSAGE_BYTES_MAX: usize = 32 << 10;
-/// The size of a socket's read buffer, in bytes: some twenty positions. The default of the
+/// The size of a socket's read buffer, in bytes: a few positions. It grows for a longer message. The default of the
 /// library, 128 KiB, needs half a gigabyte for 4,000 phones.
-const READ_BUFFER: usize = 4 << 10;
+const READ_BUFFER: usize = 512;
 /// How often the node sends a heartbeat to the phone and checks its token.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of these checks after which the app gets a new cursor: 30 seconds. An app in a
@@ -67,6 +72,9 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 const LINGER: Duration = Duration::from_secs(2);
 /// After this many bad messages in a row, the socket is closed, because the client is broken.
 const INVALID_MESSAGES_MAX: u32 = 16;
+/// From this many sockets on, a node [coalesces](crate::net::coalescing) their reads. With fewer, the
+/// timer would save hardly more wake-ups than it causes.
+const COALESCING_SOCKETS_MIN: usize = 64;
 
 /// Why the node closes a socket.
 enum CloseReason {
@@ -101,7 +109,7 @@ impl CloseReason {
     }
 }
 
-access!(open: DRIVER | GATEWAY, Driver, unmetered);
+access!(open: DRIVER | GATEWAY, Driver, unmetered, essential);
 /// Opens the WebSocket of a driver's app.
 ///
 /// **Messages from the app** are JSON texts: `{"type":"ping","lat":..,"lng":..,"ts":..}` with one
@@ -135,6 +143,10 @@ access!(open: DRIVER | GATEWAY, Driver, unmetered);
 ///   connection is lost. Open another one.
 /// * `error`: a message, or some of its positions, was refused. It has `code` and `detail`.
 ///
+/// With `state=true`, the app also gets `driver_state` with the `driver`, and `trip_state` with each
+/// `trip`: after `hello`, and after every change. They may be repeated. `cursor` then comes every 5
+/// seconds, and replaces the pong below.
+///
 /// Most messages have a `cursor`. To reconnect, send the last one to any node, as `?cursor=` or
 /// `Last-Event-ID`. The app then gets all missed messages in order. The stream begins with the
 /// current state if the cursor is missing, unknown or older than 20 hours.
@@ -165,9 +177,11 @@ pub(crate) async fn open(
     Id(driver): Id<DriverId>,
     QueryParams(since): QueryParams<CursorQuery>,
     headers: HeaderMap,
+    permit: Option<Extension<Arc<ConnectionPermit>>>,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Reply {
     let upgrade = upgrade.map_err(|error| Problem::bad_request("WebSocket", error.body_text()))?;
+    let sends_state = since.wants_state();
     let place = since.resume_position(&headers)?;
     let own = app.documents.current().region();
     let after =
@@ -188,14 +202,13 @@ pub(crate) async fn open(
     }
     // The stream opens after the registration. If the rider cancels while the log is read, the end
     // of the offer is then pushed to this node.
-    let stream = app.streams.open_driver_stream(driver, after).ok_or_else(|| {
-        let detail =
-            format!("your share of this node's {SOCKETS_MAX} sockets is in use, try another node");
+    let stream = app.streams.open_driver_stream(driver, after, sends_state).ok_or_else(|| {
+        let detail = "your share of this node's connections is in use, try another node";
         Refusal::new(Code::Overloaded, detail)
     })?;
     let caller = call.principal();
     let last_message_at = app.clock.mono();
-    let held = OpenSocket {
+    let held = Box::new(OpenSocket {
         app,
         driver,
         city,
@@ -203,15 +216,17 @@ pub(crate) async fn open(
         connection,
         stream,
         caller,
+        coalescing: permit.map(|permit| permit.coalescing.clone()),
+        sends_state,
         invalid_messages: 0,
         last_message_at,
-    };
+    });
     let response = upgrade
         .protocols([subprotocol::NAME])
         .read_buffer_size(READ_BUFFER)
         .max_message_size(MESSAGE_BYTES_MAX)
         .max_frame_size(MESSAGE_BYTES_MAX)
-        .on_upgrade(move |socket| held.run_socket(socket));
+        .on_upgrade(move |socket| held.run_socket(Box::new(socket)));
     Ok(response.into_response())
 }
 
@@ -226,13 +241,17 @@ struct OpenSocket {
     stream: DriverStreamHandle,
     /// The caller with the token that opened it.
     caller: Principal,
+    /// `None` once it is turned on, or if the app sends binary frames, whose replies it waits for.
+    coalescing: Option<CoalescingSwitch>,
+    /// True if the app reads nothing besides this socket, and so must notice its loss soon.
+    sends_state: bool,
     invalid_messages: u32,
     /// When the last message was complete.
     last_message_at: MonoMs,
 }
 
 impl OpenSocket {
-    async fn run_socket(mut self, mut socket: WebSocket) {
+    async fn run_socket(mut self: Box<Self>, mut socket: Box<WebSocket>) {
         let ended = self.event_loop(&mut socket).await;
         // This removes the registration, so that later pushes go to another socket of the driver,
         // or to none.
@@ -256,10 +275,12 @@ impl OpenSocket {
         let _ = timeout(LINGER, rest).await;
     }
 
+    /// Rare steps run in boxed futures, because each socket would keep the room for them while it waits.
     async fn event_loop(&mut self, socket: &mut WebSocket) -> Result<(), CloseReason> {
         let mut every = interval(HEARTBEAT_INTERVAL);
-        every.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        every.tick().await; // the first tick is immediate
+        every.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let to_grid = self.app.clock.wall().until_next_multiple(TIMER_GRID_MS);
+        every.reset_after(HEARTBEAT_INTERVAL + to_grid);
         let mut beats = 0;
         // The reply to the last frame. The next message is read after it is sent.
         let mut response: Option<Response> = None;
@@ -275,7 +296,7 @@ impl OpenSocket {
                     send(socket, Message::binary(frame)).await?;
                 }
                 update = self.stream.events.recv() => match update {
-                    Some(update) => self.send_event(socket, update).await?,
+                    Some(update) => Box::pin(self.send_event(socket, *update)).await?,
                     None => {
                         let detail = "reconnect with the last cursor".to_owned();
                         return Err(CloseReason::ClosedByServer(close_code::AGAIN, detail));
@@ -287,7 +308,7 @@ impl OpenSocket {
                         // The sender of the push gets its reply when the next push is received. By
                         // then, the messages of this one must be written.
                         while let Ok(update) = self.stream.events.try_recv() {
-                            self.send_event(socket, update).await?;
+                            Box::pin(self.send_event(socket, *update)).await?;
                         }
                     }
                     None => {
@@ -297,7 +318,7 @@ impl OpenSocket {
                 },
                 _ = every.tick() => {
                     beats += 1;
-                    self.heartbeat(socket, beats).await?;
+                    Box::pin(self.heartbeat(socket, beats)).await?;
                 }
             }
         }
@@ -311,14 +332,22 @@ impl OpenSocket {
         if let Err(refusal) = redirect::check_driver_region(app, *context, *driver, city).await {
             return Err(CloseReason::ClosedByServer(close_code::AGAIN, refusal.detail));
         }
+        let is_crowded =
+            |_: &mut CoalescingSwitch| self.app.sockets.count() >= COALESCING_SOCKETS_MIN;
+        if let Some(coalescing) = self.coalescing.take_if(is_crowded) {
+            coalescing.turn_on();
+        }
         // A message that never ends keeps the connection busy, so only this check closes it.
         let silence = Duration::from_millis(self.app.clock.mono().since(self.last_message_at));
         if silence >= IDLE_TIMEOUT {
             let detail = "no message for too long, reconnect with the last cursor".to_owned();
             return Err(CloseReason::ClosedByServer(close_code::AGAIN, detail));
         }
-        if beats.is_multiple_of(HEARTBEATS_PER_CURSOR) {
+        if self.sends_state || beats.is_multiple_of(HEARTBEATS_PER_CURSOR) {
             self.stream.send_cursor();
+        }
+        if self.sends_state && silence < HEARTBEAT_INTERVAL {
+            return Ok(()); // The cursor is the heartbeat.
         }
         // A phone that sends positions need not prove that it is there. An unsolicited pong is a
         // heartbeat without a reply (RFC 6455, 5.5.3).
@@ -339,13 +368,15 @@ impl OpenSocket {
         let from = (self.app.documents.current().region(), self.app.node);
         let Self { app, context, driver, .. } = self;
         let has_trips = matches!(&update.event, DriverEvent::Offer(offer) if offer.placement != Placement::Only);
-        let Ok(mut message) = message(reader, from, *driver, update) else { return Ok(()) };
-        if let DriverMessage::Offer { offer, .. } = &mut message {
+        let Ok(mut message) = reader.view(|reader| message(reader, from, *driver, update)) else {
+            return Ok(());
+        };
+        if let DriverMessage::Offer { offer, .. } = message.body_mut() {
             fares::fetch_ride_details(app, *context, offer).await;
             if has_trips {
                 Box::pin(itinerary::add_to_offer(app, *context, offer)).await;
             }
-        } else if let DriverMessage::Itinerary { itinerary, .. } = &mut message {
+        } else if let DriverMessage::Itinerary { itinerary, .. } = message.body_mut() {
             // The app must not drive by an old itinerary. It gets the current one after it has reconnected.
             let read = Box::pin(DriverTrips::read(app, *context, *driver)).await;
             let again = |_| {
@@ -378,7 +409,10 @@ impl OpenSocket {
                 Ok(None) => Ok(None),
                 Err(refusal) => Err((None, refusal)),
             },
-            Message::Binary(frame) => self.handle_frame(&frame, now).map(Some),
+            Message::Binary(frame) => {
+                self.coalescing = None;
+                self.handle_frame(&frame, now).map(Some)
+            }
             Message::Ping(_) | Message::Pong(_) => {
                 // The WebSocket library responds to pings, which costs as much as a position.
                 let admitted = self.app.rate_limits.admit_pings(self.driver, 1);
@@ -434,7 +468,8 @@ async fn send_error(
         None => {
             let code = refusal.code.as_str().to_owned();
             let detail = refusal.detail.clone();
-            send_json(socket, &DriverMessage::Error { code, detail }).await
+            let text = serde_json::to_string(&DriverMessage::Error { code, detail });
+            send(socket, Message::text(text.unwrap_or_default())).await
         }
         Some(number) => {
             let mut frame = Vec::new();
@@ -449,7 +484,10 @@ async fn close(socket: &mut WebSocket, code: u16, reason: String) {
     let _ = timeout(SEND_TIMEOUT, socket.send(Message::Close(Some(frame)))).await;
 }
 
-async fn send_json(socket: &mut WebSocket, message: &DriverMessage) -> Result<(), CloseReason> {
+async fn send_json(
+    socket: &mut WebSocket,
+    message: &Viewed<DriverMessage>,
+) -> Result<(), CloseReason> {
     let text = serde_json::to_string(message).map_err(|_| CloseReason::ConnectionLost)?;
     send(socket, Message::text(text)).await
 }
@@ -465,6 +503,15 @@ async fn send(socket: &mut WebSocket, message: Message) -> Result<(), CloseReaso
 mod tests {
     use super::*;
     use api::Fix;
+
+    #[test]
+    fn the_task_of_a_waiting_socket_is_small() {
+        fn future_bytes<A, B, F>(_: impl Fn(A, B) -> F) -> usize {
+            size_of::<F>()
+        }
+        let bytes = future_bytes(OpenSocket::run_socket);
+        assert!(bytes <= 1_536, "{bytes} bytes");
+    }
 
     #[test]
     fn an_app_that_sees_no_pings_gets_a_message_every_half_minute() {

@@ -15,11 +15,24 @@ use proto::{BookingId, DriverId, RiderId, TripId};
 /// A booking and its trip.
 pub(crate) type Records = (Booking, Option<Trip>);
 
+/// What the reader of a stream wants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Audience {
+    /// The events, until the booking ends.
+    Events,
+    /// Also the records after each change, until the reader closes the stream.
+    State,
+    /// The same, for a person with a tracking link.
+    Guest,
+}
+
 /// A message of a rider's stream. A stream can continue after any message with a mark.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum RiderUpdate {
     /// The current state. Earlier events are not sent.
     Snapshot { mark: Mark, now: Box<Records> },
+    /// The current state, after a reconnect or a change without an event.
+    Changed { mark: Mark, now: Box<Records> },
     /// An event. If there are several, the newest one includes the current state.
     Event { happened: FollowedEvent, now: Option<Box<Records>> },
     /// The driver's position, the estimated time to the destination in seconds, and whether the
@@ -31,10 +44,25 @@ pub(crate) enum RiderUpdate {
     Replaced { mark: Mark, by: BookingId, now: Box<Records> },
 }
 
+impl RiderUpdate {
+    /// Returns the current state, if this message has it.
+    pub(crate) fn records(&self) -> Option<&Records> {
+        match self {
+            Self::Snapshot { now, .. }
+            | Self::Changed { now, .. }
+            | Self::End { now, .. }
+            | Self::Replaced { now, .. } => Some(now),
+            Self::Event { now, .. } => now.as_deref(),
+            Self::Position { .. } => None,
+        }
+    }
+}
+
 /// The state of a rider's stream.
 #[derive(Debug)]
 pub(super) struct BookingStream {
     rider: RiderId,
+    audience: Audience,
     booking: BookingId,
     trip: Option<TripId>,
     after: Option<Mark>,
@@ -46,21 +74,34 @@ impl BookingStream {
     pub(super) fn new(booking: &Booking, after: Option<Mark>) -> Self {
         let rider = booking.rider;
         let trip = booking.trip;
-        Self { rider, booking: booking.id, trip, after, current: None }
+        Self { rider, audience: Audience::Events, booking: booking.id, trip, after, current: None }
+    }
+
+    pub(super) fn with_audience(self, audience: Audience) -> Self {
+        Self { audience, ..self }
+    }
+
+    /// Returns true if the stream ends once all events were sent.
+    fn is_ending(&self) -> bool {
+        self.audience == Audience::Events
+            && self.current.as_ref().is_some_and(|now| now.0.state.is_over())
     }
 
     /// Returns the next query. For a booking that has ended, it only verifies that all events
     /// were sent.
     fn next_query(&self) -> Following {
         let Self { booking, trip, after, .. } = *self;
-        let confirm = self.current.as_ref().is_none_or(has_ended);
+        let confirm = self.current.is_none() || self.is_ending();
         Following { of: FollowTarget::Booking { booking, trip }, after, confirm }
     }
 
     /// Returns the messages that follow from the response to the last query.
     fn handle_response(&mut self, response: Followed) -> Vec<RiderUpdate> {
         let Followed { upto: mark, afresh, more, events, now } = response;
-        let had_ended = self.current.as_ref().is_some_and(has_ended);
+        let had_ended = self.is_ending();
+        // Each reader needs the first records, because they decide who sees the car.
+        let sends_state =
+            now.is_some() && (self.audience != Audience::Events || self.current.is_none());
         self.after = Some(mark);
         if let Some(CurrentRecords::Booking(now)) = now {
             self.trip = now.0.trip.or(self.trip);
@@ -70,6 +111,8 @@ impl BookingStream {
         let mut updates = Vec::new();
         if afresh {
             updates.extend(now().map(|now| RiderUpdate::Snapshot { mark, now }));
+        } else if sends_state && events.is_empty() {
+            updates.extend(now().map(|now| RiderUpdate::Changed { mark, now }));
         }
         let all_told = had_ended && !more && !afresh && events.is_empty();
         let newest = events.len();
@@ -110,6 +153,10 @@ impl StreamState for BookingStream {
         Party::Rider(self.rider)
     }
 
+    fn is_guest(&self) -> bool {
+        self.audience == Audience::Guest
+    }
+
     fn queries(&self) -> Vec<Following> {
         vec![self.next_query()]
     }
@@ -142,10 +189,6 @@ impl StreamState for BookingStream {
         };
         (updates, next)
     }
-}
-
-fn has_ended((booking, _): &Records) -> bool {
-    booking.state.is_over()
 }
 
 #[cfg(test)]
@@ -185,9 +228,9 @@ mod tests {
     /// Returns the log index of each message, and whether it is the end.
     fn log_indexes(updates: &[RiderUpdate]) -> Vec<(u64, bool)> {
         let place = |update: &RiderUpdate| match update {
-            RiderUpdate::Snapshot { mark, .. } | RiderUpdate::Position { mark, .. } => {
-                (mark.index, false)
-            }
+            RiderUpdate::Snapshot { mark, .. }
+            | RiderUpdate::Changed { mark, .. }
+            | RiderUpdate::Position { mark, .. } => (mark.index, false),
             RiderUpdate::Event { happened, .. } => (happened.mark.index, false),
             RiderUpdate::End { mark, .. } | RiderUpdate::Replaced { mark, .. } => {
                 (mark.index, true)

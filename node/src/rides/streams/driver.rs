@@ -55,6 +55,8 @@ enum Step {
 #[derive(Debug)]
 pub(super) struct DriverStream {
     driver: DriverId,
+    /// True if the records of the driver and their trips are sent after each change.
+    sends_state: bool,
     /// `None` until the first response, if the client sent no cursor.
     cursor: Option<DriverCursor>,
     /// How far the log was read. It is further than `cursor` while events wait.
@@ -85,6 +87,7 @@ impl DriverStream {
         });
         Self {
             driver,
+            sends_state: false,
             read_upto: cursor.as_ref().map(|cursor| cursor.mark),
             sent_offers: shown.collect(),
             cursor,
@@ -97,6 +100,10 @@ impl DriverStream {
             off_duty: false,
             ended_offer: None,
         }
+    }
+
+    pub(super) fn with_state(self, sends_state: bool) -> Self {
+        Self { sends_state, ..self }
     }
 
     fn jobs(&self) -> &[Job] {
@@ -202,6 +209,10 @@ None => FollowTarget::Booking { booking, trip },
             return Vec::new(); // The same query was sent twice, and this is the second response.
         }
         let mut updates = Vec::new();
+        let state = match &now {
+            Some(CurrentRecords::Driver(driver)) if self.sends_state => Some(driver.clone()),
+            Some(_) | None => None,
+        };
         match now {
             Some(CurrentRecords::Driver(driver)) if afresh => updates = self.begin(upto, *driver),
             Some(_) | None if afresh => return updates,
@@ -215,6 +226,7 @@ None => FollowTarget::Booking { booking, trip },
         self.read_upto = Some(upto);
         self.pending_events.extend(events);
         self.drain(&mut updates);
+        updates.extend(state.map(|driver| self.with_cursor(DriverEvent::DriverState(driver))));
         updates
     }
 
@@ -268,8 +280,10 @@ None => FollowTarget::Booking { booking, trip },
         if let Some(trip) = trip {
             let is_plain = trip.is_plain()
                 && self.jobs().iter().filter(|job| job.steps_sent.is_some()).count() < 2;
+            let state = self.sends_state.then(|| DriverEvent::TripState(Box::new(trip.clone())));
             self.send_trip_steps(trip, &mut updates);
             self.is_rerouted |= !is_plain && (after.is_none() || !updates.is_empty());
+            updates.extend(state.map(|event| self.with_cursor(event)));
         }
         self.drain(&mut updates);
         updates
@@ -430,12 +444,6 @@ impl StreamState for DriverStream {
         // waits.
         let log = self.pending_events.is_empty().then_some(Following { of, after, confirm });
         log.into_iter().chain(self.booking_queries()).collect()
-    }
-
-    fn is_push_driven(&self) -> bool {
-        let busy = self.jobs().iter().any(|job| !self.ride(job.offer).is_complete);
-        let unshown = self.unsent_offer.is_some();
-        self.begun && self.caught_up && self.pending_events.is_empty() && !busy && !unshown
     }
 
     /// An offer may have ended beyond a follower's log, and its rider may have the confirmation.

@@ -3,9 +3,9 @@
 
 use domain::quota::{FairPool, Holder, Permit, Shares};
 use proto::Slot;
-use proto::record::Key;
+use proto::machine::Topic;
 use proto::record::people::party::Party;
-use proto::rpc::{FollowTarget, Followed, Following};
+use proto::rpc::{Followed, Following};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use tokio::sync::mpsc;
@@ -21,10 +21,11 @@ pub(super) const STREAMS_PER_CLIENT_MAX: usize = 8;
 /// The streams that a client gets even on a crowded node: the current one, and two left behind.
 const STREAMS_PER_CLIENT_MIN: usize = 3;
 
-/// An idle stream is polled once in this many turns. That finds events whose push was lost, or
-/// that a stuck replica on this node lacks: a
-/// driver has fifteen seconds to answer an offer, and four turns take two.
-const IDLE_POLL_TURNS: u64 = 4;
+/// An idle stream is polled once in this many turns: ten seconds. That moves its position past the
+/// events of others, while its leader still has them in memory.
+pub(super) const IDLE_POLL_TURNS: u64 = 40;
+/// Idle streams are polled only once in this many turns, so that more of them share a message.
+pub(super) const TURNS_PER_SECOND: u64 = 4;
 
 /// The state of a stream, as a plain value.
 pub(super) trait StreamState {
@@ -34,9 +35,8 @@ pub(super) trait StreamState {
     fn client(&self) -> Party;
     /// Returns the queries for the leaders, a few at most.
     fn queries(&self) -> Vec<Following>;
-    /// Returns true if every expected event will also be pushed. Then the leaders are polled less
-    /// often.
-    fn is_push_driven(&self) -> bool {
+    /// Returns true if the reader is not the client, but has a tracking link to their ride.
+    fn is_guest(&self) -> bool {
         false
     }
     /// Returns true if a response of a replica that lags would tell the client something wrong.
@@ -62,19 +62,12 @@ pub(super) enum Next {
 /// The number of a stream's client, and the stream's own number. Newer streams have greater ones.
 pub(super) type StreamId = (u64, u64);
 
-/// Returns the records whose events a query is about.
-fn subjects(of: FollowTarget) -> impl Iterator<Item = Key> {
-    let (own, trip) = match of {
-        FollowTarget::Booking { booking, trip } => (Key::Booking(booking), trip),
-        FollowTarget::Former { booking, trip } => (Key::Booking(booking), Some(trip)),
-        FollowTarget::Driver(driver) => (Key::Driver(driver), None),
-    };
-    [own].into_iter().chain(trip.map(Key::Trip))
-}
+/// The messages that wait for a reader. They are boxed, because even an empty channel has room for 32 values.
+pub(crate) type Updates<T> = mpsc::Receiver<Box<T>>;
 
 struct OpenStream<S: StreamState> {
     state: S,
-    queue: mpsc::Sender<S::Update>,
+    queue: mpsc::Sender<Box<S::Update>>,
     _permit: Permit,
 }
 
@@ -85,7 +78,10 @@ pub(super) struct Table<S: StreamState> {
     /// The streams to poll at once. Some may have been closed since.
     due: BTreeSet<StreamId>,
     /// The records that each stream has asked about, with the turn in which it last did.
-    followed: BTreeMap<(Key, StreamId), u64>,
+    followed: BTreeMap<(Topic, StreamId), u64>,
+    /// The streams that are polled in each turn, until the leaders have nothing new for any of their
+    /// queries. The value counts the open queries of this turn, and is `None` if another turn is needed.
+    active: BTreeMap<StreamId, Option<usize>>,
     /// The latest turn.
     turn: u64,
     last_id: u64,
@@ -99,6 +95,7 @@ impl<S: StreamState> Table<S> {
             streams: BTreeMap::new(),
             due: BTreeSet::new(),
             followed: BTreeMap::new(),
+            active: BTreeMap::new(),
             turn: 0,
             last_id: 0,
             permits: Shares::new(max).first_units(STREAMS_PER_CLIENT_MIN).into(),
@@ -107,19 +104,27 @@ impl<S: StreamState> Table<S> {
 
     /// Opens a stream, which is polled at once. Returns `None` if there are too many. Dropping the
     /// receiver closes the stream.
-    pub(super) fn open(&mut self, state: S) -> Option<(StreamId, mpsc::Receiver<S::Update>)> {
+    pub(super) fn open(&mut self, state: S) -> Option<(StreamId, Updates<S::Update>)> {
         let client = state.client();
         let client_key = match client {
             Party::Rider(rider) => rider.to_raw(),
             Party::Driver(driver) => driver.to_raw(),
         };
+        // Guests never cost the rider a stream, nor each other.
+        let client_key = if state.is_guest() { !client_key } else { client_key };
         let same_owner = self.streams.range((client_key, 0)..=(client_key, u64::MAX));
         let living = same_owner.filter(|(_, open)| !open.queue.is_closed());
         let living: Vec<StreamId> = living.map(|(id, _)| *id).collect();
         if living.len() >= STREAMS_PER_CLIENT_MAX {
+            if state.is_guest() {
+                return None;
+            }
             self.streams.remove(&living[0]);
         }
-        let holder = Holder::person(client);
+        let holder = match state.is_guest() {
+            true => Holder::stranger(&client_key.to_be_bytes()),
+            false => Holder::person(client),
+        };
         let permit = self.permits.try_acquire(holder).or_else(|| {
             self.sweep();
             self.permits.try_acquire(holder)
@@ -143,46 +148,67 @@ impl<S: StreamState> Table<S> {
         self.streams.retain(|_, open| !open.queue.is_closed());
     }
 
-    /// Returns the next queries. In a turn, these are the queries of all streams, except most of those
-    /// that are idle, or that a replica on this node will wake. Without a turn, they are those of
-    /// streams that can't wait.
-    pub(super) fn queries(
-        &mut self,
-        turn: Option<u64>,
-        has_replica: impl Fn(Slot) -> bool,
-    ) -> Vec<(StreamId, Following)> {
+    /// Returns the queries of the streams that can't wait. In a turn, it adds those of all active
+    /// streams, and of some idle ones.
+    pub(super) fn queries(&mut self, turn: Option<u64>) -> Vec<(StreamId, Following)> {
         let mut due = mem::take(&mut self.due);
         if let Some(turn) = turn {
             self.turn = turn;
+            due.extend(mem::take(&mut self.active).into_keys());
             if turn.is_multiple_of(IDLE_POLL_TURNS) {
                 self.sweep();
                 self.followed.retain(|_, asked| *asked + IDLE_POLL_TURNS >= turn);
             }
-            let is_woken = |query: &Following| !query.confirm && has_replica(query.of.slot());
-            let has_turn = |id: &StreamId, stream: &S| {
-                (id.1 + turn).is_multiple_of(IDLE_POLL_TURNS)
-                    || !stream.is_push_driven() && !stream.queries().iter().all(is_woken)
-            };
-            let polled = self.streams.iter().filter(|(id, open)| has_turn(id, &open.state));
-            due.extend(polled.map(|(id, _)| *id));
+            if turn.is_multiple_of(TURNS_PER_SECOND) {
+                let has_turn = |id: &&StreamId| {
+                    (id.1 * TURNS_PER_SECOND + turn).is_multiple_of(IDLE_POLL_TURNS)
+                };
+                due.extend(self.streams.keys().filter(has_turn));
+            }
         }
-        due.into_iter()
-            .flat_map(|id| self.queries_of(id).into_iter().map(move |it| (id, it)))
-            .collect()
+        let mut all = Vec::new();
+        for id in due {
+            let queries = self.queries_of(id);
+            if !queries.is_empty() {
+                self.active.insert(id, turn.map(|_| queries.len()));
+            }
+            all.extend(queries.into_iter().map(|query| (id, query)));
+        }
+        all
+    }
+
+    /// Notes that a leader has nothing new for a query of this turn.
+    pub(super) fn note_up_to_date(&mut self, id: StreamId) {
+        match self.active.get_mut(&id) {
+            Some(Some(1)) => {
+                self.active.remove(&id);
+            }
+            Some(Some(open)) => *open -= 1,
+            Some(None) | None => {}
+        }
+    }
+
+    /// Polls all streams that follow these slots in the next turn, because their changes are unknown.
+    pub(super) fn activate_where(&mut self, is_affected: impl Fn(Slot) -> bool) {
+        for (id, open) in &self.streams {
+            if open.state.queries().iter().any(|query| is_affected(query.of.slot())) {
+                self.active.insert(*id, None);
+            }
+        }
     }
 
     /// Returns the queries of a stream, and notes which records they are about.
     fn queries_of(&mut self, id: StreamId) -> Vec<Following> {
         let open = self.streams.get(&id).filter(|open| !open.queue.is_closed());
         let queries = open.map(|open| open.state.queries()).unwrap_or_default();
-        for subject in queries.iter().flat_map(|query| subjects(query.of)) {
+        for subject in queries.iter().flat_map(|query| query.of.topics()) {
             self.followed.insert((subject, id), self.turn);
         }
         queries
     }
 
     /// Marks the streams that follow these records to be polled at once. Returns true if there are any.
-    pub(super) fn wake(&mut self, subjects: &[Key]) -> bool {
+    pub(super) fn wake(&mut self, subjects: &[Topic]) -> bool {
         for subject in subjects {
             let streams =
                 self.followed.range((*subject, (0, 0))..=(*subject, (u64::MAX, u64::MAX)));
@@ -209,10 +235,17 @@ impl<S: StreamState> Table<S> {
         response: Followed,
     ) -> bool {
         let Some(open) = self.streams.get_mut(&id) else { return false };
-        let has_records = response.now.is_some();
-        let (updates, next) = open.state.apply_events(query, response);
+        let (has_records, upto) = (response.now.is_some(), Some(response.upto));
+        let (updates, mut next) = open.state.apply_events(query, response);
         if has_records {
-            self.queries_of(id); // a booking may have got its trip
+            self.active.insert(id, None);
+            // The stream has ignored this response if an older one to the same query came first.
+            let is_behind =
+                |now: &Following| now.of == query.of && query.after < now.after && now.after < upto;
+            // This also subscribes to the trip that a booking may have got.
+            if self.queries_of(id).iter().any(is_behind) && next == Next::Wait {
+                next = Next::PollNow;
+            }
         }
         if next == Next::PollNow {
             self.poll_now(id);
@@ -222,13 +255,6 @@ impl<S: StreamState> Table<S> {
             self.streams.remove(&id);
         }
         next == Next::PollNow
-    }
-
-    /// Sends each stream the message that `produce` returns for it, if any.
-    pub(super) fn broadcast(&mut self, produce: impl Fn(&S) -> Option<S::Update>) {
-        self.streams.retain(|_, open| {
-            produce(&open.state).is_none_or(|update| open.queue.try_send(update).is_ok())
-        });
     }
 
     /// Sends one stream the messages that `produce` returns.
@@ -246,15 +272,15 @@ impl<S: StreamState> Table<S> {
     /// Sends messages to a stream. A reader that is too slow is disconnected.
     fn send(&mut self, id: StreamId, updates: Vec<S::Update>) {
         if let Some(open) = self.streams.get(&id)
-            && !updates.into_iter().all(|update| open.queue.try_send(update).is_ok())
+            && !updates.into_iter().all(|update| open.queue.try_send(Box::new(update)).is_ok())
         {
             self.streams.remove(&id);
         }
     }
 
     /// Returns the states of all streams.
-    pub(super) fn states(&self) -> impl Iterator<Item = &S> {
-        self.streams.values().map(|open| &open.state)
+    pub(super) fn states(&self) -> impl Iterator<Item = (StreamId, &S)> {
+        self.streams.iter().map(|(id, open)| (*id, &open.state))
     }
 }
 
@@ -334,14 +360,14 @@ mod tests {
     fn a_stream_is_due_when_it_opens_and_when_somebody_hurries_it() {
         let mut table = Table::new(2);
         let (number, news) = table.open(Echo(1)).unwrap();
-        assert_eq!(table.queries(None, |_| false).len(), 1);
-        assert_eq!(table.queries(None, |_| false).len(), 0);
-        assert_eq!(table.queries(Some(0), |_| false).len(), 1);
+        assert_eq!(table.queries(None).len(), 1);
+        assert_eq!(table.queries(None).len(), 0);
+        assert_eq!(table.queries(Some(0)).len(), 1);
         table.poll_now(number);
-        assert_eq!(table.queries(None, |_| false).len(), 1);
+        assert_eq!(table.queries(None).len(), 1);
         table.poll_now(number);
         drop(news);
-        assert_eq!(table.queries(None, |_| false).len(), 0, "the stream is closed");
+        assert_eq!(table.queries(None).len(), 0, "the stream is closed");
     }
 
     #[test]
@@ -382,13 +408,37 @@ mod tests {
     }
 
     #[test]
-    fn an_event_wakes_the_streams_that_follow_its_subject() {
+    fn a_stream_is_polled_in_each_turn_only_until_its_leader_has_nothing_new() {
+        let mut table = Table::new(1);
+        let (id, _updates) = table.open(Echo(1)).unwrap();
+        let mut turns = 0..;
+        let mut polls = |table: &mut Table<Echo>, responds: bool| {
+            let mut polls = 0;
+            for turn in turns.by_ref().take(40) {
+                polls += table.queries(Some(turn)).len();
+                if responds {
+                    table.note_up_to_date(id);
+                }
+            }
+            polls
+        };
+        assert_eq!([false, true, true].map(|responds| polls(&mut table, responds)), [40, 2, 1]);
+        table.poll_now(id);
+        table.queries(None);
+        table.note_up_to_date(id);
+        assert_eq!(polls(&mut table, true), 2, "the response was older than the change");
+        table.activate_where(|_| true);
+        assert_eq!(polls(&mut table, true), 2);
+    }
+
+    #[test]
+    fn a_change_wakes_the_streams_that_follow_its_record() {
         let mut table = Table::new(1);
         let _open = table.open(Echo(1)).unwrap();
-        table.queries(None, |_| true);
-        let subject = |n| [Key::Driver(DriverId::from_raw(n))];
+        table.queries(None);
+        let subject = |n| Vec::from_iter(FollowTarget::Driver(DriverId::from_raw(n)).topics());
         assert!(!table.wake(&subject(2)));
         assert!(table.wake(&subject(1)));
-        assert_eq!(table.queries(None, |_| true).len(), 1);
+        assert_eq!(table.queries(None).len(), 1);
     }
 }

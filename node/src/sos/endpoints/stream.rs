@@ -1,6 +1,6 @@
 //! The changes of all emergencies as server-sent events, for support.
 
-use super::{Agent, SosApp};
+use super::{Agent, SosApp, incident_view};
 use crate::http::access::access;
 use crate::http::openapi;
 use crate::http::response::Reply;
@@ -44,9 +44,12 @@ pub(crate) async fn follow(State(app): State<SosApp>, agent: Agent) -> Reply {
     let changes = app.sos.watch();
     let (open, _) = app.sos.list(None, None, INITIAL_INCIDENTS_MAX);
     let closed = app.sos.recently_closed();
-    let event = |incident: &Incident| json(Event::default().event("incident"), incident);
+    let reader = agent.reader;
+    let event = move |incident: Incident| {
+        Some(json(Event::default().event("incident"), &incident_view(reader, incident).ok()?))
+    };
     let hello = Event::default().comment("following").retry(RECONNECT_DELAY);
-    let known = open.iter().chain(&closed).map(event);
+    let known = open.into_iter().chain(closed).filter_map(event);
     let first: Vec<Event> = [hello].into_iter().chain(known).collect();
     let source = app.clone();
     let later = stream::unfold((source, changes), move |(app, mut changes)| async move {
@@ -54,7 +57,7 @@ pub(crate) async fn follow(State(app): State<SosApp>, agent: Agent) -> Reply {
             // A client that is too slow begins again.
             let incident = changes.recv().await.ok()?;
             if let Some(incident) = app.sos.incident(incident) {
-                return Some((event(&incident), (app, changes)));
+                return Some((event(incident)?, (app, changes)));
             }
         }
     });

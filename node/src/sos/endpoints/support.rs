@@ -1,7 +1,7 @@
 //! What the support team sees and does about emergencies. Each node responds from its own disk, so
 //! its response may lack what another node has accepted in the last two seconds.
 
-use super::{Agent, IncidentPath, SosApp, json, query};
+use super::{Agent, IncidentPath, SosApp, incident_view, json, query};
 use crate::http::access::access;
 use crate::http::openapi;
 use crate::http::problem::Problem;
@@ -53,7 +53,7 @@ access!(list: DISPATCHER | SUPPORT, Platform);
     params(ListQuery),
     responses((status = 200, description = "The incidents", body = IncidentList), openapi::Operations),
 )]
-pub(crate) async fn list(State(app): State<SosApp>, uri: Uri) -> Reply {
+pub(crate) async fn list(State(app): State<SosApp>, agent: Agent, uri: Uri) -> Reply {
     let ListQuery { state, cursor, limit } = query(&uri)?;
     let state = match state {
         Some(IncidentState::Open) => Some(incident::State::Open),
@@ -72,7 +72,7 @@ pub(crate) async fn list(State(app): State<SosApp>, uri: Uri) -> Reply {
     let (incidents, next) = app.sos.list(state, after, max);
     let next_cursor =
         next.map(|(is_first, at, id)| format!("{}.{}.{id}", u8::from(is_first), at.0));
-    Ok(Json(IncidentList { incidents, next_cursor }).into_response())
+    Ok(Json(incident_view(agent.reader, IncidentList { incidents, next_cursor })?).into_response())
 }
 
 fn parse_cursor(cursor: &str) -> Result<ListCursor, Problem> {
@@ -103,10 +103,10 @@ access!(incident: DISPATCHER | SUPPORT, Platform);
 )]
 pub(crate) async fn incident(
     State(app): State<SosApp>,
-
+    agent: Agent,
     IncidentPath(incident): IncidentPath,
 ) -> Reply {
-    Ok(Json(app.sos.details(incident).await?).into_response())
+    Ok(Json(incident_view(agent.reader, app.sos.details(incident).await?)?).into_response())
 }
 
 /// The requested positions.
@@ -131,7 +131,7 @@ access!(trail: DISPATCHER | SUPPORT, Platform);
 )]
 pub(crate) async fn trail(
     State(app): State<SosApp>,
-
+    agent: Agent,
     IncidentPath(incident): IncidentPath,
     uri: Uri,
 ) -> Reply {
@@ -141,7 +141,7 @@ pub(crate) async fn trail(
         first.map_err(|_| Problem::bad_request("cursor", "must be the next_cursor of a page"))?;
     let (points, next) = app.sos.trail(incident, first, TRAIL_PAGE_SIZE).await?;
     let next_cursor = next.map(|next| next.to_string());
-    Ok(Json(IncidentTrail { points, next_cursor }).into_response())
+    Ok(Json(incident_view(agent.reader, IncidentTrail { points, next_cursor })?).into_response())
 }
 
 access!(acknowledge: DISPATCHER | SUPPORT, Platform, unaudited);
@@ -162,7 +162,7 @@ pub(crate) async fn acknowledge(
     IncidentPath(incident): IncidentPath,
 ) -> Reply {
     let incident = app.sos.acknowledge(incident, &agent.name).await?;
-    Ok((StatusCode::CREATED, Json(incident)).into_response())
+    Ok((StatusCode::CREATED, Json(incident_view(agent.reader, incident)?)).into_response())
 }
 
 access!(note: DISPATCHER | SUPPORT, Platform, unaudited);
@@ -190,7 +190,7 @@ pub(crate) async fn note(
         return Err(Problem::bad_request("text", "must not be empty"));
     }
     let note = app.sos.add_note(incident, &agent.name, &text).await?;
-    Ok((StatusCode::CREATED, Json(note)).into_response())
+    Ok((StatusCode::CREATED, Json(incident_view(agent.reader, note)?)).into_response())
 }
 
 access!(finish: DISPATCHER | SUPPORT, Platform, unaudited);
@@ -220,7 +220,7 @@ pub(crate) async fn finish(
     let task = task.parse().ok().filter(|task| (1..=4).contains(task));
     let task = task.ok_or_else(|| Problem::bad_request("task in the path", "must be 1 to 4"))?;
     let incident = app.sos.finish_task(incident, &agent.name, task).await?;
-    Ok((StatusCode::CREATED, Json(incident)).into_response())
+    Ok((StatusCode::CREATED, Json(incident_view(agent.reader, incident)?)).into_response())
 }
 
 access!(close: DISPATCHER | SUPPORT, Platform, unaudited);
@@ -250,7 +250,7 @@ pub(crate) async fn close(
     }
     let reason = reason.unwrap_or_default().normalize();
     let incident = app.sos.close(incident, &agent.name, taps, &reason).await?;
-    Ok((StatusCode::CREATED, Json(incident)).into_response())
+    Ok((StatusCode::CREATED, Json(incident_view(agent.reader, incident)?)).into_response())
 }
 
 access!(revoke_links: DISPATCHER | SUPPORT, Platform, unaudited);

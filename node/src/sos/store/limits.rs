@@ -30,13 +30,15 @@ const TENANT_NAMED_MAX: usize = 50;
 /// With this many, not even a person's own token does. It is twice the load target of a cluster.
 const TENANT_MAX: usize = 200;
 /// Maximum number of open anonymous incidents that began at this node and count against tokens.
-const ANONYMOUS_BY_TOKENS_MAX: usize = 512;
-/// The same for those that count against addresses.
+const ANONYMOUS_BY_TOKENS_MAX: usize = 2_048;
+/// From this many of them on, each person may open only one. It then takes about 1,300 accounts to fill
+/// their tenant's share.
+const TOKEN_REPEATS_MAX: usize = 256;
+/// Maximum number of open anonymous incidents that began at this node and count against addresses.
 const ANONYMOUS_BY_ADDRESSES_MAX: usize = 1_000;
-/// Maximum number of open anonymous incidents of all nodes, also from before a restart.
-const ANONYMOUS_MAX: usize = 4_000;
-/// The higher limit for senders with a valid token. Others cannot use this reserve.
-const ANONYMOUS_WITH_TOKEN_MAX: usize = 5_000;
+/// From this many open anonymous incidents of all nodes on, each person or address may open only one. They must not
+/// refuse a first one, because a node does not know who holds those of other nodes, or those from before its start.
+const CROWDED_THRESHOLD: usize = 4_000;
 /// Maximum number of anonymous incidents that one address, or one token beyond its limit, can open
 /// at one node.
 const ANONYMOUS_PER_SENDER_MAX: usize = 16;
@@ -69,13 +71,54 @@ struct Quota {
 /// With a valid token: positions for one hour at two a second, then for 4.8 days at one in 5 s.
 const AUTHENTICATED_QUOTA: Quota =
     Quota { positions: 90_000, others: OTHER_ENTRIES_MAX, sources: 500, bytes: 256 << 10 };
-/// Without one: positions for one hour. It is 530 KB at most: 7,200 positions of 60 bytes, and the
-/// texts with one more request. So the open ones have 2.7 GB at most.
+/// Without one: positions for one hour. It is 530 KB at most: 7,200 positions, and the texts with
+/// one more request.
 const ANONYMOUS_QUOTA: Quota =
     Quota { positions: 7_200, others: 100, sources: 100, bytes: 32 << 10 };
+/// During a flood, until an agent takes the incident over: the tap, and positions for a minute. No request
+/// exceeds it by more than one entry, so it is about 15 KB.
+const FLOOD_QUOTA: Quota = Quota { positions: 120, others: 10, sources: 30, bytes: 2 << 10 };
+/// It is a flood if the open anonymous incidents have this size together, as much as 120 full ones.
+const FLOOD_BYTES: u64 = 64_000_000;
+/// The size of a stored position.
+const POSITION_BYTES: u64 = 60;
 
 const fn quota_for(incident: &Incident) -> &'static Quota {
     if incident.verified { &AUTHENTICATED_QUOTA } else { &ANONYMOUS_QUOTA }
+}
+
+/// Returns true if an incident has only the [`FLOOD_QUOTA`] for these entries.
+fn is_rationed(table: &Table, incident: &Incident, entries: &[Entry]) -> bool {
+    let open =
+        table.open().map(|(_, known)| &known.incident).filter(|it| incident::is_anonymous(it));
+    let sizes = open.map(|it| it.bytes + u64::from(it.positions) * POSITION_BYTES);
+    incident::is_anonymous(incident)
+        && match incident::state(incident) {
+            State::Acknowledged => false,
+            // The sum lacks closed ones, so they must not grow.
+            State::Closed if !is_open_with(Some(incident), entries) => true,
+            State::Open | State::Closed => sizes.sum::<u64>() >= FLOOD_BYTES,
+        }
+}
+
+/// Returns what is stored of a request's entries. `verifies` is true if its token verifies the incident.
+pub(super) fn fit_request(
+    table: &Table,
+    known: Option<&Incident>,
+    entries: Vec<Entry>,
+    verifies: bool,
+) -> Vec<Entry> {
+    let mut incident = known.cloned().unwrap_or_default();
+    let is_rationed = !verifies && is_rationed(table, &incident, &entries);
+    let quota = if is_rationed { &FLOOD_QUOTA } else { quota_for(&incident) };
+    let fit = |entry| {
+        let entry = fit_to_quota(&incident, quota, entry)?;
+        if is_rationed {
+            incident::add(&mut incident, &entry);
+        }
+        Some(entry)
+    };
+    entries.into_iter().filter_map(fit).collect()
 }
 
 /// Returns the number of entries of the phone besides positions.
@@ -86,16 +129,15 @@ fn count_other_entries(incident: &Incident) -> u32 {
 
 /// Returns what is stored of an entry from a phone. If the texts of the incident are too long, a
 /// tap loses its details, and a text is dropped.
-pub(super) fn fit_to_quota(incident: &Incident, entry: Entry) -> Option<Entry> {
+fn fit_to_quota(incident: &Incident, quota: &Quota, entry: Entry) -> Option<Entry> {
     let has_text = matches!(entry.kind, EntryKind::Raised(_) | EntryKind::Note { .. });
-    let is_too_long =
-        has_text && entry.key.source != UNVERIFIED && incident.bytes >= quota_for(incident).bytes;
+    let is_too_long = has_text && entry.key.source != UNVERIFIED && incident.bytes >= quota.bytes;
     let entry = if is_too_long { retention::without_details(&entry)? } else { entry };
-    has_room(incident, &entry).then_some(entry)
+    has_room(incident, quota, &entry).then_some(entry)
 }
 
 /// Returns true if an incident has room for an entry from a phone.
-fn has_room(incident: &Incident, entry: &Entry) -> bool {
+fn has_room(incident: &Incident, quota: &Quota, entry: &Entry) -> bool {
     let is_tap = matches!(entry.kind, EntryKind::Raised(_));
     // A tap after the closing is a new emergency.
     if is_tap && incident::state(incident) == State::Closed {
@@ -108,7 +150,6 @@ fn has_room(incident: &Incident, entry: &Entry) -> bool {
         };
         return incident.known.get(&UNVERIFIED).is_none_or(is_few);
     }
-    let quota = quota_for(incident);
     let Some(known) = incident.known.get(&entry.key.source) else {
         return entry.key.source == PHONE || incident.known.len() < quota.sources;
     };
@@ -129,8 +170,8 @@ fn has_room(incident: &Incident, entry: &Entry) -> bool {
 
 /// Returns true if there is no room for positions or for other entries. The phone need not send
 /// again what is missing.
-pub(crate) fn is_full(incident: &Incident) -> bool {
-    let quota = quota_for(incident);
+pub(crate) fn is_full(table: &Table, incident: &Incident) -> bool {
+    let quota = if is_rationed(table, incident, &[]) { &FLOOD_QUOTA } else { quota_for(incident) };
     incident.positions >= quota.positions
         || count_other_entries(incident) >= quota.others
         || incident.bytes >= quota.bytes
@@ -149,25 +190,30 @@ pub(super) fn admit(
         return Ok(None);
     }
     let token = token.filter(|_| tokens_count);
-    let open = table.count_anonymous();
+    let (addresses, tokens): (Vec<Holder>, Vec<Holder>) =
+        table.anonymous_holders().partition(|it| it.is_stranger());
+    let is_crowded = table.count_anonymous() >= CROWDED_THRESHOLD;
     let has_share = |token: &Holder| {
-        let mut shares =
-            Shares::new(ANONYMOUS_BY_TOKENS_MAX).per_person_max(ANONYMOUS_PER_SENDER_MAX);
-        table.anonymous_holders().filter(|it| !it.is_stranger()).for_each(|it| shares.add(it));
+        let may_repeat = !is_crowded && tokens.len() < TOKEN_REPEATS_MAX;
+        let mut shares = Shares::new(ANONYMOUS_BY_TOKENS_MAX).per_person_max(if may_repeat {
+            ANONYMOUS_PER_SENDER_MAX
+        } else {
+            1
+        });
+        tokens.iter().for_each(|it| shares.add(*it));
         shares.admits(*token)
     };
     // The thief of a token may have used up its share, but not the quota of the owner's address.
     let holder = token.filter(has_share).or_else(|| {
-        let quota = match table.anonymous_holders().filter(|it| it.is_stranger()).count() {
-            ..STRICT_QUOTA_THRESHOLD => ANONYMOUS_PER_SENDER_MAX,
-            STRICT_QUOTA_THRESHOLD..ANONYMOUS_BY_ADDRESSES_MAX => 1,
-            _ => 0,
+        let quota = match addresses.len() {
+            ANONYMOUS_BY_ADDRESSES_MAX.. => 0,
+            ..STRICT_QUOTA_THRESHOLD if !is_crowded => ANONYMOUS_PER_SENDER_MAX,
+            _ => 1,
         };
-        (table.anonymous_holders().filter(|it| *it == address).count() < quota).then_some(address)
+        (addresses.iter().filter(|it| **it == address).count() < quota).then_some(address)
     });
-    let max = if token.is_some() { ANONYMOUS_WITH_TOKEN_MAX } else { ANONYMOUS_MAX };
     let detail = "too many incidents are open; call the emergency number yourself";
-    holder.filter(|_| open < max).map(Some).ok_or_else(|| Refusal::new(Code::RateLimited, detail))
+    holder.map(Some).ok_or_else(|| Refusal::new(Code::RateLimited, detail))
 }
 
 /// Returns true if one more open incident of a caller may count as verified. A cluster without
@@ -225,7 +271,21 @@ mod tests {
     use proto::record::notifications::Private;
     use proto::record::people::party::Party;
     use proto::record::sos::incident::{EntryKey, Fix, Raised};
-    use proto::{IncidentId, MonoMs, Point, RiderId, WallMs};
+    use proto::{IncidentId, MonoMs, Point, RiderId, Scope, WallMs};
+
+    fn has_room(incident: &Incident, entry: &Entry) -> bool {
+        super::has_room(incident, quota_for(incident), entry)
+    }
+
+    fn is_full(incident: &Incident) -> bool {
+        super::is_full(&table_with(0, &Incident::default()), incident)
+    }
+
+    /// Returns a table with `count` equal incidents that began at other nodes.
+    fn table_with(count: usize, incident: &Incident) -> Table {
+        let all = (1_000_000..).take(count).map(|id| (IncidentId::from_raw(id), incident.clone()));
+        Table::new(all.collect(), MonoMs(0))
+    }
 
     fn ada() -> Option<Party> {
         Some(Party::Rider(RiderId::from_raw(1)))
@@ -319,6 +379,47 @@ mod tests {
     }
 
     #[test]
+    fn the_accounts_of_a_tenant_get_no_other_tenant_or_stranger_refused() {
+        let account = |tenant, n: usize| {
+            let scope = Scope::Tenant(Tenant::new(tenant).unwrap());
+            let token =
+                Some(Holder::person(Party::Rider(RiderId::of_name_in(scope, &n.to_string()))));
+            Sender {
+                caller: None,
+                origin: Origin::Request { address: Holder::stranger(b"gateway"), token },
+            }
+        };
+        let mut table = table_with(0, &Incident::default());
+        let accounts = (0..).take_while(|n| flood(&mut table, &account(1, *n)) > 0).count();
+        assert_eq!(accounts, 1_296);
+        for id in 1_000_000..1_010_000 {
+            table.add(&entry(id, PHONE, 0, tap()), false, MonoMs(0)); // their floods at other nodes
+        }
+        assert_eq!([account(2, 0), sender(None)].map(|it| flood(&mut table, &it)), [1, 1]);
+    }
+
+    #[test]
+    fn a_flood_stores_little_but_a_token_or_an_agent_makes_room() {
+        let full = Incident { positions: ANONYMOUS_QUOTA.positions, ..Incident::default() };
+        let (calm, flooded) = (table_with(100, &full), table_with(150, &full));
+        let fix = Fix { point: Point::from_degrees(1.0, 2.0).unwrap(), accuracy_m: 5 };
+        let stored = |table, known: Option<&Incident>, verifies| {
+            let positions = (1..=500).map(|n| entry(1, PHONE, n, EntryKind::Position(fix)));
+            fit_request(table, known, positions.collect(), verifies).len()
+        };
+        assert_eq!(stored(&calm, None, false), 500);
+        assert_eq!((stored(&flooded, None, false), stored(&flooded, None, true)), (120, 500));
+        let mut known = Incident::default();
+        incident::add(
+            &mut known,
+            &entry(1, 7, 0, EntryKind::Acknowledged { agent: String::new(), taps: 1 }),
+        );
+        assert_eq!(stored(&flooded, Some(&known), false), 500);
+        incident::add(&mut known, &entry(1, 7, 1, closed()));
+        assert_eq!(stored(&calm, Some(&known), false), 120);
+    }
+
+    #[test]
     fn the_texts_of_an_incident_have_a_size_and_a_tap_beyond_it_loses_its_details() {
         let text = Private("x".repeat(1_000));
         let long = |n| {
@@ -331,11 +432,14 @@ mod tests {
         };
         let mut known = Incident { verified: true, ..Incident::default() };
         for n in 0..3_000 {
-            let stored = fit_to_quota(&known, long(n)).unwrap();
+            let stored = fit_to_quota(&known, &AUTHENTICATED_QUOTA, long(n)).unwrap();
             incident::add(&mut known, &stored);
         }
         assert!(known.taps == 3_000 && known.bytes < 300_000, "{}", known.bytes);
-        assert_eq!(fit_to_quota(&known, entry(1, PHONE, 3_000, note())), None);
+        assert_eq!(
+            fit_to_quota(&known, &AUTHENTICATED_QUOTA, entry(1, PHONE, 3_000, note())),
+            None
+        );
     }
 
     #[tokio::test]

@@ -231,9 +231,10 @@ pub struct Route {
     pub version: u8,
     /// How often they were changed.
     pub changes: u8,
-    /// The shortest quoted distance before these changes, in metres. `None` if there was no change.
+    /// The shortest quoted distance before these changes, in metres. `None` if there was no change, or if the last
+    /// one counts as a new booking.
     pub shortest_m: Option<u32>,
-    /// The tariff before these changes, if they have led to another one.
+    /// The tariff that counts as booked, if these changes have led to another one.
     pub booked_tariff: Option<Box<Tariff>>,
 }
 

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use proto::units::Clock;
 use proto::{DriverId, NodeId, Point};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -46,13 +47,22 @@ impl BenchCluster {
         flags: Vec<String>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, BenchError> {
+        let program = std::env::current_exe().map_err(BenchError::system("find this program"))?;
+        Self::start_program(program, nodes, flags, clock).await
+    }
+
+    /// Like [`Self::start`], with nodes from any `hansom` binary.
+    pub(super) async fn start_program(
+        program: PathBuf,
+        nodes: usize,
+        flags: Vec<String>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, BenchError> {
         raise_file_limit();
-        let system = |what: &str, source| BenchError::System { what: what.into(), source };
         let directory = tempfile::Builder::new().prefix("hansom-bench-").tempdir();
-        let directory = directory.map_err(|source| system("create a directory", source))?;
-        let program = std::env::current_exe();
+        let directory = directory.map_err(BenchError::system("create a directory"))?;
         let plan = ClusterSpec {
-            program: program.map_err(|source| system("find this program", source))?,
+            program,
             nodes,
             directory: directory.path().into(),
             flags,
@@ -73,7 +83,7 @@ impl BenchCluster {
     async fn wait_until_ready(&self, node_index: usize) -> Result<(), BenchError> {
         let waiting = async {
             while self.text_of(node_index, "/readyz").await.is_none() {
-                self.cluster.lock().check_running()?;
+                self.check_running()?;
                 tokio::time::sleep(RETRY_DELAY).await;
             }
             Ok::<_, ClusterError>(())
@@ -106,9 +116,19 @@ impl BenchCluster {
         self.cluster.lock().edges()
     }
 
+    /// Fails if a node has ended without being killed.
+    pub(super) fn check_running(&self) -> Result<(), ClusterError> {
+        self.cluster.lock().check_running()
+    }
+
+    /// The process ids of the running nodes.
+    pub(super) fn processes(&self) -> Vec<u32> {
+        self.cluster.lock().processes()
+    }
+
     /// The CPU time and memory that the nodes have used so far.
     pub(super) fn usage(&self) -> Usage {
-        Usage::of_all(&self.cluster.lock().processes())
+        Usage::of_all(&self.processes())
     }
 
     /// Number of pings that the cells of each node have applied so far.

@@ -16,6 +16,7 @@ use super::load::{
 };
 use super::machine::Usage;
 use super::output::Measurements;
+use super::redis::Layout;
 use super::series::{Sample, Series};
 use super::traffic::{CITY, Car, CarGroup};
 use super::verify::verify;
@@ -30,7 +31,7 @@ use std::time::Duration;
 /// What else is measured in the same run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Baseline {
-    /// A local redis-server with four pipelined commands for each ping, at 16 and 64 pings a batch
+    /// A local redis-server with plain GEOADD, and with four commands for each ping, at 16 and 64 pings a batch
     Redis,
     /// A bare axum handler with one ping as JSON in each request, and a node with the same requests
     Axum,
@@ -203,14 +204,19 @@ impl IngestBench<'_> {
         }
         match self.args.compare {
             None => {}
-            Some(Baseline::Redis) => match super::redis::installed_version() {
-                None => notes.push("redis-server is not installed: nothing is compared".into()),
-                Some(version) => {
-                    for plan in self.args.scenarios() {
-                        rows.push(self.measure_redis(plan, &version).await?);
+            Some(Baseline::Redis) => {
+                match super::redis::installed_version() {
+                    None => notes.push("redis-server is not installed: nothing is compared".into()),
+                    Some(version) => {
+                        for plan in self.args.scenarios() {
+                            for layout in [Layout::GeoAdd, Layout::Cells] {
+                                rows.push(self.measure_redis(plan, &version, layout).await?);
+                            }
+                        }
+                        notes.push("this compares batches from binary gateways; `bench city` measures phones".into());
                     }
                 }
-            },
+            }
             Some(Baseline::Axum) => {
                 rows.push(self.measure_json(JsonTarget::Bare).await?);
                 rows.push(self.measure_json(JsonTarget::Node).await?);

@@ -1,4 +1,4 @@
-//! `hansom bench ingest`, `nearby` and `rides`: put load on real node processes through their
+//! `hansom bench city`, `ingest`, `nearby` and `rides`: put load on real node processes through their
 //! public listeners. All benchmarks share the medians of several runs, a table, JSON, and
 //! the description of the machine.
 //!
@@ -6,13 +6,15 @@
 //! are written by hand (`edge` and `raw_http`), one loop (`connection`) serves every protocol, and
 //! moving a car (`traffic`) only takes additions.
 //!
-//! * [`mod@ingest`], [`mod@nearby`], [`mod@rides`]: the benchmarks. [`output`]: their results.
+//! * [`mod@city`], [`mod@ingest`], [`mod@nearby`], [`mod@rides`]: the benchmarks.
+//!   [`output`]: their results.
 //! * `cluster`: nodes with registered drivers. `load`, `connection`: connections under load.
 //! * `verify`: checks that every driver is found at their last position. `redis`, `raw_http`,
 //!   `baseline_server`: the servers for comparison.
 //! * [`machine`], [`series`], `median`, [`progress`]: figures and their output.
 
 mod baseline_server;
+pub mod city;
 mod cluster;
 mod connection;
 mod edge;
@@ -70,9 +72,24 @@ pub enum BenchError {
     Interrupted,
 }
 
+impl BenchError {
+    /// Returns a function for `map_err` that names the action that failed.
+    fn system(what: &'static str) -> impl FnOnce(std::io::Error) -> Self {
+        |source| Self::System { what: what.into(), source }
+    }
+}
+
 /// A benchmark's future. It is boxed, because the calling crate would compile the body of an `async fn`
 /// again.
 pub type BenchFuture = LocalBoxFuture<'static, Result<(), BenchError>>;
+
+/// Measures how many drivers a cluster keeps online, and prints the result.
+pub fn city(args: city::CityArgs, clock: Arc<dyn Clock>) -> BenchFuture {
+    Box::pin(async move {
+        let measured = unless_interrupted(Box::pin(city::run(&args, clock))).await?;
+        measured.show(&output::Output { runs: 1, json: args.json }, city::Report::table)
+    })
+}
 
 /// Measures how many positions a second nodes apply, and prints the result.
 pub fn ingest(

@@ -10,8 +10,8 @@ use std::ops::Range;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// The longest response. The body of an error has a few hundred bytes.
-const RESPONSE_MAX: usize = 64 << 10;
+/// The longest response. A route takes about 35 bytes for each point.
+const RESPONSE_MAX: usize = 256 << 10;
 
 /// The position of a response in a buffer.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,6 @@
-//! The same work for a Redis server, as common geo indexes on Redis do it. Each ping needs four
-//! commands: HGET of the driver's cell, ZREM from it, ZADD to the new one, and HSET of the
-//! position. All commands of a batch are sent in one write, and the replies are counted. The
-//! protocol (RESP) is written by hand, as cheaply as that of the nodes.
+//! The same positions for a Redis server, in each [`Layout`]. All commands of a batch are sent in one
+//! write, and the replies are counted. The protocol (RESP) is written by hand, as cheaply as that of the
+//! nodes.
 
 use super::BenchError;
 use super::baseline_server::BaselineServer;
@@ -13,8 +12,33 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-/// Commands for each ping.
-const COMMANDS_PER_PING: usize = 4;
+/// How Redis stores the positions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Layout {
+    /// One GEOADD for a whole batch, into one key. That is the least work: it stores no time, so it can
+    /// neither reject an older position nor expire a silent driver.
+    GeoAdd,
+    /// A sorted set for each cell. Each ping needs four commands: HGET of the driver's cell, ZREM from
+    /// it, ZADD to the new one, and HSET of the position.
+    Cells,
+}
+
+impl Layout {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::GeoAdd => "GEOADD",
+            Self::Cells => "four commands",
+        }
+    }
+
+    const fn commands_for(self, pings: usize) -> usize {
+        match self {
+            Self::GeoAdd => 1,
+            Self::Cells => 4 * pings,
+        }
+    }
+}
+
 /// The side of a cell, in 1e-7 degrees. With 950 m, cells are about as large as H3 cells of
 /// resolution 8. A division finds the cell, so that Redis does not have to wait for H3.
 const CELL_E7: i32 = 85_000;
@@ -42,6 +66,7 @@ pub(super) async fn start() -> Result<BaselineServer, BenchError> {
 
 /// Creates commands from the pings of these cars, a batch at a time.
 pub(super) struct Commands {
+    layout: Layout,
     car_group: CarGroup,
     batch: usize,
     clock: Arc<dyn Clock>,
@@ -51,13 +76,33 @@ pub(super) struct Commands {
 }
 
 impl Commands {
-    pub(super) const fn new(car_group: CarGroup, batch: usize, clock: Arc<dyn Clock>) -> Self {
-        Self { car_group, batch, clock, replies: 0, bytes: 0 }
+    pub(super) const fn new(
+        layout: Layout,
+        car_group: CarGroup,
+        batch: usize,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        Self { layout, car_group, batch, clock, replies: 0, bytes: 0 }
     }
-}
 
-impl Protocol for Commands {
-    fn request(&mut self, to: &mut Vec<u8>) -> bool {
+    fn append_geoadd(&mut self, to: &mut Vec<u8>) -> bool {
+        let now = self.clock.wall();
+        let mut words = vec!["GEOADD".to_owned(), "cars".to_owned()];
+        for _ in 0..self.batch {
+            let Some((_, car, _)) = self.car_group.next_car(now) else { return false };
+            let (lat, lng) = car.point().to_e7();
+            // Formatting floats would take CPU from the server, which shares the cores.
+            words.extend([
+                format!("{lng}e-7"),
+                format!("{lat}e-7"),
+                car.driver.to_raw().to_string(),
+            ]);
+        }
+        append_command(&words.iter().map(String::as_str).collect::<Vec<_>>(), to);
+        true
+    }
+
+    fn append_cell_commands(&mut self, to: &mut Vec<u8>) -> bool {
         let now = self.clock.wall();
         for _ in 0..self.batch {
             let Some((before, car, at)) = self.car_group.next_car(now) else { return false };
@@ -79,13 +124,22 @@ impl Protocol for Commands {
         }
         true
     }
+}
+
+impl Protocol for Commands {
+    fn request(&mut self, to: &mut Vec<u8>) -> bool {
+        match self.layout {
+            Layout::GeoAdd => self.append_geoadd(to),
+            Layout::Cells => self.append_cell_commands(to),
+        }
+    }
 
     fn handle_response(
         &mut self,
         received: &[u8],
         _: bool,
     ) -> Result<Option<(usize, u32)>, BenchError> {
-        while self.replies < COMMANDS_PER_PING * self.batch {
+        while self.replies < self.layout.commands_for(self.batch) {
             let Some(bytes) = reply_len(&received[self.bytes..])? else { return Ok(None) };
             (self.replies, self.bytes) = (self.replies + 1, self.bytes + bytes);
         }
@@ -147,7 +201,7 @@ mod tests {
     #[test]
     fn a_ping_is_four_commands_and_their_replies_are_one_response() {
         let car_group = CarGroup::spread(&[DriverId::from_raw(5)], 1, 0, 1).remove(0);
-        let mut protocol = Commands::new(car_group, 2, Arc::new(FrozenClock));
+        let mut protocol = Commands::new(Layout::Cells, car_group, 2, Arc::new(FrozenClock));
         let mut sent = Vec::new();
         assert!(protocol.request(&mut sent));
         let text = String::from_utf8(sent).unwrap();
@@ -163,6 +217,16 @@ mod tests {
         let whole = received.len() - 3;
         assert_eq!(protocol.handle_response(received, true).unwrap(), Some((whole, 2)));
         assert_eq!(protocol.handle_response(&received[whole..], true).unwrap(), None);
+    }
+
+    #[test]
+    fn a_batch_is_one_geoadd_with_the_longitude_first() {
+        let car_group = CarGroup::spread(&[DriverId::from_raw(5)], 1, 0, 1).remove(0);
+        let mut protocol = Commands::new(Layout::GeoAdd, car_group, 2, Arc::new(FrozenClock));
+        let mut sent = Vec::new();
+        assert!(protocol.request(&mut sent));
+        assert!(sent.starts_with(b"*8\r\n$6\r\nGEOADD\r\n$4\r\ncars\r\n$13\r\n-7"));
+        assert_eq!(protocol.handle_response(b":1\r\n:0\r\n", true).unwrap(), Some((4, 2)));
     }
 
     #[test]

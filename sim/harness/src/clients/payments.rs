@@ -309,5 +309,5 @@ impl Payments {
 
 /// Whether a booking was refused because of an unpaid payment.
 pub(crate) fn is_debt(failure: &Failure) -> bool {
-    failure.is(Code::PaymentDue)
+    failure.is(Code::PaymentDue) || failure.is(Code::BillsInReview)
 }

@@ -109,6 +109,29 @@ async fn a_log_is_read_back_as_it_was_left() {
 }
 
 #[tokio::test]
+async fn entries_that_have_left_the_memory_are_read_purged_and_deleted_on_disk() {
+    let ((), mut log, _) = OnMemory.build().await.unwrap();
+    let id = |index| LogId::new_term_index(3, index);
+    let entries = |range: Range<u64>| range.map(id).map(Entry::new_blank).collect::<Vec<_>>();
+    let journal = log.journal.clone();
+    let on_disk = async || journal.scan(ENTRY_PREFIX.into(), Vec::new(), 99).await.unwrap().len();
+    log.append(entries(0..20), IOFlushed::noop()).await.unwrap();
+    log.evict_before(15);
+    assert_eq!(log.tail.lock().entries.len(), 5);
+    for range in [0..20, 3..9, 14..16, 15..20] {
+        assert_eq!(log.try_get_log_entries(range.clone()).await.unwrap(), entries(range));
+    }
+    for (first, left) in [(5, 15), (17, 3)] {
+        log.purge(id(first - 1)).await.unwrap();
+        assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries(first..20));
+        assert_eq!((log.len(), on_disk().await), (left, left));
+    }
+    log.evict_before(19);
+    log.delete_from_disk().await.unwrap();
+    assert_eq!(on_disk().await, 0);
+}
+
+#[tokio::test]
 async fn a_replica_that_was_removed_and_comes_back_in_the_same_term_has_its_vote() {
     let disk = MemoryDisk::default();
     let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());

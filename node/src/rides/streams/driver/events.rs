@@ -2,7 +2,7 @@
 //! continues.
 
 use proto::record::rides::trip::Transition;
-use proto::record::{Booking, BookingState, Offer, OfferState};
+use proto::record::{Booking, BookingState, Driver, Offer, OfferState, Trip};
 use proto::rpc::{Advice, Mark};
 use proto::{BookingId, OfferId, TripId};
 
@@ -56,6 +56,10 @@ pub(crate) enum DriverEvent {
     OffDuty,
     /// A better place to wait. It is not in the log.
     Advice(Advice),
+    /// The driver's current record.
+    DriverState(Box<Driver>),
+    /// The current record of one of their trips.
+    TripState(Box<Trip>),
     /// Nothing happened.
     Heartbeat,
 }

@@ -309,6 +309,8 @@ impl Phone {
                 DriverEvent::Hello { .. }
                 | DriverEvent::Itinerary
                 | DriverEvent::OffDuty
+                | DriverEvent::DriverState(_)
+                | DriverEvent::TripState(_)
                 | DriverEvent::Advice(_)
                 | DriverEvent::Heartbeat => {}
             }

@@ -5,7 +5,7 @@ use super::super::BenchError;
 use super::super::baseline_server::BaselineServer;
 use super::super::connection::{Pacing, Phase};
 use super::super::load::{FLUSH_BYTES, RunningLoad};
-use super::super::redis::{self, Commands};
+use super::super::redis::{self, Commands, Layout};
 use super::super::traffic::CarGroup;
 use super::row::Ratio;
 use super::{IngestBench, Row, Scenario};
@@ -29,6 +29,7 @@ impl IngestBench<'_> {
         &mut self,
         plan: Scenario,
         version: &str,
+        layout: Layout,
     ) -> Result<Row, BenchError> {
         let server = redis::start().await?;
         let phase = Phase::default();
@@ -37,11 +38,19 @@ impl IngestBench<'_> {
             let broken = |source| BenchError::System { what: "connect to redis".into(), source };
             let stream = TcpStream::connect(server.at).await.map_err(broken)?;
             stream.set_nodelay(true).map_err(broken)?;
-            protocols.push((stream, Commands::new(car_group, plan.batch, Arc::clone(self.clock))));
+            protocols.push((
+                stream,
+                Commands::new(layout, car_group, plan.batch, Arc::clone(self.clock)),
+            ));
         }
         let pacing = self.pacing(usize::from(self.args.window), plan.batch, protocols.len());
         let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
-        let what = format!("{version}, {} drivers, {} a batch", plan.drivers, plan.batch);
+        let what = format!(
+            "{version}, {}, {} drivers, {} a batch",
+            layout.name(),
+            plan.drivers,
+            plan.batch
+        );
         let (_, row) = self.measure_baseline((what, plan), load, &phase, || server.usage()).await?;
         Ok(row)
     }
@@ -126,9 +135,9 @@ pub(super) fn ratios(rows: &[Row]) -> Vec<Ratio> {
             !is_redis(row) && row.batch == theirs.batch && row.drivers == theirs.drivers
         };
         let Some(ours) = rows.iter().find(same) else { continue };
-        let at = format!("at {} pings a batch, {} drivers", theirs.batch, theirs.drivers);
-        all.push(Ratio::of(format!("updates/s to redis {at}"), ours.per_s, theirs.per_s));
-        let what = format!("updates per server CPU second to redis {at}");
+        let redis = &theirs.what;
+        all.push(Ratio::of(format!("updates/s to {redis}"), ours.per_s, theirs.per_s));
+        let what = format!("updates per server CPU second to {redis}");
         all.push(Ratio::of(what, ours.per_server_cpu_s, theirs.per_server_cpu_s));
     }
     let find = |name: &str| rows.iter().find(|row| row.what == name);

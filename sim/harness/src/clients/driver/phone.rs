@@ -219,6 +219,8 @@ fn handle_message(
         | DriverMessage::OfferEnded { .. }
         | DriverMessage::Advice { .. }
         | DriverMessage::Cursor { .. }
+        | DriverMessage::DriverState { .. }
+        | DriverMessage::TripState { .. }
         | DriverMessage::Unknown => {}
     }
     cursor
