@@ -37,6 +37,10 @@ pub struct Place {
     pub at: LatLng,
     /// The address; may be empty.
     pub address: String,
+    /// True for the destination of a ride that has none. Its position is that of the pickup, and the estimated
+    /// fare is only the lowest possible one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unknown: bool,
 }
 
 /// The place of a new booking.

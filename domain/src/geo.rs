@@ -155,12 +155,14 @@ pub fn eta_ms(distance_m: u32, speed_cms: u32, detour_pct: u32) -> u64 {
 }
 
 /// An estimated drive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Drive {
     /// The duration, in milliseconds.
     pub ms: u64,
     /// The length of the road, in metres.
     pub road_m: u32,
+    /// True if it follows from a straight line, and not from roads.
+    pub is_guess: bool,
 }
 
 impl Drive {
@@ -175,7 +177,7 @@ pub fn straight_drive(from: Point, to: Point, speed_cms: u32, detour_pct: u32) -
     let straight_m = distance_m(from, to);
     let road_m = u64::from(straight_m) * u64::from(detour_pct) / 100;
     let ms = eta_ms(straight_m, speed_cms, detour_pct);
-    Drive { ms, road_m: u32::try_from(road_m).unwrap_or(u32::MAX) }
+    Drive { ms, road_m: u32::try_from(road_m).unwrap_or(u32::MAX), is_guess: true }
 }
 
 /// Returns true if a point lies inside these rings of corners. The last corner of a ring is joined
@@ -400,7 +402,7 @@ mod tests {
 
     #[test]
     fn an_eta_rounds_up_and_never_overflows() {
-        let seconds = |ms| Drive { ms, road_m: 0 }.seconds();
+        let seconds = |ms| Drive { ms, ..Drive::default() }.seconds();
         assert_eq!([0, 1, 1_000, 1_001, u64::MAX].map(seconds), [0, 1, 1, 2, u32::MAX]);
         assert_eq!(eta_ms(0, 600, 130), 0);
         assert_eq!(eta_ms(6, 600, 100), 1_000);

@@ -11,6 +11,7 @@ import { GRAIN, seaOf } from './coast.js';
 import { h } from './dom.js';
 import { labelsOf, writeLabels } from './labels.js';
 import { palette, size } from './palette.js';
+import { t } from './texts.js';
 import { Tiles } from './tiles.js';
 import { url } from './url.js';
 
@@ -86,7 +87,7 @@ export class BaseMap {
             const parts = { loaded, belowNames, signal };
             this.#paint = raster_url ? pictures(raster_url, parts) : drawings(parts);
             const link = { href: credit_url, target: '_blank', rel: 'noreferrer' };
-            this.#credit.append(credit_url ? h('a', link, credit) : credit);
+            this.#credit.append(credit_url ? h('a', link, t(credit)) : credit);
             loaded();
         });
     }
@@ -150,7 +151,10 @@ function drawings({ loaded, belowNames, signal }) {
         for (const one of placed) drawTile(context, one, view.metres());
         belowNames(context, view);
         const names = writeLabels(context, view, placed, EXTENT);
-        view.surface.setAttribute('aria-description', names.length ? `In sight: ${names.join(', ')}` : '');
+        view.surface.setAttribute(
+            'aria-description',
+            names.length ? t('In sight: {places}', { places: names.join(', ') }) : '',
+        );
     };
 }
 

@@ -1,12 +1,14 @@
 // Texts for times, lengths, amounts and ids.
 
+import { locale, t } from './texts.js';
+
 const MINUTE = 60;
 const HOUR = 3_600;
 const DAY = 86_400;
 
-const whole = new Intl.NumberFormat(undefined, { maximumFractionDigits: 0 });
-const tenth = new Intl.NumberFormat(undefined, { maximumFractionDigits: 1 });
-const tenths = new Intl.NumberFormat(undefined, { minimumFractionDigits: 1, maximumFractionDigits: 1 });
+const whole = new Intl.NumberFormat(locale, { maximumFractionDigits: 0 });
+const tenth = new Intl.NumberFormat(locale, { maximumFractionDigits: 1 });
+const tenths = new Intl.NumberFormat(locale, { minimumFractionDigits: 1, maximumFractionDigits: 1 });
 
 /** @param {number} value */
 export const number = (value) => whole.format(value);
@@ -31,7 +33,7 @@ export function duration(seconds) {
         return `${Math.floor(s / HOUR)} h${minutes ? ` ${minutes} min` : ''}`;
     }
     const days = Math.floor(s / DAY);
-    return `${days} day${days === 1 ? '' : 's'}`;
+    return days === 1 ? t('1 day') : t('{count} days', { count: days });
 }
 
 /** @param {number} ms */
@@ -50,17 +52,17 @@ export function distance(metres) {
  */
 export function time(ms, timeZone) {
     const [at, now] = [new Date(ms), new Date()];
-    const clock = at.toLocaleTimeString(undefined, { hourCycle: 'h23', timeZone });
+    const clock = at.toLocaleTimeString(locale, { hourCycle: 'h23', timeZone });
     const day = (/** @type {Date} */ date) => date.toLocaleDateString('sv', { timeZone });
     if (day(at) === day(now)) return clock;
     const year = day(at).slice(0, 4) === day(now).slice(0, 4) ? undefined : 'numeric';
-    const date = at.toLocaleDateString(undefined, { day: 'numeric', month: 'short', year, timeZone });
+    const date = at.toLocaleDateString(locale, { day: 'numeric', month: 'short', year, timeZone });
     return `${date}, ${clock}`;
 }
 
 /** Returns date and time to the minute, for paper. @param {number} ms since 1970 @param {string} [timeZone] */
 export const dateAndTime = (ms, timeZone) =>
-    new Date(ms).toLocaleString(undefined, {
+    new Date(ms).toLocaleString(locale, {
         dateStyle: 'medium',
         timeStyle: 'short',
         hourCycle: 'h23',
@@ -113,7 +115,7 @@ export function minorOf(text, currency) {
 export function money(minor, currency) {
     const decimals = decimalsOf(currency);
     try {
-        const format = new Intl.NumberFormat(undefined, {
+        const format = new Intl.NumberFormat(locale, {
             style: 'currency',
             currency: currency ?? '',
             minimumFractionDigits: decimals,

@@ -12,6 +12,8 @@ const AT_ONCE = 4;
 const known = new Map();
 /** The time zones of cities by their numbers. @type {Map<string, string>} */
 const zones = new Map();
+/** The borders of cities by their numbers. @type {Map<string, [number, number][][]>} */
+const borders = new Map();
 
 /** The names of all documents. A cluster may have no cities. @type {Promise<string[]> | null} */
 let documents = null;
@@ -35,7 +37,8 @@ async function read(id, signal) {
         throw error;
     });
     if (!names.includes(city)) return '';
-    const { name, time_zone } = (await get(url`/v1/documents/${city}`, options)).body;
+    const { name, time_zone, rings } = (await get(url`/v1/documents/${city}`, options)).body;
+    borders.set(id, rings);
     if (isZone(time_zone)) zones.set(id, time_zone);
     return name;
 }
@@ -60,6 +63,9 @@ export const nameOf = (id) => known.get(String(id)) ?? '';
  * @param {number | undefined} city
  */
 export const zoneOf = (city) => zones.get(String(city));
+
+/** Returns the rings of a city whose name is known, or else none. @param {number} city */
+export const borderOf = (city) => borders.get(String(city)) ?? [];
 
 /** How long a call sign is shown before it is read again, in milliseconds. */
 const SIGN_KEPT_MS = 300_000;

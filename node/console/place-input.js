@@ -4,6 +4,7 @@
 /** @import { LatLng } from './street-map.js' */
 
 import { h, show } from './dom.js';
+import { t } from './texts.js';
 
 /** @typedef {LatLng & { address: string, approximate?: boolean }} Place */
 /** @typedef {Place & { name?: string, detail?: string, unmatched?: string[] }} Option */
@@ -91,7 +92,7 @@ class PlaceInput {
         this.#value = place;
         this.#found = [];
         this.input.value = place ? place.address || coordinates(place) : '';
-        this.#say(place?.approximate ? 'The map lacks this number, so the pin may be off.' : '');
+        this.#say(place?.approximate ? t('The map lacks this number, so the pin may be off.') : '');
         this.#close();
     }
 
@@ -166,11 +167,14 @@ class PlaceInput {
         );
         if (signal.aborted) return;
         this.#found = places ?? [];
-        const why = places ? 'No place has this name.' : 'The search has failed.';
-        if (!places?.length) this.#say(onpin ? `${why} Choose the place on the map.` : why);
+        const why = places ? t('No place has this name.') : t('The search has failed.');
+        if (!places?.length) this.#say(onpin ? `${why} ${t('Choose the place on the map.')}` : why);
         // A word that does not fit may name another town, so keys that were typed ahead must not take the result.
         const unmatched = this.#found[0]?.unmatched;
-        if (unmatched) this.#say(`“${unmatched.join(' ')}” does not fit. Choose a place from the list.`);
+        if (unmatched)
+            this.#say(
+                t('“{words}” does not fit. Choose a place from the list.', { words: unmatched.join(' ') }),
+            );
         this.#mark(unmatched ? -1 : 0);
     }
 
@@ -212,7 +216,7 @@ class PlaceInput {
             h('span', place.name ?? place.address),
             h('small', [place.detail, doubt(place)].filter(Boolean).join(' · ')),
         ]);
-        if (this.#options.onpin) rows.push([h('span', { class: 'on-map' }, 'Choose on the map')]);
+        if (this.#options.onpin) rows.push([h('span', { class: 'on-map' }, t('Choose on the map'))]);
         const option = (/** @type {HTMLElement[]} */ row, /** @type {number} */ n) => {
             const state = { id: `${this.#id}-${n}`, role: 'option', 'aria-selected': String(n === marked) };
             return h('li', { ...state, onclick: () => this.#take(n) }, ...row);
@@ -244,4 +248,6 @@ const coordinates = ({ lat, lng }) => `${lat.toFixed(5)}, ${lng.toFixed(5)}`;
 
 /** Says why a result may be the wrong place. @param {Option} option */
 const doubt = ({ approximate, unmatched }) =>
-    unmatched ? `without “${unmatched.join(' ')}”` : approximate && 'number not on the map';
+    unmatched
+        ? t('without “{words}”', { words: unmatched.join(' ') })
+        : approximate && t('number not on the map');

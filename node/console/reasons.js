@@ -53,8 +53,12 @@ const OWN_REASONS = {
     ERASED: 'the rider was erased',
     NO_SHOW: 'the passenger did not come',
     SEARCH_AGAIN: 'staff began the search again',
+    EDITED: 'staff changed the ride',
+    SERIES_ENDED: 'staff cancelled it with all later rides of its series',
+    REST_OF_SERIES: 'staff cancelled its series',
     BANNED_BEFORE_ERASURE: 'was banned before their erasure',
     SETTLED: 'another region had ended the trip',
+    HAIL_NOT_TAKEN: 'the driver did not start this street ride',
     STRIKES: 'too many refusals or cancellations',
     HOLDS: 'too many of their earnings are held',
 };
@@ -72,6 +76,7 @@ const DOUBTS = {
     NO_SHOW: 'The driver says that the rider did not come.',
     RETURNED: 'The driver says that nobody took the goods.',
     TAXIMETER: 'The reading of the taximeter does not fit the driven way.',
+    TERMINAL: 'The driver says that the rider paid at the card terminal.',
     EXTRAS: 'The extras cost more than the ride.',
     EXCESS: 'The rider has not accepted this amount, and the driven way does not justify it.',
 };
@@ -85,6 +90,7 @@ export function holdText({
     collected,
     blocks_charge,
     cash_paid,
+    terminal,
     total_minor,
     approved_minor,
     currency,
@@ -94,6 +100,7 @@ export function holdText({
         doubt && doubtText(doubt),
         typeof approved_minor === 'number' &&
             `The bill is ${total}, above the limit of ${money(approved_minor, currency)}.`,
+        terminal && `Check that the terminal has taken ${total}.`,
         cash_paid && `The driver has got ${total} in cash.`,
         !collected && (blocks_charge ? 'Nothing is charged until you decide.' : 'The rider has not paid.'),
     ]

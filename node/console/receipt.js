@@ -5,13 +5,17 @@
 
 import { h } from './dom.js';
 import { dateAndTime, duration, money } from './format.js';
+import { locale, t } from './texts.js';
+
+const TENTHS = { minimumFractionDigits: 1, maximumFractionDigits: 1 };
 
 /** How a ride was paid, by its method. @type {Record<string, string>} */
 const PAID = {
-    CARD: 'Paid by card',
-    CASH: 'Paid in cash',
-    WALLET: 'Paid from the wallet',
-    ACCOUNT: 'Charged to the account',
+    CARD: t('Paid by card'),
+    CASH: t('Paid in cash'),
+    WALLET: t('Paid from the wallet'),
+    ACCOUNT: t('Charged to the account'),
+    TERMINAL: t('Paid by terminal'),
 };
 
 /**
@@ -31,7 +35,9 @@ export function letterhead(title, below, seller) {
                   { class: 'seller' },
                   h('strong', seller.name),
                   seller.address ? h('span', seller.address) : null,
-                  seller.tax_number ? h('span', `Tax number ${seller.tax_number}`) : null,
+                  seller.tax_number
+                      ? h('span', t('Tax number {number}', { number: seller.tax_number }))
+                      : null,
               )
             : null,
     );
@@ -55,25 +61,25 @@ export function fareRows({ fare, cancellation_fee_minor, tax_bp = 0, currency })
     /** @type {[string, number | null | undefined][]} */
     const lines = fare
         ? [
-              ['Fare', fare.agreed_minor],
-              ['Base fare', fare.base_minor],
-              ['Distance', fare.distance_minor],
-              ['Time', fare.time_minor],
-              ['Pauses', fare.paused_minor],
-              ['Surge', fare.surge_minor],
-              ['Discount for sharing', -(fare.discount_minor ?? 0)],
-              ['Up to the minimum fare', fare.minimum_minor],
-              ['Waiting', fare.waiting_minor],
+              [t('Fare'), fare.agreed_minor],
+              [t('Base fare'), fare.base_minor],
+              [t('Distance'), fare.distance_minor],
+              [t('Time'), fare.time_minor],
+              [t('Pauses'), fare.paused_minor],
+              [t('Surge'), fare.surge_minor],
+              [t('Discount for sharing'), -(fare.discount_minor ?? 0)],
+              [t('Up to the minimum fare'), fare.minimum_minor],
+              [t('Waiting'), fare.waiting_minor],
               [taxName(tax_bp), fare.tax_included ? 0 : fare.tax_minor],
-              ['Extras', fare.extras_minor],
-              ['Tip', fare.tip_minor],
+              [t('Extras'), fare.extras_minor],
+              [t('Tip'), fare.tip_minor],
           ]
-        : [['Cancellation fee', cancellation_fee_minor]];
+        : [[t('Cancellation fee'), cancellation_fee_minor]];
     return lines.flatMap(([name, minor]) => (minor ? [amountRow(name, minor, currency)] : []));
 }
 
 /** @param {number} bp the rate in basis points */
-const taxName = (bp) => `Tax ${(bp / 100).toLocaleString()} %`;
+const taxName = (bp) => t('Tax {rate} %', { rate: (bp / 100).toLocaleString(locale) });
 
 /**
  * Returns a receipt as a sheet of paper. `window.print()` prints it without the page around it.
@@ -83,32 +89,37 @@ export function receiptView(receipt) {
     const { fare, currency, total_minor, refunded_minor = 0, trip_summary: summary } = receipt;
     const when = dateAndTime(receipt.started_at_ms ?? receipt.ended_at_ms, receipt.time_zone);
     const isPaid = receipt.payment_status === 'PAID';
-    const paid = isPaid ? (PAID[receipt.payment_method ?? ''] ?? 'Paid') : 'Not paid yet';
+    const paid = isPaid ? (PAID[receipt.payment_method ?? ''] ?? t('Paid')) : t('Not paid yet');
     const isCollected = receipt.payment_method && total_minor > 0;
     /** @type {[string, Child][]} */
     const facts = [
-        ['Customer', receipt.rider],
-        ['Reference', receipt.reference],
-        ['From', receipt.pickup.address],
-        ['To', receipt.destination.address],
-        ['Ride', summary && `${summary.distance_km.toFixed(1)} km, ${duration(summary.duration_sec)}`],
-        ['Driver', [receipt.driver, receipt.plate].filter(Boolean).join(', ')],
-        ['Payment', isCollected && (receipt.payment_status === 'WRITTEN_OFF' ? 'Waived' : paid)],
+        [t('Customer'), receipt.rider],
+        [t('Reference'), receipt.reference],
+        [t('From'), receipt.pickup.address],
+        [t('To'), receipt.destination.address],
+        [
+            t('Ride'),
+            summary &&
+                `${summary.distance_km.toLocaleString(locale, TENTHS)} km, ${duration(summary.duration_sec)}`,
+        ],
+        [t('Driver'), [receipt.driver, receipt.plate].filter(Boolean).join(', ')],
+        [t('Payment'), isCollected && (receipt.payment_status === 'WRITTEN_OFF' ? t('Waived') : paid)],
+        [t('Number on the slip'), receipt.terminal_slip],
     ];
     return h(
         'article',
         { class: 'receipt paper' },
-        letterhead('Receipt', when, receipt.seller),
+        letterhead(t('Receipt'), when, receipt.seller),
         h('dl', ...facts.flatMap(([name, value]) => (value ? [h('dt', name), h('dd', value)] : []))),
         h(
             'table',
             h(
                 'tbody',
                 ...fareRows(receipt),
-                amountRow('Total', total_minor, currency, 'total'),
+                amountRow(t('Total'), total_minor, currency, 'total'),
                 fare?.tax_included && fare.tax_minor
                     ? amountRow(
-                          `${taxName(receipt.tax_bp ?? 0)}, included`,
+                          t('{name}, included', { name: taxName(receipt.tax_bp ?? 0) }),
                           fare.tax_minor,
                           currency,
                           'aside',
@@ -116,12 +127,16 @@ export function receiptView(receipt) {
                     : null,
                 ...(refunded_minor
                     ? [
-                          amountRow('Refunded', -refunded_minor, currency),
-                          amountRow('After the refund', total_minor - refunded_minor, currency, 'total'),
+                          amountRow(t('Refunded'), -refunded_minor, currency),
+                          amountRow(t('After the refund'), total_minor - refunded_minor, currency, 'total'),
                       ]
                     : []),
             ),
         ),
-        h('p', { class: 'small-print' }, `Trip ${receipt.trip_id}. This receipt is not a fiscal invoice.`),
+        h(
+            'p',
+            { class: 'small-print' },
+            t('Trip {id}. This receipt is not a fiscal invoice.', { id: receipt.trip_id }),
+        ),
     );
 }

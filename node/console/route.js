@@ -45,6 +45,7 @@ function project(from, to, car) {
  */
 export function advance(route, car) {
     const { line } = route;
+    if (!line.length) return false; // The ride has no destination.
     let least_m = route.on_roads === false ? OFF_STRAIGHT_M : OFF_ROAD_M;
     let searched_m = 0;
     let nearest = null;

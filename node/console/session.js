@@ -14,6 +14,7 @@ import {
     sleep,
 } from './api.js';
 import { h, mark } from './dom.js';
+import { t } from './texts.js';
 import { url } from './url.js';
 
 /** @import { Child } from './dom.js' */
@@ -150,10 +151,10 @@ function offer(title, invitation, before) {
     return new Promise((resolve) => {
         const welcome = h(
             'p',
-            'You are invited. The link works once, so sign in on the device that you will use.',
+            t('You are invited. The link works once, so sign in on the device that you will use.'),
         );
         const problem = h('p', { class: 'bad', role: 'alert' });
-        const button = h('button', { type: 'submit' }, 'Sign in');
+        const button = h('button', { type: 'submit' }, t('Sign in'));
         const close = () => {
             dialog.remove();
             resolve();
@@ -174,8 +175,8 @@ function offer(title, invitation, before) {
             } catch (error) {
                 welcome.hidden = button.hidden = has(error, 401);
                 problem.textContent = button.hidden
-                    ? 'This link has expired, or was used on another device. Please ask for a new one.'
-                    : 'Signing in has failed. Check your connection, and try again.';
+                    ? t('This link has expired, or was used on another device. Please ask for a new one.')
+                    : t('Signing in has failed. Check your connection, and try again.');
             }
             button.disabled = false;
         };
@@ -185,7 +186,12 @@ function offer(title, invitation, before) {
             welcome,
             problem,
             button,
-            before && h('button', { type: 'button', onclick: close }, `Stay signed in as ${before.name}`),
+            before &&
+                h(
+                    'button',
+                    { type: 'button', onclick: close },
+                    t('Stay signed in as {name}', { name: before.name }),
+                ),
         );
     });
 }
@@ -199,7 +205,7 @@ function askForLink(title) {
     });
     const open = () => {
         if (invitationIn(input.value)) location.hash = input.value.trim().replace(/.*#/, '');
-        else input.setCustomValidity('This is not the link of an invitation.');
+        else input.setCustomValidity(t('This is not the link of an invitation.'));
         input.reportValidity();
     };
     // The form covers the emergency button of a page whose person has just been locked out.
@@ -207,10 +213,10 @@ function askForLink(title) {
     cover(
         title,
         open,
-        h('p', 'To sign in, open the link of your invitation. The taxi firm sends it to your phone.'),
-        h('label', 'Or paste the link here', input),
-        h('button', { type: 'submit' }, 'Continue'),
-        sos() && h('button', { type: 'button', onclick: () => sos()?.click() }, 'Emergency'),
+        h('p', t('To sign in, open the link of your invitation. The taxi firm sends it to your phone.')),
+        h('label', t('Or paste the link here'), input),
+        h('button', { type: 'submit' }, t('Continue')),
+        sos() && h('button', { type: 'button', onclick: () => sos()?.click() }, t('Emergency')),
     );
     return /** @type {Promise<never>} */ (new Promise(() => {})); // the link loads the page again
 }

@@ -7,6 +7,7 @@ import { BaseMap } from './base-map.js';
 import { h, icon } from './dom.js';
 import { latOf, lngOf, pointOf } from './geo.js';
 import { outlined, palette, sign, size } from './palette.js';
+import { t } from './texts.js';
 import { MapView, still } from './view.js';
 
 /** @typedef {{ lat: number, lng: number }} LatLng */
@@ -84,7 +85,12 @@ export class StreetMap {
             return h('button', { type: 'button', 'aria-label': name, onclick }, icon(image));
         };
         this.element.append(
-            h('div', { class: 'map-zoom' }, zoom('plus', 'Zoom in'), zoom('minus', 'Zoom out', 1 / 1.8)),
+            h(
+                'div',
+                { class: 'map-zoom' },
+                zoom('plus', t('Zoom in')),
+                zoom('minus', t('Zoom out'), 1 / 1.8),
+            ),
         );
         void base.info.then(({ bounds }) => {
             if (!bounds || this.#refit || view.wasMoved) return;

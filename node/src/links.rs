@@ -2,7 +2,7 @@
 //! to no server and no log.
 //!
 //! A tracking link is a sealed [`TrackingTarget`]. So any node makes one without a log entry, and none is
-//! stored. It is no JWT, so it opens no other endpoint.
+//! stored. It is no JWT, so it opens no other endpoint. The key of a tracker app is a sealed [`TrackerGrant`].
 
 use crate::auth::Verifier;
 use crate::backup::SealKeys;
@@ -16,10 +16,11 @@ use governor::Quota;
 use membership::{KeyRing, Seal};
 use proto::code::{Code, Refusal};
 use proto::record::Booking;
-use proto::record::logins::Grant;
+use proto::record::logins::{Generation, Grant};
 use proto::slot::frozen_hash;
 use proto::units::Clock;
-use proto::{BookingId, IncidentId, codec};
+use proto::{BookingId, DriverId, IncidentId, codec};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
@@ -27,6 +28,8 @@ use std::sync::{Arc, OnceLock};
 
 /// The associated data of sealed links. Nothing else that these keys seal opens as one.
 const SEAL_CONTEXT: &str = "links/tracking";
+/// The same for the keys of tracker apps.
+const TRACKER_CONTEXT: &str = "links/tracker";
 /// The longest token that is opened, in characters. One has 90 to 130.
 const TOKEN_LEN_MAX: usize = 160;
 /// Requests a second with one link. A page polls every three seconds, so 15 people can share it.
@@ -57,6 +60,40 @@ impl TrackingTarget {
     }
 }
 
+/// Whose positions a tracker app may send.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct TrackerGrant {
+    pub(crate) driver: DriverId,
+    pub(crate) generation: Generation,
+    /// The device that must still be signed in, by the first bits of its hash. `None` in a cluster without tokens.
+    pub(crate) device: Option<u64>,
+}
+
+/// Seals values for one purpose, as text for a URL.
+struct TokenSeal {
+    context: &'static str,
+    keys: Arc<SealKeys>,
+    /// For a cluster without seal keys. What it seals does not open in other regions.
+    fallback: Seal,
+}
+
+impl TokenSeal {
+    fn seal(&self, rng: &SeededRandom, value: &impl Serialize) -> String {
+        let message = codec::encode(value);
+        let sealed = self.keys.seal_bytes(self.context.as_bytes(), &message);
+        BASE64.encode(sealed.unwrap_or_else(|| self.fallback.seal(&mut rng.fork(), &message)))
+    }
+
+    fn open<T: DeserializeOwned>(&self, token: &str) -> Option<T> {
+        let sealed = BASE64.decode(Some(token).filter(|it| it.len() <= TOKEN_LEN_MAX)?).ok()?;
+        let message = match self.keys.has_keys() {
+            true => self.keys.open_bytes(self.context.as_bytes(), &sealed),
+            false => self.fallback.open(&sealed),
+        };
+        codec::decode(&message?).ok()
+    }
+}
+
 /// Returns the refusal of every link that is forged, revoked or ended, so that none tells which.
 pub(crate) fn invalid_link() -> Refusal {
     Refusal::new(Code::NoSuchPath, "this link is not valid, or has ended")
@@ -67,9 +104,8 @@ pub(crate) struct Links {
     config: Arc<Config>,
     /// The address of this node for clients, once it listens.
     http: OnceLock<SocketAddr>,
-    seal_keys: Arc<SealKeys>,
-    /// Seals the links of a cluster without seal keys. They do not open in other regions.
-    fallback: Seal,
+    link_seal: TokenSeal,
+    tracker_seal: TokenSeal,
     rng: Arc<SeededRandom>,
     link_limiter: Limiter<u64>,
     target_limiter: Limiter<TrackingTarget>,
@@ -82,11 +118,16 @@ impl Links {
         rng: Arc<SeededRandom>,
         clock: &Arc<dyn Clock>,
     ) -> Self {
+        let seal = |context: &'static str, fallback| TokenSeal {
+            context,
+            keys: Arc::clone(&seal_keys),
+            fallback: Seal::with_keys(&format!("{}/{context}", config.cluster), fallback),
+        };
         Self {
-            fallback: Seal::with_keys(&format!("{}/{SEAL_CONTEXT}", config.cluster), fallback),
+            link_seal: seal(SEAL_CONTEXT, fallback.clone()),
+            tracker_seal: seal(TRACKER_CONTEXT, fallback),
             config,
             http: OnceLock::new(),
-            seal_keys,
             rng,
             link_limiter: Limiter::new(Quota::per_second(RATE_PER_LINK), clock),
             target_limiter: Limiter::new(Quota::per_second(RATE_PER_TARGET), clock),
@@ -112,10 +153,16 @@ impl Links {
 
     /// Returns a new tracking link.
     pub(crate) fn tracking(&self, tracked: TrackingTarget) -> String {
-        let message = codec::encode(&tracked);
-        let sealed = self.seal_keys.seal_bytes(SEAL_CONTEXT.as_bytes(), &message);
-        let sealed = sealed.unwrap_or_else(|| self.fallback.seal(&mut self.rng.fork(), &message));
-        self.page_url("track", &BASE64.encode(sealed))
+        self.page_url("track", &self.link_seal.seal(&self.rng, &tracked))
+    }
+
+    pub(crate) fn tracker_key(&self, grant: TrackerGrant) -> String {
+        self.tracker_seal.seal(&self.rng, &grant)
+    }
+
+    /// Opens the key of a tracker app. The driver's logins say whether it is still valid.
+    pub(crate) fn open_tracker_key(&self, key: &str) -> Option<TrackerGrant> {
+        self.tracker_seal.open(key)
     }
 
     /// Returns a tracking link for a message. `None` without `public_url`, because no phone may
@@ -131,14 +178,8 @@ impl Links {
         token: Option<&str>,
         verifier: Option<&Verifier>,
     ) -> Result<TrackingTarget, Refusal> {
-        let token = token.filter(|token| token.len() <= TOKEN_LEN_MAX).ok_or_else(invalid_link)?;
-        let sealed = BASE64.decode(token).map_err(|_| invalid_link())?;
-        let message = match self.seal_keys.has_keys() {
-            true => self.seal_keys.open_bytes(SEAL_CONTEXT.as_bytes(), &sealed),
-            false => self.fallback.open(&sealed),
-        };
-        let mut tracked =
-            message.and_then(|it| codec::decode(&it).ok()).ok_or_else(invalid_link)?;
+        let token = token.ok_or_else(invalid_link)?;
+        let mut tracked = self.link_seal.open(token).ok_or_else(invalid_link)?;
         if let TrackingTarget::GrantedBooking(id, generation, by) = tracked {
             if verifier.is_some_and(|verifier| verifier.check_grant(by).is_err()) {
                 return Err(invalid_link());
@@ -146,7 +187,7 @@ impl Links {
             tracked = TrackingTarget::Booking(id, generation); // all links share one limit
         }
         let too_many = "this link has sent too many requests";
-        self.link_limiter.admit_one(&frozen_hash(&sealed), too_many)?;
+        self.link_limiter.admit_one(&frozen_hash(token.as_bytes()), too_many)?;
         self.target_limiter.admit_one(&tracked, too_many)?;
         Ok(tracked)
     }
@@ -161,7 +202,7 @@ pub(crate) fn append(text: &mut String, link: &str, max: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::record::logins::{Generation, Person};
+    use proto::record::logins::Person;
     use samples::frozen::{check, each_variant};
 
     #[test]
@@ -173,5 +214,12 @@ mod tests {
         let granted = TrackingTarget::GrantedBooking(BookingId::from_raw(7), 2, by);
         let links = vec![TrackingTarget::Booking(BookingId::from_raw(7), 2), incident, granted];
         check("node/tracking_link.hex", each_variant(links));
+    }
+
+    #[test]
+    fn tracker_keys_keep_their_bytes() {
+        let driver = DriverId::from_raw(7);
+        let grant = TrackerGrant { driver, generation: Generation(4), device: Some(6) };
+        check("node/tracker_key.hex", vec![("TrackerGrant".into(), grant)]);
     }
 }

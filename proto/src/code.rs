@@ -202,7 +202,7 @@ codes! {
     AmountNotRound = 6015, "AMOUNT_NOT_ROUND", final;
     /// An operator has closed the city for new bookings for now.
     CityClosed = 4011, "CITY_CLOSED", final;
-    /// The rider has ten rides for later already, or fifty open deliveries.
+    /// The rider has ten rides for later already (fifty if a dispatcher books), or fifty open deliveries.
     TooManyBookings = 4012, "TOO_MANY_BOOKINGS", final;
     /// The stops of the trip have changed since they were read; the response has the current ones.
     StopsChanged = 5017, "STOPS_CHANGED", final;

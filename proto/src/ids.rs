@@ -291,6 +291,21 @@ party_id!(
     ZoneId, "zon_"
 );
 
+impl RiderId {
+    /// The top 36 bits of all street riders' ids. The city follows, and 12 bits that select a slot of the tenant.
+    const STREET_PREFIX: u64 = 0xc_eb0e_7680;
+
+    /// Returns the *street rider* of a city, who stands for all its passengers without a record of their own.
+    pub fn street(scope: Scope, city: u16) -> Self {
+        Self(scope.place(Self::STREET_PREFIX << 28 | u64::from(city) << 12))
+    }
+
+    /// Returns true for a street rider. Nobody can register such an id.
+    pub const fn is_street(self) -> bool {
+        self.0 >> 28 == Self::STREET_PREFIX
+    }
+}
+
 /// A region: a cluster with nodes and storage of its own. Regions have numbers from 1 to
 /// [`RegionId::MAX`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

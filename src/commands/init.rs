@@ -1,19 +1,21 @@
 //! `hansom init`: writes the configuration file and the keys of a new cluster.
 
 use super::token::{TokenError, new_key};
+use connectors::notifications::new_vapid_keys;
 use membership::Address;
 use node::print;
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const FILE: &str = "hansom.toml";
+const PUSH_KEY: &str = "web-push.key";
 const KEY_SETS: [&str; 4] =
     ["token-keys.json", "seal-keys.json", "storage-keys.json", "cluster-keys.json"];
 
-/// The file, without its first setting.
+/// The file, without its first setting and the keys for pushes.
 const SETTINGS: &str = r#"
 # Turn this on after the first start. An empty node then only ever joins this cluster.
 # no_bootstrap = true
@@ -37,14 +39,22 @@ seal_keys = "seal-keys.json"
 storage_keys = "storage-keys.json"
 # Lets nodes join the cluster, and encrypts what they send each other.
 cluster_keys = "cluster-keys.json"
+
+# Add further settings above this line, and further tables at the end.
+
+# Pushes to browsers, such as an offer to a driver whose screen is locked.
+[channels.web_push]
+# Your address, to which the push services can report a problem.
+contact = "mailto:ops@example.com"
 "#;
 
 /// The options of `hansom init`.
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = "\
 It writes hansom.toml, and four JWK sets with one random key each: for tokens, for copies of rides
-on phones, for stored data, and for the nodes among themselves. Only their owner can read them. Run
-it once, and copy the files to all machines. It never replaces a file.
+on phones, for stored data, and for the nodes among themselves. It also writes a VAPID key for
+pushes to browsers. Only their owner can read the files. Run it once, and copy them to all
+machines. It never replaces a file.
 
 Examples:
   hansom init && hansom node --config hansom.toml
@@ -64,6 +74,8 @@ enum InitError {
     Exists(PathBuf),
     #[error("cannot write to {0}: {1}")]
     Write(PathBuf, io::Error),
+    #[error("the system gives no random numbers, so nothing was written")]
+    NoRandomness,
     #[error(transparent)]
     Keys(#[from] TokenError),
 }
@@ -74,11 +86,12 @@ pub(crate) fn run(args: &InitArgs) -> ExitCode {
 }
 
 fn write(InitArgs { directory, seeds }: &InitArgs) -> Result<String, InitError> {
-    let file = directory.join(FILE);
+    let (file, push_key) = (directory.join(FILE), directory.join(PUSH_KEY));
     let sets = KEY_SETS.map(|name| directory.join(name));
-    if let Some(old) = [&file].into_iter().chain(&sets).find(|path| path.exists()) {
+    if let Some(old) = [&file, &push_key].into_iter().chain(&sets).find(|path| path.exists()) {
         return Err(InitError::Exists(old.clone()));
     }
+    let [public_key, private_key] = new_vapid_keys().ok_or(InitError::NoRandomness)?;
     let failed = |error| InitError::Write(directory.clone(), error);
     std::fs::create_dir_all(directory).map_err(failed)?;
     for set in &sets {
@@ -92,13 +105,14 @@ fn write(InitArgs { directory, seeds }: &InitArgs) -> Result<String, InitError> 
     let text = format!(
         "# The settings of a Hansom node. Paths are relative to this file.\n\
          # `hansom node --config {FILE} --print-config` checks it, and lists all settings.\n\n\
-         {first}{SETTINGS}"
+         {first}{SETTINGS}\
+         public_key = \"{public_key}\"\nprivate_key = {{ file = \"{PUSH_KEY}\" }}\n"
     );
-    let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&file);
-    created.and_then(|mut new| new.write_all(text.as_bytes())).map_err(failed)?;
+    write_private(&push_key, &private_key).map_err(failed)?;
+    write_private(&file, &text).map_err(failed)?;
     let (file, tokens) = (file.display(), sets[0].display());
     Ok(format!(
-        "wrote {file}, and beside it {}\n\
+        "wrote {file}, and beside it {}, {PUSH_KEY}\n\
          Keep a copy of the keys elsewhere: without the storage keys, no backup can be read.\n\n\
          Start a node:   hansom node --config {file}\n\
          Sign in:        hansom invite admin --role operator --keys {tokens}\n\
@@ -106,4 +120,13 @@ fn write(InitArgs { directory, seeds }: &InitArgs) -> Result<String, InitError> 
          See the nodes:  hansom ring",
         KEY_SETS.join(", ")
     ))
+}
+
+fn write_private(path: &Path, text: &str) -> io::Result<()> {
+    OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?
+        .write_all(text.as_bytes())
 }

@@ -283,7 +283,7 @@ async fn a_node_starts_with_the_files_of_init_and_nothing_replaces_them() {
         paths.map(read).collect::<std::collections::BTreeSet<_>>()
     };
     let first = files();
-    assert_eq!(first.len(), 5, "the file, and four different sets of keys");
+    assert_eq!(first.len(), 6, "the file, four different sets of keys, and the key for pushes");
     let (status, _, stderr) = init().await;
     assert!(status == 1 && stderr.contains("exists already") && files() == first, "{stderr}");
 

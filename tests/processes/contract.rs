@@ -174,6 +174,7 @@ impl Contract {
             "GET //can_accept_bookings",
             "GET //meta",
             "POST //online",
+            "POST //hails",
             "POST //offline",
         ] {
             let what = path.replacen("/", &format!("/v1/drivers/{driver}"), 1);
@@ -415,12 +416,20 @@ impl Contract {
         ] {
             self.assert_refused(&waits, code, |request| request.json(&to(driver))).await;
         }
+        let hail = |driver: &str| format!("POST /v1/drivers/{driver}/hails");
+        for (driver, code) in
+            [(&unverified, "KYC_REQUIRED"), (&busy, "DRIVER_BUSY"), (&other, "DRIVER_OFFLINE")]
+        {
+            self.assert_refused(&hail(driver), code, |request| request).await;
+        }
         let online = format!("/v1/drivers/{other}/online");
         self.cluster.post(&online, Caller::Nobody, &json!({})).await.expect(200);
         self.assert_refused(&waits, "DRIVER_NOT_SEEN", |request| request.json(&to(&other))).await;
+        self.assert_refused(&hail(&other), "NOT_AT_PLACE", |request| request).await;
         let ban = self.cluster.request(1, &format!("PUT /v1/drivers/{other}/ban"));
         ban.json(&json!({ "for_s": 60 })).send().await.expect(200);
         self.assert_refused(&waits, "DRIVER_BANNED", |request| request.json(&to(&other))).await;
+        self.assert_refused(&hail(&other), "DRIVER_BANNED", |request| request).await;
 
         self.cluster.ping(&free, north_of(SQUARE, 150_000.0)).await;
         self.assert_key_reuse_refused(&waits, to_free, to(&other), |request| request).await;
@@ -669,6 +678,11 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         .filter(|(_, code)| code != "BILLS_IN_REVIEW")
         // A share can be paid for three days. `domain/tests/wallets.rs` reaches the end of them.
         .filter(|(endpoint, code)| !(endpoint.ends_with("/split/pay") && code == "SPLIT_CLOSED"))
+        // A replacement runs the checks of a new booking. `node/tests/it/diary.rs` reaches some of them there.
+        .filter(|(endpoint, code)| {
+            let of_new = ("POST /v1/bookings".to_owned(), code.clone());
+            !(endpoint.ends_with("/replace") && contract.reached.contains(&of_new))
+        })
         // The tests of copies on phones reach theirs.
         .filter(|(endpoint, _)| !endpoint.ends_with("/backup"))
         .collect();

@@ -32,7 +32,15 @@ fn ping(driver: DriverId, at: LatLng) -> Ping {
     let speed_cms = 800;
     let accuracy_m = 5;
     let at_ms = WallMs(now_ms() + 1);
-    Ping { driver, point: place(at), heading_deg: 10, speed_cms, accuracy_m, at: at_ms }
+    Ping {
+        driver,
+        point: place(at),
+        heading_deg: 10,
+        speed_cms,
+        accuracy_m,
+        at: at_ms,
+        from_tracker: false,
+    }
 }
 
 /// Returns a search for all drivers within 100 m.

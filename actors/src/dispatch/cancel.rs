@@ -62,7 +62,7 @@ impl Dispatcher {
         Ok(next)
     }
 
-    /// Stops the search and the trip of a booking, if a trip that came back from a phone or a new
+    /// Stops the search and the trip of a booking, if a trip that came back from a phone, an edit or a new
     /// search has cancelled it. Nothing depends on it: a lost message only delays the release of drivers.
     pub(crate) async fn clean_up_cancelled(&self, id: BookingId) {
         let Ok(booking) = self.store.booking(id).await else { return };

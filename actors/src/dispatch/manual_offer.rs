@@ -4,24 +4,20 @@
 //!
 //! City and vehicle of the driver are read before the offer, because another partition has them.
 
+use super::offer::Offers;
 use super::{Dispatcher, Message};
 use crate::env::Env;
 use domain::geo::distance_m;
-use domain::matching::dispatch::RankedCandidate;
-use domain::positions::unmet_requirement;
+use domain::matching::dispatch::{CHOSEN_PRIORITY_MS, RankedCandidate};
+use domain::rides::booking::promise::why_unfit;
 use domain::rides::booking::{check_searching, pending};
 use domain::rides::driver::can_accept;
 use proto::code::{Code, Refusal};
 use proto::record::Booking;
 use proto::record::command::Command;
-use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{ClaimResponse, GetDriver, HoldResponse, LastPosition, OfferTo};
 use proto::{DriverId, WallMs};
 use tokio::sync::oneshot;
-
-/// The priority of an operator's claim on a driver, in milliseconds. A day exceeds what any waiting
-/// booking has.
-const PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 /// Explains why the booking's record has refused an offer. Staff may offer to any driver, so that is rare.
 fn for_staff(refusal: impl Into<Refusal>) -> Refusal {
@@ -48,9 +44,10 @@ impl Dispatcher {
             return self.send_manual_offer(booking, driver).await;
         }
         check_searching(&booking)?;
-        let chosen = self.check_driver(&booking, driver, now).await?;
-        match self.offers.claim(id, chosen, PRIORITY_MS, false).await {
+        let mut chosen = self.offers.check_driver(&booking, driver, now).await?;
+        match self.offers.claim(id, chosen, CHOSEN_PRIORITY_MS, false).await {
             Some(ClaimResponse::Granted) => {}
+            Some(ClaimResponse::GrantedAway) => chosen.is_away = true,
             Some(ClaimResponse::Lost(_) | ClaimResponse::Busy(_)) => {
                 return Err(Code::DriverBusy.into());
             }
@@ -98,9 +95,11 @@ impl Dispatcher {
             }
         }
     }
+}
 
-    /// Returns the driver as a candidate. Refused if they cannot serve the booking, or not now.
-    async fn check_driver(
+impl Offers {
+    /// Returns a chosen or promised driver as a candidate. Refused if they cannot serve the booking, or not now.
+    pub(super) async fn check_driver(
         &self,
         booking: &Booking,
         driver: DriverId,
@@ -111,10 +110,7 @@ impl Dispatcher {
         }
         let Env { policy, eta, .. } = &*self.env;
         let record = self.peers.request(GetDriver { driver }).await?;
-        // A trip occupies the seats only for a while.
-        let (seats_free, boxes_free) = (record.vehicle.seats, record.vehicle.boxes);
-        let able = DriverAvailability { seats_free, boxes_free, ..record.availability() };
-        if let Some(filter) = unmet_requirement(&able, &booking.need) {
+        if let Some(filter) = why_unfit(&record, &booking.need) {
             let detail = format!("the driver does not fit the booking: {}", filter.as_str());
             return Err(Refusal::new(Code::DriverUnsuitable, detail));
         }
@@ -133,6 +129,7 @@ impl Dispatcher {
             binds: false,
             version: record.version,
             insertion: None,
+            is_away: false,
         })
     }
 }

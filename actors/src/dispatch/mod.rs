@@ -27,7 +27,7 @@ use domain::matching::dispatch::{
 };
 use domain::matching::reassign::Event as ReassignEvent;
 use domain::rides::booking;
-use domain::rides::booking::schedule;
+use domain::rides::booking::{promise, schedule};
 use domain::seeded_bugs::SeededBug;
 use futures_util::future::join;
 use ledger::Partitions;
@@ -235,6 +235,7 @@ impl DispatchActor {
                 is_replacement: booking.replaces.is_some(),
                 is_scheduled: schedule::is_booked_ahead(&booking),
                 late_after_ms: schedule::late_after_ms(&usual, &booking),
+                promise: promise::of(&usual, &booking),
             },
         };
         let mut effects = Vec::new();
@@ -286,6 +287,13 @@ impl DispatchActor {
             let Some(running) = &self.running else { return };
             match effect {
                 Effect::Search { radius_m } => self.search(ctx, running, radius_m),
+                Effect::Locate(driver) => {
+                    let (offers, booking) = (self.offers.clone(), running.booking.clone());
+                    let now = self.env.clock.wall();
+                    ctx.pipe_to_self(async move {
+                        Event::Located(offers.check_driver(&booking, driver, now).await.ok())
+                    });
+                }
                 Effect::Claim { candidate, priority_ms, contended } => {
                     if let Some(taken) = self.offers.taken_since(&candidate) {
                         ctx.send(taken);
@@ -489,7 +497,6 @@ pub(crate) struct Dispatcher {
     offers: Offers,
     env: Arc<Env>,
     store: Arc<Store>,
-    peers: Arc<Peers>,
     explanations: Arc<dyn Explanations>,
     serves: CityPredicate,
     recover_trip: RecoverTrip,
@@ -525,7 +532,6 @@ impl Dispatcher {
             offers: Offers::new(infra),
             env: infra.env.clone(),
             store: infra.store.clone(),
-            peers: infra.peers.clone(),
             explanations,
             serves,
             recover_trip,
@@ -539,22 +545,28 @@ impl Dispatcher {
         received_us: u64,
     ) -> Result<Booking, Refusal> {
         let id = self.env.booking_id(rpc.rider.slot());
-        let command = Command::CreateBooking {
-            booking: id,
-            rider: rpc.rider,
-            details: rpc.details,
-            terms: rpc.terms,
+        let CreateBooking { rider, details, terms, idempotency, replaces } = rpc;
+        let command = match replaces {
+            Some(booking) => {
+                let details = Box::new(details);
+                Command::ReplaceBooking { booking, replacement: id, details, terms }
+            }
+            None => Command::CreateBooking { booking: id, rider, details, terms },
         };
-        let booking: Booking = self.store.propose(rpc.idempotency, command).await?;
+        let booking: Booking = self.store.propose(idempotency, command).await?;
+        if let Some(old) = replaces {
+            // First, so that a driver with an offer of the old booking is free for the new one.
+            Box::pin(self.clean_up_cancelled(old)).await;
+        }
         if !booking.state.is_searching() {
             // A booking for later has no actor until it is due.
-        } else if booking.id == id {
+        } else if booking.id == id && replaces.is_none() {
             // This command has created the booking. A repeat returns an old snapshot.
             self.env.stage_ended(booking.id, DispatchPart::Create, received_us, "OK");
             self.actors.send(id, Message::Begin(Box::new(booking.clone())));
         } else if !self.has_actor(booking.id) {
             // The first command may have been committed after this node gave up on it. Then
-            // nothing searches for a driver yet.
+            // nothing searches for a driver yet. A replacement may have changed during the clean-up.
             self.recover(booking.id);
         }
         Ok(booking)

@@ -72,7 +72,7 @@ fn job_spec(policy: &Policy, booking: &Booking, need: Need, eta_s: u32, now: Wal
 /// Claims drivers, and records, sends and releases offers.
 #[derive(Clone)]
 pub(super) struct Offers {
-    env: Arc<Env>,
+    pub(super) env: Arc<Env>,
     store: Arc<Store>,
     pub(super) peers: Arc<Peers>,
 }
@@ -114,7 +114,7 @@ impl Offers {
         let began_us = self.env.stage_begins();
         let response = self.peers.request_within(request, timeout_ms).await.ok();
         let outcome = match response {
-            Some(ClaimResponse::Granted) => "GRANTED",
+            Some(ClaimResponse::Granted | ClaimResponse::GrantedAway) => "GRANTED",
             Some(ClaimResponse::Lost(_)) => "LOST",
             Some(ClaimResponse::Busy(_)) => "BUSY",
             None => "NO_ANSWER",
@@ -159,6 +159,7 @@ impl Offers {
     ) -> Offer {
         let policy = self.env.policy.load().of(booking);
         let created_at = self.env.clock.wall();
+        let extra_ms = if candidate.is_away { policy.pushed_offer_extra_ms() } else { 0 };
         Offer {
             id: self.env.offer_id(booking.id.slot(), created_at),
             booking: booking.id,
@@ -171,8 +172,8 @@ impl Offers {
             pickup: booking.pickup.point,
             destination: booking.destination.point,
             created_at,
-            ttl_ms: policy.offer_ttl_ms,
-            shown_ms: policy.offer_shown_ms,
+            ttl_ms: policy.offer_ttl_ms.saturating_add(extra_ms),
+            shown_ms: policy.offer_shown_ms + extra_ms,
             spec: job_spec(
                 &policy,
                 booking,

@@ -6,6 +6,8 @@ use domain::matching::claim;
 use domain::matching::claim::Claim;
 use proto::BookingId;
 use proto::record::Key;
+use proto::record::notifications::Contacts;
+use proto::record::people::party::Party;
 use proto::rpc::ClaimResponse;
 use std::time::Duration;
 
@@ -45,9 +47,21 @@ impl DriverActor {
             let claim = Claim { ticket: 0, booking, score_ms, contended: false };
             self.claims.count_on(now, claim)
         } else {
-            ClaimResponse::Busy(self.current_booking())
+            ClaimResponse::Busy(None)
         };
-        reply(to, Ok(response));
+        reply(to, Ok(self.complete_response(response)));
+    }
+
+    /// Adds what the claims do not know: the driver's booking, and whether only a push notification reaches them.
+    fn complete_response(&self, response: ClaimResponse) -> ClaimResponse {
+        let contacts = || self.store.applied::<Contacts>(Key::Contacts(Party::Driver(self.id)));
+        if response == ClaimResponse::Granted
+            && !self.tracker.presence.has_live_session(self.id, self.env.clock.mono())
+            && contacts().is_some_and(|contacts| !contacts.devices.is_empty())
+        {
+            return ClaimResponse::GrantedAway;
+        }
+        response.or_busy_with(self.current_booking())
     }
 
     pub(super) fn close_claims(&mut self, ctx: &Context<Self>) {
@@ -64,13 +78,15 @@ impl DriverActor {
             match effect {
                 claim::Effect::Response(ticket, response) => {
                     let counter = match response {
-                        ClaimResponse::Granted => &counters.claims_granted,
+                        ClaimResponse::Granted | ClaimResponse::GrantedAway => {
+                            &counters.claims_granted
+                        }
                         ClaimResponse::Lost(_) => &counters.claims_lost,
                         ClaimResponse::Busy(_) => &counters.claims_busy,
                     };
                     counter.add(1);
                     if let Some(to) = self.claimants.remove(&ticket) {
-                        reply(to, Ok(response.or_busy_with(self.current_booking())));
+                        reply(to, Ok(self.complete_response(response)));
                     }
                 }
                 claim::Effect::WakeAt(at) => {

@@ -66,7 +66,7 @@ impl DriverPresence {
     }
 
     /// Removes a session that has ended, unless a newer one has replaced it.
-    pub(super) fn detach_session(&self, driver: DriverId, session: Session) {
+    pub(crate) fn detach_session(&self, driver: DriverId, session: Session) {
         if let Some(entry) = self.drivers.lock().get_mut(&driver)
             && entry.session.is_some_and(|(known, _)| known == session)
         {
@@ -82,6 +82,12 @@ impl DriverPresence {
 
     pub(crate) fn session(&self, driver: DriverId) -> Option<Session> {
         self.drivers.lock().get(&driver)?.session.map(|(session, _)| session)
+    }
+
+    /// Returns true if a node has reported a socket of the driver lately, and not its end.
+    pub(super) fn has_live_session(&self, driver: DriverId, now: MonoMs) -> bool {
+        let session = self.drivers.lock().get(&driver).and_then(|entry| entry.session);
+        session.is_some_and(|(_, reported)| now.since(reported) < SESSION_TTL_MS)
     }
 
     /// Stores where a driver was seen. If two ring keys report the driver, returns the one that is

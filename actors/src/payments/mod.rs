@@ -163,7 +163,7 @@ impl Actor for PaymentActor {
                     }
                     Ok(progress)
                 };
-                processor.respond(reply, work).await
+                Box::pin(processor.respond(reply, work)).await
             }
             Message::WriteOff { idempotency, reply } => {
                 processor.respond(reply, Box::pin(processor.write_off(state, idempotency))).await

@@ -208,6 +208,10 @@ impl Handlers {
                 self.drivers.actors.call(rpc.driver, message).await
             },
             RegisterSession(rpc) => self.drivers.register_session(rpc.driver, rpc.session).await,
+            EndSession(rpc) => {
+                self.tracker.presence.detach_session(rpc.driver, rpc.session);
+                Ok(())
+            },
             RefreshSessions(rpc) => self.drivers.refresh_sessions(rpc.sessions),
             GetAvailability(rpc) => self.tracker.availabilities(rpc),
             GetDriverCells(rpc) => self.tracker.cells_of(&rpc.drivers),

@@ -3,7 +3,7 @@
 
 use super::reports::Reports;
 use domain::payments::totals::{DAYS_MAX, Totals};
-use domain::rides::booking::schedule::AHEAD_MAX_MS;
+use domain::rides::booking::schedule::DESK_AHEAD_MAX_MS;
 use proto::code::{Code, Refusal};
 use proto::record::Booking;
 use proto::record::payments::DayTotal;
@@ -93,7 +93,7 @@ impl Reports {
             match page.last() {
                 Some(last)
                     if page.len() == usize::from(PAGE_SIZE)
-                        && last.created_at.plus_ms(AHEAD_MAX_MS + RIDE_MAX_MS) >= first =>
+                        && last.created_at.plus_ms(DESK_AHEAD_MAX_MS + RIDE_MAX_MS) >= first =>
                 {
                     before = Some(last.id);
                 }

@@ -274,8 +274,7 @@ impl Cell {
         let AvailabilityChange::Freed(car) = apply(&mut state.supply, availability, now) else {
             return Vec::new();
         };
-        let is_silent = |fix: index::Fix| now.since(fix.seen) > u64::from(policy.fresh_ms);
-        if state.supply.fix(car.driver).is_none_or(is_silent) {
+        if !state.supply.is_fresh(car.driver, now, policy.fresh_ms.into()) {
             return Vec::new();
         }
         let eta_ms = |distance_m| geo::eta_ms(distance_m, policy.speed_cms, policy.detour_pct);
@@ -337,7 +336,15 @@ mod tests {
         let woken = |silent_ms| {
             let cell = Cell::new(0, Tenancy::Single, MonoMs(0));
             let at = WallMs(1);
-            let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 5, at };
+            let ping = Ping {
+                driver,
+                point,
+                heading_deg: 0,
+                speed_cms: 0,
+                accuracy_m: 5,
+                at,
+                from_tracker: false,
+            };
             cell.state.lock().supply.ping(&ping, MonoMs(0));
             let offered = availability(DriverStatus::Offered, 1);
             assert!(

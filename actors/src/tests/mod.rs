@@ -143,7 +143,15 @@ impl World {
 
     async fn ping(&self, driver: DriverId, point: Point) {
         let at = self.fakes.clock.wall();
-        let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 5, at };
+        let ping = Ping {
+            driver,
+            point,
+            heading_deg: 0,
+            speed_cms: 0,
+            accuracy_m: 5,
+            at,
+            from_tracker: false,
+        };
         self.request(Pings { node: NODE, pings: PingBatch::from_pings(&[ping]) }).await.unwrap();
         advance(100).await;
     }
@@ -177,6 +185,7 @@ impl World {
             details: samples::details(),
             terms: Ok(terms),
             idempotency: None,
+            replaces: None,
         };
         let booking = self.request(request).await.unwrap();
         advance(1_000).await;

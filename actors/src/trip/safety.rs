@@ -91,7 +91,8 @@ impl Trips {
         ids.extend(checks.open());
         checks.remove_where(|id| !ids.contains(id));
         let trips = ids.into_iter().filter_map(|id| self.store.applied::<Trip>(Key::Trip(id)));
-        let trips: Vec<Trip> = trips.filter(|trip| trip.handover.is_none()).collect();
+        let can_answer = |trip: &Trip| trip.handover.is_none() && !trip.rider.is_street();
+        let trips: Vec<Trip> = trips.filter(can_answer).collect();
         let drivers: Vec<DriverId> = trips.iter().map(|trip| trip.driver).collect();
         let cars = self.peers.locate(drivers).await;
         let now = self.env.clock.mono();

@@ -61,7 +61,8 @@ pub struct LiveJob {
     /// When the job got this status.
     pub since_ms: u64,
     /// When a job that waits for a car becomes late: `booking_ttl_ms` after the start of its search, and at the
-    /// latest at the time of its pickup. Absent unless it is `SEARCHING` or `SCHEDULED`.
+    /// latest at the time of its pickup. A job is late at once if its promised driver refuses it.
+    /// Absent unless it is `SEARCHING` or `SCHEDULED`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_at_ms: Option<u64>,
     /// When the rider booked.
@@ -116,6 +117,12 @@ pub struct LiveJob {
     /// `PAID` here: only `GET /v1/payments/{id}` tells the two apart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_status: Option<PaymentStatus>,
+    /// The call sign of the car to which staff have promised the booking.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call_sign: Option<String>,
+    /// True if the passenger hailed the car in the street.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hail: bool,
 }
 
 /// The car of a job.

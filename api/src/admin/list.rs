@@ -1,5 +1,6 @@
 //! Lists of bookings, trips and drivers, for operators. A row has what a table shows.
 
+use super::desk::LiveJob;
 use crate::people::party::DriverStatus;
 use crate::place::Place;
 use crate::rides::booking::BookingStatus;
@@ -44,6 +45,9 @@ pub struct ListedBooking {
     pub pickup: Place,
     /// The destination.
     pub destination: Place,
+    /// The booking as the dispatch desk shows it. Absent unless it is `SCHEDULED`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<LiveJob>,
 }
 
 /// A trip in a list.

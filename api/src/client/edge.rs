@@ -397,6 +397,7 @@ mod tests {
             speed_cms: 1_000,
             accuracy_m: 5,
             at: WallMs(1_700_000_000_000),
+            from_tracker: false,
         };
         let pings = vec![ping; edge::PINGS_MAX];
         // As nobody reads, one of these writes stops in the middle of its frame.

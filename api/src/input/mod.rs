@@ -109,6 +109,8 @@ text_kinds! {
     Reference(0..=40) => check_line -> String;
     /// The reference that proves a handover, of 1 to 200 characters.
     ProofReference(1..=200) => check_line -> String;
+    /// The number on the slip of a card terminal, of 1 to 24 characters. Card numbers are refused.
+    SlipNumber(1..=24) => check_line -> String;
     /// The short name of a car. It has at most 8 characters, to fit beside the car on a map.
     CallSign(0..=8) => check_line -> String;
     /// Why a document is changed, in at most 500 characters.

@@ -228,6 +228,9 @@ pub struct Hold {
     /// True if the driver got cash. Either decision then only removes the trip from the list.
     #[serde(default)]
     pub cash_paid: bool,
+    /// True if the driver has reported a payment by terminal. The trip's receipt has the slip's number.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub terminal: bool,
 }
 
 /// A page of a list of held earnings.
@@ -280,6 +283,8 @@ api_enum! {
         Extras,
         /// The start arrived late, and the ride costs more than its quote.
         Backdated,
+        /// The driver says that the firm's card terminal has taken the fare. The receipt has the slip's number.
+        Terminal,
         /// The total is more than the payer accepted, and more than the driven way justifies.
         Excess,
         /// A reason that this version does not know.

@@ -17,6 +17,9 @@ pub struct Seller {
     pub address: String,
     /// The number under which it pays tax; may be empty.
     pub tax_number: String,
+    /// The number that riders and drivers call to reach the office.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phone: Option<String>,
 }
 
 api_enum! {
@@ -66,7 +69,7 @@ pub struct DaybookRow {
     /// The class that was booked.
     #[serde(with = "text")]
     pub vehicle_type: VehicleType,
-    /// How the rider pays: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, or `EXTERNAL` if others collect the fare.
+    /// How the rider pays: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `TERMINAL`, or `EXTERNAL` if others collect the fare.
     pub payment_method: String,
     /// For `CASH`: true if the driver got the fare, false if the rider did not pay them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -217,7 +220,7 @@ pub struct StatementEntry {
     /// The trip, for a `RIDE`, `RELEASE` or `WITHHOLD`.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub trip_id: Option<TripId>,
-    /// For a ride: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, or `EXTERNAL` if others collect the fare and pay the driver.
+    /// For a ride: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `TERMINAL`, or `EXTERNAL` if others collect the fare and pay the driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_method: Option<String>,
     /// For a ride: what the rider pays.

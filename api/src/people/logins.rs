@@ -43,6 +43,23 @@ pub struct DeviceSecret {
     pub code: Option<String>,
 }
 
+/// Asks for the key with which a tracker app sends a driver's positions.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewTrackerKey {
+    /// The secret of a device on which the driver is signed in. Only a cluster without tokens needs none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 32, max_length = 128)]
+    pub secret: Option<String>,
+}
+
+/// The key of a tracker app.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct TrackerKey {
+    /// What the app sends as its `id` to `POST /v1/tracker`. Keep it secret.
+    pub key: String,
+}
+
 /// A token for a device.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IssuedToken {

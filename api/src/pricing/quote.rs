@@ -34,12 +34,17 @@ pub struct NewQuote {
     pub stops: Vec<NewPlace>,
     /// The time of a ride for later, 15 minutes to 30 days ahead (RFC 3339). Without an offset, as in
     /// `2030-05-17T06:30`, it is the local time of the city. A delivery of `hot_food` may be as near as now.
+    /// Staff may name any time in the next 366 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub pickup_at: Option<String>,
     /// The goods, if the booking is a delivery. It excludes `stops` and `seats`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivery: Option<NewDelivery>,
+    /// True for the price of a booking `by_staff`; only staff may say so. Such a ride may exceed the city's
+    /// `ride_max_km`, and may begin outside a city with `to_anywhere` if it ends there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_staff: bool,
 }
 
 fn one() -> u8 {
@@ -58,6 +63,7 @@ impl NewQuote {
             stops: Vec::new(),
             pickup_at: None,
             delivery: None,
+            by_staff: false,
         }
     }
 }
@@ -65,7 +71,7 @@ impl NewQuote {
 /// The prices of a ride.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Quotes {
-    /// The city of the pickup.
+    /// The city that serves the ride.
     pub city_id: u16,
     /// The currency of all prices (ISO 4217).
     pub currency: String,
@@ -75,10 +81,13 @@ pub struct Quotes {
     pub distance_m: u32,
     /// Estimated driving time, in seconds.
     pub duration_s: u32,
+    /// True if distance and time are guessed from a straight line, because the node has no roads for a part of the way.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guessed: bool,
     /// The time of a ride for later, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pickup_at_ms: Option<u64>,
-    /// The time zone in which to show that time, such as `Asia/Kolkata`.
+    /// The city's time zone, in which to enter and show that time, such as `Asia/Kolkata`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
     /// One ride for each vehicle type.

@@ -1,7 +1,7 @@
 //! Bookings, with the search for their drivers.
 
 use crate::delivery::{Delivery, NewDelivery};
-use crate::input::{Line, Name, Note, PhoneNumber, Reference};
+use crate::input::{CallSign, Line, Name, Note, PhoneNumber, Reference};
 use crate::people::party::Initiator;
 use crate::place::{NewPlace, Place};
 use crate::schema::api_enum;
@@ -19,8 +19,10 @@ use utoipa::ToSchema;
 pub struct NewBooking {
     /// The pickup.
     pub pickup: NewPlace,
-    /// The destination.
-    pub destination: NewPlace,
+    /// The destination. A private ride `by_staff` without stops needs none. The tariff or the taximeter then decides
+    /// its price, without surge, and no card or wallet may pay it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<NewPlace>,
     /// One of the classes that the city offers. The default is `SEDAN`. If the city lacks that, or it has too
     /// few seats, it is the first class that has enough.
     #[serde(default, with = "text::maybe")]
@@ -57,6 +59,7 @@ pub struct NewBooking {
     pub stops: Vec<NewPlace>,
     /// The time of a ride for later, 15 minutes to 30 days ahead (RFC 3339). Without an offset, as in
     /// `2030-05-17T06:30`, it is the local time of the city. A delivery of `hot_food` may be as near as now.
+    /// Staff may name any time in the next 366 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub pickup_at: Option<String>,
@@ -83,6 +86,20 @@ pub struct NewBooking {
     /// `desk_ttl_ms`, may run beside the caller's other rides, and has no cancellation fee if it is paid in cash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_staff: bool,
+    /// A ride for later `by_staff` is confirmed by SMS. To confirm a series with one SMS, send 0 with each ride but
+    /// the last, and the number of rides with the last. The default is 1. Only staff set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(maximum = 50)]
+    pub confirm_rides: Option<u8>,
+    /// Promises the booking to the driver with this call sign, who may be off duty now. Only they get its offer, until
+    /// they decline or the booking is late. Only staff set it, and it implies `by_staff`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call_sign: Option<CallSign>,
+    /// How long before `pickup_at` the search begins, in milliseconds. The default is the policy's `schedule_lead_ms`, plus
+    /// the ride's own time if the pickup is outside the city. Only staff set it, and it implies `by_staff`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(maximum = 14_400_000)]
+    pub lead_ms: Option<u32>,
 }
 
 fn one() -> u8 {
@@ -94,7 +111,7 @@ impl NewBooking {
     pub fn sedan(pickup: Point, destination: Point) -> Self {
         Self {
             pickup: pickup.into(),
-            destination: destination.into(),
+            destination: Some(destination.into()),
             vehicle_type: None,
             seats: 1,
             capabilities: Vec::new(),
@@ -110,8 +127,28 @@ impl NewBooking {
             agreed_minor: None,
             tip_minor: None,
             by_staff: false,
+            call_sign: None,
+            lead_ms: None,
+            confirm_rides: None,
         }
     }
+}
+
+/// The request of a driver whose car was hailed.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewHail {
+    /// The destination, if the driver has entered one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<NewPlace>,
+}
+
+/// A street hail, whose offer is on its way to the driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Hail {
+    /// The booking, which the offer names too.
+    #[serde(with = "text")]
+    pub booking_id: BookingId,
 }
 
 /// The person who will travel, if that is not the rider.
@@ -158,6 +195,29 @@ pub struct BookingChanges {
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u32>)]
     pub tip_minor: Option<Option<u32>>,
+}
+
+/// The rides for later that staff have promised to a driver.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PromisedBookings {
+    /// At most 200 rides, the next one first.
+    pub bookings: Vec<PromisedBooking>,
+    /// The time zone in which to show their times, such as `Europe/Lisbon`.
+    pub time_zone: Option<String>,
+}
+
+/// A promised ride. The driver learns who travels when they accept its offer.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct PromisedBooking {
+    /// The booking.
+    #[serde(with = "text")]
+    pub booking_id: BookingId,
+    /// When the rider wants the car, in milliseconds since 1970.
+    pub pickup_at_ms: u64,
+    /// The pickup.
+    pub pickup: Place,
+    /// The destination.
+    pub destination: Place,
 }
 
 /// The cancellation of a booking.
@@ -275,7 +335,7 @@ pub struct Booking {
     pub currency: String,
     /// Factor on the fare. It is fixed when the booking is created.
     pub surge_multiplier: f64,
-    /// The city of the pickup.
+    /// The city that serves the ride.
     #[serde(default)]
     pub city_id: u16,
     /// The booking that this one replaces, because its driver cancelled.
@@ -319,6 +379,12 @@ pub struct Booking {
     /// True if staff took the booking for a caller.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_staff: bool,
+    /// The call sign of the car to which staff have promised the booking.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call_sign: Option<String>,
+    /// How long before the pickup the search begins, in milliseconds, if staff have chosen that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lead_ms: Option<u32>,
 }
 
 api_enum! {

@@ -92,6 +92,12 @@ pub struct City {
     pub decimals: u8,
     /// Languages by their tags, the default first.
     pub languages: Vec<String>,
+    /// The time zone in which to show the times of rides, by its IANA name. `null` if the cluster has no cities.
+    #[serde(default)]
+    pub time_zone: Option<String>,
+    /// The firm, if the city names one.
+    #[serde(default)]
+    pub seller: Option<crate::Seller>,
 }
 
 /// A trip that the rider can rate.

@@ -82,6 +82,9 @@ pub struct Offer {
     /// The itinerary that the driver has if they accept. Only for a driver who has trips.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub itinerary: Option<Itinerary>,
+    /// True if the ride has no destination. That field then repeats the pickup, and there are no estimates.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_destination: bool,
 }
 
 /// An offer to a driver of the operator's choice.

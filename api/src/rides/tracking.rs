@@ -38,8 +38,8 @@ api_enum! {
     }
 }
 
-/// What the holder of a tracking link may see. It has no id, phone number or price, and nothing of
-/// another booking. After the end of a ride, it has only the status.
+/// What the holder of a tracking link may see. It has no id, price or person's phone number, and nothing of
+/// another booking. After the end of a ride, it has only the status and the firm.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Tracking {
     /// The status.
@@ -69,6 +69,12 @@ pub struct Tracking {
     pub caller: Option<String>,
     /// The last positions of that caller, at most 500, the oldest first.
     pub trail: Vec<LatLng>,
+    /// The city's time zone, in which to show `pickup_at_ms`, by its IANA name.
+    #[serde(default)]
+    pub time_zone: Option<String>,
+    /// The firm, if the ride's city names one.
+    #[serde(default)]
+    pub seller: Option<crate::Seller>,
 }
 
 impl Tracking {
@@ -88,6 +94,8 @@ impl Tracking {
             route: Vec::new(),
             caller: None,
             trail: Vec::new(),
+            time_zone: None,
+            seller: None,
         }
     }
 }

@@ -106,11 +106,14 @@ pub struct AllowedExtras {
 }
 
 /// The driver's report after a ride that is paid in cash.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TripCash {
     /// True if the driver got the whole fare, false if the rider did not pay.
     pub paid: bool,
+    /// The number of the slip, if the rider paid at the firm's card terminal instead. `paid` must then be true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub terminal_slip: Option<crate::input::SlipNumber>,
 }
 
 /// The cancellation of a trip.
@@ -329,6 +332,10 @@ pub struct Trip {
     /// the amount to collect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Box<Rates>>,
+    /// True if the passenger has no record: they hailed the car, or called without a number. Nobody can rate them, and
+    /// their name is empty unless the desk has entered one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub street_rider: bool,
 }
 
 /// The prices that were fixed when a ride was booked, in minor units. Add base, distance, time and pauses, apply
@@ -504,6 +511,9 @@ pub struct Receipt {
     /// The booking's reference. Drivers do not see it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
+    /// The number of the slip, if the `payment_method` is `TERMINAL`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub terminal_slip: Option<String>,
 }
 
 /// An ended trip in the driver's history.

@@ -12,7 +12,7 @@ use reqwest::{Client, Url};
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::agreement::{ECDH_P256, EphemeralPrivateKey, UnparsedPublicKey, agree_ephemeral};
 use ring::rand::{SecureRandom as _, SystemRandom};
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use serde::Deserialize;
 use serde_json::json;
 use sha2::Sha256;
@@ -64,6 +64,19 @@ impl Browser {
 /// Returns true if a text is the subscription of a browser.
 pub(super) fn is_subscription(text: &str) -> bool {
     Browser::read(text).is_some()
+}
+
+/// Returns a new public and private VAPID key, in base64url. `None` if the system has no randomness.
+pub fn new_vapid_keys() -> Option<[String; 2]> {
+    let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+    let document = EcdsaKeyPair::generate_pkcs8(algorithm, &random).ok()?;
+    let pair = EcdsaKeyPair::from_pkcs8(algorithm, document.as_ref(), &random).ok()?;
+    let public = pair.public_key().as_ref();
+    // ring gives out a private key only inside PKCS #8. It is the 32 bytes there that fit the public key.
+    let private = document.as_ref().windows(32).find(|bytes| {
+        EcdsaKeyPair::from_private_key_and_public_key(algorithm, bytes, public, &random).is_ok()
+    })?;
+    Some([public, private].map(|key| URL_SAFE_NO_PAD.encode(key)))
 }
 
 /// The push services with the key of the operator.

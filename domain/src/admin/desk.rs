@@ -1,7 +1,7 @@
 //! The jobs of the dispatch desk: which bookings it shows, and in which order. Each partition selects
 //! its own most urgent ones, and the node of the desk merges them in the same order.
 
-use super::listing::{READ_MAX, booking_since, within};
+use super::listing::{PAGE_BYTES, READ_MAX, booking_since, within};
 use crate::rides::history::ARCHIVE_AFTER_MS;
 use proto::codec::{self, CodecError};
 use proto::record::admin::desk::{DeskJob, JobPage, JobQuery};
@@ -12,9 +12,6 @@ use std::cmp::Reverse;
 
 /// A booking for later is a job from this time before its pickup, in milliseconds: a day.
 const LOOKAHEAD_MS: u64 = 24 * 60 * 60 * 1_000;
-/// A page ends after this many bytes of records, so that it fits into one response between nodes.
-/// A job has one or two kilobytes.
-const PAGE_BYTES: usize = 512 << 10;
 
 /// How much a job needs a dispatcher. The lowest value is the most urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -114,7 +111,10 @@ fn job<'a>(
     find: impl Fn(Key) -> Option<&'a [u8]>,
 ) -> Result<DeskJob, CodecError> {
     booking.attempts.clear();
-    booking.offers.retain(|(_, state)| *state == OfferState::Pending);
+    let promised = booking.promised_driver();
+    booking
+        .offers
+        .retain(|(it, state)| *state == OfferState::Pending || Some(it.driver) == promised);
     let rider: Option<Rider> = decode_optional(find(Key::Rider(booking.rider)))?;
     let (rider_name, rider_phone) =
         rider.map(|rider| (rider.name, rider.profile.phone)).unwrap_or_default();

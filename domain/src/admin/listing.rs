@@ -3,6 +3,7 @@
 //! exactly one page, whatever else comes or goes.
 
 use proto::codec::{self, CodecError};
+use proto::record::admin::desk::DeskJob;
 use proto::record::admin::list::{
     BookingPhase, BookingRow, DriverRow, HoldsRow, ListKind, ListPage, ListQuery, ListRow, TripRow,
 };
@@ -16,14 +17,19 @@ use serde::de::DeserializeOwned;
 /// Maximum number of records that one page reads. At a few microseconds each, a page occupies its
 /// thread for some milliseconds.
 pub const READ_MAX: usize = 4_096;
+/// A page ends after this many bytes of jobs, so that it fits into one response between nodes. A job has
+/// one or two kilobytes.
+pub(super) const PAGE_BYTES: usize = 512 << 10;
 
 /// Returns the first key of a page.
 pub fn first_key(query: &ListQuery) -> Key {
     match query.of {
-        ListKind::Bookings(_) => Key::Booking(BookingId::from_raw(query.from)),
+        ListKind::Bookings(_) | ListKind::Promised(_) => {
+            Key::Booking(BookingId::from_raw(query.from))
+        }
         ListKind::Trips(_) => Key::Trip(TripId::from_raw(query.from)),
         ListKind::Payments => Key::Payment(PaymentId::from_raw(query.from)),
-        ListKind::Drivers(_) | ListKind::Holds => {
+        ListKind::Drivers(_) | ListKind::Holds | ListKind::CallSign(_) => {
             Key::Driver(DriverId::from_raw(u64::try_from(query.from).unwrap_or(u64::MAX)))
         }
     }
@@ -39,17 +45,25 @@ pub fn page<'a>(
 ) -> Result<ListPage, CodecError> {
     let reader = Reader { query, now, find };
     let mut page = ListPage::default();
+    let mut job_bytes = 0;
     for (read, record) in (1..).zip(within(query.scope, first_key(query), records)) {
         let (key, value) = record?;
         let (row, next) = match (&query.of, key) {
             (ListKind::Bookings(phases), Key::Booking(id)) => {
-                (reader.booking(value, phases)?, id.to_raw().checked_add(1))
+                (reader.booking(value, phases, None)?, id.to_raw().checked_add(1))
             }
             (ListKind::Trips(states), Key::Trip(id)) => {
                 (reader.trip(value, states)?, id.to_raw().checked_add(1))
             }
             (ListKind::Drivers(statuses), Key::Driver(id)) => {
-                (reader.driver(value, statuses)?, id.to_raw().checked_add(1).map(u128::from))
+                (reader.driver(value, statuses, None)?, id.to_raw().checked_add(1).map(u128::from))
+            }
+            (ListKind::Promised(driver), Key::Booking(id)) => {
+                let row = reader.booking(value, &[BookingPhase::Scheduled], Some(*driver))?;
+                (row, id.to_raw().checked_add(1))
+            }
+            (ListKind::CallSign(sign), Key::Driver(id)) => {
+                (reader.driver(value, &[], Some(sign))?, id.to_raw().checked_add(1).map(u128::from))
             }
             (ListKind::Holds, Key::Driver(id)) => {
                 (reader.holds(value)?, id.to_raw().checked_add(1).map(u128::from))
@@ -61,8 +75,11 @@ pub fn page<'a>(
             }
             _ => break, // all records are of the kind of the first key
         };
+        if matches!(&row, Some(ListRow::Booking(BookingRow { job: Some(_), .. }))) {
+            job_bytes += 2 * value.len(); // the row repeats the places
+        }
         page.rows.extend(row);
-        if page.rows.len() >= query.max.into() || read == READ_MAX {
+        if page.rows.len() >= query.max.into() || read == READ_MAX || job_bytes >= PAGE_BYTES {
             page.next = next;
             break;
         }
@@ -110,17 +127,27 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
         &self,
         value: &[u8],
         phases: &[BookingPhase],
+        promised_to: Option<DriverId>,
     ) -> Result<Option<ListRow>, CodecError> {
         let booking: Booking = codec::decode(value)?;
         let phase = BookingPhase::from(&booking.state);
         let since = booking_since(&booking);
-        let wanted = phases.is_empty() || phases.contains(&phase);
+        let wanted = (phases.is_empty() || phases.contains(&phase))
+            && (promised_to.is_none() || promised_to == booking.promised_driver());
         if !wanted || !self.is_old(Some(since)) || !self.is_in(booking.need.city) {
             return Ok(None);
         }
         let rider: Option<Rider> = self.read(Key::Rider(booking.rider))?;
         let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
+        let job = (phase == BookingPhase::Scheduled).then(|| DeskJob {
+            booking: booking.clone(),
+            trip: None,
+            rider_name: rider.as_ref().map(|it| it.name.clone()).unwrap_or_default(),
+            rider_phone: rider.as_ref().and_then(|it| it.profile.phone.clone()),
+            unsettled: None,
+        });
         Ok(Some(ListRow::Booking(BookingRow {
+            job: job.map(Box::new),
             id: booking.id,
             rider: booking.rider,
             rider_name: rider.map(|rider| rider.name),
@@ -175,11 +202,14 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
         &self,
         value: &[u8],
         statuses: &[DriverStatus],
+        call_sign: Option<&str>,
     ) -> Result<Option<ListRow>, CodecError> {
         let driver: Driver = codec::decode(value)?;
         let status = driver.status();
         let since = driver_since(&driver, status);
-        let wanted = statuses.is_empty() || statuses.contains(&status);
+        let own_sign = driver.vehicle.call_sign.as_deref().unwrap_or_default();
+        let wanted = (statuses.is_empty() || statuses.contains(&status))
+            && call_sign.is_none_or(|sign| sign.to_lowercase() == own_sign.to_lowercase());
         if !wanted || !self.is_old(since) || !self.is_in(driver.city) {
             return Ok(None);
         }

@@ -7,7 +7,7 @@ use crate::payments::{payment, split, wallet};
 use crate::people::strikes::{self, Penalty};
 use crate::people::{profile, rating};
 use crate::rides::booking::{self, reassign};
-use crate::rides::{driver, rider};
+use crate::rides::{driver, rider, street};
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::people::party::Party;
 use proto::record::{Key, Queue};
@@ -23,6 +23,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         self.check_same_tenant(&command)?;
+        street::check_command(&command)?;
         let seeded_bugs = self.seeded_bugs;
         match command {
             Command::RegisterRider { rider: id, external_id, name, profile } => {
@@ -34,6 +35,7 @@ impl Machine {
                 Ok(Entity::Rider(Box::new(rider)))
             }
             Command::CreateBooking { .. } => self.create_booking(at, command, effects),
+            Command::ReplaceBooking { .. } => self.replace_booking(at, command, effects),
             Command::OfferStart { offer, attempts } => {
                 self.update_booking(at, offer.booking, effects, |booking, events| {
                     booking::offer_start(booking, &offer, &attempts, events)

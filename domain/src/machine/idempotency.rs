@@ -130,7 +130,9 @@ impl IdempotencyTable {
         self.by_key.insert((party, key), EncodedResponse::new(&response));
         let keys = self.order.entry((party, is_driver_key(key))).or_default();
         keys.push_back(key);
-        let surplus = keys.front().copied().filter(|_| keys.len() > KEYS_MAX);
+        // All drivers of a city share its street rider, so only the size of the table limits those keys.
+        let is_shared = matches!(party, Party::Rider(id) if id.is_street());
+        let surplus = keys.front().copied().filter(|_| keys.len() > KEYS_MAX && !is_shared);
         if let Some(oldest) = surplus {
             self.remove(party, oldest);
         }

@@ -35,6 +35,7 @@ impl Machine {
         let payer = match trip.method {
             Method::Account => Account::Invoiced,
             Method::CashPaid => Account::Transfers,
+            Method::Terminal => Account::Terminals,
             Method::External
             | Method::Card
             | Method::Cash
@@ -43,7 +44,7 @@ impl Machine {
         };
         if trip.method == Method::Wallet && is_paid {
             self.debit_wallet(at, &payment, effects);
-        } else if payer != Account::Transfers {
+        } else if !matches!(payer, Account::Transfers | Account::Terminals) {
             self.note_debt(&payment, effects);
         }
         for posting in trip.bill.iter().flat_map(|bill| accounts::bill_postings(bill, payer)) {
@@ -56,7 +57,13 @@ impl Machine {
             effects.archived.push(to_archived_payment(&payment));
             return;
         }
-        self.payments.insert(payment.id, payment);
+        let id = payment.id;
+        self.payments.insert(id, payment);
+        if trip.rider.is_street() {
+            // Nobody knows who owes it.
+            let _never_refused =
+                self.update_payment(id, effects, |it, _| payment::write_off(it, None, at));
+        }
     }
 
     fn debit_wallet(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {

@@ -6,18 +6,20 @@ use crate::people::profile;
 use crate::pricing::fare;
 use crate::rides::booking::{self, desk, schedule};
 use crate::rides::trip::{self, Stamp};
-use crate::rides::{history, rider};
+use crate::rides::{history, rider, street};
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::{
     BookingChanges, CarLocation, Command, Entity, Outcome, RiderChanges, TripStep,
 };
 use proto::record::events::event::EventKind;
 use proto::record::people::party::Party;
+use proto::record::rides::booking::BookingDetails;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::RiderCard;
 use proto::record::sos::safety::Sign;
-use proto::record::{Attempt, Booking, BookingState, Initiator, Key, TripState};
+use proto::record::{Attempt, Booking, BookingState, Initiator, Key, Profile, TripState};
 use proto::{BookingId, Code, DriverId, RiderId, TripId, WallMs, codec};
+use std::cmp::Reverse;
 
 impl Machine {
     pub(super) fn create_booking(
@@ -34,19 +36,109 @@ impl Machine {
             // The same command again, maybe long after. An ended booking must not start again.
             return Ok(Entity::Booking(Box::new(booking.clone())));
         }
+        if rider_id.is_street() {
+            terms.as_ref().map_err(|code| *code)?;
+            self.prepare_street_rider(rider_id, &details, effects)?;
+        }
         let rider = self.riders.get_mut(&rider_id).ok_or(Code::RiderNotFound)?;
         let terms = terms?;
-        let payment = terms.payment;
+        let (payment, confirm_rides) = (terms.payment, details.confirm_rides);
         let mut booking =
             Booking { card: rider.card.clone(), ..Booking::new(id, rider_id, details, terms, at) };
-        match schedule::due(&booking) {
-            Some(due_at) if at < due_at => booking.state = BookingState::Scheduled,
-            Some(_) | None => schedule::open(&mut booking, at),
-        }
+        schedule::wait_or_open(&mut booking, at);
         rider::begin(rider, &booking, payment, at)?;
         effects.changed(Key::Rider(rider_id), Vec::new());
         self.add_booking(booking.clone(), effects);
+        if booking.is_by_dispatcher() && booking.schedule.is_some() {
+            self.confirm(&booking, confirm_rides, effects);
+        }
         Ok(Entity::Booking(Box::new(booking)))
+    }
+
+    /// Cancels a booking whose passenger is not aboard, and creates another one in its place. All checks come
+    /// before the first change. The outcome is the new booking.
+    pub(super) fn replace_booking(
+        &mut self,
+        at: WallMs,
+        command: Command,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let Command::ReplaceBooking { booking: id, replacement, details, terms } = command else {
+            return Err(Code::BadRequest);
+        };
+        let old = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
+        if old.state.is_over() {
+            return Err(Code::BookingEnded);
+        }
+        if old.is_hail() {
+            return Err(Code::BookingAssigned);
+        }
+        let trip = old.trip.and_then(|id| self.trips.get_mut(&id));
+        if let Some(trip) = &trip {
+            trip::next(trip.state, &TripStep::Cancel { reason: String::new() })?;
+        }
+        let rider = self.riders.get_mut(&old.rider).ok_or(Code::RiderNotFound)?;
+        let (terms, confirm_rides) = (terms?, details.confirm_rides);
+        let grace_ms = terms.payment.grace_ms;
+        let mut next = Booking::new(replacement, rider.id, *details, terms, at);
+        next.card.clone_from(&rider.card);
+        desk::inherit(&mut next, old);
+        schedule::wait_or_open(&mut next, at);
+        let mut without_old = rider.clone();
+        rider::finish(&mut without_old, id);
+        rider::begin(&mut without_old, &next, rider::terms_of(&next, grace_ms), at)?;
+
+        // Before the old booking ends, so that its row in the daybook is no cancellation.
+        old.replaced_by = Some(replacement);
+        if let Some(trip) = trip {
+            trip.replaced_by = Some(replacement);
+        }
+        self.end_booking(Stamp { at, region: replacement.region() }, id, desk::EDITED, effects)?;
+        effects.changed(Key::Booking(id), vec![EventKind::BookingReplaced { by: replacement }]);
+        self.update_rider(next.rider, effects, |rider| {
+            rider::add_unchecked(rider, &next);
+            Ok(())
+        })?;
+        self.add_booking(next.clone(), effects);
+        self.confirm(&next, confirm_rides, effects);
+        Ok(Entity::Booking(Box::new(next)))
+    }
+
+    /// Emits the confirmation of a rider's newest `rides` bookings with the places of this one.
+    fn confirm(&self, booking: &Booking, rides: Option<u8>, effects: &mut Effects) {
+        let Some(rider) = self.riders.get(&booking.rider).filter(|_| rides != Some(0)) else {
+            return;
+        };
+        let open = rider.bookings().filter_map(|id| self.bookings.get(&id));
+        let mut alike: Vec<&Booking> = open
+            .filter(|it| it.pickup == booking.pickup && it.destination == booking.destination)
+            .collect();
+        alike.sort_by_key(|it| Reverse(it.created_at));
+        alike.truncate(rides.unwrap_or(1).into());
+        let count = u8::try_from(alike.len()).ok().filter(|count| *count > 1);
+        let series = count.zip(alike.iter().filter_map(|it| it.pickup_at()).min());
+        let confirmed = EventKind::BookingConfirmed { booking: booking.id, series };
+        effects.changed(Key::Rider(rider.id), vec![confirmed]);
+    }
+
+    /// Creates a street rider for their first booking. Refuses a hail whose driver has another one open.
+    fn prepare_street_rider(
+        &mut self,
+        id: RiderId,
+        details: &BookingDetails,
+        effects: &mut Effects,
+    ) -> Result<(), Code> {
+        if !self.riders.contains_key(&id) {
+            self.riders
+                .insert(id, rider::new_rider(id, None, street::NAME.into(), Profile::default()));
+            effects.changed(Key::Rider(id), vec![EventKind::Registered]);
+        }
+        let hail = details.desk.as_ref().filter(|desk| desk.hailed == Some(true));
+        let rider = self.riders.get(&id).ok_or(Code::RiderNotFound)?;
+        let mut hailed =
+            rider.bookings().filter_map(|id| street::hailed_driver(self.bookings.get(&id)?));
+        let is_busy = hail.is_some_and(|hail| hailed.any(|driver| hail.driver == Some(driver)));
+        if is_busy { Err(Code::DriverBusy) } else { Ok(()) }
     }
 
     /// Returns a rider's active ride, unless a dispatcher has booked it.
@@ -195,7 +287,9 @@ impl Machine {
         if booking.is_some_and(|booking| fare::was_driver_late(trip, booking)) {
             trip.bill = None; // no fee for a driver who does not come
         }
-        if ended {
+        // The report about cash decides who pays, so the bill is approved again.
+        let is_billed = ended || matches!(step, TripStep::Cash { .. } | TripStep::Terminal { .. });
+        if is_billed {
             fare::approval::approve(trip);
             if self.seeded_bugs.has(SeededBug::BillNotChecked) {
                 trip.approved_minor = Some(u64::MAX);
@@ -203,7 +297,7 @@ impl Machine {
         }
         effects.changed(Key::Trip(id), events);
         let trip = trip.clone();
-        if ended || matches!(step, TripStep::Cash { .. }) {
+        if is_billed {
             self.open_payment(at, &trip, effects);
         }
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();

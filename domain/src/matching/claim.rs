@@ -329,7 +329,7 @@ mod tests {
                         prop_assert!((to.score_ms, to.booking) < (loser.score_ms, loser.booking));
                         outbid.push(loser);
                     }
-                    ClaimResponse::Granted => {
+                    ClaimResponse::Granted | ClaimResponse::GrantedAway => {
                         let winner = loser;
                         prop_assert!(outbid.drain(..).all(|it| it.score_ms >= winner.score_ms));
                     }

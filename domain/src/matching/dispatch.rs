@@ -35,6 +35,7 @@ mod asked;
 pub mod cost;
 mod events;
 mod in_flight;
+mod promised;
 mod radius;
 mod responses;
 mod trace;
@@ -84,6 +85,9 @@ pub const IN_FLIGHT_MAX: usize = 32;
 /// How much longer the booking's own timer runs than the driver's, in milliseconds. So the driver's
 /// response normally arrives first, even a late one.
 pub const OFFER_GRACE_MS: u64 = 2_000;
+/// The priority of a claim on a driver whom staff have chosen, in milliseconds. A day exceeds what any waiting
+/// booking has.
+pub const CHOSEN_PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 /// The shortest time between two far searches of a booking, in milliseconds.
 const FAR_SEARCH_INTERVAL_MS: u32 = 5_000;
@@ -112,6 +116,7 @@ pub fn first_choice(policy: &Policy, attempt: u16, findings: Findings) -> Option
 enum Phase {
     Idle,
     Searching { radius_m: u32 },
+    Locating,
     Expiring,
     Done,
 }
@@ -231,6 +236,7 @@ impl Dispatch {
         self.forget_old_candidates(now);
         match event {
             Event::Found(findings) => self.on_search_result(now, findings, out),
+            Event::Located(found) => self.on_located(now, found, out),
             Event::Deferred => self.on_deferred(now),
             Event::Claimed(driver, response) => self.on_claim_response(now, driver, response, out),
             Event::Taken(driver, with) => self.on_taken(driver, with),
@@ -332,6 +338,7 @@ impl Dispatch {
         if self.phase != Phase::Idle {
             return self.schedule_wake_up(out);
         }
+        self.review_promise(now);
         let over = now >= self.expires_at || self.asked.drivers().len() >= OFFERS_MAX;
         if over && self.in_flight.used_slots() == 0 && self.in_flight.has_no_offers() {
             self.phase = Phase::Expiring;
@@ -340,6 +347,10 @@ impl Dispatch {
         }
         if over {
             self.next_search_at = self.expires_at; // no more searches
+            return self.schedule_wake_up(out);
+        }
+        if let Some(promise) = self.origin.promise {
+            self.locate_if_due(now, promise.driver, out);
             return self.schedule_wake_up(out);
         }
         self.claim_next(now, out);
@@ -457,7 +468,7 @@ impl Dispatch {
 
     fn await_response(&mut self, now: MonoMs, offer: &Offer) {
         self.asked.offer_started(offer.driver);
-        self.in_flight.add_offer(offer, now.plus_ms(u64::from(offer.ttl_ms) + OFFER_GRACE_MS));
+        self.in_flight.add_offer(offer, now);
     }
 
     fn end_offer(

@@ -51,7 +51,9 @@ const RIDE_MIN_MS: u64 = 120_000;
 pub fn driving_ms(trip: &Trip) -> Option<u64> {
     let Bill::Ride { moving_ms, paused_ms: 0, doubt: None, .. } = trip.bill? else { return None };
     let ended = trip.transitions.last()?;
-    let is_direct = trip.spec.company == Company::Alone && trip.route == Route::default();
+    let is_direct = trip.spec.company == Company::Alone
+        && trip.route == Route::default()
+        && trip.quote.has_destination();
     let has_arrived =
         ended.by == Initiator::Driver && !fare::has_ended_away(trip, ended.taken_at());
     (is_direct && has_arrived && moving_ms >= RIDE_MIN_MS).then_some(moving_ms)

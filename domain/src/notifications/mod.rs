@@ -8,6 +8,7 @@
 //! | a booking has a driver, or another one | the rider | push, SMS |
 //! | the driver has arrived or started | the rider | push |
 //! | no driver was found | the rider | push; SMS if there was one before, or staff have booked |
+//! | a dispatcher has booked for later, or edited a ride | the rider | push, SMS |
 //! | a booking for later opens, or has no driver at its time | the rider | push |
 //! | a booking for later ends without a driver | the rider | push, SMS |
 //! | a delivery with a code was picked up | its recipient | SMS |
@@ -21,6 +22,7 @@
 
 pub mod contact;
 
+use crate::rides::booking::desk;
 use crate::rides::trip;
 use proto::record::command::Command;
 use proto::record::events::event::{Event, EventKind};
@@ -30,18 +32,20 @@ use proto::record::pricing::fare::{Bill, Currency, Fare, money};
 use proto::record::rides::delivery::ProofRule;
 use proto::record::rides::driver::OfferEnd;
 use proto::record::{
-    Booking, Initiator, Key, Offer, Payment, Phone, Place, Trip, TripState, Vehicle,
+    Booking, BookingState, Initiator, Key, Offer, Payment, Phone, Place, Trip, TripState, Vehicle,
 };
-use proto::{BookingId, DriverId, OfferId, PaymentId, TripId};
+use proto::{BookingId, DriverId, OfferId, PaymentId, TripId, WallMs};
 use std::collections::BTreeMap;
 
-/// How long a push to a driver about an offer is valid, in milliseconds. Phones show an offer for
-/// not much longer.
-const OFFER_TTL_MS: u64 = 10_000;
+/// How long the push about the end of an offer is valid, in milliseconds.
+const OFFER_TAKEN_TTL_MS: u64 = 10_000;
 /// How long a notification about a driver on the way is valid, in milliseconds.
 const RIDE_TTL_MS: u64 = 60_000;
 /// How long a notification about the end of a booking is valid, in milliseconds.
 const END_TTL_MS: u64 = 5 * 60_000;
+/// How long the confirmation or cancellation of a ride for later is valid, in milliseconds. A phone that is
+/// switched off for a while still gets it.
+const DIARY_TTL_MS: u64 = 60 * 60_000;
 /// How long the request for a rating is valid, in milliseconds.
 const RATING_TTL_MS: u64 = 60 * 60_000;
 /// How long the request for a payment is valid, in milliseconds: a day. The rider cannot book until
@@ -179,6 +183,18 @@ messages! {
     SmsCancelled = "sms_cancelled", [];
     /// The reply to an SMS whose booking or cancellation is refused.
     SmsRefused = "sms_refused", [];
+    /// A dispatcher has booked a ride for later. The node adds date and time, which depend on the city.
+    Booked = "booked", ["date", "time", "pickup"];
+    /// A dispatcher has booked the same ride for several days. `date` is the last one.
+    BookedSeries = "booked_series", ["rides", "first_date", "date", "time", "pickup"];
+    /// A dispatcher has edited a ride for later.
+    Changed = "changed", ["date", "time", "pickup"];
+    /// A dispatcher has edited a ride, and its car is wanted at once.
+    ChangedToNow = "changed_to_now", ["pickup"];
+    /// A ride for later was cancelled before it had a driver.
+    CancelledLater = "cancelled_later", ["date", "time"];
+    /// Staff have cancelled a ride for later, and the rest of its series.
+    CancelledSeries = "cancelled_series", ["date", "time"];
 }
 
 /// The record that the notifications of an event need.
@@ -205,7 +221,7 @@ pub enum Records {
 
 impl Records {
     /// Returns the date of a ride for its receipt: when it started, or else when it was cancelled.
-    pub fn ride_at(&self) -> Option<proto::WallMs> {
+    pub fn ride_at(&self) -> Option<WallMs> {
         let trip = match self {
             Self::Nothing | Self::Booking(_) => return None,
             Self::Trip(trip) => trip,
@@ -214,13 +230,13 @@ impl Records {
         crate::pricing::fare::started_at(trip).or_else(|| Some(trip.transitions.last()?.at))
     }
 
-    /// Returns where the ride begins. Its city has the language for people who have named none.
-    pub fn pickup(&self) -> Option<proto::Point> {
+    /// Returns the pickup and the destination of the ride.
+    pub fn ends(&self) -> Option<(proto::Point, proto::Point)> {
         match self {
             Self::Nothing => None,
-            Self::Booking(booking) => Some(booking.pickup.point),
-            Self::Trip(trip) => Some(trip.pickup.point),
-            Self::Payment(paid) => Some(paid.0.pickup.point),
+            Self::Booking(booking) => Some((booking.pickup.point, booking.destination.point)),
+            Self::Trip(trip) => Some((trip.pickup.point, trip.destination.point)),
+            Self::Payment(paid) => Some((paid.0.pickup.point, paid.0.destination.point)),
         }
     }
 }
@@ -329,6 +345,7 @@ pub fn sources(events: &[Event]) -> Vec<(usize, Source)> {
 fn source(event: &Event) -> Option<Source> {
     match (event.subject, &event.what) {
         (_, EventKind::OfferPut { offer }) => Some(Source::Booking(offer.booking)),
+        (_, EventKind::BookingConfirmed { booking, .. }) => Some(Source::Booking(*booking)),
         (_, EventKind::OfferEnded { how, .. }) => {
             (*how == OfferEnd::Taken).then_some(Source::Nothing)
         }
@@ -368,6 +385,7 @@ fn source(event: &Event) -> Option<Source> {
 /// Returns the notifications of an event, with the record that [`sources`] has named.
 pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
     match (event.subject, &event.what, records) {
+        (_, _, Records::Booking(booking)) if booking.is_hail() => Vec::new(),
         (_, EventKind::OfferPut { offer }, Records::Booking(booking)) => {
             vec![offer_push(offer, booking)]
         }
@@ -397,7 +415,10 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
                 && booking.trip.is_none()
                 && booking.replaced_by.is_none() =>
         {
-            with_sms(about_search(booking, Message::Cancelled))
+            cancelled_later(booking).map(with_sms).unwrap_or_default()
+        }
+        (_, EventKind::BookingConfirmed { series, .. }, Records::Booking(booking)) => {
+            with_sms(confirmation(booking, *series))
         }
         (_, EventKind::TripMoved { to, by, .. }, Records::Trip(trip)) => {
             on_trip_transition(trip, *to, *by)
@@ -439,19 +460,20 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
 /// Returns the push of an offer. Like the offer in the app, it has distances and no addresses.
 fn offer_push(offer: &Offer, booking: &Booking) -> Draft {
     let quote = &booking.quote;
-    let valid_ms = OFFER_TTL_MS.min(offer.shown_ms.into());
+    let valid_ms = offer.shown_ms.into();
     let draft = Draft::new(Party::Driver(offer.driver), Medium::Push, Message::Offer, valid_ms);
+    let if_known = |estimate| if quote.has_destination() { estimate } else { "?".to_owned() };
     of_offer(draft, offer.id).with([
-        ("fare", amount(quote.total_minor, quote.tariff.currency)),
-        ("km", km(quote.distance_m)),
-        ("minutes", minutes(quote.duration_s.into())),
+        ("fare", if_known(amount(quote.total_minor, quote.tariff.currency))),
+        ("km", if_known(km(quote.distance_m))),
+        ("minutes", if_known(minutes(quote.duration_s.into()))),
         ("pickup_minutes", minutes(offer.eta_s.into())),
     ])
 }
 
 fn offer_taken_push(driver: DriverId, offer: OfferId) -> Draft {
     of_offer(
-        Draft::new(Party::Driver(driver), Medium::Push, Message::OfferTaken, OFFER_TTL_MS),
+        Draft::new(Party::Driver(driver), Medium::Push, Message::OfferTaken, OFFER_TAKEN_TTL_MS),
         offer,
     )
 }
@@ -497,6 +519,31 @@ fn about_search(booking: &Booking, message: Message) -> Draft {
     draft.topic = Some(booking.id.to_string());
     draft.ids.insert("booking_id", booking.id.to_string());
     draft
+}
+
+/// Returns the push that confirms what a dispatcher has booked or edited.
+fn confirmation(booking: &Booking, series: Option<(u8, WallMs)>) -> Draft {
+    let message = match series {
+        _ if booking.schedule.is_none() => Message::ChangedToNow,
+        _ if booking.replaces.is_some() => Message::Changed,
+        Some(_) => Message::BookedSeries,
+        None => Message::Booked,
+    };
+    let mut draft = about_search(booking, message).with([("pickup", address(&booking.pickup))]);
+    draft.values.extend(series.map(|(rides, _)| ("rides", rides.to_string())));
+    Draft { valid_ms: DIARY_TTL_MS, ..draft }
+}
+
+/// Returns the push about a cancelled ride for later. It has no address, because a rider could write anything
+/// there, and have it sent to a stranger as the passenger.
+fn cancelled_later(booking: &Booking) -> Option<Draft> {
+    let BookingState::Cancelled { reason, .. } = &booking.state else { return None };
+    let message = match reason.as_str() {
+        desk::REST_OF_SERIES => return None,
+        desk::SERIES_ENDED => Message::CancelledSeries,
+        _ => Message::CancelledLater,
+    };
+    Some(Draft { valid_ms: DIARY_TTL_MS, ..about_search(booking, message) })
 }
 
 /// Returns the SMS with the code of a delivery. It is sent only after the pickup, so that nobody can
@@ -567,8 +614,8 @@ fn cancellation_notifications(trip: &Trip, by: Initiator) -> Vec<Draft> {
                 all.push(to_driver(trip, Message::TakenOver).with(rider()));
                 all
             }
-            // The rider is on another trip.
-            trip::RESTORED => vec![to_driver(trip, Message::Cancelled)],
+            // The rider is on another trip, or gets the confirmation of the new booking.
+            trip::RESTORED | desk::EDITED => vec![to_driver(trip, Message::Cancelled)],
             _ => {
                 let both = Message::Cancelled;
                 let mut all = with_sms(to_rider(trip, both, END_TTL_MS));

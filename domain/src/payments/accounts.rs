@@ -10,6 +10,8 @@
 //! | staff withhold the earnings | held | corrections |
 //! | the driver has got cash | transfers | revenue, tax |
 //! | that driver is released | drivers | transfers |
+//! | a card terminal has taken the fare | terminals | transfers, revenue, tax |
+//! | that ride is refunded | corrections | terminals |
 //! | the card is charged | provider | receivable |
 //! | the rider pays a debt in cash at the office | payouts | receivable |
 //! | the payment is written off | losses | receivable |
@@ -91,7 +93,7 @@ fn add(accounts: &mut Accounts, account: Account, currency: Currency, minor: i64
 }
 
 /// Returns the postings of a new bill. `payer` is the account that owes its total: `Receivable`,
-/// `Invoiced`, or `Transfers` if the driver has got cash.
+/// `Invoiced`, `Terminals`, or `Transfers` if the driver has got cash.
 pub fn bill_postings(bill: &Bill, payer: Account) -> [Posting; 3] {
     let (revenue_minor, tax_minor) = match bill {
         Bill::Ride { fare: Fare { platform_minor, tax_minor, .. }, .. } => {
@@ -113,7 +115,11 @@ pub fn release_posting(earned: &Earned) -> Option<(Posting, i64)> {
     let Earned { total_minor, driver_minor, method, .. } = *earned;
     match method {
         Method::External | Method::Cash => None,
-        Method::Card | Method::CashNotPaid | Method::Account | Method::Wallet => {
+        Method::Card
+        | Method::CashNotPaid
+        | Method::Account
+        | Method::Wallet
+        | Method::Terminal => {
             Some((Posting::new(Account::Transfers, Account::Held, driver_minor), 0))
         }
         Method::CashPaid => {
@@ -153,6 +159,7 @@ pub const fn refund_posting(method: Method, minor: u64) -> Option<Posting> {
         Method::Wallet => return None,
         Method::CashPaid => Account::Payouts,
         Method::Account => Account::Invoiced,
+        Method::Terminal => Account::Terminals,
         Method::External | Method::Card | Method::Cash | Method::CashNotPaid => Account::Provider,
     };
     Some(Posting::new(Account::Corrections, source, minor))

@@ -46,7 +46,7 @@ pub fn booking_row(booking: &Booking, trip: Option<&Trip>) -> Row {
     };
     let bill = trip.and_then(|trip| trip.bill.as_ref());
     let mut row = Row {
-        wait_s: trip.and_then(|trip| wait_s(booking, trip)),
+        wait_s: trip.filter(|_| !booking.is_hail()).and_then(|trip| wait_s(booking, trip)),
         doubt: trip.and_then(fare::approval::doubt),
         ..correction_row(ride, kind, 0)
     };

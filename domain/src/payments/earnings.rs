@@ -15,7 +15,7 @@
 use crate::payments::accounts::{self, Posting};
 use proto::record::Driver;
 use proto::record::payments::{
-    Account, Adjustment, AdjustmentKind, BalanceChange, DoubtedBill, Hold,
+    Account, Adjustment, AdjustmentKind, BalanceChange, DoubtedBill, Hold, Method,
 };
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::Earned;
@@ -41,7 +41,7 @@ pub fn earn(driver: &mut Driver, trip: TripId, earned: Earned, at: WallMs) -> Op
             trip,
             minor,
             currency,
-            is_collected: !is_held,
+            is_collected: !is_held || method == Method::Terminal,
             doubt,
             since: at,
             bill,
@@ -120,7 +120,6 @@ fn change_balance(driver: &mut Driver, currency: Currency, change: i64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::record::payments::Method;
     use proto::record::pricing::fare::Doubt;
 
     #[test]

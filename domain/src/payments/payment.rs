@@ -60,6 +60,13 @@ pub fn report_cash(trip: &mut Trip, paid: bool) -> Result<(), Code> {
     Ok(())
 }
 
+/// Stores the driver's report that the firm's card terminal has taken the fare in place of cash. It is final.
+pub fn report_terminal(trip: &mut Trip, slip: &str) -> Result<(), Code> {
+    report_cash(trip, true)?;
+    (trip.method, trip.terminal_slip) = (Method::Terminal, Some(slip.to_owned()));
+    Ok(())
+}
+
 /// Returns the payment of a trip that has just ended, or whose cash was just reported. `None` if
 /// the trip has no payment.
 pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> Option<Payment> {
@@ -93,7 +100,9 @@ pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> 
 /// Returns the state in which the payment of an approved or released bill begins.
 const fn initial_state(method: Method, card: Option<&Card>) -> PaymentState {
     match (method, card) {
-        (Method::CashPaid | Method::Account | Method::Wallet, _) => PaymentState::Paid,
+        (Method::CashPaid | Method::Terminal | Method::Account | Method::Wallet, _) => {
+            PaymentState::Paid
+        }
         (Method::CashNotPaid, _) => PaymentState::Failed(Failure::CashNotPaid),
         (Method::External | Method::Card | Method::Cash, Some(_)) => PaymentState::Processing,
         (Method::External | Method::Card | Method::Cash, None) => {

@@ -81,7 +81,7 @@ pub fn anonymise_trip(trip: &mut Trip) {
     trip.destination = anonymous_place(trip.destination.point);
     (trip.rider_card, trip.route) = (RiderCard::default(), Route::default());
     (trip.code, trip.ending, trip.handover) = (None, None, None);
-    (trip.meter, trip.live) = Default::default();
+    (trip.meter, trip.live, trip.terminal_slip) = Default::default();
     trip.transitions.iter_mut().for_each(|transition| transition.reason.clear());
 }
 

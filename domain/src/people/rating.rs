@@ -16,7 +16,7 @@ const DECAY_THRESHOLD: u32 = 200;
 /// Lets both sides rate a trip, if it is completed. The rider's trip before it can no longer be
 /// rated.
 pub fn open(rider: &mut Rider, trip: &Trip) {
-    if trip.state == TripState::Completed {
+    if trip.state == TripState::Completed && !rider.id.is_street() {
         rider.last_trip = Some(LastTrip {
             trip: trip.id,
             driver: trip.driver,

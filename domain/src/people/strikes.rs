@@ -80,7 +80,7 @@ pub fn remove_strike(strikes: &mut u8) {
 /// Counts how a rider's booking has ended. An account gets no strikes for its many passengers.
 pub fn count_booking(rider: &mut Rider, ended: &BookingState) {
     match ended {
-        _ if rider.profile.account => {}
+        _ if rider.profile.account || rider.id.is_street() => {}
         BookingState::Cancelled { by: Initiator::Rider, .. } => add(&mut rider.strikes),
         BookingState::Cancelled { reason, .. } if reason == trip::NO_SHOW => {
             add(&mut rider.strikes)

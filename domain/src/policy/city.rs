@@ -22,6 +22,8 @@ pub const CITIES_MAX: usize = 512;
 const NAME_MAX: usize = 64;
 /// Maximum length of each text of a seller, in bytes.
 const SELLER_MAX: usize = 200;
+/// Maximum length of its phone number, in bytes.
+const PHONE_MAX: usize = 32;
 /// Maximum number of rings of a city.
 pub const RINGS_MAX: usize = 8;
 /// Maximum number of corners of all rings together.
@@ -58,13 +60,14 @@ pub struct City {
     /// Other cities where a ride may end.
     #[serde(default)]
     pub to: Vec<u16>,
-    /// Whether a ride may end anywhere, as long as it is within `ride_max_km`.
+    /// Whether a ride may end anywhere, as long as it is within `ride_max_km`. Staff may then also book rides from
+    /// anywhere into the city.
     #[serde(default)]
     pub to_anywhere: bool,
     /// The vehicle classes that the city offers. Without any, it offers all.
     #[serde(default)]
     pub classes: Vec<String>,
-    /// The firm that receipts and statements name.
+    /// The firm that receipts, statements, SMS and the pages for phones name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seller: Option<Seller>,
     /// The name of the tenant, in a cluster that has tenants. It never changes.
@@ -85,10 +88,23 @@ pub struct Seller {
     pub address: String,
     #[serde(default)]
     pub tax_number: String,
+    /// The number of the office, which the pages for phones dial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phone: Option<String>,
 }
 
 impl Seller {
     fn checked(self) -> Result<Self, String> {
+        let is_number = |text: &str| {
+            text.len() <= PHONE_MAX
+                && text.contains(|c: char| c.is_ascii_digit())
+                && text.chars().all(|c| c.is_ascii_digit() || "+-() .".contains(c))
+        };
+        if !self.phone.as_deref().is_none_or(is_number) {
+            return Err(format!(
+                "seller.phone must have 1 to {PHONE_MAX} digits, spaces and +-()., as in +351 220 000 000"
+            ));
+        }
         let is_line = |text: &String| text.len() <= SELLER_MAX && !text.contains(char::is_control);
         let are_lines = [&self.name, &self.address, &self.tax_number].into_iter().all(is_line);
         match are_lines && !self.name.trim().is_empty() {
@@ -387,6 +403,20 @@ impl Cities {
         if ends { Ok(id) } else { Err(Code::NotServed) }
     }
 
+    /// Returns the city that fetches a passenger from outside all cities, which only staff may book. It is the city of
+    /// the destination, if that lets rides end anywhere.
+    pub fn fetching(&self, scope: Scope, from: Point, to: Point) -> Option<CityId> {
+        if self.at(scope, from).is_some() {
+            return None;
+        }
+        self.at(scope, to).filter(|id| self.by_id.get(id).is_some_and(|city| city.to_anywhere))
+    }
+
+    /// Returns the city of a ride that was booked: that of its pickup, or else that of its destination.
+    pub fn of_ride(&self, scope: Scope, from: Point, to: Point) -> Option<CityId> {
+        self.at(scope, from).or_else(|| self.at(scope, to))
+    }
+
     /// Returns true if a city offers rides in a vehicle class.
     pub fn offers(&self, id: CityId, kind: VehicleType) -> bool {
         self.by_id
@@ -394,9 +424,10 @@ impl Cities {
             .is_none_or(|city| city.classes.is_empty() || city.classes.contains(&kind))
     }
 
-    /// Refuses a ride that is longer by road than its city allows.
-    pub fn allows(&self, id: CityId, road_m: u32) -> Result<(), Code> {
-        let most_km = self.by_id.get(&id).map_or(RIDE_LIMIT_KM, |city| city.ride_max_km);
+    /// Refuses a ride that is longer by road than its city allows. Staff may book up to 500 km in any city.
+    pub fn allows(&self, id: CityId, road_m: u32, by_dispatcher: bool) -> Result<(), Code> {
+        let city = self.by_id.get(&id).filter(|_| !by_dispatcher);
+        let most_km = city.map_or(RIDE_LIMIT_KM, |city| city.ride_max_km);
         if road_m <= u32::from(most_km) * 1_000 { Ok(()) } else { Err(Code::RideTooLong) }
     }
 
@@ -487,8 +518,8 @@ mod tests {
             "only one direction"
         );
         assert_eq!(cities.serving(Scope::All, out, seven), Err(Code::NotServed));
-        assert_eq!(cities.allows(CityId(7), 60_000), Ok(()));
-        assert_eq!(cities.allows(CityId(7), 60_001), Err(Code::RideTooLong));
+        assert_eq!(cities.allows(CityId(7), 60_000, false), Ok(()));
+        assert_eq!(cities.allows(CityId(7), 60_001, false), Err(Code::RideTooLong));
         assert!(cities.has(Scope::All, CityId(7)) && !cities.has(Scope::All, CityId(1)));
     }
 

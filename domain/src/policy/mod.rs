@@ -65,6 +65,8 @@ pub struct Policy {
     /// How long the driver's phone shows an offer, in milliseconds. At most `offer_ttl_ms`. It is also the
     /// first backoff before a driver who missed an offer is asked again.
     pub offer_shown_ms: u32,
+    /// An offer is shown for at least this long if only a push notification reaches its driver, in milliseconds.
+    pub pushed_offer_ms: u32,
     /// How long a booking searches for a driver before it expires, in milliseconds.
     pub booking_ttl_ms: u32,
     /// Like `booking_ttl_ms`, for a booking that staff have made, whose caller cannot try again
@@ -295,6 +297,7 @@ impl Default for Policy {
         Self {
             offer_ttl_ms: 15_000,
             offer_shown_ms: 10_000,
+            pushed_offer_ms: 30_000,
             booking_ttl_ms: 60_000,
             desk_ttl_ms: 3_600_000,
             attempt_ms: 20_000,
@@ -435,6 +438,22 @@ impl Policy {
         let drive = straight_drive(from, to, self.speed_cms, self.detour_pct);
         crate::pricing::fare::quote(self.tariff, ONE_BP, drive.road_m, drive.seconds())
     }
+    /// Returns how much longer a pushed offer lasts than any other, in milliseconds. Its driver must unlock the phone.
+    pub const fn pushed_offer_extra_ms(&self) -> u32 {
+        self.pushed_offer_ms.saturating_sub(self.offer_shown_ms)
+    }
+
+    /// Adds the time of a pushed offer to that of the search, up to three minutes in all. Otherwise two silent
+    /// drivers would use it up. Returns the added time, in milliseconds.
+    pub fn extend_search(&mut self, offer: &proto::record::Offer) -> u32 {
+        const EXTENDED_SEARCH_MAX_MS: u32 = 180_000;
+        let is_pushed = offer.shown_ms > self.offer_shown_ms;
+        let room_ms = EXTENDED_SEARCH_MAX_MS.saturating_sub(self.booking_ttl_ms);
+        let added_ms = if is_pushed { offer.ttl_ms.min(room_ms) } else { 0 };
+        self.booking_ttl_ms += added_ms;
+        added_ms
+    }
+
     /// Checks that the values are valid and fit together.
     pub fn check(&self) -> Result<(), PolicyError> {
         let refuse = |field, problem: &str| Err(PolicyError { field, problem: problem.into() });

@@ -199,7 +199,8 @@ impl Rulebook {
     pub fn of(&self, booking: &Booking) -> Arc<Policy> {
         let Booking { need, pickup, destination, tier, opened_at, .. } = booking;
         let known = self.subject(need, pickup.point, *tier, *opened_at);
-        self.for_subject(&RuleInput { destination: Some(destination.point), ..known })
+        let destination = booking.quote.has_destination().then_some(destination.point);
+        self.for_subject(&RuleInput { destination, ..known })
     }
 
     /// Returns the policy of a whole city, for decisions without a booking. Rules with other

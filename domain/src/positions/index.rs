@@ -71,6 +71,10 @@ const NO_BUCKET: u16 = u16::MAX;
 /// older time arrives later than that, the phone's clock was changed.
 pub const REORDER_WINDOW_MS: u64 = 3_000;
 
+/// The position of a tracker app stays fresh for at least this long, in milliseconds. The app sends one every
+/// 5 s, and a locked phone may delay several.
+pub const TRACKER_FRESH_MS: u64 = 30_000;
+
 /// The result of a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PingOutcome {
@@ -298,17 +302,24 @@ impl Supply {
         (entry.bucket != NO_BUCKET).then_some(Fix { point, at, seen, accuracy_m })
     }
 
+    /// Returns true if a driver is here, with a position that a search with this `fresh_ms` would use.
+    pub fn is_fresh(&self, driver: DriverId, now: MonoMs, fresh_ms: u64) -> bool {
+        let entry = self.slot_of.get(&driver).map(|slot| &self.entries[*slot as usize]);
+        entry.is_some_and(|entry| entry.bucket != NO_BUCKET && entry.is_fresh(now, fresh_ms))
+    }
+
     /// Returns the newest positions of drivers with a ping within `fresh_ms`, as pings for another
     /// owner.
     pub fn positions(&self, now: MonoMs, fresh_ms: u64) -> Vec<Ping> {
         let here = self.buckets.iter().flat_map(|bucket| &bucket.slots);
         let fresh = here
             .map(|slot| &self.entries[*slot as usize])
-            .filter(|entry| now.since(entry.seen) <= fresh_ms);
+            .filter(|entry| entry.is_fresh(now, fresh_ms));
         let ping = |entry: &Entry| {
             let Entry { driver, point, at, quality, .. } = *entry;
             let accuracy_m = quality.accuracy_m();
-            Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m, at }
+            let from_tracker = quality.is_from_tracker();
+            Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m, at, from_tracker }
         };
         fresh.map(ping).collect()
     }
@@ -487,6 +498,11 @@ impl Supply {
 }
 
 impl Entry {
+    fn is_fresh(&self, now: MonoMs, fresh_ms: u64) -> bool {
+        let silent_ms = now.since(self.seen);
+        silent_ms <= fresh_ms || self.quality.is_from_tracker() && silent_ms <= TRACKER_FRESH_MS
+    }
+
     /// Returns the age of the position, in milliseconds.
     fn position_age_ms(&self, now: MonoMs) -> u64 {
         now.since(self.seen) + self.quality.age_ms()

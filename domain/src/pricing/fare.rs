@@ -31,6 +31,8 @@
 //! | distance | what the top speed allows between start and end | the same |
 //! | distance | 3 times the quote, and 5 km | 1.5 times the quote, and 1 km |
 //! | time | 3 times the quote, and 2 hours | 2 times the quote, and 30 minutes |
+//!
+//! A ride without a destination has no quote, so only the first row applies to it.
 
 pub mod approval;
 pub mod charges;
@@ -95,6 +97,14 @@ impl BoundOverEstimate {
     const fn over(self, estimate: u64) -> u64 {
         estimate * self.pct / 100 + self.plus
     }
+}
+
+/// Returns the distance and the time from which the bounds of a ride follow, in millimetres and milliseconds.
+/// Without a destination, they are too large to bound anything.
+fn bounding_estimates(quote: &Quote) -> [u64; 2] {
+    let estimates =
+        if quote.has_destination() { [quote.distance_m, quote.duration_s] } else { [u32::MAX; 2] };
+    estimates.map(|it| u64::from(it) * 1_000)
 }
 
 /// Returns the number of minor units of which all amounts in a currency are multiples.
@@ -214,6 +224,7 @@ pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) ->
         agreed_minor: None,
         tip_minor: None,
         accepted_minor: None,
+        no_destination: None,
     })
 }
 
@@ -255,9 +266,9 @@ fn is_locked(trip: &Trip) -> bool {
 
 /// Returns the bill of a completed ride.
 fn bill_ride(trip: &Trip, ended_at: WallMs) -> Bill {
-    let Quote { tariff, surge_bp, distance_m, duration_s, discount_bp, .. } = &trip.quote;
+    let Quote { tariff, surge_bp, duration_s, discount_bp, .. } = &trip.quote;
     let started_at = started_at(trip).unwrap_or(ended_at);
-    let quoted_ms = u64::from(*duration_s) * 1_000;
+    let [quoted_mm, quoted_ms] = bounding_estimates(&trip.quote);
     let seen_at = trip.meter.settled_at.max(trip.live.settled_at).max(started_at);
     let is_silent = ended_at.since(seen_at) > SILENT_MS;
 
@@ -266,16 +277,17 @@ fn bill_ride(trip: &Trip, ended_at: WallMs) -> Bill {
     let mut until = started_at.plus_ms(TIME_MAX.over(quoted_ms));
     if is_silent {
         let (_, paused_ms) = moving_and_paused_ms(trip, seen_at);
-        until = until.min(seen_at.max(started_at.plus_ms(quoted_ms + paused_ms)));
+        until =
+            until.min(seen_at.max(started_at.plus_ms(u64::from(*duration_s) * 1_000 + paused_ms)));
     }
     let (moving_ms, paused_ms) = moving_and_paused_ms(trip, until);
 
     // A driver who ends a forgotten ride is no longer where the rider got out.
     let dropoff = trip.ending.as_ref().and_then(|ending| ending.dropoff).filter(|_| !is_silent);
     let overrun_mm = dropoff.and_then(|dropoff| distance_beyond_quote_mm(trip, dropoff));
-    let quoted_mm = overrun_mm.unwrap_or(u64::from(*distance_m) * 1_000);
+    let quoted_mm = overrun_mm.unwrap_or(quoted_mm);
     let reach_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at));
-    let estimated_mm = dropoff.map_or(quoted_mm, |dropoff| part_of_quote(trip, quoted_mm, dropoff));
+    let estimated_mm = estimated_distance_mm(trip, quoted_mm, dropoff);
     let (upload_mm, live_mm) =
         coverage::EndedRide { trip, started_at, ended_at, dropoff, estimated_mm }.distances_mm();
     let BilledDistance { distance_mm, measure, doubt } = billed_distance(DistanceEvidence {
@@ -368,7 +380,7 @@ fn missed_destination(trip: &Trip, ended_at: WallMs) -> Option<Doubt> {
 /// Returns true if the car was not at the drop-off at the end: by its driver's report, or because it cannot have got
 /// there since its last position.
 pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
-    let goal = trip.dropoff().point;
+    let Some(goal) = trip.known_dropoff().map(|place| place.point) else { return false };
     let known =
         [&trip.meter, &trip.live].map(|meter| meter.waiting.last().or(meter.anchor.as_ref()));
     // If the end arrived late, the car may have driven on. It can then only be so far from the drop-off again.
@@ -392,9 +404,9 @@ pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
 /// counts only as far as the old quote makes it believable.
 pub fn distance_and_time_so_far(trip: &Trip, now: WallMs) -> (u32, u32) {
     let driven_mm = meter::so_far(&trip.meter, trip.top_speed_kmh).max(trip.live.settled_mm);
-    let most_mm = DISTANCE_REVIEW_THRESHOLD.over(u64::from(trip.quote.distance_m) * 1_000);
-    let moving_ms = moving_ms(trip, now)
-        .min(TIME_REVIEW_THRESHOLD.over(u64::from(trip.quote.duration_s) * 1_000));
+    let [quoted_mm, quoted_ms] = bounding_estimates(&trip.quote);
+    let most_mm = DISTANCE_REVIEW_THRESHOLD.over(quoted_mm);
+    let moving_ms = moving_ms(trip, now).min(TIME_REVIEW_THRESHOLD.over(quoted_ms));
     (metres(driven_mm.min(most_mm)), u32::try_from(moving_ms / 1_000).unwrap_or(u32::MAX))
 }
 
@@ -428,9 +440,20 @@ pub(crate) fn is_at_pickup(trip: &Trip, car: Point, slack_mm: u64) -> bool {
     meter::distance_mm(trip.pickup.point, car) <= ARRIVAL_RADIUS_MM.saturating_add(slack_mm)
 }
 
-/// Returns the part of the quoted distance up to the place where the rider got out, in millimetres.
-fn part_of_quote(trip: &Trip, quoted_mm: u64, dropoff: Point) -> u64 {
+/// Returns the part of the quoted distance up to the place where the rider got out, in millimetres. Without a
+/// destination, it is the straight line to that place, or else to the car's last position.
+fn estimated_distance_mm(trip: &Trip, quoted_mm: u64, dropoff: Option<Point>) -> u64 {
     let (pickup, destination) = (trip.pickup.point, trip.destination.point);
+    if !trip.quote.has_destination() {
+        let seen = [trip.meter.anchor, trip.live.anchor]
+            .into_iter()
+            .flatten()
+            .max_by_key(|it| it.recorded_at);
+        return dropoff
+            .or(seen.map(|it| it.point))
+            .map_or(0, |end| meter::distance_mm(pickup, end));
+    }
+    let Some(dropoff) = dropoff else { return quoted_mm };
     let whole_mm = meter::distance_mm(pickup, destination);
     let part_mm = meter::distance_mm(pickup, dropoff);
     let has_stops = !trip.route.stops.is_empty();

@@ -15,10 +15,12 @@
 
 pub mod attempts;
 pub mod desk;
+pub mod promise;
 pub mod reassign;
 pub mod restore;
 pub mod schedule;
 
+use crate::rides::street;
 use proto::record::command::OfferEndCause;
 use proto::record::events::event::{EventKind, OfferCloseReason};
 use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
@@ -79,6 +81,9 @@ pub fn offer_start(
 /// Adds a pending offer. A full record makes room by dropping the oldest offer whose driver has a later one, so
 /// repeated offers never use it up.
 fn add_offer(booking: &mut Booking, offer: &Offer) -> Result<(), Code> {
+    if street::hailed_driver(booking).is_some_and(|driver| driver != offer.driver) {
+        return Err(Code::DriverUnsuitable);
+    }
     let offers = &mut booking.offers;
     if offers.len() >= OFFERS_MAX {
         let drivers: Vec<DriverId> =
@@ -194,7 +199,11 @@ pub fn cancel(
 
 /// Ends the search without a driver. A booking that has a driver or has ended does not change.
 pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<EventKind>) {
-    if booking.state.is_searching() {
+    if booking.is_hail() {
+        // An expired booking would alert the desk, but this passenger waits for no car.
+        let _is_settled =
+            cancel(booking, Initiator::System, street::HAIL_NOT_TAKEN, attempts, events);
+    } else if booking.state.is_searching() {
         end_offers(booking, OfferCloseReason::Expired, events);
         attempts::note(booking, attempts, events);
         attempts::mark_expired(booking);
@@ -242,7 +251,7 @@ pub fn follow_route(booking: &mut Booking, trip: &Trip) {
 }
 
 /// Returns a new booking with the same booking request, for one whose driver cancelled. It is not
-/// offered to that driver again. `None` after [`REPLACEMENTS_MAX`] replacements.
+/// offered to that driver again. `None` after [`REPLACEMENTS_MAX`] replacements, and for a hail.
 pub fn replace(
     booking: &mut Booking,
     id: BookingId,
@@ -250,12 +259,15 @@ pub fn replace(
     at: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Option<Booking> {
-    if booking.replacements >= REPLACEMENTS_MAX {
+    if booking.replacements >= REPLACEMENTS_MAX || booking.is_hail() {
         return None;
     }
     let mut next = successor(booking, id, at, events);
     next.replacements += 1;
     next.passed_over.push(driver);
+    if next.promised_driver() != Some(driver) {
+        promise::remove(&mut next);
+    }
     Some(next)
 }
 

@@ -73,7 +73,14 @@ pub fn remaining(
 /// Returns the progress of a job that has not begun.
 const fn unknown(job: &Job) -> Progress {
     let dropoff = job.offer.destination;
-    Progress { sequence: 0, stage: Stage::Fetching, via: None, dropoff, is_returning: false }
+    Progress {
+        sequence: 0,
+        stage: Stage::Fetching,
+        via: None,
+        dropoff,
+        is_returning: false,
+        no_destination: None,
+    }
 }
 
 /// Returns what cells need of a driver, with what is known of the progress of their trips.
@@ -86,8 +93,12 @@ pub fn availability(
     let stops = remaining(driver, &progress);
     let next = stops.iter().find(|(job, _)| !job.is_offered());
     let job = next.map_or(first, |(job, _)| job);
-    let Progress { stage, via, dropoff, .. } = progress(job.offer.id).unwrap_or(unknown(job));
-    let counts = driver.jobs.len() == 1 && stage == Stage::Driving && via.is_none();
+    let Progress { stage, via, dropoff, no_destination, .. } =
+        progress(job.offer.id).unwrap_or(unknown(job));
+    let counts = driver.jobs.len() == 1
+        && stage == Stage::Driving
+        && via.is_none()
+        && no_destination.is_none();
     availability.next_stop = Some(match stage {
         Stage::Fetching => NextStop::Pickup(job.offer.pickup),
         Stage::Driving | Stage::Paused | Stage::Over => {

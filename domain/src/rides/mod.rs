@@ -6,4 +6,5 @@ pub mod driver;
 pub mod history;
 pub mod itinerary;
 pub mod rider;
+pub mod street;
 pub mod trip;

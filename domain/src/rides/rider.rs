@@ -6,10 +6,11 @@
 //! way has an active one, and cannot book another themselves.
 
 use crate::payments::{payment, wallet};
+use crate::rides::street;
 use proto::record::events::event::EventKind;
 use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::party::{Rating, is_banned};
-use proto::record::rides::booking::SCHEDULED_MAX;
+use proto::record::rides::booking::{DESK_SCHEDULED_MAX, SCHEDULED_MAX};
 use proto::record::rides::delivery::DELIVERIES_MAX;
 use proto::record::wallet::Wallet;
 use proto::record::{Booking, BookingState, Profile, Rider};
@@ -62,7 +63,7 @@ pub fn register(
 
 /// Returns true if a booking of this rider runs beside their others, and is never their active ride.
 pub const fn is_concurrent(rider: &Rider, booking: &Booking) -> bool {
-    booking.delivery.is_some() || rider.profile.account
+    booking.delivery.is_some() || rider.profile.account || rider.id.is_street()
 }
 
 /// Returns true if the rider may have only one such booking under way.
@@ -102,6 +103,7 @@ fn admit(rider: &Rider, full: Option<Code>, terms: PaymentTerms, now: WallMs) ->
         _ if is_banned(rider.ban.as_ref(), now) => Err(Code::RiderBanned),
         _ if terms.method == Method::Account && !rider.profile.account => Err(Code::Unauthorized),
         Some(code) => Err(code),
+        None if rider.id.is_street() => Ok(()),
         None => {
             payment::check_debts(rider, terms.grace_ms, now)?;
             let lacks_card = terms.method == Method::Card && rider.card.is_none();
@@ -118,8 +120,11 @@ pub fn begin(
     now: WallMs,
 ) -> Result<(), Code> {
     let too_many = |is_full: bool| is_full.then_some(Code::TooManyBookings);
-    let full = if booking.state == BookingState::Scheduled && !is_concurrent(rider, booking) {
-        too_many(rider.scheduled.len() >= SCHEDULED_MAX)
+    let full = if rider.id.is_street() {
+        street::admit(booking, rider.beside.len()).err()
+    } else if booking.state == BookingState::Scheduled && !is_concurrent(rider, booking) {
+        let max = if booking.is_by_dispatcher() { DESK_SCHEDULED_MAX } else { SCHEDULED_MAX };
+        too_many(rider.scheduled.len() >= max)
     } else if is_exclusive(rider, booking) {
         rider.active.map(|_| Code::RiderBusy)
     } else {

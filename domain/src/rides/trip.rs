@@ -71,7 +71,8 @@ pub const UNDELIVERABLE: &str = "UNDELIVERABLE";
 /// The reason of the end of a delivery that staff have ended without its proof.
 pub const WITHOUT_PROOF: &str = "WITHOUT_PROOF";
 /// The reasons that only the cluster gives. They decide who is informed of the end of a trip.
-pub const RESERVED_REASONS: [&str; 8] = [
+pub const RESERVED_REASONS: [&str; 9] = [
+    super::booking::desk::EDITED,
     super::booking::desk::SEARCH_AGAIN,
     ABANDONED,
     REASSIGNED,
@@ -111,6 +112,7 @@ pub fn create(
     events: &mut Vec<EventKind>,
 ) -> Option<Trip> {
     let pin = match parties.rules.code {
+        _ if booking.rider.is_street() => None, // They have no app that could show it.
         CodeRule::None => None,
         CodeRule::Trip(digits) => Some(digits),
         CodeRule::RiderOr(digits) => Some(parties.pin.unwrap_or(digits)),
@@ -149,6 +151,7 @@ pub fn create(
         pickup_at: booking.pickup_at(),
         no_show_ms: parties.rules.no_show_ms,
         waited_ms: None,
+        terminal_slip: None,
         approved_minor: None,
         handover: booking.delivery.clone().map(|delivery| {
             Box::new(Handover {
@@ -168,11 +171,11 @@ pub fn next(from: TripState, step: &TripStep) -> Result<TripState, Code> {
     use TripState::{Arrived, Assigned, Cancelled, Completed, InProgress, Paused};
     use TripStep::{
         Arrive, Cancel, Cash, End, HandOver, NoShow, Pause, Reach, Replace, Reroute, Resume, Start,
-        Undeliverable,
+        Terminal, Undeliverable,
     };
     match (from, step) {
-        (Completed, Cash { .. }) => Ok(Completed),
-        (_, Cash { .. }) => Err(Code::CashNotDue),
+        (Completed, Cash { .. } | Terminal { .. }) => Ok(Completed),
+        (_, Cash { .. } | Terminal { .. }) => Err(Code::CashNotDue),
         (Completed, Cancel { .. }) => Err(Code::TripAlreadyCompleted),
         (Completed, _) => Err(Code::TripAlreadyEnded),
         (Cancelled, _) => Err(Code::TripCancelled),
@@ -236,6 +239,9 @@ pub fn step(
     let to = next(from, step)?;
     if let TripStep::Cash { paid } = step {
         return payment::report_cash(trip, *paid);
+    }
+    if let TripStep::Terminal { slip } = step {
+        return payment::report_terminal(trip, slip);
     }
     if to == from && *step == TripStep::Arrive {
         return Ok(());
@@ -336,7 +342,11 @@ fn apply_step<'a>(
             return Ok(UNDELIVERABLE);
         }
         TripStep::Replace => return Ok(DRIVER_DELAYED),
-        TripStep::Arrive | TripStep::Pause | TripStep::Resume | TripStep::Cash { .. } => {}
+        TripStep::Arrive
+        | TripStep::Pause
+        | TripStep::Resume
+        | TripStep::Cash { .. }
+        | TripStep::Terminal { .. } => {}
     }
     Ok("")
 }

@@ -55,7 +55,8 @@ pub const fn is_accurate(car: &LastPosition) -> bool {
 /// Returns the sign of a trip whose car is at a place. `left_s` is the estimated time to where it
 /// is heading, and `at` is when the car was there.
 pub fn sign(trip: &Trip, car: Point, left_s: u32, at: WallMs) -> Option<Sign> {
-    let away_m = geo::distance_m(car, trip.heading().filter(|_| trip.handover.is_none())?);
+    let has_signs = trip.handover.is_none() && !trip.is_heading_unknown();
+    let away_m = geo::distance_m(car, trip.heading().filter(|_| has_signs)?);
     let takes_s = fare::moving_ms(trip, at) / 1_000 + u64::from(left_s);
     compare(trip.state, away_m, takes_s, &expected_distance_and_time(trip))
 }

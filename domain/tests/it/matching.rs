@@ -127,6 +127,7 @@ impl Town {
                 Effect::Release(driver, _) => self.release(driver),
                 Effect::EndOffer(..)
                 | Effect::RequestYield { .. }
+                | Effect::Locate(_)
                 | Effect::Advise { .. }
                 | Effect::Finish => {}
             }
@@ -309,6 +310,49 @@ fn after_an_hour_of_missed_offers_a_new_car_is_asked_first() {
         dispatch.step(now, event, &mut effects);
     }
     assert!(offers > 3 * OFFERS_MAX && record.offers.len() == OFFERS_MAX, "{offers} offers");
+}
+
+#[test]
+fn pushed_offers_get_their_whole_time_and_extend_the_search_up_to_three_minutes() {
+    let pickup = Point::from_degrees(40.75, -73.98).unwrap();
+    let town = Town::new(&[pickup], &[pickup; 12], 1);
+    let mut record = samples::booking(BookingState::Open);
+    let (mut now, mut wake_at, mut effects) = (MonoMs(0), MonoMs(0), Vec::new());
+    let mut dispatch = Dispatch::begin(now, Policy::default(), Start::default(), &mut effects);
+    let (mut offers, mut offered_at_s) = (0, Vec::new());
+    loop {
+        let event = match (!effects.is_empty()).then(|| effects.remove(0)) {
+            Some(Effect::Search { radius_m }) => town.search(0, radius_m),
+            Some(Effect::Claim { candidate, .. }) => {
+                Event::Claimed(candidate.driver, Some(ClaimResponse::GrantedAway))
+            }
+            Some(Effect::Start { candidate, attempt }) => {
+                assert!(candidate.is_away);
+                offers += 1;
+                offered_at_s.push(now.0 / 1_000);
+                let offer =
+                    Offer { ttl_ms: 35_000, shown_ms: 30_000, ..offer(offers, candidate, attempt) };
+                booking::offer_start(&mut record, &offer, &[], &mut Vec::new()).unwrap();
+                Event::Started(offer.driver, Some(offer))
+            }
+            Some(Effect::Hold(offer)) => Event::Held(offer.id, Some(HoldResponse::Held)),
+            Some(Effect::WakeAt(at)) => {
+                wake_at = at;
+                continue;
+            }
+            Some(Effect::Expire) => break,
+            Some(_) => continue,
+            None => {
+                assert!(now < wake_at, "the search has stopped");
+                now = wake_at;
+                Event::Tick
+            }
+        };
+        dispatch.step(now, event, &mut effects);
+    }
+    assert_eq!(offered_at_s, [0, 37, 74, 111, 148]);
+    let after_failover = booking::schedule::policy_of(&Policy::default(), &record);
+    assert_eq!(after_failover.booking_ttl_ms, 180_000);
 }
 
 proptest! {

@@ -4,11 +4,19 @@
 
 import { Refusal } from '../api.js';
 import { minorOf, typed } from '../format.js';
-import { local, pickupAt } from './when.js';
+import { DAY_MS, local, momentsOf, offsetIfRepeated } from '../zones.js';
+import { DAYS_MAX, pickupsAt } from './when.js';
+
+/** The most rides for later that a caller can have. */
+export const LATER_MAX = 50;
+export const OUT_OF_RANGE =
+    'The pickup must be a minute to a year ahead. For a car at once, leave When empty.';
 
 /** @typedef {{ lat: number, lng: number, address: string }} Place */
 /** The texts of the fields, by their names. @typedef {Partial<Record<string, string>>} Values */
 /** `places` are pickup, stops and destination. @typedef {{ places: (Place | null)[], values: Values }} Draft */
+
+const LEAD_MAX_MINUTES = 240;
 
 /** An input that cannot be sent. */
 export class Mistake extends Refusal {
@@ -17,6 +25,40 @@ export class Mistake extends Refusal {
         super({ detail });
         this.field = field;
     }
+}
+
+/**
+ * Returns the `pickup_at` of each ride in the form, or none for a ride at once. Throws a {@link Mistake} if the
+ * node would refuse one of these times.
+ * @param {Values} values
+ * @param {number} now
+ * @param {string | undefined} zone of the city
+ */
+export function timesOf({ when = '' }, now, zone) {
+    const mistake = (/** @type {string} */ text) => new Mistake('when', text);
+    const times = pickupsAt(when, now, zone);
+    if (!times)
+        throw mistake(
+            'Enter a time such as 18:30, +45, fri 6:30, 24.12. 18:00 or mon-fri 7:30 until 31.1., within a year.',
+        );
+    if (times.length > LATER_MAX)
+        throw mistake(
+            `These are ${times.length} rides, and a caller can have ${LATER_MAX}. Enter an earlier last day.`,
+        );
+    for (const at of times) {
+        const [date, time] = at.split('T');
+        const [first, second] = momentsOf(at, zone);
+        if (!first) throw mistake(`The clocks skip ${time} on ${date}. Enter another time.`);
+        if (second) {
+            const [before, after] = [first, second].map((ms) => time + offsetIfRepeated(ms, zone));
+            const how = times.length > 1 ? 'Book that day by itself, with' : 'Enter';
+            throw mistake(
+                `The clocks show ${time} twice on ${date}. ${how} ${before} for the first, or ${after} for the second.`,
+            );
+        }
+        if (first <= now || first > now + DAYS_MAX * DAY_MS) throw mistake(OUT_OF_RANGE);
+    }
+    return times;
 }
 
 /**
@@ -29,10 +71,9 @@ export function rideOf({ places, values }, now, zone) {
     const [pickup, ...rest] = places.map((it) => it && { lat: it.lat, lng: it.lng, address: it.address });
     const destination = rest.pop();
     if (!pickup) throw new Mistake('pickup', 'Enter the pickup.');
-    if (!destination) throw new Mistake('destination', 'Enter the destination.');
-    const pickup_at = pickupAt(values.when ?? '', now, zone);
-    if (pickup_at === null)
-        throw new Mistake('when', 'Enter a time such as 18:30, +45, fri 6:30 or 24.12. 18:00.');
+    const needsOne = values.kind !== 'private' || rest.some(Boolean);
+    if (!destination && needsOne) throw new Mistake('destination', 'Enter the destination.');
+    const [pickup_at] = timesOf(values, now, zone);
     const load = Number(values.load || 1);
     if (!Number.isInteger(load) || load < 1) throw new Mistake('load', 'Enter a number, such as 2.');
     return {
@@ -40,6 +81,7 @@ export function rideOf({ places, values }, now, zone) {
         stops: rest.filter((stop) => stop !== null),
         destination,
         pickup_at,
+        by_staff: true,
         capabilities: values.needs ? values.needs.split(',') : [],
         share: values.kind === 'shared',
         ...(values.kind === 'parcel' ? { delivery: { boxes: load } } : { seats: load }),
@@ -61,6 +103,10 @@ export function detailsOf({ name, phone, note, reference, price, kind, load, ...
             recipient ? 'recipient_phone' : 'recipient',
             "Enter the recipient's name and phone.",
         );
+    const lead = Number(rest.lead || 0);
+    if (!Number.isInteger(lead) || lead < 0 || lead > LEAD_MAX_MINUTES)
+        throw new Mistake('lead', `Enter up to ${LEAD_MAX_MINUTES} minutes, such as 45.`);
+    if (rest.lead && !rest.when) throw new Mistake('lead', 'Send ahead needs a time in When.');
     const goods = {
         boxes: Number(load || 1),
         recipient: { name: recipient, phone: recipient_phone },
@@ -68,7 +114,8 @@ export function detailsOf({ name, phone, note, reference, price, kind, load, ...
     };
     const isOther = Boolean(phone || (name && name !== caller));
     return {
-        by_staff: true,
+        call_sign: rest.car || undefined,
+        lead_ms: rest.lead ? lead * 60_000 : undefined,
         passenger: isOther ? { name: name || caller, phone: phone || undefined } : undefined,
         note: note || undefined,
         reference: reference || undefined,
@@ -85,7 +132,7 @@ export function detailsOf({ name, phone, note, reference, price, kind, load, ...
 export function repeated({ pickup, stops = [], destination, vehicle_type, capabilities, ...booking }) {
     const { share, seats, delivery } = booking;
     return {
-        places: [pickup, ...stops, destination],
+        places: [pickup, ...stops, destination.unknown ? null : destination],
         values: {
             class: vehicle_type,
             kind: delivery ? 'parcel' : share ? 'shared' : 'private',
@@ -99,25 +146,31 @@ export function repeated({ pickup, stops = [], destination, vehicle_type, capabi
 }
 
 /**
- * Returns the draft with all details of a booking, to book it again with a change.
+ * Returns the draft with all details of a booking, to edit it or to book it again.
  * @param {Booking} booking
  * @param {number} now
  * @returns {Draft}
  */
 export function copyOf(booking, now) {
     const { places, values } = repeated(booking);
-    const { passenger, note, reference, agreed_minor, currency, pickup_at_ms, time_zone } = booking;
+    const zone = booking.time_zone ?? undefined;
+    const { passenger, note, reference, agreed_minor, currency, pickup_at_ms } = booking;
     return {
         places,
         values: {
             ...values,
-            when: pickup_at_ms && pickup_at_ms > now ? local(pickup_at_ms, time_zone ?? undefined) : '',
+            when:
+                pickup_at_ms && pickup_at_ms > now
+                    ? local(pickup_at_ms, zone) + offsetIfRepeated(pickup_at_ms, zone)
+                    : '',
             name: passenger?.name ?? '',
             phone: passenger?.phone ?? '',
             note: note ?? booking.delivery?.note ?? '',
             reference: reference ?? '',
             price: typeof agreed_minor === 'number' ? typed(agreed_minor, currency) : '',
             payment: booking.payment_method ?? '',
+            car: booking.call_sign ?? '',
+            lead: typeof booking.lead_ms === 'number' ? String(Math.round(booking.lead_ms / 60_000)) : '',
         },
     };
 }

@@ -3,7 +3,7 @@
 
 /** @import { Url } from '../url.js' */
 /** @import { Child } from '../dom.js' */
-/** @import { Booking, Quotes, Vehicles } from '../dev/types' */
+/** @import { Booking, Quotes, Trip, Vehicles } from '../dev/types' */
 /** @import { Draft, Place } from './draft.js' */
 
 import { newKey, Refusal, request, sleep } from '../api.js';
@@ -13,16 +13,32 @@ import { zoneOf } from '../names.js';
 import { placeInput } from '../place-input.js';
 import { single } from '../ui.js';
 import { url } from '../url.js';
+import { momentsOf } from '../zones.js';
 import { Caller } from './caller.js';
-import { detailsOf, Mistake, repeated, rideOf } from './draft.js';
+import { laterOf } from './diary.js';
+import { detailsOf, LATER_MAX, Mistake, OUT_OF_RANGE, repeated, rideOf, timesOf } from './draft.js';
 import { addressOf } from './jobs.js';
-import { clock, dayOf } from './when.js';
+import { dateOf, dayAndTime, dayOf, pickupsAt } from './when.js';
 
 const STOPS_MAX = 3;
 /** A price is requested after this pause in typing, in milliseconds. */
 const TYPING_MS = 200;
+/** The form's words for fields that the API names otherwise. @type {Record<string, string>} */
+const LABELS = {
+    pickup_at: 'When',
+    vehicle_type: 'Class',
+    payment_method: 'Pays by',
+    capabilities: 'Needs',
+    call_sign: 'Car',
+    lead_ms: 'Send ahead',
+};
 /** What a dispatcher can do about a refusal. @type {Record<string, string>} */
-const ADVICE = { PRICE_CHANGED: 'The price has changed. Tell the caller the new one, and book again.' };
+const ADVICE = {
+    PRICE_CHANGED: 'The price has changed. Tell the caller the new one, and book again.',
+    BOOKING_ENDED: 'This booking has ended, or another desk has changed it. Your change was not saved.',
+    CANNOT_CANCEL_IN_PROGRESS: 'The passenger is aboard now. Edit the ride again to change its destination.',
+    TOO_MANY_BOOKINGS: `A caller can have ${LATER_MAX} rides for later.`,
+};
 
 /**
  * @typedef {object} Desk what the form needs of the desk
@@ -31,7 +47,13 @@ const ADVICE = { PRICE_CHANGED: 'The price has changed. Tell the caller the new 
  * @property {(places: (Place | null)[]) => void} placed is called when a place has changed
  * @property {(take: ((at: { lat: number, lng: number }) => void) | null) => void} pin asks for a position
  * @property {(booking: Booking) => void} booked
+ * @property {(rider: string) => number} underWay counts a rider's open jobs that are not for later
  */
+/**
+ * The booking that the form changes. `before` is the first input, without stops and destination.
+ * @typedef {{ booking: Booking, trip: Trip | null, before?: string }} Edited
+ */
+/** @typedef {{ method?: string, path: Url, body: Record<string, unknown> }} Step */
 
 export class BookingForm {
     #desk;
@@ -65,6 +87,8 @@ export class BookingForm {
     );
     #fields = this.#layout();
     #price = h('div', { class: 'quote', 'aria-live': 'polite' });
+    #title = h('h2', { id: 'new-booking' });
+    #dates = h('p', { class: 'dates' });
     #result = h('div', { class: 'result', role: 'status' });
     #submit = h('button', { type: 'submit', class: 'primary' });
     element = h(
@@ -72,7 +96,7 @@ export class BookingForm {
         { class: 'booking', 'aria-labelledby': 'new-booking', novalidate: true },
         h(
             'header',
-            h('h2', { id: 'new-booking' }, 'New booking'),
+            this.#title,
             h(
                 'button',
                 { type: 'button', class: 'quiet small', onclick: () => this.begin() },
@@ -81,7 +105,7 @@ export class BookingForm {
             ),
         ),
         this.#fields,
-        h('footer', this.#result, this.#price, this.#submit),
+        h('footer', this.#result, this.#dates, this.#price, this.#submit),
     );
     /** The prices that are shown, and for which request. @type {{ of: string, quotes: Quotes, at: number } | null} */
     #quoted = null;
@@ -93,6 +117,10 @@ export class BookingForm {
      * results. @type {Map<string, { body: unknown, key: string }>}
      */
     #unconfirmed = new Map();
+    /** The requests that book the form, one for each date, and how many have succeeded. */
+    #plan = { steps: /** @type {Step[]} */ ([]), done: 0 };
+    /** @type {Edited | null} */
+    #edited = null;
     #isSending = false;
     send = single(() => this.#send());
 
@@ -125,25 +153,42 @@ export class BookingForm {
 
     /**
      * Begins a booking, with an empty form or with a draft.
-     * @param {{ draft: Draft, caller: string, rider?: string | undefined }} [start]
+     * @param {{ draft: Draft, caller: string, rider?: string | undefined, edited?: Edited | null }} [start]
      */
     begin(start) {
         if (this.#isSending) return;
         this.#unconfirmed.clear();
+        this.#plan = { steps: [], done: 0 };
+        this.#edited = start?.edited ?? null;
         this.#payment = '';
         this.element.reset();
         show(this.#result);
         this.#desk.pin(null);
         this.#fill(start?.draft ?? { places: [null, null], values: {} });
         this.#caller.set(start?.caller ?? '', start?.rider);
-        (start?.rider ? this.#pickup : this.#caller).input.focus();
+        if (this.#edited) this.#edited.before ??= this.#besidesWay();
+        (this.#isAboard() ? this.#destination : start?.rider ? this.#pickup : this.#caller).input.focus();
+    }
+
+    #isAboard() {
+        return ['IN_PROGRESS', 'PAUSED'].includes(this.#edited?.trip?.status ?? '');
+    }
+
+    /** Returns the input that a trip cannot change. */
+    #besidesWay() {
+        return JSON.stringify([this.#pickup.value, { ...this.#draft().values, payment: this.#payment }]);
     }
 
     /** Returns all input, as {@link begin} takes it. */
     saved() {
         const { places, values } = this.#draft();
         const draft = { places, values: { ...values, payment: this.#payment } };
-        return { draft, caller: this.#caller.input.value, rider: this.#caller.rider?.rider_id };
+        return {
+            draft,
+            caller: this.#caller.input.value,
+            rider: this.#caller.rider?.rider_id,
+            edited: this.#edited,
+        };
     }
 
     /** Adds a field for a stop on the way. One that stays empty is ignored. */
@@ -189,6 +234,12 @@ export class BookingForm {
                 choice('Needs', 'needs', []),
             ),
             this.#parcel,
+            h(
+                'div',
+                { class: 'pairs' },
+                text('Car', 'car', { maxlength: 8, placeholder: 'Any, or a call sign' }),
+                text('Send ahead', 'lead', { inputmode: 'numeric', placeholder: 'Minutes' }),
+            ),
         );
     }
 
@@ -271,7 +322,7 @@ export class BookingForm {
 
     /** @param {EventTarget | null} control */
     #focusAfter(control) {
-        const controls = this.#controls();
+        const controls = this.#controls().filter((it) => !it.closest('[inert]'));
         (controls[controls.findIndex((it) => it === control) + 1] ?? this.#submit).focus();
     }
 
@@ -281,6 +332,7 @@ export class BookingForm {
         if (this.#quoted && this.#quoted.of !== this.#quoteKey()) this.#quoted = null;
         this.#draw();
         if (this.#quoted || this.#isSending || !this.#pickup.value || !this.#destination.value) return;
+        if (this.#isAboard()) return; // its price also depends on the way so far
         void sleep(TYPING_MS, signal)
             .then(() => this.#quote(signal))
             .then(
@@ -301,8 +353,12 @@ export class BookingForm {
         const of = this.#quoteKey();
         const known = this.#quoted?.of === of ? this.#quoted : null;
         const valid_ms = 1_000 * (known?.quotes.rides[0]?.valid_s ?? 0);
-        if (known && performance.now() - known.at < valid_ms / 2) return known.quotes;
+        // The time of "+1" passes before its quote expires.
+        const isAhead = (known?.quotes.pickup_at_ms ?? Infinity) > this.#desk.now();
+        if (known && isAhead && performance.now() - known.at < valid_ms / 2) return known.quotes;
         const body = rideOf(this.#draft(), this.#desk.now(), zoneOf(this.#city));
+        // Without a destination, the quote only says which classes and payment methods there are.
+        body.destination ??= body.pickup;
         const options = { body, headers: this.#headers(), ...(signal && { signal }) };
         /** @type {Quotes} */
         const quotes = await request('POST', url`/v1/quotes`, options);
@@ -340,14 +396,35 @@ export class BookingForm {
         show(payment, ...methods.map((value) => h('option', { value }, sentence(words(value)))));
         payment.value = methods.includes(this.#payment) ? this.#payment : (methods[0] ?? '');
 
-        const quotes = this.#quoted?.quotes;
+        const quotes = this.#destination.value ? this.#quoted?.quotes : undefined;
         const isAgreed = this.#control('price').value.trim() !== '';
-        const none = quotes ? 'This class does not serve this ride.' : whyNoPrice;
+        const open =
+            this.#pickup.value &&
+            !this.#destination.value &&
+            'Without a destination, the driven way decides the price.';
+        const none = quotes ? 'This class does not serve this ride.' : (whyNoPrice ?? open);
         show(this.#price, ...(quotes && ride ? priceOf(quotes, ride, isAgreed, this.#desk.now()) : [none]));
-        const label = this.#unconfirmed.size && !this.#isSending ? 'Send again' : 'Book';
+        const label =
+            this.#unconfirmed.size && !this.#isSending ? 'Send again' : this.#edited ? 'Save' : 'Book';
+        this.#drawDiary();
         show(this.#submit, label, h('kbd', 'Ctrl+Enter'));
         this.#submit.setAttribute('aria-busy', String(this.#isSending));
         this.#fields.inert = this.#isSending || this.#unconfirmed.size > 0;
+    }
+
+    /** Lists the dates of a series, and locks what an edit cannot change. */
+    #drawDiary() {
+        const [now, zone] = [this.#desk.now(), zoneOf(this.#city)];
+        const times = (this.#quoted && pickupsAt(this.#control('when').value, now, zone)) || [];
+        const days = times.flatMap((at) => momentsOf(at, zone)).map((ms) => dayOf(ms, now, zone, 'short'));
+        show(
+            this.#dates,
+            ...(times.length > 1 ? [h('strong', `${times.length} rides: `), days.join(', ')] : []),
+        );
+        show(this.#title, this.#edited ? 'Edit ride' : 'New booking');
+        for (const part of [...this.#fields.children, this.#pickup.element])
+            part.toggleAttribute('inert', this.#isAboard() && !part.contains(this.#destination.element));
+        this.#caller.element.inert = this.#edited !== null;
     }
 
     async #send() {
@@ -357,7 +434,9 @@ export class BookingForm {
         this.#draw();
         try {
             const booking = await this.#book();
-            const name = booking.passenger?.name ?? this.#caller.rider?.name;
+            const { length } = this.#plan.steps;
+            const what = this.#edited ? 'Changed' : length > 1 ? `${length} rides booked` : 'Booked';
+            const name = booking.passenger?.name ?? this.#caller.rider?.name ?? 'a caller without a number';
             this.#isSending = false;
             this.begin();
             const code = booking.delivery?.code && ` The code for the handover is ${booking.delivery.code}.`;
@@ -365,7 +444,7 @@ export class BookingForm {
             const way = h('small', `${addressOf(booking.pickup)} → ${addressOf(booking.destination)}`);
             show(
                 this.#result,
-                h('p', { class: 'booked' }, icon('check'), h('span', `Booked for ${name}.`, code, way)),
+                h('p', { class: 'booked' }, icon('check'), h('span', `${what} for ${name}.`, code, way)),
             );
             this.#desk.booked(booking);
         } catch (error) {
@@ -375,37 +454,102 @@ export class BookingForm {
             const unsure = this.#unconfirmed.size
                 ? ' It may be booked. Sending it again books it only once.'
                 : '';
-            show(this.#result, h('p', { class: 'bad' }, icon('warning'), explained(error) + unsure));
+            const part = unsure ? '' : this.#dropPlan();
+            show(this.#result, h('p', { class: 'bad' }, icon('warning'), explained(error) + unsure + part));
             const next =
                 error instanceof Mistake ? this.#control(error.field) : unsure ? this.#submit : focused;
             if (next instanceof HTMLElement) next.focus();
         }
     }
 
-    /** Registers the caller if they are new, and books. @returns {Promise<Booking>} */
+    /** Books or saves. After a lost response, it goes on with the same request. @returns {Promise<Booking>} */
     async #book() {
-        if (this.#unconfirmed.has('/v1/bookings')) return this.#post(url`/v1/bookings`, null);
+        const plan = this.#plan;
+        if (!plan.steps.length) plan.steps = await this.#steps();
+        let response;
+        for (const { method, path, body } of plan.steps.slice(plan.done)) {
+            response = await this.#post(path, body, method);
+            plan.done += 1;
+        }
+        // A new way has the trip as its response.
+        return plan.steps[0]?.method ? { ...this.#edited?.booking, ...response } : response;
+    }
+
+    /** After a refusal, leaves only the missing dates of a series in the form. Returns what to say about that. */
+    #dropPlan() {
+        const { steps, done } = this.#plan;
+        this.#plan = { steps: [], done: 0 };
+        if (!done) return '';
+        const [when, zone] = [this.#control('when'), zoneOf(this.#city)];
+        const [next = 0] = momentsOf(String(steps[done]?.body.pickup_at), zone);
+        when.value = when.value.replace(/(from +\S+ +)?until/i, `from ${dateOf(next, zone)} until`);
+        this.#changed();
+        return ` ${done} of ${steps.length} rides are booked, without an SMS. The form now has the others.`;
+    }
+
+    /** Returns the request that changes the way of a trip and keeps its car, if that is all to change. @param {Draft} draft */
+    #reroute(draft) {
+        const { trip, before } = this.#edited ?? {};
+        const keepsCar =
+            this.#isAboard() || (draft.values.kind === 'private' && before === this.#besidesWay());
+        if (!trip || !keepsCar) return null;
+        const { stops, destination } = rideOf({ ...draft, values: {} }, 0, undefined);
+        const body = { stops, destination, stops_version: trip.stops_version ?? 0 };
+        return { method: 'PUT', path: url`/v1/trips/${trip.trip_id}/stops`, body };
+    }
+
+    /** Refuses a series that would be booked only in part. @param {number} rides */
+    async #checkSeries(rides) {
+        if (this.#edited) throw new Mistake('when', 'Enter one time. A series is a new booking.');
+        const { rider } = this.#caller;
+        if (!rider) return;
+        const held =
+            (await laterOf(rider.rider_id)).length +
+            (rider.account ? this.#desk.underWay(rider.rider_id) : 0);
+        if (held + rides > LATER_MAX)
+            throw new Mistake(
+                'when',
+                `These are ${rides} rides. The caller has ${held} already, and can have ${LATER_MAX}.`,
+            );
+    }
+
+    /** Checks the input, registers the caller if they are new, and returns what to send. @returns {Promise<Step[]>} */
+    async #steps() {
         await this.#caller.settled();
         const { rider, newNumber: phone, isAmbiguous } = this.#caller;
         if (isAmbiguous) throw new Mistake('caller', 'Choose one of the riders.');
-        if (!rider && !phone) throw new Mistake('caller', "Enter the caller's number, or choose a rider.");
+        if (!rider && !phone && this.#caller.input.value.trim())
+            throw new Mistake(
+                'caller',
+                "Enter the caller's number, or choose a rider. Without a number, leave this empty.",
+            );
         for (const field of this.#places()) {
             if (!(await field.settled()) && field.input.value.trim())
                 throw new Mistake(field.input.name, `“${field.input.value}” was not found.`);
         }
         const draft = this.#draft();
         const { values } = draft;
+        const reroute = this.#reroute(draft);
+        if (reroute) return [reroute];
+        const times = timesOf(values, this.#desk.now(), zoneOf(this.#city));
+        if (times.length > 1 && !rider && !phone)
+            throw new Mistake('caller', "A series needs the caller's number.");
+        if (times.length > 1) await this.#checkSeries(times.length);
         const name =
             rider?.name ??
             ((!values.phone && values.name) || `Caller ${phone?.replace(/\D/g, '').slice(-4)}`);
         // A ride that is refused registers no rider.
-        const details = detailsOf(values, (await this.#quote()).currency, name);
-        if (!rider) this.#caller.registered(await this.#post(url`/v1/riders`, { name, phone }));
+        const details = detailsOf(
+            values,
+            (await this.#quote()).currency,
+            rider || phone ? name : 'Passenger',
+        );
+        if (!rider && phone) this.#caller.registered(await this.#post(url`/v1/riders`, { name, phone }));
         const { pickup_at_ms } = await this.#quote();
         this.#draw();
         const ride = this.#ride();
         if (!ride) throw new Mistake('class', 'This class does not serve this ride.');
-        return this.#post(url`/v1/bookings`, {
+        const body = {
             ...rideOf(draft, this.#desk.now(), zoneOf(this.#city)),
             ...details,
             // "+45" has become later since the quote.
@@ -413,15 +557,24 @@ export class BookingForm {
             vehicle_type: ride.vehicle_type,
             payment_method: this.#control('payment').value,
             quote: ride.quote,
+        };
+        if (this.#edited)
+            return [{ path: url`/v1/bookings/${this.#edited.booking.booking_id}/replace`, body }];
+        const path = url`/v1/bookings`;
+        if (times.length < 2) return [{ path, body }];
+        // The quote is for the first date. The last ride sends the SMS about all.
+        return times.map((pickup_at, n) => {
+            const confirm_rides = n === times.length - 1 ? times.length : 0;
+            return { path, body: { ...body, pickup_at, confirm_rides, quote: n ? undefined : ride.quote } };
         });
     }
 
     /** Sends a change, or repeats the one whose result is not known. @param {Url} path @param {unknown} body */
-    async #post(path, body) {
+    async #post(path, body, method = 'POST') {
         const sent = this.#unconfirmed.get(String(path)) ?? { body, key: newKey() };
         this.#unconfirmed.delete(String(path));
         try {
-            return await request('POST', path, { ...sent, headers: this.#headers() });
+            return await request(method, path, { ...sent, headers: this.#edited ? {} : this.#headers() });
         } catch (error) {
             if (error instanceof Refusal && error.problem.retryable)
                 this.#unconfirmed.set(String(path), sent);
@@ -444,7 +597,15 @@ function choice(label, name, options) {
 /** @param {unknown} error */
 function explained(error) {
     if (!(error instanceof Refusal)) return String(error);
-    return ADVICE[error.problem.code ?? ''] ?? sentence(error.message).replace(/(?<![.!?])$/, '.');
+    if (error.message.startsWith('call_sign: ')) return `${error.message.replace('call_sign', 'Car')}.`;
+    if (error.message.startsWith('agreed_minor:'))
+        return 'The agreed price must be an amount that can be paid, and at most ten times the price by the tariff.';
+    if (error.message.startsWith('pickup_at: must be from')) return OUT_OF_RANGE;
+    const text = error.message.replace(
+        /^[a-z_.]+(?=: )/,
+        (name) => LABELS[name] ?? words(name).replaceAll('.', ' '),
+    );
+    return ADVICE[error.problem.code ?? ''] ?? sentence(text).replace(/(?<![.!?])$/, '.');
 }
 
 /**
@@ -469,11 +630,16 @@ function paymentMethods(allowed, rider) {
  * @param {number} now
  * @returns {Child[]}
  */
-function priceOf({ currency, distance_m, duration_s, pickup_at_ms, time_zone }, ride, isAgreed, now) {
+function priceOf(
+    { currency, distance_m, duration_s, guessed, pickup_at_ms, time_zone },
+    ride,
+    isAgreed,
+    now,
+) {
     const zone = time_zone ?? undefined;
     const minutes = (/** @type {number} */ s) => duration(Math.max(120, Math.ceil(s / 60) * 60));
     const comes = pickup_at_ms
-        ? `Pickup ${dayOf(pickup_at_ms, now, zone)} at ${clock(pickup_at_ms, zone)}`
+        ? `Pickup ${dayAndTime(pickup_at_ms, now, zone)}`
         : typeof ride.pickup_s === 'number'
           ? `Car in ${minutes(ride.pickup_s)}`
           : 'No free car is near';
@@ -484,6 +650,10 @@ function priceOf({ currency, distance_m, duration_s, pickup_at_ms, time_zone }, 
             h('b', money(ride.expected_minor ?? 0, currency)),
             h('small', ride.surge > 1 ? `${kind}, surge ×${ride.surge}` : kind),
         ),
-        h('div', h('strong', comes), h('small', `${distance(distance_m)}, ${minutes(duration_s)}`)),
+        h(
+            'div',
+            h('strong', comes),
+            h('small', `${distance(distance_m)}, ${minutes(duration_s)}`, guessed && ' (a guess)'),
+        ),
     ];
 }

@@ -3,6 +3,8 @@
 /** @import { LiveJob, LiveJobs, Vehicles } from '../dev/types' */
 
 import { sentence, some, words } from '../format.js';
+import { DAY_MS } from '../zones.js';
+import { dateOf } from './when.js';
 
 /** How long a job stays while its partition does not respond, in milliseconds. */
 const KEPT_MS = 60_000;
@@ -25,6 +27,8 @@ export const STATUSES = {
 export class Jobs {
     /** The most urgent first. @type {LiveJob[]} */
     all = [];
+    /** The rides for later of all days, as they were last read. @type {LiveJob[]} */
+    later = [];
     /** The node's time of the last event. The browser's clock may be wrong. */
     now = 0;
     partial = false;
@@ -54,7 +58,30 @@ export class Jobs {
 
     /** Returns a job, or the one that has replaced it. @param {string | null} id */
     find(id) {
-        return id ? this.all.find((job) => job.booking_id === id || job.replaces === id) : undefined;
+        return id ? this.#withLater().find((job) => job.booking_id === id || job.replaces === id) : undefined;
+    }
+
+    /**
+     * Returns the jobs for the list. A filter searches all days. A day replaces the next 24 hours under Later, and
+     * hides no other job.
+     * @param {{ filter: string, day: string, zone: string | undefined }} view
+     */
+    listed({ filter, day, zone }) {
+        if (filter) return this.#withLater().filter((job) => matches(job, filter));
+        if (!day) return this.all;
+        return this.#withLater().filter(
+            (job) => groupOf(job, this.now) !== 'Later' || dateOf(job.pickup_at_ms ?? 0, zone) === day,
+        );
+    }
+
+    /** Adds the rides that the stream leaves out. About all others, the stream knows better. */
+    #withLater() {
+        const live = new Set(this.all.flatMap(({ booking_id, replaces }) => [booking_id, replaces]));
+        const from = this.now + (this.more ? 0 : DAY_MS);
+        const others = this.later.filter(
+            (job) => !live.has(job.booking_id) && (job.pickup_at_ms ?? 0) > from,
+        );
+        return [...this.all, ...others];
     }
 }
 
@@ -79,12 +106,18 @@ export function learnLabels({ classes, capabilities = [] }) {
 /** Returns the word for a class or a capability. @param {string} name */
 export const labelOf = (name) => labels.get(name) ?? sentence(words(name));
 
-/** Returns what tells a ride from a plain one. @param {{ share?: boolean, delivery?: unknown, stops: number }} ride */
-export const kindsOf = ({ share, delivery, stops }) =>
-    [share ? 'shared' : '', delivery ? 'parcel' : '', stops ? some(stops, 'stop') : ''].filter(Boolean);
+/** Returns what tells a ride from a plain one. @param {{ hail?: boolean, share?: boolean, delivery?: unknown, stops: number }} ride */
+export const kindsOf = ({ hail, share, delivery, stops }) =>
+    [
+        hail ? 'hail' : '',
+        share ? 'shared' : '',
+        delivery ? 'parcel' : '',
+        stops ? some(stops, 'stop') : '',
+    ].filter(Boolean);
 
-/** Returns a place as text. @param {{ lat: number, lng: number, address?: string | null }} place */
-export const addressOf = ({ lat, lng, address }) => address || `${lat.toFixed(4)}, ${lng.toFixed(4)}`;
+/** Returns a place as text. @param {{ lat: number, lng: number, address?: string | null, unknown?: boolean }} place */
+export const addressOf = ({ lat, lng, address, unknown }) =>
+    unknown ? 'No destination' : address || `${lat.toFixed(4)}, ${lng.toFixed(4)}`;
 
 /**
  * Returns true if a job has all words of a filter. Phone numbers match however they are spaced.
@@ -95,7 +128,7 @@ export function matches(job, filter) {
     if (!filter) return true;
     const { rider_name, passenger_name, phone, reference, pickup, destination, car } = job;
     const people = [rider_name, passenger_name, phone?.replace(/\D/g, ''), phone, reference];
-    const cars = [car?.call_sign, car?.plate, car?.driver_name];
+    const cars = [job.call_sign, car?.call_sign, car?.plate, car?.driver_name];
     const text = folded([...people, pickup.address, destination.address, ...cars].join(' '));
     return folded(filter)
         .split(/\s+/)

@@ -2,13 +2,12 @@
 // again only if it has changed, so that 500 jobs cost little.
 
 /** @import { LiveJob } from '../dev/types' */
-/** @import { Jobs } from './jobs.js' */
 
 import { glyph, h, show } from '../dom.js';
 import { duration, money, number, sentence, words } from '../format.js';
 import { zoneOf } from '../names.js';
 import { empty } from '../ui.js';
-import { addressOf, groupOf, isLate, kindsOf, labelOf, matches, nameIn, STATUSES } from './jobs.js';
+import { addressOf, groupOf, isLate, kindsOf, labelOf, nameIn, STATUSES } from './jobs.js';
 import { clock, dayOf } from './when.js';
 
 const GROUPS = [...new Set(Object.values(STATUSES).map(({ group }) => group))];
@@ -86,12 +85,15 @@ export class JobList {
     }
 
     /**
-     * @param {Jobs} jobs
-     * @param {string} filter
+     * @param {LiveJob[]} shown
+     * @param {{ now: number, filter: string, day: string }} view
      * @param {(id: string) => string} reason why a late job has no car
      */
-    draw({ all, now }, filter, reason) {
-        const shown = all.filter((job) => matches(job, filter));
+    draw(shown, { now, filter, day }, reason) {
+        // Each row is a grid of its own, so all are told the length of the highest price.
+        const [dearest] = shown.toSorted((a, b) => b.price_minor - a.price_minor);
+        const length = dearest ? money(dearest.price_minor, dearest.currency).length : 0;
+        this.element.style.setProperty('--price', `${length}ch`);
         const rows = new Map();
         const rowOf = (/** @type {LiveJob} */ job) => {
             const { booking_id: id } = job;
@@ -117,7 +119,9 @@ export class JobList {
         this.#marked();
         const none = filter
             ? empty('No job matches.')
-            : empty('There are no jobs.', 'Bookings by phone and from the app appear here at once.');
+            : day
+              ? empty('No ride is booked for this day.')
+              : empty('There are no jobs.', 'Bookings by phone and from the app appear here at once.');
         show(this.placeholder, shown.length ? null : none);
     }
 }
@@ -144,7 +148,7 @@ function age({ status, since_ms, pickup_at_ms, city_id }, now) {
     const s = Math.max(0, Math.floor((isAhead ? pickup_at_ms - now : now - since_ms) / 1_000));
     const minutes = s < 3_600 ? `${Math.floor(s / 60)} min` : duration(s);
     if (!isAhead) return s >= 60 ? minutes : status === 'SEARCHING' ? `${s} s` : 'now';
-    const day = dayOf(pickup_at_ms, now, zoneOf(city_id));
+    const day = dayOf(pickup_at_ms, now, zoneOf(city_id), 'short');
     return day === 'today' ? `In ${minutes}` : sentence(day);
 }
 
@@ -172,7 +176,11 @@ function cells(job, now, why) {
             status === 'SCHEDULED'
                 ? [glyph(shape), age(job, now)]
                 : [glyph(why ? 'W' : shape), offered ? 'Offered' : text, h('small', age(job, now))],
-            car ? [h('b', car.call_sign || car.plate), car.driver_name] : [labelOf(job.vehicle_type)],
+            car
+                ? [h('b', car.call_sign || car.plate), car.driver_name]
+                : job.call_sign
+                  ? [h('b', job.call_sign), 'promised']
+                  : [labelOf(job.vehicle_type)],
         ),
         cell(
             payment_status === 'FAILED' ? 'price bad' : 'price',

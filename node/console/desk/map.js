@@ -145,7 +145,9 @@ export class DeskMap {
         const { booking_id, status, pickup, destination } = booking;
         this.#show({
             of: booking_id + status,
-            places: [pickup, ...(booking.stops ?? []), destination].map(pointOf),
+            places: [pickup, ...(booking.stops ?? []), destination]
+                .filter(({ unknown }) => !unknown)
+                .map(pointOf),
             route: route.map(pointOf),
             stops: marksOf(stops),
             car: status === 'ASSIGNED' && trip ? trip.driver_id.slice(4) : null,

@@ -5,17 +5,17 @@
 /** @import { Change } from '../pages/booking-actions.js' */
 /** @import { Jobs } from './jobs.js' */
 
-import { get, request, sleep } from '../api.js';
+import { get, sleep } from '../api.js';
 import { glyph, h, show } from '../dom.js';
 import { duration, money, sentence, some, words } from '../format.js';
 import { itineraryList } from '../itinerary.js';
 import { zoneOf } from '../names.js';
 import { ask, changes } from '../pages/booking-actions.js';
 import { reasonText } from '../reasons.js';
-import { call, change, facts, failure, link } from '../ui.js';
+import { call, facts, failure, link } from '../ui.js';
 import { url } from '../url.js';
 import { addressOf, isLate, labelOf, nameIn, STATUSES } from './jobs.js';
-import { clock, dayOf } from './when.js';
+import { clock, dayAndTime } from './when.js';
 
 /** A job is read once it has been chosen for this time, in milliseconds. A held arrow key reads none. */
 const CHOSEN_MS = 80;
@@ -23,7 +23,7 @@ const CHOSEN_MS = 80;
 /**
  * @typedef {{ booking: Booking, trip: Trip | null, route: RouteLine['line'], stops: Itinerary['stops'] }} Details
  * @typedef {{ jobs: Jobs, mayBook: boolean, shown: (details: Details | null) => void,
- *     rebook: (booking: Booking, job: LiveJob) => void }} Desk
+ *     fill: (job: LiveJob, details: Details, edits: boolean) => void, changed: () => void }} Desk
  */
 
 export class JobPanel {
@@ -44,6 +44,11 @@ export class JobPanel {
     constructor(desk, signal) {
         this.#desk = desk;
         this.#signal = signal;
+    }
+
+    /** The booking that is shown. */
+    get id() {
+        return this.#job?.booking_id;
     }
 
     /** Shows a job, or its newest state. @param {LiveJob | undefined} job */
@@ -89,12 +94,16 @@ export class JobPanel {
         }
         this.#reading = null;
         this.#desk.shown(this.#details);
+        // Another desk has edited it, and the stream does not tell that of a distant day.
+        if (job.status === 'SCHEDULED' && this.#details?.booking.replaced_by) this.#desk.changed();
         this.#draw();
     }
 
     /** @param {Change} wanted */
     async #run(wanted) {
-        if (await ask(wanted)) this.#restart(this.#details);
+        if (!(await ask(wanted))) return;
+        this.#restart(this.#details);
+        this.#desk.changed();
     }
 
     /** @returns {Change[]} */
@@ -102,34 +111,17 @@ export class JobPanel {
         const [job, known] = [this.#job, this.#details];
         if (!job || !known) return [];
         const all = changes({ ...known, payment: null }, nameIn(job));
-        const isAboard = job.status === 'IN_PROGRESS';
-        const rebook = { key: 'R', question: () => this.#rebook(known.booking, job) };
-        const label = ['SCHEDULED', 'PENDING', 'ASSIGNED'].includes(known.booking.status)
-            ? 'Rebook'
-            : 'Book again';
         if (!this.#desk.mayBook) return all.filter(({ key }) => key === 'C' || key === 'L');
-        return isAboard ? all : [...all, { ...rebook, label }];
-    }
-
-    /** Opens the filled form, after cancelling the booking if it is open. @param {Booking} booking @param {LiveJob} job */
-    async #rebook(booking, job) {
-        const isOver = !['SCHEDULED', 'PENDING', 'ASSIGNED'].includes(booking.status);
-        const body = { reason: 'rebooked at the desk' };
-        let isCancelled = false;
-        if (!isOver) {
-            await change({
-                title: `Rebook the ride of ${nameIn(job)}?`,
-                text: 'This booking is cancelled free of charge. The form then has its details, for you to change and book.',
-                button: 'Cancel and rebook',
-                danger: true,
-                run: async (_, key) => {
-                    await request('POST', url`/v1/bookings/${booking.booking_id}/cancel`, { body, key });
-                    isCancelled = true;
-                },
-            });
-        }
-        if (isOver || isCancelled) this.#desk.rebook(booking, job);
-        return null;
+        if (job.status === 'IN_PROGRESS' && (job.share || job.delivery)) return all;
+        const { status, replaced_by } = known.booking;
+        const isOpen = ['SCHEDULED', 'PENDING', 'ASSIGNED'].includes(status);
+        const question = async () => {
+            this.#desk.fill(job, known, isOpen);
+            return null;
+        };
+        return replaced_by
+            ? all
+            : [...all, { key: 'R', label: isOpen ? 'Edit ride' : 'Book again', question }];
     }
 
     #draw() {
@@ -222,17 +214,13 @@ function rows(job, known, now) {
                 job.passenger_name && h('span', 'booked by ', link(job.rider_id, job.rider_name)),
             ),
         ],
-        [
-            'When',
-            pickup_at_ms
-                ? `${sentence(dayOf(pickup_at_ms, now, zone))} at ${clock(pickup_at_ms, zone)}`
-                : null,
-        ],
+        ['When', pickup_at_ms ? sentence(dayAndTime(pickup_at_ms, now, zone)) : null],
         ['From', line(addressOf(job.pickup), job.status === 'ASSIGNED' && eta && h('strong', `car ${eta}`))],
         ['Via', booking?.stops?.map(addressOf).join(' → ')],
         ['To', line(addressOf(job.destination), job.status === 'IN_PROGRESS' && eta && h('strong', eta))],
         ['Recipient', line(recipient?.name, call(recipient?.phone))],
         ['Note', booking?.note || booking?.delivery?.note],
+        ['Promised to', job.call_sign],
         ['Driver', car && line(link(car.driver_id, car.driver_name), call(trip?.driver.phone))],
         [
             'Car',

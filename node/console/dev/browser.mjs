@@ -110,10 +110,10 @@ export class Page {
      * does not record its requests, which costs time.
      */
     static async open(base, options = {}) {
-        const { width = 1440, height = 900, theme = 'light', at, watched = true } = options;
+        const { width = 1440, height = 900, theme = 'light', at, language, watched = true } = options;
         const url = await (driver ??= startDriver());
         const alwaysMatch = {
-            'goog:chromeOptions': { args: FLAGS },
+            'goog:chromeOptions': { args: language ? [...FLAGS, `--accept-lang=${language}`] : FLAGS },
             timeouts: { script: WAIT_MS },
             'goog:loggingPrefs': { browser: 'SEVERE', ...(watched && { performance: 'INFO' }) },
         };

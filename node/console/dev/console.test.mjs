@@ -354,7 +354,7 @@ test('a booking can be cancelled until it has a driver, its trip until it starts
         const booking = { booking_id: 'bkg_1', rider_id: 'rdr_1', status };
         return actions({ booking, trip }, () => {}).flatMap(({ children }) => children);
     };
-    const always = ['Edit', 'Tracking link'];
+    const always = ['Edit details', 'Tracking link'];
     assert.deepEqual(buttons('PENDING'), ['Offer to a driver', 'Search again', ...always, 'Cancel booking']);
     assert.deepEqual(buttons('REQUEST_EXPIRED'), ['Search again']);
     assert.deepEqual(buttons('SCHEDULED'), [...always, 'Cancel booking']);

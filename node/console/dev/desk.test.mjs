@@ -2,9 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { copyOf, detailsOf, rideOf } from '../desk/draft.js';
+import { keptInside } from '../desk/border.js';
+import { copyOf, detailsOf, rideOf, timesOf } from '../desk/draft.js';
 import { groupOf, isLate, Jobs, matches } from '../desk/jobs.js';
-import { dayOf, pickupAt } from '../desk/when.js';
+import { dayAndTime, dayOf, pickupAt } from '../desk/when.js';
 
 const ZONE = 'Europe/Helsinki';
 /** A Friday, at 23:40 in that zone. The clocks go forward on the Sunday. */
@@ -32,6 +33,40 @@ test('a time is the next one that fits, on the clocks of the city', () => {
         assert.equal(pickupAt(text, NOW, ZONE), null, text);
     const days = [0, 1, 49].map((hours) => dayOf(NOW + hours * 3_600_000, NOW, ZONE));
     assert.deepEqual(days, ['today', 'tomorrow', 'Monday 1 April']);
+});
+
+test('a series has the same time on each of its days, or is refused as a whole', () => {
+    const read = (when) => timesOf({ when }, NOW, ZONE);
+    const days = (when) =>
+        read(when)
+            .map((at) => at.slice(5, 10))
+            .join(' ');
+    assert.deepEqual(read('fri-sun 7:30 until 1.4.'), ['2030-03-30T07:30', '2030-03-31T07:30']);
+    assert.equal(read('Mon-Fri 730 until 26.4.').length, 20);
+    assert.equal(days('mon, thu 7 from 28.12. until 6.1.'), '12-30 01-02 01-06');
+    for (const when of [
+        'mon-x 7 until 9.4.',
+        'mon 25 until 9.4.',
+        'mon 7 until 31.2.',
+        'mon 7 until sun',
+        'mon-fri 7',
+    ])
+        assert.throws(() => read(when), /Enter a time/, when);
+    assert.throws(() => read('mon-fri 7:30 until 10.6.'), /51 rides/);
+    assert.throws(() => read('sat-mon 3:30 until 9.4.'), /skip 03:30 on 2030-03-31/);
+    assert.throws(() => read('today 6:30'), /a minute to a year/);
+});
+
+test('an hour that the clocks repeat needs its offset, and keeps it in an edit', () => {
+    const [now, time_zone] = [Date.parse('2027-10-20'), 'Europe/Lisbon'];
+    assert.throws(() => timesOf({ when: '31.10. 1:30' }, now, time_zone), /01:30\+01:00 .* 01:30\+00:00/);
+    for (const [offset, which] of Object.entries({ '+01:00': /before/, '+00:00': /after/ })) {
+        const at = `2027-10-31T01:30${offset}`;
+        const { values } = copyOf({ capabilities: [], pickup_at_ms: Date.parse(at), time_zone }, now);
+        for (const when of [`31.10. 1:30${offset}`, values.when])
+            assert.deepEqual(timesOf({ when }, now, time_zone), [at]);
+        assert.match(dayAndTime(Date.parse(at), now, time_zone), which);
+    }
 });
 
 test('jobs stay for a minute while their partition does not respond', () => {
@@ -70,8 +105,17 @@ test('a booking that is made again keeps all its details', () => {
     const ride = { pickup: place('a'), stops: [place('b')], destination: place('c'), seats: 3 };
     const details = { passenger: { name: 'Bo', phone: '1' }, note: 'n', reference: 'r', agreed_minor: 1_205 };
     const rest = { capabilities: ['wheelchair', 'box'], currency: 'KWD', time_zone: ZONE };
-    const draft = copyOf({ ...ride, ...details, ...rest, pickup_at_ms: NOW + 3_600_000 }, NOW);
+    const promise = { call_sign: '12', lead_ms: 1_800_000 };
+    const draft = copyOf({ ...ride, ...details, ...promise, ...rest, pickup_at_ms: NOW + 3_600_000 }, NOW);
     const wanted = { ...ride, pickup_at: '2030-03-30T00:40', capabilities: rest.capabilities, share: false };
-    assert.deepEqual(rideOf(draft, NOW, ZONE), wanted);
-    assert.deepEqual(detailsOf(draft.values, 'KWD', 'Hotel'), { ...details, by_staff: true });
+    assert.deepEqual(rideOf(draft, NOW, ZONE), { ...wanted, by_staff: true });
+    assert.deepEqual(detailsOf(draft.values, 'KWD', 'Hotel'), { ...details, ...promise });
+});
+
+test('places are searched from inside the city, wherever the map is', () => {
+    const rings = [[10, 12, 12, 10].map((lat, n) => [lat, n < 2 ? 178 : -179])];
+    const [inside, outside] = [-179.5, -170].map((lng) => ({ lat: 10.5, lng }));
+    assert.equal(keptInside(inside, rings), inside);
+    assert.deepEqual(keptInside(outside, rings), { lat: 11, lng: 179.5 });
+    assert.equal(keptInside(outside, []), outside);
 });

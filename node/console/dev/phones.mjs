@@ -1,7 +1,14 @@
 // What the browser tests of the pages for riders and drivers share.
 
 import assert from 'node:assert/strict';
+import { createECDH } from 'node:crypto';
 import { eventually } from './stage.mjs';
+
+const vapid = createECDH('prime256v1');
+const public_key = vapid.generateKeys('base64url');
+const private_key = Buffer.from(vapid.getPrivateKey('hex').padStart(64, '0'), 'hex').toString('base64url');
+/** The setting `channels.web_push`. */
+export const WEB_PUSH = { contact: 'mailto:ops@example.com', public_key, private_key };
 
 /** Rides in tests take seconds, and a slow machine must not let a booking or an offer expire. */
 export const PATIENT = {
@@ -11,13 +18,13 @@ export const PATIENT = {
     booking_ttl_ms: 600_000,
 };
 
-/** Opens the page of a rider or driver on a phone, and signs them in by invitation. */
-export async function openPhone(stage, person, at) {
+/** Opens the page of a rider or driver on a phone, and signs them in by invitation. The options are those of `Page.open`. */
+export async function openPhone(stage, person, at, options = {}) {
     const { link } = await stage.api('POST', '/v1/invitations', { person: person.id, reveal: true });
     const { pathname, hash } = new URL(link);
-    const page = await stage.browser({ width: 390, height: 844, at });
+    const page = await stage.browser({ width: 390, height: 844, at, ...options });
     await page.open(pathname + hash);
-    await page.click('Sign in');
+    await page.click('.session [type=submit]');
     await page.until('document.querySelector(".sheet h1") && navigator.serviceWorker.controller');
     return page;
 }

@@ -6,7 +6,9 @@ import type { components } from 'hansom-api';
 
 type Schemas = components['schemas'];
 
+export type City = Schemas['City'];
 export type Booking = Schemas['Booking'];
+export type ListedBooking = Schemas['ListedBooking'];
 export type BookingOffer = Schemas['BookingOffer'];
 export type Attempt = Schemas['Attempt'];
 export type Explanation = Schemas['Explanation'];
@@ -21,6 +23,7 @@ export type Receipt = Schemas['Receipt'];
 export type Seller = Schemas['Seller'];
 export type DaybookRow = Schemas['DaybookRow'];
 export type DaybookTotal = Schemas['DaybookTotal'];
+export type PromisedBookings = Schemas['PromisedBookings'];
 export type Statement = Schemas['Statement'];
 export type StatementEntry = Schemas['StatementEntry'];
 export type Fare = Schemas['Fare'];

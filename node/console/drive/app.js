@@ -1,12 +1,14 @@
 // The driver's page: its start, the screens without a trip, and what follows from each command.
 
 import { h } from '../dom.js';
-import { distance, duration, money, some } from '../format.js';
+import { distance, duration, money } from '../format.js';
 import { accountRows, emergencyContacts, me, readContacts, startAccount } from '../phone/account.js';
 import { isPending, send, startCommands } from '../phone/commands.js';
 import { unlessRetryable } from '../phone/network.js';
+import { office } from '../phone/office.js';
 import {
     actions,
+    boxCount,
     button,
     dotted,
     lead,
@@ -26,9 +28,12 @@ import {
 import { here } from '../phone/position.js';
 import { EMERGENCY, emergencyButton } from '../phone/safety.js';
 import { closePanel, complain, mount, openPanel, panelTitle, render } from '../phone/shell.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 import { currentAdvice } from './advice.js';
+import { comingJobsRow } from './coming.js';
 import { canRing, duty, startDuty } from './duty.js';
+import { continueHail, followHail, hailButton, isOwnOffer } from './hail.js';
 import { jobScreen } from './job.js';
 import {
     applied,
@@ -42,6 +47,7 @@ import {
     startShift,
 } from './shift.js';
 import { openStatement } from './statement.js';
+import { openTrackerSetup, tracker } from './tracker.js';
 import { upload } from './trail.js';
 
 /** @import { Command } from '../phone/commands.js' */
@@ -65,31 +71,44 @@ function carOf() {
 /** @param {ReturnType<typeof currentAdvice>} advice @returns {Screen} */
 function idleScreen(advice) {
     const waits = { disabled: isPending('duty') || !shift.driver };
-    const statement = () =>
+    const lists = () =>
         rows(
+            comingJobsRow(),
             row({
                 icon: 'receipt',
-                title: 'Statement',
-                detail: 'Your rides, earnings and balance',
+                title: t('Statement'),
+                detail: t('Your rides, earnings and balance'),
                 onclick: openStatement,
             }),
         );
     const sheet = isOnDuty()
         ? [
-              lead('You are online', 'Keep this page on the screen. It rings when there is a ride.'),
+              lead(
+                  t('You are online'),
+                  tracker.age_ms === null
+                      ? t('Keep this page on the screen. It rings when there is a ride.')
+                      : t('Your position is also sent while the screen is locked.'),
+              ),
               progress(),
               advice &&
                   note(
-                      h('strong', `Cars are needed ${minutes(advice.eta_sec)} from here. `),
-                      'You may wait at the pin. You get offers on the way, too.',
+                      h(
+                          'strong',
+                          t('Cars are needed {duration} from here.', { duration: minutes(advice.eta_sec) }),
+                          ' ',
+                      ),
+                      t('You may wait at the pin. You get offers on the way, too.'),
                   ),
-              statement(),
-              button('Go offline', () => go('offline'), '', waits),
+              lists(),
+              actions(
+                  button(t('Go offline'), () => go('offline'), '', waits),
+                  hailButton(),
+              ),
           ]
         : [
-              lead('You are offline', carOf()),
-              statement(),
-              button('Go online', () => go('online'), 'main go', waits),
+              lead(t('You are offline'), carOf()),
+              lists(),
+              button(t('Go online'), () => go('online'), 'main go', waits),
           ];
     const pins = advice ? [{ ...advice.place, kind: /** @type {const} */ ('destination') }] : [];
     return {
@@ -115,17 +134,25 @@ function offerScreen(offer) {
     if (announced !== offer_id && panelTitle() !== EMERGENCY) closePanel();
     announced = offer_id;
     const pickup = { ...offer.pickup, address: offer.pickup_address ?? '' };
-    const destination = { ...offer.destination, address: offer.destination_address ?? '' };
+    const destination = {
+        ...offer.destination,
+        address: offer.destination_address ?? '',
+        unknown: !!offer.no_destination,
+    };
     const pins = pinsOf({ pickup, destination, stops: stops.map((stop) => ({ ...stop, address: '' })) });
-    const kind = boxes ? `Parcel, ${some(boxes, 'box', 'boxes')}` : offer.share ? 'Shared ride' : 'New ride';
+    const kind = boxes
+        ? t('Parcel, {boxes}', { boxes: boxCount(boxes) })
+        : offer.share
+          ? t('Shared ride')
+          : t('New ride');
     const left = Math.max(0, offer.until_ms - Date.now());
     const accept = () => send('accept', 'POST', url`/v1/trips/accept`, { offer_id }, ANSWER_MS);
     const decline = () => send('decline', 'POST', url`/v1/offers/${offer_id}/decline`, {}, ANSWER_MS);
     const waits = { disabled: isPending('accept', 'decline') };
     const ride = dotted(
-        !!ride_duration_sec && `${minutes(ride_duration_sec)} ride`,
+        !!ride_duration_sec && t('{duration} ride', { duration: minutes(ride_duration_sec) }),
         !!ride_distance_m && distance(ride_distance_m),
-        stops.length > 0 && some(stops.length, 'stop'),
+        stops.length > 0 && (stops.length === 1 ? t('1 stop') : t('{count} stops', { count: stops.length })),
     );
     return {
         name: offer_id,
@@ -136,8 +163,8 @@ function offerScreen(offer) {
                 kind,
                 dotted(
                     METHODS[offer.payment_method ?? ''],
-                    !!fare && `fare ${money(fare, currency)}`,
-                    !!offer.adds_sec && `adds ${minutes(offer.adds_sec)}`,
+                    !!fare && t('fare {amount}', { amount: money(fare, currency) }),
+                    !!offer.adds_sec && t('adds {duration}', { duration: minutes(offer.adds_sec) }),
                 ),
                 `${Math.ceil(left / 1_000)} s`,
             ),
@@ -147,20 +174,27 @@ function offerScreen(offer) {
                     'p',
                     { class: 'total' },
                     h('strong', money(share, currency)),
-                    h('span', { class: 'muted' }, 'Your share'),
+                    h('span', { class: 'muted' }, t('Your share')),
                 ),
-            !!offer.pickup_at_ms && note(h('strong', `Booked for ${when(offer.pickup_at_ms)}`)),
+            !!offer.pickup_at_ms &&
+                note(h('strong', t('Booked for {time}', { time: when(offer.pickup_at_ms) }))),
             h(
                 'ol',
                 { class: 'stops' },
                 h(
                     'li',
                     { class: 'pickup' },
-                    who(nameOf(pickup), dotted(`${minutes(offer.eta_sec)} away`, distance(offer.distance_m))),
+                    who(
+                        nameOf(pickup),
+                        dotted(
+                            t('{duration} away', { duration: minutes(offer.eta_sec) }),
+                            distance(offer.distance_m),
+                        ),
+                    ),
                 ),
                 h('li', { class: 'destination' }, who(nameOf(destination), ride)),
             ),
-            actions(button('Decline', decline, '', waits), button('Accept', accept, 'main go', waits)),
+            actions(button(t('Decline'), decline, '', waits), button(t('Accept'), accept, 'main go', waits)),
         ],
     };
 }
@@ -169,7 +203,9 @@ function offerScreen(offer) {
 function alerts() {
     if (here.isDenied)
         return warning(
-            'This page may not use your position, so you get no offers. Allow it in the settings of your browser.',
+            t(
+                'This page may not use your position, so you get no offers. Allow it in the settings of your browser.',
+            ),
         );
     if (!isOnDuty()) return null;
     if (duty.gap_ms) {
@@ -179,17 +215,26 @@ function alerts() {
         };
         const text = h(
             'p',
-            h('strong', `No position was sent for ${duration(Math.round(duty.gap_ms / 1_000))}. `),
-            'Without it you get no offers, and riders cannot see you. Keep this page on the screen.',
+            h(
+                'strong',
+                t('No position was sent for {duration}.', {
+                    duration: duration(Math.round(duty.gap_ms / 1_000)),
+                }),
+                ' ',
+            ),
+            t(
+                'Without it you get no offers, and riders cannot see you. Keep this page on the screen, or see “Work with a locked screen” in the menu.',
+            ),
         );
-        return h('div', { class: 'note bad lead', role: 'alert' }, text, button('OK', seen, 'chip'));
+        return h('div', { class: 'note bad lead', role: 'alert' }, text, button(t('OK'), seen, 'chip'));
     }
-    if (!here.now) return warning('Waiting for your position. Until then, you get no offers.');
+    if (!here.now) return warning(t('Waiting for your position. Until then, you get no offers.'));
     if (shift.jobs.length) return null;
-    if (!canRing()) return note('Touch the screen once, so that offers can ring.');
+    if (!canRing()) return note(t('Touch the screen once, so that offers can ring.'));
     return (
         !duty.isAwake &&
-        note('This browser does not keep the screen on. Turn off the automatic lock of your phone.')
+        tracker.age_ms === null &&
+        note(t('This browser does not keep the screen on. Turn off the automatic lock of your phone.'))
     );
 }
 
@@ -197,7 +242,8 @@ function alerts() {
 function screen() {
     const job = currentJob();
     const advice = currentAdvice();
-    const isOffered = offer && (Date.now() < offer.until_ms || isPending('accept'));
+    followHail();
+    const isOffered = offer && !isOwnOffer() && (Date.now() < offer.until_ms || isPending('accept'));
     const shown = offer && isOffered ? offerScreen(offer) : job ? jobScreen(job) : idleScreen(advice);
     const cars = here.last ? [{ id: 'own', ...here.last }] : [];
     return {
@@ -231,7 +277,9 @@ function openMenu() {
     // A driver who signed out on duty would get offers for some seconds, and leave their riders.
     openPanel(shift.driver?.name ?? me.name, () => [
         rows(
-            row({ icon: 'receipt', title: 'Statement', onclick: openStatement }),
+            comingJobsRow(),
+            row({ icon: 'receipt', title: t('Statement'), onclick: openStatement }),
+            row({ icon: 'pin', title: t('Work with a locked screen'), onclick: openTrackerSetup }),
             ...accountRows(!isOnDuty()),
         ),
     ]);
@@ -250,12 +298,13 @@ function answered({ name }) {
     if (name === 'contacts') readContacts();
 }
 
-await startAccount('drivers', { title: 'Hansom Driver' });
+await startAccount('drivers', { title: t('Hansom Driver') });
 await startShift();
 await startCommands({
     prepare,
-    applied(command, response) {
+    async applied(command, response) {
         answered(command);
+        await continueHail(command, response);
         return applied(command, response);
     },
     refused(command, refusal) {
@@ -265,4 +314,11 @@ await startCommands({
     },
 });
 startDuty();
-mount({ screen, bar: () => [roundButton('menu', 'Menu', openMenu), emergencyButton(caller)] });
+mount({
+    screen,
+    bar: () => [
+        roundButton('menu', t('Menu'), openMenu),
+        office(shift.driver?.city_id),
+        emergencyButton(caller),
+    ],
+});

@@ -1,5 +1,6 @@
 // What runs while a driver is on duty: the socket, a position each second, the screen's wake lock, and the
-// ring of an offer. Browsers send no positions from the background, so the driver is told of each gap.
+// ring of an offer. Browsers send no positions from the background, so the driver is told of each gap
+// that no tracker app has filled.
 
 import { token } from '../api.js';
 import { me } from '../phone/account.js';
@@ -23,11 +24,14 @@ import {
     stream,
     takeMessage,
 } from './shift.js';
+import { checkTracker, tracker } from './tracker.js';
 import { record, upload } from './trail.js';
 
 const TICK_MS = 1_000;
 /** A driver whose last position is older gets no offers, in milliseconds. */
 const GAP_MS = 10_000;
+/** The same for the position of a tracker app. */
+const TRACKER_GAP_MS = 30_000;
 /** A socket without a message for so long is dead. Nodes send a cursor every five seconds. */
 const SILENCE_MS = 15_000;
 /** Every so many ticks: a position of the trail, a reading without a socket, an upload, an exchange. */
@@ -44,6 +48,7 @@ let cursor = '';
 let heardAt = 0;
 let failures = 0;
 let ticksWithoutSocket = 0;
+let isCheckingGap = false;
 /** @type {Promise<WakeLockSentinel | null> | null} */
 let wakeLock = null;
 /** @type {AudioContext | undefined} */
@@ -54,7 +59,13 @@ export function startDuty() {
     setInterval(() => tick((ticks += 1)), TICK_MS);
     // Browsers allow sound only after a touch.
     addEventListener('click', () => (audio ??= new AudioContext()).resume());
-    document.addEventListener('visibilitychange', () => document.hidden || readShift());
+    document.addEventListener('visibilitychange', () => {
+        // Offers are pushed only to a driver without a socket. A hidden page may get no further tick.
+        if (document.hidden) return hangUp();
+        void checkGap();
+        readShift();
+    });
+    void checkGap();
     network.addEventListener('move', () => {
         cursor = '';
         hangUp();
@@ -65,7 +76,8 @@ export function startDuty() {
 export const canRing = () => audio?.state === 'running';
 
 /** A start or a stop counts no earlier than the last position that the cluster has, so none may overtake it. */
-const maySendPositions = () => !pendingSteps().some((step) => ['start', 'pause'].includes(actionOf(step)));
+const maySendPositions = () =>
+    !isCheckingGap && !pendingSteps().some((step) => ['start', 'pause'].includes(actionOf(step)));
 
 /** @param {number} ticks */
 function tick(ticks) {
@@ -75,6 +87,7 @@ function tick(ticks) {
         localStorage.removeItem(LAST_SENT);
         return hangUp();
     }
+    if (document.hidden) return;
     if (!socket) connect();
     else if (Date.now() - heardAt > SILENCE_MS) hangUp();
     const isConnected = socket?.readyState === WebSocket.OPEN;
@@ -105,6 +118,18 @@ const uploadTrails = background(async () => {
     await settle();
     for (const { trip } of shift.jobs) if (hasBegun(trip) && maySendPositions()) await upload(trip.trip_id);
 });
+
+/** Asks whether a tracker app has sent positions while the page was away. Its own next one would hide that. */
+async function checkGap() {
+    const sent_ms = Number(localStorage.getItem(LAST_SENT) ?? Date.now());
+    if (Date.now() - sent_ms <= GAP_MS) return;
+    isCheckingGap = true;
+    await checkTracker(sent_ms);
+    isCheckingGap = false;
+    const { age_ms } = tracker;
+    if (age_ms !== null)
+        localStorage.setItem(LAST_SENT, String(Date.now() - (age_ms > TRACKER_GAP_MS ? age_ms : 0)));
+}
 
 function noteSent() {
     const gap_ms = Date.now() - Number(localStorage.getItem(LAST_SENT) ?? Date.now());

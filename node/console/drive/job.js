@@ -1,11 +1,12 @@
 // The screens of a trip. Each has one large button, for the next step.
 
 import { h } from '../dom.js';
-import { distance, minorOf, money, sentence, some, typed, words } from '../format.js';
+import { distance, minorOf, money, sentence, typed, words } from '../format.js';
 import { isPending, pendingSteps, send, stalledSteps } from '../phone/commands.js';
 import {
     actions,
     avatar,
+    boxCount,
     button,
     callButton,
     dotted,
@@ -27,6 +28,7 @@ import {
 } from '../phone/parts.js';
 import { here, point } from '../phone/position.js';
 import { ask, closePanel, openPanel, say } from '../phone/shell.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 import { ACCURACY_MAX_M, amountDue, isPredictable, stepsOf } from './offline.js';
 import {
@@ -43,6 +45,7 @@ import {
     shownTrip,
     stopsAhead,
 } from './shift.js';
+import { navigateButton } from './tracker.js';
 import { trailOf } from './trail.js';
 
 /** @import { Child } from '../dom.js' */
@@ -70,9 +73,11 @@ const countdown = (ms) =>
     `${Math.floor(ms / 60_000)}:${String(Math.floor(ms / 1_000) % 60).padStart(2, '0')}`;
 
 /** @param {Trip} trip */
-async function start(trip) {
-    const fields = () => [field(`Ask ${firstName(trip.rider.name)} for their four digits`, 'otp', CODE)];
-    const answer = trip.otp_required ? await ask('The code', fields, 'Start') : {};
+export async function start(trip) {
+    const fields = () => [
+        field(t('Ask {name} for their four digits', { name: firstName(trip.rider.name) }), 'otp', CODE),
+    ];
+    const answer = trip.otp_required ? await ask(t('The code'), fields, t('Start')) : {};
     if (answer) await step(trip, 'start', { ...answer, location: exactPlace() });
 }
 
@@ -83,24 +88,35 @@ async function end({ trip, extras = [] }) {
     const amount = { inputmode: 'decimal', pattern: '[0-9]+([.,][0-9]+)?' };
     const fields = () => [
         h('p', nameOf(delivery?.returned ? trip.pickup : trip.destination)),
-        !!taximeter && field(`Taximeter (${currency})`, 'meter', { ...amount, required: true }),
-        proof === 'CODE' && field("The recipient's code", 'otp', CODE),
+        !!taximeter &&
+            field(t('Taximeter ({currency})', { currency }), 'meter', { ...amount, required: true }),
+        proof === 'CODE' && field(t("The recipient's code"), 'otp', CODE),
         proof === 'REFERENCE' &&
-            field('Who took it, or where it is', 'reference', { required: true, maxlength: 200 }),
+            field(t('Who took it, or where it is'), 'reference', { required: true, maxlength: 200 }),
         ...extras.map(({ name, max_minor }, n) =>
-            field(`${sentence(words(name))}, up to ${money(max_minor, currency)}`, `extra${n}`, {
-                ...amount,
-                placeholder: typed(0, currency),
-            }),
+            field(
+                t('{name}, up to {amount}', {
+                    name: t(sentence(words(name))),
+                    amount: money(max_minor, currency),
+                }),
+                `extra${n}`,
+                { ...amount, placeholder: typed(0, currency) },
+            ),
         ),
     ];
-    const answer = await ask(delivery ? 'Hand over the parcel?' : 'End the ride here?', fields, 'Confirm');
+    const answer = await ask(
+        delivery ? t('Hand over the parcel?') : t('End the ride here?'),
+        fields,
+        t('Confirm'),
+    );
     if (!answer) return;
     const minor = (/** @type {string} */ name) =>
         answer[name] ? minorOf(answer[name], currency) : undefined;
     const charged = extras.map(({ name }, n) => ({ name, amount_minor: minor(`extra${n}`) }));
     if (minor('meter') === null || charged.some(({ amount_minor }) => amount_minor === null))
-        return say(`Write amounts as in ${typed(1_250, currency)}. The ride has not ended.`);
+        return say(
+            t('Write amounts as in {amount}. The ride has not ended.', { amount: typed(1_250, currency) }),
+        );
     await step(trip, 'end', {
         dropoff: exactPlace(),
         otp: answer.otp,
@@ -125,10 +141,13 @@ async function end({ trip, extras = [] }) {
 function giveUp(trip, label, name, effect) {
     const left = (trip.wait_until_ms ?? 0) - Date.now();
     const confirm = async () =>
-        (await ask(`${label}?`, () => [h('p', effect)], 'Confirm', 'bad')) && step(trip, name);
-    return button(left > 0 ? `${label} in ${countdown(left)}` : label, confirm, left > 0 ? '' : 'bad', {
-        disabled: left > 0 || isPending('step'),
-    });
+        (await ask(`${label}?`, () => [h('p', effect)], t('Confirm'), 'bad')) && step(trip, name);
+    return button(
+        left > 0 ? t('{action} in {time}', { action: label, time: countdown(left) }) : label,
+        confirm,
+        left > 0 ? '' : 'bad',
+        { disabled: left > 0 || isPending('step') },
+    );
 }
 
 /** @param {Job} job @returns {Next} */
@@ -138,42 +157,47 @@ function nextOf(job) {
     const name = firstName(trip.rider.name);
     if (status === 'DRIVER_ASSIGNED')
         return {
-            title: delivery ? 'Collect the parcel' : `Pick up ${name}`,
+            title: delivery ? t('Collect the parcel') : t('Pick up {name}', { name }),
             place: pickup,
-            label: 'I have arrived',
+            label: t('I have arrived'),
             act: () => step(trip, 'arrive'),
         };
     if (status === 'DRIVER_ARRIVED') {
         const other = giveUp(
             trip,
-            'No-show',
+            t('No-show'),
             'no-show',
-            `The booking ends, and ${name} pays the cancellation fee.`,
+            t('The booking ends, and {name} pays the cancellation fee.', { name }),
         );
         return {
-            title: `Waiting for ${name}`,
+            title: t('Waiting for {name}', { name }),
             place: pickup,
-            label: delivery ? 'I have the parcel' : 'Start the ride',
+            label: delivery ? t('I have the parcel') : t('Start the ride'),
             act: () => start(trip),
             other,
         };
     }
     if (delivery?.returned)
-        return { title: 'Return the parcel', place: pickup, label: 'Hand it back', act: () => end(job) };
+        return {
+            title: t('Return the parcel'),
+            place: pickup,
+            label: t('Hand it back'),
+            act: () => end(job),
+        };
     if (delivery) {
         const other =
             status === 'PAUSED'
                 ? giveUp(
                       trip,
-                      'Take it back',
+                      t('Take it back'),
                       'undeliverable',
-                      'You bring the parcel back to its sender, who pays for both ways.',
+                      t('You bring the parcel back to its sender, who pays for both ways.'),
                   )
-                : button('Nobody is here', () => step(trip, 'pause'), '', { disabled: isPending('step') });
+                : button(t('Nobody is here'), () => step(trip, 'pause'), '', { disabled: isPending('step') });
         return {
-            title: `Deliver to ${firstName(delivery.recipient.name)}`,
+            title: t('Deliver to {name}', { name: firstName(delivery.recipient.name) }),
             place: destination,
-            label: 'Hand it over',
+            label: t('Hand it over'),
             act: () => end(job),
             other,
         };
@@ -182,17 +206,22 @@ function nextOf(job) {
     const stop = stops[ahead];
     if (status === 'PAUSED')
         return {
-            title: `Waiting for ${name}`,
+            title: t('Waiting for {name}', { name }),
             place: stop ?? destination,
-            label: 'Drive on',
+            label: t('Drive on'),
             act: () => step(trip, 'resume'),
         };
     if (!stop)
-        return { title: `Drop off ${name}`, place: destination, label: 'End the ride', act: () => end(job) };
+        return {
+            title: t('Drop off {name}', { name }),
+            place: destination,
+            label: t('End the ride'),
+            act: () => end(job),
+        };
     return {
-        title: `Stop ${ahead + 1} of ${stops.length}`,
+        title: t('Stop {number} of {count}', { number: ahead + 1, count: stops.length }),
         place: stop,
-        label: 'I am at the stop',
+        label: t('I am at the stop'),
         act: () => step(trip, 'pause', { stop: ahead + 1, stops_version }),
     };
 }
@@ -201,26 +230,26 @@ function nextOf(job) {
 function openMore(job) {
     const { trip } = job;
     const effect = () => [
-        h('p', 'Another car is sent, and you get a strike.'),
-        field('Reason', 'reason', { maxlength: 100 }),
+        h('p', t('Another car is sent, and you get a strike.')),
+        field(t('Reason'), 'reason', { maxlength: 100 }),
     ];
     const cancel = () =>
-        ask('Cancel this ride?', effect, 'Yes, cancel', 'bad').then(
+        ask(t('Cancel this ride?'), effect, t('Yes, cancel'), 'bad').then(
             (body) => body && step(trip, 'cancel', body),
         );
     const mayWait = trip.status === 'IN_PROGRESS' && !trip.share && !trip.delivery;
-    openPanel('This ride', () => [
+    openPanel(t('This ride'), () => [
         rows(
             mayWait &&
                 row({
                     icon: 'clock',
-                    title: 'Wait here',
-                    detail: 'The rider pays for the time',
+                    title: t('Wait here'),
+                    detail: t('The rider pays for the time'),
                     onclick: () => step(trip, 'pause').then(closePanel),
                 }),
             hasBegun(trip)
-                ? row({ icon: 'pin', title: 'End here', onclick: () => end(job) })
-                : row({ icon: 'close', title: 'Cancel the ride', onclick: cancel }),
+                ? row({ icon: 'pin', title: t('End here'), onclick: () => end(job) })
+                : row({ icon: 'close', title: t('Cancel the ride'), onclick: cancel }),
         ),
     ]);
 }
@@ -228,10 +257,13 @@ function openMore(job) {
 /** @param {ItineraryStop} stop */
 function stopTitle({ action, trip_id }) {
     const trip = jobOf(trip_id)?.trip;
-    const whom = trip?.delivery ? 'a parcel' : firstName(trip?.rider.name ?? '');
-    return { PICKUP: `Pick up ${whom}`, STOP: 'Stop', DROPOFF: `Drop off ${whom}`, RETURN: `Return ${whom}` }[
-        action
-    ];
+    const whom = trip?.delivery ? t('a parcel') : firstName(trip?.rider.name ?? '');
+    return {
+        PICKUP: t('Pick up {name}', { name: whom }),
+        STOP: t('Stop'),
+        DROPOFF: t('Drop off {name}', { name: whom }),
+        RETURN: t('Return {name}', { name: whom }),
+    }[action];
 }
 
 /** The remaining stops. The order is advice, so a tap on the stop of another trip turns to that one. @param {Trip} trip */
@@ -253,7 +285,7 @@ function itinerary({ trip_id: current }) {
             onclick: stop.trip_id === current ? undefined : turn,
         });
     };
-    return h('div', { class: 'plan' }, h('h2', 'Your stops'), rows(...stops.map(line)));
+    return h('div', { class: 'plan' }, h('h2', t('Your stops')), rows(...stops.map(line)));
 }
 
 /** @param {Job} job @param {Next} next @returns {Child[]} */
@@ -263,58 +295,63 @@ function underWay(job, { title, place, label, act, other }) {
     const eta_sec = secondsTo(nextStop());
     const person = delivery && hasBegun(trip) && !delivery.returned ? delivery.recipient : trip.rider;
     const price = trip.taximeter
-        ? 'Taximeter'
+        ? t('Taximeter')
         : fixed_minor
-          ? `${money(fixed_minor, currency)} fixed`
-          : money(trip.estimated_fare_minor, currency);
-    const load = delivery ? some(delivery.boxes, 'box', 'boxes') : trip.share && 'Shared';
+          ? t('{amount} fixed', { amount: money(fixed_minor, currency) })
+          : trip.destination.unknown
+            ? t('By the tariff')
+            : money(trip.estimated_fare_minor, currency);
+    const load = delivery ? boxCount(delivery.boxes) : trip.share && t('Shared');
     const facts = dotted(
         METHODS[trip.payment_method ?? ''],
         price,
-        !!tip_minor && `${money(tip_minor, currency)} tip`,
+        !!tip_minor && t('{amount} tip', { amount: money(tip_minor, currency) }),
         load,
-        trip.rider.quiet_ride && 'Quiet ride',
+        trip.rider.quiet_ride && t('Quiet ride'),
     );
     const isDriving = trip.status === 'DRIVER_ASSIGNED' || trip.status === 'IN_PROGRESS';
     const remark = trip.note || delivery?.note;
     return [
         lead(
             title,
-            trip.status === 'PAUSED' && !delivery ? `Next: ${nameOf(place)}` : nameOf(place),
+            trip.status === 'PAUSED' && !delivery
+                ? t('Next: {place}', { place: nameOf(place) })
+                : nameOf(place),
             isDriving && typeof eta_sec === 'number' && minutes(eta_sec),
         ),
-        !!pickup_at_ms && !hasBegun(trip) && note(h('strong', `Booked for ${when(pickup_at_ms)}`)),
+        !!pickup_at_ms &&
+            !hasBegun(trip) &&
+            note(h('strong', t('Booked for {time}', { time: when(pickup_at_ms) }))),
         h(
             'div',
             { class: 'person' },
             avatar(person.name),
             who(person.name, facts),
             callButton(person.name, person.phone),
-            roundButton('more', 'More', () => openMore(job)),
+            roundButton('more', t('More'), () => openMore(job)),
         ),
         remark && note(`“${remark}”`),
+        isDriving && !place.unknown && navigateButton(place),
         itinerary(trip),
         h(
             'div',
             { key: 'foot', class: 'stack foot' },
             other,
-            button(isSending() ? 'Sending…' : label, act, 'main go', { disabled: isSending() }),
+            button(isSending() ? t('Sending…') : label, act, 'main go', { disabled: isSending() }),
         ),
     ];
 }
 
 /** @param {Trip} trip */
 function fareLines({ fare, trip_summary, currency }) {
-    const part = (/** @type {number | undefined} */ minor, /** @type {string} */ name) =>
-        !!minor && `${money(minor, currency)} ${name}`;
     const included = [
-        part(fare?.waiting_minor, 'waiting'),
-        part(fare?.extras_minor, 'extras'),
-        part(fare?.tip_minor, 'tip'),
+        fare?.waiting_minor && t('{amount} waiting', { amount: money(fare.waiting_minor, currency) }),
+        fare?.extras_minor && t('{amount} extras', { amount: money(fare.extras_minor, currency) }),
+        fare?.tip_minor && t('{amount} tip', { amount: money(fare.tip_minor, currency) }),
     ].filter(Boolean);
     return dotted(
         trip_summary && distance(Math.round(trip_summary.distance_km * 1_000)),
-        included.length > 0 && `with ${included.join(', ')}`,
+        included.length > 0 && t('with {amounts}', { amounts: included.join(', ') }),
     );
 }
 
@@ -328,36 +365,53 @@ const isCashReported = (trip) => stepsOf(trip, pendingSteps()).some(({ name }) =
 /** @param {Trip} trip @param {Child} amount @returns {Child[]} */
 function cash(trip, amount = total(money(trip.fare?.total_minor ?? 0, trip.currency), fareLines(trip))) {
     const name = firstName(trip.rider.name);
-    const report = (/** @type {boolean} */ paid) =>
-        send('cash', 'POST', url`/v1/trips/${trip.trip_id}/cash`, { paid });
-    const effect = () => [
-        h('p', `${name} must pay by card or at the office before their next ride. You get your share then.`),
+    const report = (/** @type {boolean} */ paid, slip = {}) =>
+        send('cash', 'POST', url`/v1/trips/${trip.trip_id}/cash`, { paid, ...slip });
+    const slipField = () => [
+        field(t('Number on the slip'), 'terminal_slip', { required: true, maxlength: 24 }),
     ];
-    const unpaid = async () => (await ask('Not paid?', effect, 'Confirm', 'bad')) && report(false);
+    const byTerminal = () =>
+        ask(t('Paid by terminal'), slipField, t('Confirm')).then((slip) => slip && report(true, slip));
+    const effect = () => [
+        h(
+            'p',
+            trip.street_rider
+                ? t('The office decides whether you get your share.')
+                : t(
+                      '{name} must pay by card or at the office before their next ride. You get your share then.',
+                      { name },
+                  ),
+        ),
+    ];
+    const unpaid = async () => (await ask(t('Not paid?'), effect, t('Confirm'), 'bad')) && report(false);
     const waits = { disabled: isCashReported(trip) };
     return [
-        lead(`Collect cash from ${name}`),
+        lead(t('Collect cash from {name}', { name })),
         amount,
         actions(
-            button('Not paid', unpaid, 'bad', waits),
-            button('Cash received', () => report(true), 'main go', waits),
+            button(t('Not paid'), unpaid, 'bad', waits),
+            button(t('Paid by terminal'), byTerminal, '', waits),
         ),
+        button(t('Cash received'), () => report(true), 'main go', waits),
     ];
 }
 
 /** The end of a ride that the cluster has not received yet. @param {Job} job @returns {Child[]} */
 function endedOffline(job) {
     const { trip, due_minor = trip.estimated_fare_minor } = job;
-    const amount = total(money(due_minor, trip.currency), 'Calculated by this phone. The receipt may differ');
+    const amount = total(
+        money(due_minor, trip.currency),
+        t('Calculated by this phone. The receipt may differ'),
+    );
     if (trip.payment_method === 'CASH' && !isCashReported(trip)) return cash(trip, amount);
     const putAside = () => {
         [job.isPutAside, shift.chosen] = [true, null];
         return save();
     };
     return [
-        lead('Ride ended', 'It is sent when you have a connection again.'),
+        lead(t('Ride ended'), t('It is sent when you have a connection again.')),
         amount,
-        stopsAhead().length > 0 && button('Next stop', putAside, 'main'),
+        stopsAhead().length > 0 && button(t('Next stop'), putAside, 'main'),
     ];
 }
 
@@ -376,25 +430,30 @@ function ended(job) {
         total(
             money(earned_minor, trip.currency),
             trip.trip_summary?.for_review
-                ? 'Your share, once the office has checked this ride'
-                : 'Your share',
+                ? t('Your share, once the office has checked this ride')
+                : t('Your share'),
         );
-    const done = button('Done', () => dismiss(job), 'main');
+    const done = button(t('Done'), () => dismiss(job), 'main');
     if (trip.status === 'CANCELLED') {
         const why =
             last?.reason === 'NO_SHOW'
-                ? `${name} did not come.`
+                ? t('{name} did not come.', { name })
                 : last?.by === 'RIDER'
-                  ? `${name} has cancelled.`
-                  : last?.by === 'SYSTEM' && 'It was cancelled, or given to a nearer car.';
-        return [lead('Ride cancelled', why), share, done];
+                  ? t('{name} has cancelled.', { name })
+                  : last?.by === 'SYSTEM' && t('It was cancelled, or given to a nearer car.');
+        return [lead(t('Ride cancelled'), why), share, done];
     }
     const paid = dotted(
         money(trip.fare?.total_minor ?? 0, trip.currency),
         METHODS[trip.payment_method ?? ''],
         fareLines(trip),
     );
-    return [lead('Ride complete', paid), share, stars(`How was ${name}?`, job.stars ?? 0, rate), done];
+    return [
+        lead(t('Ride complete'), paid),
+        share,
+        !trip.street_rider && stars(t('How was {name}?', { name }), job.stars ?? 0, rate),
+        done,
+    ];
 }
 
 /** @param {Job} job @returns {Screen} */
@@ -420,7 +479,7 @@ export function jobScreen(job) {
                 next.place === trip.destination ? shift.route?.line : lineUpTo(next.place, shift.route?.line),
             pins: [...own, ...others.map(({ place }) => ({ ...place, kind: /** @type {const} */ ('stop') }))],
         },
-        frame: [here.last, next.place],
+        frame: [here.last, next.place.unknown ? null : next.place],
         sheet: underWay({ ...job, trip }, next),
     };
 }

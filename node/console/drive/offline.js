@@ -66,7 +66,7 @@ function distanceM({ estimated_distance_m, estimated_duration_sec }, trail) {
     }
     const unseen_m = (unseen_ms / 1_000) * (estimated_distance_m / (estimated_duration_sec || 1));
     const unknown_m = Math.max(bridged_m, Math.min(unseen_m, estimated_distance_m - known_m));
-    return unknown_m > known_m ? estimated_distance_m : known_m + bridged_m;
+    return estimated_distance_m && unknown_m > known_m ? estimated_distance_m : known_m + bridged_m;
 }
 
 /**

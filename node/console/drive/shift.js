@@ -2,6 +2,7 @@
 // and the socket brings each change. The phone keeps enough to continue in another region.
 
 import { Refusal, sleep } from '../api.js';
+import { t } from '../texts.js';
 import { Url, url } from '../url.js';
 import { me } from '../phone/account.js';
 import { isPending, requestOptions, stalledSteps } from '../phone/commands.js';
@@ -40,8 +41,9 @@ const EXCHANGE_LATER_MS = 30_000;
 /**
  * `chosen` is a trip that the driver serves out of the planned order, and `route` the way of the current one.
  * `next_stop_m` is how far its next stop was when the times of `stops` were read.
+ * `hail` is a street ride whose offer has not been accepted yet.
  * `dismissed` has ended jobs that have left the screen, while their sealed copies still say that they are under way.
- * @type {{ driver?: Driver, jobs: Job[], dismissed: Job[], stops: ItineraryStop[], chosen?: string | null, route?: Route, next_stop_m?: number }}
+ * @type {{ driver?: Driver, jobs: Job[], dismissed: Job[], stops: ItineraryStop[], chosen?: string | null, route?: Route, next_stop_m?: number, hail?: { booking_id: string, until_ms: number } }}
  */
 export const shift = { jobs: [], dismissed: [], stops: [] };
 /** The open offer, and the times between which it is shown. @type {(Offer & { from_ms: number, until_ms: number }) | null} */
@@ -117,10 +119,14 @@ export function setOffer(next) {
 
 /** Takes the state of a trip, unless a newer one is known. @param {Trip} trip */
 function take(trip) {
+    trip.rider.name ||= t('Passenger');
     const known = jobOf(trip.trip_id);
     const steps = trip.transitions.length - (known?.trip.transitions.length ?? 0);
     const job = known ?? { trip, steps: [] };
     if (!known) shift.jobs.push(job);
+    // The summary of the last ride must not hide the next pickup.
+    if (!known && !isOver(trip))
+        for (const old of shift.jobs) if (isOver(old.trip) && !isCashDue(old.trip)) void dismiss(old);
     if (steps >= 0) job.trip = trip;
     if (steps > 0) backUp();
     return job;
@@ -295,7 +301,7 @@ async function runExchange() {
         await prune((trip) => !finished.has(trip) && (!!jobOf(trip) || isDismissed(trip)));
     } catch (error) {
         if (!(error instanceof DOMException)) throw error;
-        say('The storage of this phone is full, so your ride has no backup.');
+        say(t('The storage of this phone is full, so your ride has no backup.'));
     }
 }
 
@@ -324,7 +330,8 @@ async function restore() {
         /** @type {Trip | null} */
         let trip = await call('GET', url`/v1/trips/${trip_id}`).catch(unlessRetryable);
         if (!trip) {
-            if (!isOver(job.trip)) say('A ride was lost in a failure of our system. Please call the office.');
+            if (!isOver(job.trip))
+                say(t('A ride was lost in a failure of our system. Please call the office.'));
             shift.jobs = shift.jobs.filter((other) => other !== job);
             continue;
         }

@@ -5,25 +5,26 @@ import { money } from '../format.js';
 import { me } from '../phone/account.js';
 import { dotted, METHODS, row, rows, when } from '../phone/parts.js';
 import { openPages } from '../phone/shell.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 
 /** @import { Statement } from '../dev/types' */
 
 /** @type {Record<string, string>} */
 const KINDS = {
-    RIDE: 'Ride',
-    CREDIT: 'Credit',
-    DEBIT: 'Deduction',
-    PAYOUT: 'Paid out to you',
-    DEPOSIT: 'Paid in by you',
-    RELEASE: 'Earnings released',
-    WITHHOLD: 'Earnings withheld',
+    RIDE: t('Ride'),
+    CREDIT: t('Credit'),
+    DEBIT: t('Deduction'),
+    PAYOUT: t('Paid out to you'),
+    DEPOSIT: t('Paid in by you'),
+    RELEASE: t('Earnings released'),
+    WITHHOLD: t('Earnings withheld'),
 };
 
 /** @param {Statement['balances'][number]} balance */
 function balanceView({ balance_minor, held_minor, currency }) {
-    const held = !!held_minor && `${money(held_minor, currency)} is held`;
-    const detail = dotted(balance_minor < 0 ? 'You owe the firm' : 'The firm owes you', held);
+    const held = !!held_minor && t('{amount} is held', { amount: money(held_minor, currency) });
+    const detail = dotted(balance_minor < 0 ? t('You owe the firm') : t('The firm owes you'), held);
     return h(
         'p',
         { class: 'total' },
@@ -46,7 +47,7 @@ function entryRow(
         ),
         detail: dotted(
             when(at_ms, zone),
-            !!driver_minor && `earned ${money(driver_minor, currency)}`,
+            !!driver_minor && t('earned {amount}', { amount: money(driver_minor, currency) }),
             reason,
         ),
         end: h('span', h('strong', change), h('span', { class: 'muted' }, money(balance_minor, currency))),
@@ -54,18 +55,18 @@ function entryRow(
 }
 
 export function openStatement() {
-    openPages('Statement', url`${me.path}/statement`, (/** @type {Statement[]} */ pages) => {
+    openPages(t('Statement'), url`${me.path}/statement`, (/** @type {Statement[]} */ pages) => {
         const entries = pages.flatMap(({ entries, time_zone }) =>
             entries.map((entry) => entryRow(entry, time_zone)),
         );
-        if (!entries.length) return [h('p', 'Your rides and payouts will be listed here.')];
+        if (!entries.length) return [h('p', t('Your rides and payouts will be listed here.'))];
         return [
             ...(pages[0]?.balances ?? []).map(balanceView),
             rows(...entries),
             h(
                 'p',
                 { class: 'muted' },
-                "You keep the cash of a ride, so your balance falls by the firm's share of it.",
+                t("You keep the cash of a ride, so your balance falls by the firm's share of it."),
             ),
         ];
     });

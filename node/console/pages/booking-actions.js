@@ -5,6 +5,7 @@
 /** What {@link change} asks. @typedef {Parameters<typeof change>[0]} Question */
 
 import { claims, get, Refusal, request } from '../api.js';
+import { restOfSeries } from '../desk/diary.js';
 import { h } from '../dom.js';
 import { distance, minorOf, money, sentence, short, typed, words } from '../format.js';
 import { loadNames, nameOf } from '../names.js';
@@ -66,15 +67,7 @@ export function changes({ booking, trip, payment }, name) {
     /** @type {(label: string, key: string, question: Change['question'], look?: string) => Change} */
     const button = (label, key, question, look = '') => ({ label, key, question, look });
     const cancel = (/** @type {string} */ effect) =>
-        button('Cancel booking', 'C', () => ({
-            title: `Cancel the booking of ${name}?`,
-            text: `${effect}. There is no fee.`,
-            button: 'Cancel the booking',
-            danger: true,
-            fields: [REASON],
-            run: ({ reason }, key) =>
-                request('POST', url`${path}/cancel`, { body: { reason: reason || null }, key }),
-        }));
+        button('Cancel booking', 'C', () => cancelOf(booking, name, effect));
     const search = button('Search again', 'S', () => ({
         title: `Search again for ${name}?`,
         text: 'The search begins anew, and also asks the drivers who have declined.',
@@ -82,7 +75,7 @@ export function changes({ booking, trip, payment }, name) {
         run: (_, key) => request('POST', url`${path}/search-again`, { body: {}, key }),
     }));
     const always = [
-        button('Edit', 'E', () => editOf(booking)),
+        button('Edit details', 'E', () => editOf(booking)),
         button('Tracking link', 'L', () => linkOf(booking)),
     ];
     if (booking.status === 'PENDING') {
@@ -91,7 +84,8 @@ export function changes({ booking, trip, payment }, name) {
     }
     if (booking.status === 'REQUEST_EXPIRED')
         return booking.replaced_by ? [] : [{ ...search, look: 'primary' }];
-    if (booking.status === 'SCHEDULED') return [...always, cancel('No driver will be searched for')];
+    if (booking.status === 'SCHEDULED')
+        return [...always, button('Cancel booking', 'C', () => cancelLater(booking, name))];
     if (trip && ['IN_PROGRESS', 'PAUSED'].includes(trip.status)) {
         const isReturnable = trip.status === 'PAUSED' && trip.delivery && !trip.delivery.returned;
         return [
@@ -122,6 +116,59 @@ export function changes({ booking, trip, payment }, name) {
         return [button('Refund', 'U', () => refundOf(payment, name, trip))];
     }
     return [];
+}
+
+/** @param {{ booking_id: string }} booking @param {string | undefined} reason @param {string} key */
+const sendCancel = ({ booking_id }, reason, key) =>
+    request('POST', url`/v1/bookings/${booking_id}/cancel`, { body: { reason: reason || null }, key });
+
+/** @param {Booking} booking @param {string} name of the rider @param {string} effect @returns {Question} */
+function cancelOf(booking, name, effect) {
+    return {
+        title: `Cancel the booking of ${name}?`,
+        text: `${effect}. There is no fee.`,
+        button: 'Cancel the booking',
+        danger: true,
+        fields: [REASON],
+        run: ({ reason }, key) => sendCancel(booking, reason, key),
+    };
+}
+
+/**
+ * Returns the question before a ride for later is cancelled, alone or with the rest of its series.
+ * @param {Booking} booking
+ * @param {string} name of the rider
+ * @returns {Promise<Question>}
+ */
+async function cancelLater(booking, name) {
+    const one = cancelOf(booking, name, 'No driver will be searched for');
+    const rest = await restOfSeries(booking).catch(() => null);
+    if (!rest) return { ...one, text: `${one.text} Their later rides could not be read, and stay booked.` };
+    if (!rest.length) return one;
+    /** @type {[string, string][]} */
+    const options = [
+        ['one', 'This one'],
+        ['all', `This one and all later ones: ${rest.length + 1} rides`],
+    ];
+    const which = {
+        name: 'which',
+        label: 'Rides with these places and this time',
+        rows: 2,
+        value: 'one',
+        options,
+    };
+    return {
+        ...one,
+        fields: [which, { ...REASON, hint: 'It is kept if you cancel only this one.' }],
+        run: async (values, key) => {
+            if (values.which === 'one') return one.run(values, key);
+            // These two reasons make one SMS of it. This ride comes last, so that a second try can begin with it.
+            for (const job of await restOfSeries(booking))
+                await sendCancel(job, 'REST_OF_SERIES', `${key}-${job.booking_id}`);
+            await sendCancel(booking, 'SERIES_ENDED', key);
+            return 'The rides are cancelled.';
+        },
+    };
 }
 
 /**
@@ -334,7 +381,7 @@ function editOf({ booking_id, passenger, note, reference, agreed_minor, currency
     ];
     return {
         title: 'Edit the booking',
-        text: 'For another time, place or class, rebook it at the desk.',
+        text: 'For another time, place or class, choose Edit ride at the desk.',
         button: 'Save',
         fields: fields.map((field) => ({ ...field, optional: true })),
         run: async (values, key) => {

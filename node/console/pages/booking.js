@@ -257,7 +257,12 @@ function page(known, map, again) {
                     facts([
                         ['From', booking.pickup.address || 'pickup'],
                         ['Via', booking.stops?.map(({ address }) => address || 'a stop').join(', ')],
-                        ['To', booking.destination.address || 'destination'],
+                        [
+                            'To',
+                            booking.destination.unknown
+                                ? 'No destination'
+                                : booking.destination.address || 'destination',
+                        ],
                         ['Pickup at', booking.pickup_at_ms ? time(booking.pickup_at_ms, zone) : null],
                         ['Recipient', booking.delivery?.recipient.name],
                         ["Recipient's phone", call(booking.delivery?.recipient.phone)],

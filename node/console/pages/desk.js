@@ -4,6 +4,8 @@
 /** @import { Place } from '../desk/draft.js' */
 
 import { get, Refusal } from '../api.js';
+import { keptInside } from '../desk/border.js';
+import { readLater } from '../desk/diary.js';
 import { copyOf } from '../desk/draft.js';
 import { BookingForm } from '../desk/form.js';
 import { isLate, Jobs, learnLabels } from '../desk/jobs.js';
@@ -11,14 +13,19 @@ import { canSound, LateJobs } from '../desk/late.js';
 import { JobList } from '../desk/list.js';
 import { DeskMap } from '../desk/map.js';
 import { JobPanel } from '../desk/panel.js';
+import { dateOf } from '../desk/when.js';
 import { h, icon, show } from '../dom.js';
 import { duration } from '../format.js';
 import { Live } from '../live.js';
-import { loadNames, nameOf } from '../names.js';
+import { borderOf, loadNames, nameOf, zoneOf } from '../names.js';
 import { url } from '../url.js';
+import { DAY_MS } from '../zones.js';
 
 /** Without an event for this time, the jobs count as old, in milliseconds. They come every two seconds. */
 const SILENCE_MS = 6_000;
+/** The most rows in the list. The stream has no more jobs than that. */
+const ROWS_MAX = 500;
+const UNDER_WAY = ['SEARCHING', 'ASSIGNED', 'ARRIVED', 'IN_PROGRESS'];
 const CITY = 'hansom.city';
 
 /** The input of the form while another page is open. @type {ReturnType<BookingForm['saved']> | undefined} */
@@ -69,8 +76,15 @@ class Desk {
         placeholder: 'Name, number, place or car',
         'aria-label': 'Find a job',
         'aria-keyshortcuts': 'F',
+        onfocus: () => void this.#readDiary(),
         oninput: () => this.#draw(),
     });
+    #day = h('input', { type: 'date', name: 'day', onchange: () => void this.#readDiary() });
+    /** Counts the reads of the diary, so that an older response does not replace a newer one. */
+    #reads = 0;
+    #isDiaryPartial = false;
+    #isCut = false;
+    #city;
     #lateCount = h('strong', { class: 'late-count' });
     #notes = h('div', { class: 'notes', role: 'status' });
     #late;
@@ -86,6 +100,7 @@ class Desk {
      */
     constructor(main, { cities, city, mayBook }, signal) {
         const jobs = this.#jobs;
+        this.#city = city;
         this.#late = new LateJobs(() => this.#draw(), signal);
         this.#panel = new JobPanel(
             {
@@ -93,14 +108,18 @@ class Desk {
                 mayBook,
                 shown: (details) =>
                     details ? this.#map.showJob(details) : this.#map.showPlaces(this.#places),
-                rebook: (booking, { rider_id: rider, rider_name: caller }) =>
-                    this.form.begin({ draft: copyOf(booking, this.#now()), caller, rider }),
+                fill: ({ rider_id: rider, rider_name: caller }, { booking, trip }, edits) => {
+                    const ahead = edits && trip?.stops?.filter(({ status }) => status === 'AHEAD');
+                    const draft = copyOf(ahead ? { ...booking, stops: ahead } : booking, this.#now());
+                    this.form.begin({ draft, caller, rider, edited: edits ? { booking, trip } : null });
+                },
+                changed: () => void (jobs.later.length && this.#readDiary()),
             },
             signal,
         );
         this.form = new BookingForm({
             now: () => this.#now(),
-            near: () => this.#map.centre(),
+            near: () => keptInside(this.#map.centre(), borderOf(city)),
             placed: (places) => {
                 this.#places = places;
                 if (places.some(Boolean)) this.choose(null);
@@ -110,7 +129,12 @@ class Desk {
                 if (take) this.choose(null);
                 this.#map.pin(take);
             },
-            booked: ({ booking_id }) => this.choose(booking_id),
+            booked: ({ booking_id, pickup_at_ms }) => {
+                this.choose(booking_id);
+                if ((pickup_at_ms ?? 0) > jobs.now + DAY_MS) void this.#readDiary();
+            },
+            underWay: (rider) =>
+                jobs.all.filter((job) => job.rider_id === rider && UNDER_WAY.includes(job.status)).length,
         });
         this.form.element.hidden = !mayBook;
         const side = h('div', { class: 'beside' }, this.#panel.element);
@@ -148,6 +172,27 @@ class Desk {
         this.#panel.show(job);
     }
 
+    /** Reads the rides for later of all days again. */
+    async #readDiary() {
+        const read = (this.#reads += 1);
+        const known = { jobs: this.#jobs.later, partial: true };
+        const { jobs, partial } = await readLater(this.#city).catch(() => known);
+        if (read !== this.#reads) return;
+        this.#jobs.later = jobs;
+        this.#isDiaryPartial = partial;
+        this.#draw();
+        if (this.#jobs.find(this.#chosen)?.booking_id !== this.#panel.id) this.choose(this.#chosen);
+    }
+
+    /** Shows the next or the previous day under Later. Before tomorrow come the next 24 hours. @param {number} step */
+    #turnDay(step) {
+        const today = dateOf(this.#now(), zoneOf(this.#city));
+        const day = dateOf(Date.parse(this.#day.value || today) + step * DAY_MS, 'UTC');
+        if (!this.#day.value) void this.#readDiary();
+        this.#day.value = day > today ? day : '';
+        this.#draw();
+    }
+
     /** Returns the time by the node's clock. */
     #now() {
         return this.#jobs.now ? this.#jobs.now + performance.now() - this.#heard : Date.now();
@@ -169,6 +214,7 @@ class Desk {
                 h('h2', { id: 'jobs-title' }, 'Jobs'),
                 this.#lateCount,
                 cities.length > 1 && h('select', { 'aria-label': 'City', onchange }, ...cities.map(option)),
+                h('label', { class: 'day' }, 'Later', this.#day),
                 h('div', { class: 'find' }, icon('search'), this.#filter),
             ),
             this.#notes,
@@ -179,6 +225,7 @@ class Desk {
                 key('Alt+N', 'new booking'),
                 key('Alt+J', 'jobs'),
                 key('↑↓', 'choose'),
+                key('←→', 'day'),
                 key('F', 'find'),
                 key('Enter', 'history'),
                 key('Esc', 'close'),
@@ -188,7 +235,15 @@ class Desk {
 
     #draw() {
         const { all, now } = this.#jobs;
-        this.#list.draw(this.#jobs, this.#filter.value.trim(), (id) => this.#late.reason(id));
+        const view = {
+            now,
+            filter: this.#filter.value.trim(),
+            day: this.#day.value,
+            zone: zoneOf(this.#city),
+        };
+        const listed = this.#jobs.listed(view);
+        this.#isCut = listed.length > ROWS_MAX;
+        this.#list.draw(listed.slice(0, ROWS_MAX), view, (id) => this.#late.reason(id));
         const late = all.filter((job) => isLate(job, now)).length;
         show(this.#lateCount, late > 0 && `${late} late`);
         this.#drawNotes();
@@ -200,7 +255,11 @@ class Desk {
         const notes = [
             silent_ms > SILENCE_MS && `The jobs are ${duration(Math.floor(silent_ms / 1_000))} old. ${why}`,
             this.#jobs.partial && 'A part of the cluster does not respond. Some jobs may be old or missing.',
-            this.#jobs.more && 'There are more jobs than the desk shows. These are the most urgent.',
+            this.#isDiaryPartial &&
+                (this.#day.value || this.#filter.value) &&
+                'Some rides for later could not be read.',
+            (this.#jobs.more || this.#isCut) &&
+                'There are more jobs than the desk shows. These are the most urgent.',
             !canSound() && 'Press any key, so that the browser lets late jobs sound.',
         ];
         this.#list.element.classList.toggle('old', silent_ms > SILENCE_MS);
@@ -223,6 +282,8 @@ class Desk {
         else if (target === this.#filter && ['ArrowDown', 'Enter'].includes(key)) this.#list.focus();
         else if (key === 'Escape') this.#close();
         else if (isInList && key === 'Enter' && this.#chosen) location.hash = `#/bookings/${this.#chosen}`;
+        else if (isInList && isAtJob && key === 'ArrowRight') this.#turnDay(1);
+        else if (isInList && isAtJob && key === 'ArrowLeft') this.#turnDay(-1);
         else if (isAtJob && key.toUpperCase() === 'F') this.#filter.select();
         else if (isAtJob && /^[a-z]$/i.test(key)) void this.#panel.press(key.toUpperCase());
         else return;
@@ -233,6 +294,7 @@ class Desk {
     #close() {
         if (this.#panel.element.contains(document.activeElement)) this.#list.element.focus();
         this.#filter.value = '';
+        this.#day.value = '';
         this.#map.pin(null);
         this.#draw();
         this.choose(null);

@@ -44,9 +44,15 @@ function decide(hold, kind, again) {
     const { driver_id, trip_id } = hold;
     const { button, title, text } = question(hold, kind === 'RELEASE');
     const onclick = async () => {
+        const receipt = hold.terminal && (await get(url`/v1/trips/${trip_id}/receipt`).catch(() => ({})));
+        const slip = receipt?.terminal_slip
+            ? `Slip ${receipt.terminal_slip}`
+            : 'The slip, whose number could not be read,';
         const done = await change({
             title,
-            text,
+            text: receipt
+                ? `${slip} must show ${money(hold.total_minor ?? 0, hold.currency)}. ${text}`
+                : text,
             button,
             danger: kind === 'WITHHOLD',
             fields: [REASON],

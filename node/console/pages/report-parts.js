@@ -23,6 +23,7 @@ export const METHODS = {
     CARD: 'Card',
     WALLET: 'Wallet',
     ACCOUNT: 'Account',
+    TERMINAL: 'Card terminal',
     EXTERNAL: 'Collected by others',
 };
 

@@ -3,10 +3,12 @@
 import { newKey } from '../api.js';
 import { h } from '../dom.js';
 import { signOut, startSession } from '../session.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 import { send } from './commands.js';
 import { startEmergencies } from './incident.js';
 import { background, call, patiently, startNetwork } from './network.js';
+import { recallCity } from './office.js';
 import { field, row } from './parts.js';
 import { watchPosition } from './position.js';
 import { ask, complain, render, say } from './shell.js';
@@ -33,6 +35,7 @@ export async function startAccount(collection, options) {
     const { person, name } = await startSession(options);
     Object.assign(me, { id: person, name, path: url`/v1/${collection}/${person}` });
     await openStore(person);
+    await recallCity();
     await startNetwork();
     await startEmergencies();
     watchPosition();
@@ -75,7 +78,7 @@ async function subscribe() {
     const options = { userVisibleOnly: true, applicationServerKey: contacts?.web_push_key ?? null };
     const subscription = await worker?.pushManager.subscribe(options).catch(() => null);
     if (subscription) await register(subscription);
-    else say('This browser allows no notifications. Check its settings for this site.');
+    else say(t('This browser allows no notifications. Check its settings for this site.'));
     render();
 }
 
@@ -85,18 +88,27 @@ async function editContacts() {
     // A person has at most five.
     const places = [...Array(Math.min(known.length + 1, 5)).keys()];
     const fields = () => [
-        field('Mail address for receipts', 'mail', { type: 'email', value: mail }),
-        h('p', { class: 'muted' }, 'These people get a text message with your position when you press SOS.'),
+        field(t('Mail address for receipts'), 'mail', { type: 'email', value: mail }),
+        h(
+            'p',
+            { class: 'muted' },
+            t('These people get a text message with your position when you press SOS.'),
+        ),
         ...places.map((place) =>
             h(
                 'div',
                 { class: 'pair' },
-                field(`Name ${place + 1}`, `name${place}`, { value: known[place]?.name }),
-                field(`Phone ${place + 1}`, `phone${place}`, { type: 'tel', value: known[place]?.phone }),
+                field(t('Name {number}', { number: place + 1 }), `name${place}`, {
+                    value: known[place]?.name,
+                }),
+                field(t('Phone {number}', { number: place + 1 }), `phone${place}`, {
+                    type: 'tel',
+                    value: known[place]?.phone,
+                }),
             ),
         ),
     ];
-    const answer = await ask('Mail and contacts', fields, 'Save');
+    const answer = await ask(t('Mail and contacts'), fields, t('Save'));
     if (!answer) return;
     const people = places.map((place) => ({ name: answer[`name${place}`], phone: answer[`phone${place}`] }));
     const body = {
@@ -107,26 +119,30 @@ async function editContacts() {
 }
 
 async function leave() {
-    const fields = () => [h('p', 'To sign in again, you need a new link from the office.')];
-    if (!(await ask('Sign out?', fields, 'Sign out', 'bad'))) return;
+    const fields = () => [h('p', t('To sign in again, you need a new link from the office.'))];
+    if (!(await ask(t('Sign out?'), fields, t('Sign out'), 'bad'))) return;
     // This ends pushes without the cluster, which then removes the device at its next push.
     await (await worker?.pushManager?.getSubscription())?.unsubscribe();
     await forget();
     await signOut();
 }
 
+/** The row that asks for the permission for pushes. `false` if the cluster or the browser has none. */
+export const pushRow = () =>
+    !!(contacts?.web_push_key && worker?.pushManager) &&
+    row(
+        hasPush
+            ? { icon: 'bell', title: t('Notifications are on') }
+            : { icon: 'bell', title: t('Turn on notifications'), onclick: subscribe },
+    );
+
 /** The rows that end the menu of both pages. */
 export const accountRows = (maySignOut = true) => [
     row({
         icon: 'people',
-        title: 'Mail and emergency contacts',
+        title: t('Mail and emergency contacts'),
         onclick: () => editContacts().catch(complain),
     }),
-    !!(contacts?.web_push_key && worker?.pushManager) &&
-        row(
-            hasPush
-                ? { icon: 'bell', title: 'Notifications are on' }
-                : { icon: 'bell', title: 'Turn on notifications', onclick: subscribe },
-        ),
-    maySignOut && row({ icon: 'out', title: 'Sign out', onclick: leave }),
+    pushRow(),
+    maySignOut && row({ icon: 'out', title: t('Sign out'), onclick: leave }),
 ];

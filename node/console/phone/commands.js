@@ -3,6 +3,7 @@
 // A driver's steps are sent in their order, so a whole ride can wait for the network.
 
 import { newKey, Refusal } from '../api.js';
+import { t } from '../texts.js';
 import { Url } from '../url.js';
 import { backoff, call, isRetryable, isSilent } from './network.js';
 import { render, say } from './shell.js';
@@ -19,7 +20,7 @@ import { Table } from './store.js';
 
 /** How long a command is repeated, in milliseconds. The cluster knows its key for a day. */
 const VALID_MS = 12 * 3_600_000;
-const TOO_LATE = 'There was no connection for too long, so your request was not sent again.';
+const TOO_LATE = t('There was no connection for too long, so your request was not sent again.');
 /** The screen shows a waiting step as done only after this time, so that a double tap is not two steps. */
 const DOUBLE_TAP_MS = 1_000;
 
@@ -92,7 +93,7 @@ export async function send(name, method, path, body = {}, valid_ms = VALID_MS) {
         await table.set(command.key, command);
     } catch {
         pending.delete(command);
-        return say('Nothing was sent, because the storage of this phone is full.');
+        return say(t('Nothing was sent, because the storage of this phone is full.'));
     }
     enqueue(command);
 }

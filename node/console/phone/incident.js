@@ -3,6 +3,7 @@
 
 import { newKey, sleep } from '../api.js';
 import { emergencyAuthorization } from '../session.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 import { background, call, originOf } from './network.js';
 import { here } from './position.js';
@@ -121,7 +122,7 @@ export class Incident {
             render();
         }
         emergency.open = null;
-        say('Support has closed the emergency.');
+        say(t('Support has closed the emergency.'));
         await table.clear();
     }
 

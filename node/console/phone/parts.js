@@ -1,9 +1,14 @@
 // The small elements and texts that the pages for riders and drivers share.
 
 import { h, s } from '../dom.js';
+import { locale, t } from '../texts.js';
+import { isSecondPass, offsetIfRepeated } from '../zones.js';
 
 /** @import { Attributes, Child } from '../dom.js' */
-/** @import { LatLng, Place } from '../dev/types' */
+/** @import { City, LatLng, Place, Seller } from '../dev/types' */
+
+/** The city of the signed-in person, once `office.js` has read it. @type {Partial<City>} */
+export const city = {};
 
 /** Outlines of the icons, in a square of 24. */
 const ICONS = {
@@ -59,7 +64,21 @@ export const roundButton = (name, label, onclick) =>
 /** A link that dials a number, if there is one. @param {string} name @param {string | null} [phone] */
 export const callButton = (name, phone) =>
     phone &&
-    h('a', { class: 'btn round', href: `tel:${phone}`, 'aria-label': `Call ${name}` }, icon('phone'));
+    h(
+        'a',
+        { class: 'btn round', href: `tel:${phone}`, 'aria-label': t('Call {name}', { name }) },
+        icon('phone'),
+    );
+
+/** The name of the firm. If it has a number, it is a link that dials it. @param {Seller | null} [seller] */
+export function officeLink(seller) {
+    if (!seller) return null;
+    const { name, phone } = seller;
+    if (!phone) return h('p', { class: 'btn office' }, who(name));
+    // "+44 (0)20" names the zero that only calls without the country's code need.
+    const href = `tel:${phone.replace(/^(\+\d+) *\(0\)/, '$1').replace(/[^+\d]/g, '')}`;
+    return h('a', { class: 'btn office', href }, icon('phone'), who(name, t('Call the office')));
+}
 
 /**
  * A line of a list. With `onclick` it is a button, and with `chosen` one of several to choose from.
@@ -115,19 +134,20 @@ export const field = (label, name, attributes = {}) =>
 export function stars(label, given, rate) {
     const star = (/** @type {number} */ count) =>
         button(icon('star'), () => rate(count), count <= given ? 'star lit' : 'star', {
-            'aria-label': count === 1 ? '1 star' : `${count} stars`,
+            'aria-label': count === 1 ? t('1 star') : t('{count} stars', { count }),
             disabled: given > 0,
         });
     return h(
         'div',
         { class: 'stars', role: 'group', 'aria-label': label },
-        h('p', given ? 'Thank you for your rating' : label),
+        h('p', given ? t('Thank you for your rating') : label),
         ...[1, 2, 3, 4, 5].map(star),
     );
 }
 
-/** @param {{ lat: number, lng: number, address?: string | null }} place */
-export const nameOf = ({ lat, lng, address }) => address || `${lat.toFixed(4)}, ${lng.toFixed(4)}`;
+/** @param {{ lat: number, lng: number, address?: string | null, unknown?: boolean }} place */
+export const nameOf = ({ lat, lng, address, unknown }) =>
+    unknown ? t('No destination') : address || `${lat.toFixed(4)}, ${lng.toFixed(4)}`;
 
 /** @typedef {{ pickup: Place, stops?: (Place & { status?: string })[], destination: Place }} Way */
 
@@ -139,7 +159,9 @@ export const pinsOf = ({ pickup, stops = [], destination }) => [
         kind: /** @type {const} */ ('stop'),
         done: (stop.status ?? 'AHEAD') !== 'AHEAD',
     })),
-    { ...destination, kind: /** @type {const} */ ('destination'), done: false },
+    ...(destination.unknown
+        ? []
+        : [{ ...destination, kind: /** @type {const} */ ('destination'), done: false }]),
 ];
 
 /** Returns a route up to where it comes nearest to a place. @param {LatLng} place @param {LatLng[]} [line] */
@@ -160,19 +182,26 @@ export const stopList = (way) =>
 export const dotted = (...parts) => parts.filter(Boolean).join(' · ');
 
 /** Returns whole minutes, at least one. @param {number} seconds */
-export const minutes = (seconds) => `${Math.max(1, Math.round(seconds / 60))} min`;
+export const minutes = (seconds) => t('{count} min', { count: Math.max(1, Math.round(seconds / 60)) });
 
-/** Returns a time of day, after its date unless that is today. @param {number} ms @param {string | null} [zone] */
+/** @param {number} count */
+export const boxCount = (count) => (count === 1 ? t('1 box') : t('{count} boxes', { count }));
+
+/** Returns a time of day in the city, after its date unless that is today. @param {number} ms @param {string | null} [zone] */
 export function when(ms, zone) {
-    const timeZone = zone ?? undefined;
+    const timeZone = zone ?? city.time_zone ?? undefined;
     const day = (/** @type {number} */ at) =>
-        new Date(at).toLocaleDateString(undefined, {
+        new Date(at).toLocaleDateString(locale, {
             weekday: 'short',
             day: 'numeric',
             month: 'short',
             timeZone,
         });
-    const clock = new Date(ms).toLocaleTimeString(undefined, { timeStyle: 'short', timeZone });
+    const time = new Date(ms).toLocaleTimeString(locale, { timeStyle: 'short', timeZone });
+    const which = isSecondPass(ms, timeZone)
+        ? t('{time} (winter time)', { time })
+        : t('{time} (summer time)', { time });
+    const clock = offsetIfRepeated(ms, timeZone) ? which : time;
     return day(ms) === day(Date.now()) ? clock : `${day(ms)}, ${clock}`;
 }
 
@@ -180,4 +209,10 @@ export function when(ms, zone) {
 export const firstName = (name) => name.split(' ')[0] ?? name;
 
 /** What people call the payment methods. @type {Record<string, string>} */
-export const METHODS = { CARD: 'Card', CASH: 'Cash', WALLET: 'Wallet', ACCOUNT: 'On account' };
+export const METHODS = {
+    CARD: t('Card'),
+    CASH: t('Cash'),
+    WALLET: t('Wallet'),
+    ACCOUNT: t('On account'),
+    TERMINAL: t('Card terminal'),
+};

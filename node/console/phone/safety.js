@@ -1,6 +1,7 @@
 // The emergency button and its panel.
 
 import { h } from '../dom.js';
+import { t } from '../texts.js';
 import { emergency, Incident } from './incident.js';
 import { button, field, icon, note, warning } from './parts.js';
 import { here } from './position.js';
@@ -8,12 +9,12 @@ import { ask, openPanel, render } from './shell.js';
 
 /** @import { SosCaller } from '../dev/types' */
 
-export const EMERGENCY = 'Emergency';
+export const EMERGENCY = t('Emergency');
 
 /** The button for the bar. @param {() => SosCaller} caller what the page knows of the person and their ride */
 export const emergencyButton = (caller) =>
     button(
-        [icon('shield'), emergency.open ? 'SOS is on' : 'SOS'],
+        [icon('shield'), emergency.open ? t('SOS is on') : t('SOS')],
         () => openEmergency(caller),
         emergency.open ? 'sos raised' : 'sos',
     );
@@ -29,8 +30,8 @@ export function openEmergency(caller) {
         render();
     }
     async function write() {
-        const fields = () => [field('What is happening?', 'text', { required: true, maxlength: 500 })];
-        const answer = await ask('Message to support', fields, 'Send');
+        const fields = () => [field(t('What is happening?'), 'text', { required: true, maxlength: 500 })];
+        const answer = await ask(t('Message to support'), fields, t('Send'));
         if (answer) void emergency.open?.add({ note: answer.text });
         openEmergency(caller);
     }
@@ -43,32 +44,34 @@ export function openEmergency(caller) {
                 { role: 'status' },
                 open
                     ? statusOf(open)
-                    : h('p', 'Both buttons alert our support team, and show them where you are.'),
+                    : h('p', t('Both buttons alert our support team, and show them where you are.')),
             ),
-            h('a', dial, icon('phone'), `Call ${settings.dial}`),
-            (!open || open.isSafe) && button('Alert silently', () => raise(true)),
+            h('a', dial, icon('phone'), t('Call {number}', { number: settings.dial })),
+            (!open || open.isSafe) && button(t('Alert silently'), () => raise(true)),
             open?.isCutOff && textLink(caller()),
-            open && button('Write to support', write),
-            open && !open.isSafe && button('I am safe now', () => open.add({ safe: true }).then(render)),
+            open && button(t('Write to support'), write),
+            open && !open.isSafe && button(t('I am safe now'), () => open.add({ safe: true }).then(render)),
         ];
     });
 }
 
 /** @param {Incident} incident */
 function statusOf({ receipt, isCutOff, isSafe }) {
-    if (!receipt && !isCutOff) return note('Sending your alert…');
+    if (!receipt && !isCutOff) return note(t('Sending your alert…'));
     if (!receipt)
         return warning(
-            h('strong', 'Your alert has not arrived yet.'),
-            ' It is saved, and is sent as soon as there is a connection. Call if you can.',
+            h('strong', t('Your alert has not arrived yet.')),
+            ' ',
+            t('It is saved, and is sent as soon as there is a connection. Call if you can.'),
         );
-    if (isSafe) return note('You have said that you are safe. Support will close the emergency.');
-    const state = receipt.state === 'ACKNOWLEDGED' ? 'An agent is helping you.' : 'Support has your alert.';
+    if (isSafe) return note(t('You have said that you are safe. Support will close the emergency.'));
+    const state =
+        receipt.state === 'ACKNOWLEDGED' ? t('An agent is helping you.') : t('Support has your alert.');
     const position =
         isCutOff || !here.now
-            ? ' Your position is not being sent just now.'
-            : ' Keep this page open, so that they see where you are.';
-    return note(h('strong', state), position);
+            ? t('Your position is not being sent just now.')
+            : t('Keep this page open, so that they see where you are.');
+    return note(h('strong', state), ' ', position);
 }
 
 /** A text message needs no data connection. @param {SosCaller} caller */
@@ -81,6 +84,6 @@ function textLink({ plate, name }) {
     return h(
         'a',
         { class: 'btn', href: `sms:${text.to}?body=${encodeURIComponent(body)}` },
-        `Text ${text.to}`,
+        t('Text {number}', { number: text.to }),
     );
 }

@@ -5,6 +5,7 @@ import { Refusal } from '../api.js';
 import { h, show } from '../dom.js';
 import { sentence } from '../format.js';
 import { StreetMap } from '../street-map.js';
+import { locale, t } from '../texts.js';
 import { url } from '../url.js';
 import { isSilent, network, patiently } from './network.js';
 import { button, progress, roundButton, warning } from './parts.js';
@@ -26,7 +27,7 @@ const MESSAGE_MS = 8_000;
 /** From this width on, the sheet is a card beside the map. It is the same in `phone.css`. */
 const WIDE = matchMedia('(width >= 720px)');
 
-export const map = new StreetMap({ label: 'Map', signal: new AbortController().signal });
+export const map = new StreetMap({ label: t('Map'), signal: new AbortController().signal });
 const bar = h('div', { class: 'bar' });
 const notices = h('div', { class: 'notices', role: 'status' });
 const sheet = h('section', { class: 'sheet' });
@@ -68,7 +69,8 @@ function draw() {
     screen = page.screen();
     const toast = message && h('p', { class: 'toast' }, message);
     const silent =
-        isSilent() && h('p', { class: 'toast bad' }, 'No connection. What you do is saved, and sent later.');
+        isSilent() &&
+        h('p', { class: 'toast bad' }, t('No connection. What you do is saved, and sent later.'));
     show(bar, ...page.bar());
     show(notices, silent, !panel && toast);
     show(sheet, h('div', { key: screen.name, class: screen.tall ? 'stack tall' : 'stack' }, ...screen.sheet));
@@ -77,7 +79,7 @@ function draw() {
             'div',
             { class: 'lead' },
             h('h2', { id: 'panel-title' }, panel.title),
-            roundButton('close', 'Close', closePanel),
+            roundButton('close', t('Close'), closePanel),
         );
         const said = message && h('p', { key: 'said', class: 'toast', role: 'alert' }, message);
         show(dialog, h('div', { key: panel.title, class: 'stack' }, head, ...panel.view(), said));
@@ -122,26 +124,50 @@ export function say(text) {
 
 /** Refusals in the words of riders and drivers. Others are shown as the node words them. @type {Record<string, string>} */
 const REFUSALS = {
-    NOT_SERVED: 'We do not drive there. Choose another place.',
-    PRICE_CHANGED: 'The price has changed. Check the new one, and book again.',
-    CARD_MISSING: 'Add a card first.',
-    CARD_NOT_READY: 'No card was saved.',
-    PAYMENT_DUE: 'Pay for your last ride first.',
-    BILLS_IN_REVIEW: 'We are still checking the prices of your last rides. Call the office to book again.',
-    WALLET_TOO_LOW: 'Your wallet has too little for this ride. Top it up, or pay in another way.',
-    OFFER_EXPIRED: 'This ride is no longer on offer.',
-    OFFER_TAKEN: 'This ride is no longer on offer.',
-    INVALID_OTP: 'That code is wrong. Ask for it again.',
-    KYC_REQUIRED: 'The office must check your documents before you can go online.',
-    STOPS_CHANGED: 'The stops have just changed. Check them, and try again.',
+    NOT_SERVED: t('We do not drive there. Choose another place.'),
+    PRICE_CHANGED: t('The price has changed. Check the new one, and book again.'),
+    CARD_MISSING: t('Add a card first.'),
+    CARD_NOT_READY: t('No card was saved.'),
+    PAYMENT_DUE: t('Pay for your last ride first.'),
+    BILLS_IN_REVIEW: t('We are still checking the prices of your last rides. Call the office to book again.'),
+    WALLET_TOO_LOW: t('Your wallet has too little for this ride. Top it up, or pay in another way.'),
+    OFFER_EXPIRED: t('This ride is no longer on offer.'),
+    OFFER_TAKEN: t('This ride is no longer on offer.'),
+    INVALID_OTP: t('That code is wrong. Ask for it again.'),
+    KYC_REQUIRED: t('The office must check your documents before you can go online.'),
+    STOPS_CHANGED: t('The stops have just changed. Check them, and try again.'),
+};
+
+/** The node words its refusals in English only. In other languages, these stand in for them. @type {Record<string, string>} */
+const TRANSLATED_REFUSALS = {
+    BAD_REQUEST: t('That was not accepted. Check what you have entered.'),
+    RATE_LIMITED: t('There were too many requests. Wait a moment, and try again.'),
+    RIDE_TOO_LONG: t('This ride is too long. Call the office.'),
+    CITY_CLOSED: t('We take no bookings just now.'),
+    RIDER_HAS_ACTIVE_BOOKING: t('You have a ride already.'),
+    DRIVER_BUSY: t('You have a ride already.'),
+    TOO_MANY_BOOKINGS: t('You have too many bookings. Cancel one, or call the office.'),
+    RIDER_BANNED: t('Your account is blocked. Call the office.'),
+    DRIVER_BANNED: t('Your account is blocked. Call the office.'),
+    TRIP_CANCELLED: t('The ride was cancelled'),
+    CANNOT_CANCEL_IN_PROGRESS: t('The ride has begun, so it cannot be cancelled.'),
+    OTP_TRIES_EXCEEDED: t('There were too many wrong codes. Call the office.'),
+    EARLIER_TRIP_OPEN: t('End your current ride first.'),
+    WAIT_LONGER: t('You must wait a little longer.'),
+    NOT_AT_PLACE: t('You are not at the place yet.'),
 };
 
 /** Returns why a request failed. Other errors are bugs, and are thrown again. @param {unknown} error */
 export function reasonOf(error) {
     if (!(error instanceof Refusal)) throw error;
     const { code, status } = error.problem;
-    if (!code && !status && error.problem.retryable) return 'There is no connection. Try again.';
-    return REFUSALS[code ?? ''] ?? sentence(error.message).replace(/\.?$/, '.');
+    if (!code && !status && error.problem.retryable) return t('There is no connection. Try again.');
+    const known = REFUSALS[code ?? ''];
+    if (known || !locale || !(code || status)) return known ?? sentence(error.message).replace(/\.?$/, '.');
+    return (
+        TRANSLATED_REFUSALS[code ?? ''] ??
+        t('That did not work. Try again, or call the office ({code}).', { code: code ?? status })
+    );
 }
 
 /** @param {unknown} error */
@@ -203,7 +229,7 @@ export function openPages(title, path, view) {
             read(cursor)
                 .then((page) => (pages[length] = page), complain)
                 .finally(render);
-        return [...view(pages), cursor && button('Show more', more)];
+        return [...view(pages), cursor && button(t('Show more'), more)];
     });
 }
 

@@ -6,10 +6,12 @@ import { accountRows, emergencyContacts, me, readContacts, startAccount } from '
 import { startCommands } from '../phone/commands.js';
 import { emergency, Incident } from '../phone/incident.js';
 import { background, call, network } from '../phone/network.js';
+import { office } from '../phone/office.js';
 import { actions, button, firstName, icon, lead, roundButton, row, rows } from '../phone/parts.js';
 import { here, located, point } from '../phone/position.js';
 import { emergencyButton } from '../phone/safety.js';
 import { complain, mount, openPanel, render, say } from '../phone/shell.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 import { draft, readPrices, setDraft, startDraft } from './draft.js';
 import { carOf, journeyScreen } from './following.js';
@@ -58,14 +60,14 @@ function homeScreen() {
         },
         frame: [here.last, cars[0]],
         sheet: [
-            lead(`Hello, ${firstName(rider.record?.name ?? me.name)}`),
+            lead(t('Hello, {name}', { name: firstName(rider.record?.name ?? me.name) })),
             debtNote(),
-            button([icon('search'), 'Where to?'], () => editPlaces({ places }), 'where'),
+            button([icon('search'), t('Where to?')], () => editPlaces({ places }), 'where'),
             actions(
-                button([icon('clock'), 'Ride later'], later),
-                button([icon('box'), 'Send a parcel'], parcel),
+                button([icon('clock'), t('Ride later')], later),
+                button([icon('box'), t('Send a parcel')], parcel),
             ),
-            open.length > 0 && h('div', h('h2', 'Upcoming'), rows(...open.map(bookingRow))),
+            open.length > 0 && h('div', h('h2', t('Upcoming')), rows(...open.map(bookingRow))),
             recent.length > 0 &&
                 rows(
                     ...recent.map((to) =>
@@ -108,8 +110,8 @@ function caller() {
 function openMenu() {
     openPanel(rider.record?.name ?? me.name, () => [
         rows(
-            row({ icon: 'receipt', title: 'Your rides', onclick: openHistory }),
-            row({ icon: 'card', title: 'Payment', detail: cardName(), onclick: openWallet }),
+            row({ icon: 'receipt', title: t('Your rides'), onclick: openHistory }),
+            row({ icon: 'card', title: t('Payment'), detail: cardName(), onclick: openWallet }),
             ...accountRows(),
         ),
     ]);
@@ -123,8 +125,8 @@ async function applied({ name }, response) {
     if (name === 'stops' && response.stops_version !== journey?.trip?.stops_version) take({ trip: response });
     if (name === 'book' || name === 'stops') await setDraft(null);
     if (name === 'card') rider.record = response;
-    if (name === 'pay' && response.status === 'FAILED') say('The payment has failed again.');
-    if (name === 'unshare') say('Earlier links no longer work.');
+    if (name === 'pay' && response.status === 'FAILED') say(t('The payment has failed again.'));
+    if (name === 'unshare') say(t('Earlier links no longer work.'));
     if (name === 'safety' && response.incident_id && !emergency.open) new Incident(response.incident_id, 1);
     if (name === 'contacts') readContacts();
     if (!['rating', 'tip', 'stops'].includes(name)) readRider();
@@ -164,4 +166,11 @@ network.addEventListener('move', readRider);
 document.addEventListener('visibilitychange', refreshHome);
 void located.then(readCars);
 setInterval(refreshHome, HOME_MS);
-mount({ screen, bar: () => [roundButton('menu', 'Menu', openMenu), emergencyButton(caller)] });
+mount({
+    screen,
+    bar: () => [
+        roundButton('menu', t('Menu'), openMenu),
+        office((journey?.booking ?? rider.bookings[0])?.city_id),
+        emergencyButton(caller),
+    ],
+});

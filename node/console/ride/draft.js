@@ -6,7 +6,9 @@ import { send } from '../phone/commands.js';
 import { background, call, isRetryable } from '../phone/network.js';
 import { reasonOf, render } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
+import { momentsOf, offsetIfRepeated } from '../zones.js';
 import { rider } from './rider.js';
 
 /** @import { NewDelivery, Place, Quotes, RideQuote, Vehicles } from '../dev/types' */
@@ -15,7 +17,7 @@ import { rider } from './rider.js';
  * @property {'places' | 'prices'} step
  * @property {(Place | null)[]} places the pickup, up to three stops, and the destination
  * @property {{ trip_id: string, stops_version: number }} [change] the trip under way that gets these places
- * @property {string} [pickup_at] in the local time of the city
+ * @property {string} [pickup_at] in the local time of the city, with an offset if the clocks repeat it
  * @property {boolean} [share]
  * @property {number} [seats]
  * @property {string[]} [capabilities]
@@ -32,7 +34,10 @@ const QUOTE_MS = 30_000;
 
 /** @type {Draft | null} */
 export let draft = null;
-/** `problem` says why there are no quotes. @type {{ quotes?: Quotes | null, problem?: string, vehicles?: Vehicles }} */
+/**
+ * `problem` says why there are no quotes. If the clocks repeat the time, `times` has both values for `pickup_at`.
+ * @type {{ quotes?: Quotes | null, problem?: string, times?: string[], vehicles?: Vehicles }}
+ */
 export const prices = {};
 
 export async function startDraft() {
@@ -44,7 +49,7 @@ export async function startDraft() {
 /** Replaces the draft, and reads its prices. @param {Draft | null} next */
 export function setDraft(next) {
     draft = next;
-    Object.assign(prices, { quotes: null, problem: '' });
+    Object.assign(prices, { quotes: null, problem: '', times: [] });
     readPrices();
     return choose({});
 }
@@ -96,10 +101,22 @@ export const readPrices = background(async () => {
         if (own === draft) prices.quotes = quotes;
     } catch (error) {
         if (!(error instanceof Refusal) || isRetryable(error)) throw error;
-        if (own === draft) Object.assign(prices, { quotes: null, problem: reasonOf(error) });
+        const unclear = error.message.startsWith('pickup_at:') ? await unclearTime(own) : {};
+        if (own === draft) Object.assign(prices, { quotes: null, problem: reasonOf(error) }, unclear);
     }
     render();
 });
+
+/** Returns why a time was refused. Only a quote tells the time zone of the pickup. @param {Draft} draft */
+async function unclearTime({ pickup_at = '', ...draft }) {
+    /** @type {Quotes | null} */
+    const quotes = await call('POST', url`/v1/quotes`, { body: requestOf(draft) }).catch(() => null);
+    const zone = quotes?.time_zone ?? 'UTC';
+    const times = momentsOf(pickup_at, zone).map((ms) => pickup_at + offsetIfRepeated(ms, zone));
+    if (times.length === 1) return { problem: t('Choose a time 15 minutes to 30 days ahead.') };
+    if (!times.length) return { problem: t('The clocks skip this time. Choose another one.') };
+    return { problem: t('This time comes twice that night. Which do you mean?'), times };
+}
 
 /** Returns the rides to choose from, in the order that the firm has set. */
 export const rides = () => prices.quotes?.rides ?? [];

@@ -1,7 +1,7 @@
 // The screens of a booking: the search, the car on its way, the ride, and its end.
 
 import { h } from '../dom.js';
-import { money, some } from '../format.js';
+import { money } from '../format.js';
 import { isPending, send } from '../phone/commands.js';
 import { patiently } from '../phone/network.js';
 import {
@@ -28,6 +28,7 @@ import {
 } from '../phone/parts.js';
 import { openEmergency } from '../phone/safety.js';
 import { ask, closePanel, complain, openPanel, openWhenRead, say } from '../phone/shell.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 import { setDraft } from './draft.js';
 import { openReceipt } from './history.js';
@@ -56,9 +57,11 @@ async function cancel({ booking, trip }) {
     const query = url`trip_id=${trip?.trip_id}&cancelled_by=RIDER`;
     const fee = trip && (await patiently('GET', url`/v1/policies/cancellation-fee?${query}`));
     const cost = fee?.fee_minor
-        ? `Your driver is on the way, so this costs ${money(fee.fee_minor, fee.currency)}.`
-        : 'This is free of charge.';
-    if (await ask('Cancel this booking?', () => [h('p', cost)], 'Yes, cancel', 'bad'))
+        ? t('Your driver is on the way, so this costs {amount}.', {
+              amount: money(fee.fee_minor, fee.currency),
+          })
+        : t('This is free of charge.');
+    if (await ask(t('Cancel this booking?'), () => [h('p', cost)], t('Yes, cancel'), 'bad'))
         await send('cancel', 'POST', url`/v1/bookings/${booking.booking_id}/cancel`);
 }
 
@@ -66,14 +69,14 @@ async function cancel({ booking, trip }) {
 function share({ booking_id }) {
     const path = url`/v1/bookings/${booking_id}/link`;
     const copy = (/** @type {string} */ url) =>
-        navigator.clipboard.writeText(url).then(() => say('The link is copied.'));
+        navigator.clipboard.writeText(url).then(() => say(t('The link is copied.')));
     const pass = (/** @type {string} */ url) =>
         ('share' in navigator ? navigator.share({ url }) : copy(url)).catch(() => {});
-    openWhenRead('Share this ride', patiently('POST', path), ({ url }) => [
-        h('p', 'Anyone with this link sees the car and its plate until the ride is over.'),
-        h('label', { class: 'entry' }, h('span', 'Link'), h('input', { readonly: true, value: url })),
-        button([icon('share'), 'Send the link'], () => pass(url), 'main'),
-        button('Stop sharing', () => send('unshare', 'DELETE', path).then(closePanel), 'bad'),
+    openWhenRead(t('Share this ride'), patiently('POST', path), ({ url }) => [
+        h('p', t('Anyone with this link sees the car and its plate until the ride is over.')),
+        h('label', { class: 'entry' }, h('span', t('Link')), h('input', { readonly: true, value: url })),
+        button([icon('share'), t('Send the link')], () => pass(url), 'main'),
+        button(t('Stop sharing'), () => send('unshare', 'DELETE', path).then(closePanel), 'bad'),
     ]);
 }
 
@@ -88,13 +91,17 @@ function askTip({ booking_id, estimated_fare_minor, fixed_minor, tip_minor, curr
                 closePanel,
             );
         return row({
-            title: minor ? money(minor, currency) : 'No tip',
+            title: minor ? money(minor, currency) : t('No tip'),
             chosen: minor === (tip_minor ?? 0),
             onclick,
         });
     };
-    openPanel('Add a tip', () => [
-        h('p', { class: 'muted' }, 'All of it goes to your driver. You can change it until the ride ends.'),
+    openPanel(t('Add a tip'), () => [
+        h(
+            'p',
+            { class: 'muted' },
+            t('All of it goes to your driver. You can change it until the ride ends.'),
+        ),
         rows(...[...amounts].map(option)),
     ]);
 }
@@ -109,17 +116,20 @@ function changeRoute(trip) {
 function priceLine({ booking, trip }) {
     const { currency, payment_method = '' } = booking;
     const isFixed = !!trip?.fixed_minor || booking.share || !!booking.delivery;
-    const price = money(trip?.fixed_minor ?? (trip ?? booking).estimated_fare_minor, currency);
-    const tip = !!trip?.tip_minor && `${money(trip.tip_minor, currency)} tip`;
+    const price =
+        (trip ?? booking).destination.unknown && !trip?.fixed_minor
+            ? t('By the tariff')
+            : money(trip?.fixed_minor ?? (trip ?? booking).estimated_fare_minor, currency);
+    const tip = !!trip?.tip_minor && t('{amount} tip', { amount: money(trip.tip_minor, currency) });
     const kind = trip?.fixed_minor
-        ? 'Fixed price'
+        ? t('Fixed price')
         : trip?.taximeter
-          ? 'By taximeter'
-          : booking.share && 'Shared';
+          ? t('By taximeter')
+          : booking.share && t('Shared');
     return h(
         'p',
         { class: 'price' },
-        h('strong', isFixed ? price : `About ${price}`),
+        h('strong', isFixed ? price : t('About {amount}', { amount: price })),
         h('span', { class: 'muted' }, dotted(kind, METHODS[payment_method], tip)),
     );
 }
@@ -132,19 +142,19 @@ function tools(journey) {
     return h(
         'div',
         { class: 'tools' },
-        mayLeave && button([icon('back'), 'Home'], () => follow(null)),
+        mayLeave && button([icon('back'), t('Home')], () => follow(null)),
         phone &&
             h(
                 'a',
-                { class: 'btn', href: `tel:${phone}`, 'aria-label': `Call ${name}` },
+                { class: 'btn', href: `tel:${phone}`, 'aria-label': t('Call {name}', { name }) },
                 icon('phone'),
-                'Call',
+                t('Call'),
             ),
-        booking.status !== 'SCHEDULED' && button([icon('share'), 'Share'], () => share(booking)),
-        trip && button([icon('cash'), 'Tip'], () => askTip(trip), '', { disabled: isPending('tip') }),
-        trip && !trip.share && !trip.delivery && button([icon('pin'), 'Route'], () => changeRoute(trip)),
+        booking.status !== 'SCHEDULED' && button([icon('share'), t('Share')], () => share(booking)),
+        trip && button([icon('cash'), t('Tip')], () => askTip(trip), '', { disabled: isPending('tip') }),
+        trip && !trip.share && !trip.delivery && button([icon('pin'), t('Route')], () => changeRoute(trip)),
         !(trip && hasBegun(trip)) &&
-            button([icon('close'), 'Cancel'], () => cancel(journey).catch(complain), 'bad', {
+            button([icon('close'), t('Cancel')], () => cancel(journey).catch(complain), 'bad', {
                 disabled: isPending('cancel'),
             }),
     );
@@ -159,14 +169,22 @@ function searching(journey) {
     const at = pickup_at_ms && when(pickup_at_ms, time_zone);
     const head =
         status === 'SCHEDULED'
-            ? [lead('Your ride is booked', `${at}. Cancelling is free until you have a driver.`)]
+            ? [
+                  lead(
+                      t('Your ride is booked'),
+                      t('{time}. Cancelling is free until you have a driver.', { time: at }),
+                  ),
+              ]
             : [
-                  lead('Finding your driver', at ? `For ${at}` : 'This usually takes less than a minute.'),
+                  lead(
+                      t('Finding your driver'),
+                      at ? t('For {time}', { time: at }) : t('This usually takes less than a minute.'),
+                  ),
                   progress(),
               ];
     return [
         ...head,
-        codeNote('Handover code', delivery?.code),
+        codeNote(t('Handover code'), delivery?.code),
         stopList(journey.booking),
         priceLine(journey),
         tools(journey),
@@ -176,22 +194,36 @@ function searching(journey) {
 /** @param {Journey} journey @param {Trip} trip */
 function headline({ eta_sec, stops_before }, trip) {
     const name = firstName(trip.driver.name);
-    const eta = typeof eta_sec === 'number' && minutes(eta_sec);
-    const others = !!stops_before && `${some(stops_before, 'other stop')} first`;
+    const eta =
+        typeof eta_sec === 'number' &&
+        !(trip.destination.unknown && trip.status !== 'DRIVER_ASSIGNED') &&
+        minutes(eta_sec);
+    const others =
+        !!stops_before &&
+        (stops_before === 1
+            ? t('1 other stop first')
+            : t('{count} other stops first', { count: stops_before }));
     const [stop] = stopsAhead(trip);
     if (trip.status === 'DRIVER_ASSIGNED')
-        return lead(`${name} is on the way`, others || `To ${nameOf(trip.pickup)}`, eta);
+        return lead(
+            t('{name} is on the way', { name }),
+            others || t('To {place}', { place: nameOf(trip.pickup) }),
+            eta,
+        );
     if (trip.status === 'DRIVER_ARRIVED')
         return lead(
-            `${name} is here`,
-            trip.wait_until_ms && `Please be at the car by ${when(trip.wait_until_ms)}.`,
+            t('{name} is here', { name }),
+            trip.wait_until_ms && t('Please be at the car by {time}.', { time: when(trip.wait_until_ms) }),
         );
-    if (trip.delivery?.returned) return lead('Your parcel is coming back', 'Nobody took it.', eta);
+    if (trip.delivery?.returned) return lead(t('Your parcel is coming back'), t('Nobody took it.'), eta);
     if (trip.status === 'PAUSED')
-        return lead(`${name} is waiting`, trip.delivery && `For ${trip.delivery.recipient.name}`);
+        return lead(
+            t('{name} is waiting', { name }),
+            trip.delivery && t('For {name}', { name: trip.delivery.recipient.name }),
+        );
     return lead(
-        trip.delivery ? 'Your parcel is on its way' : 'On your way',
-        others || `To ${nameOf(stop ?? trip.destination)}`,
+        trip.delivery ? t('Your parcel is on its way') : t('On your way'),
+        others || t('To {place}', { place: nameOf(stop ?? trip.destination) }),
         eta,
     );
 }
@@ -206,10 +238,10 @@ function safetyQuestion({ trip_id }, caller) {
     return h(
         'div',
         { class: 'stack note bad', role: 'alert' },
-        h('p', h('strong', 'Are you all right? '), 'This ride is not going as planned.'),
+        h('p', h('strong', t('Are you all right?'), ' '), t('This ride is not going as planned.')),
         actions(
-            button('I am fine', () => answer(true)),
-            button('I need help', () => answer(false), 'main bad'),
+            button(t('I am fine'), () => answer(true)),
+            button(t('I need help'), () => answer(false), 'main bad'),
         ),
     );
 }
@@ -227,8 +259,8 @@ function underWay(journey, trip, caller) {
             who(name, carOf(trip)),
             vehicle.plate && h('span', { class: 'plate' }, vehicle.plate),
         ),
-        codeNote('Tell your driver this code', trip.otp),
-        codeNote('Handover code', journey.booking.delivery?.code),
+        codeNote(t('Tell your driver this code'), trip.otp),
+        codeNote(t('Handover code'), journey.booking.delivery?.code),
         stopList(trip),
         priceLine(journey),
         tools(journey),
@@ -237,18 +269,18 @@ function underWay(journey, trip, caller) {
 
 /** @param {Trip} trip */
 function paymentText({ payment_status, payment_method }) {
-    if (payment_status === 'PROCESSING') return 'Charging your card…';
+    if (payment_status === 'PROCESSING') return t('Charging your card…');
     if (payment_status === 'PENDING')
-        return payment_method === 'CASH' ? 'Please pay your driver in cash' : '';
-    if (payment_status === 'FAILED') return 'Not paid yet';
-    if (payment_status === 'IN_REVIEW') return 'We check this amount before you are charged';
+        return payment_method === 'CASH' ? t('Please pay your driver in cash') : '';
+    if (payment_status === 'FAILED') return t('Not paid yet');
+    if (payment_status === 'IN_REVIEW') return t('We check this amount before you are charged');
     if (payment_status !== 'PAID') return '';
-    if (payment_method === 'WALLET') return 'Paid from your wallet';
+    if (payment_method === 'WALLET') return t('Paid from your wallet');
     return payment_method === 'ACCOUNT'
-        ? 'On your account'
+        ? t('On your account')
         : payment_method === 'CASH'
-          ? 'Paid in cash'
-          : 'Paid by card';
+          ? t('Paid in cash')
+          : t('Paid by card');
 }
 
 /** @param {Trip} trip @param {number} minor */
@@ -265,9 +297,9 @@ function completed({ stars: given = 0, was_unpaid }, trip) {
     const { trip_id, delivery, fare } = trip;
     const title = delivery
         ? delivery.returned
-            ? 'Your parcel is back'
-            : 'Your parcel is delivered'
-        : 'You have arrived';
+            ? t('Your parcel is back')
+            : t('Your parcel is delivered')
+        : t('You have arrived');
     const rate = (/** @type {number} */ count) => {
         void update({ stars: count });
         return send('rating', 'POST', url`/v1/trips/${trip_id}/rating`, { stars: count });
@@ -276,10 +308,10 @@ function completed({ stars: given = 0, was_unpaid }, trip) {
         lead(title, nameOf(delivery?.returned ? trip.pickup : trip.destination)),
         total(was_unpaid ? { ...trip, payment_method: 'CARD' } : trip, fare?.total_minor ?? 0),
         debtNote(),
-        stars(`How was ${firstName(trip.driver.name)}?`, given, rate),
+        stars(t('How was {name}?', { name: firstName(trip.driver.name) }), given, rate),
         actions(
-            button([icon('receipt'), 'Receipt'], () => openReceipt(trip_id)),
-            button('Done', () => follow(null), 'main'),
+            button([icon('receipt'), t('Receipt')], () => openReceipt(trip_id)),
+            button(t('Done'), () => follow(null), 'main'),
         ),
     ];
 }
@@ -303,23 +335,27 @@ function failed(journey) {
     };
     const isNoShow = [booking.cancellation_reason, trip?.transitions.at(-1)?.reason].includes('NO_SHOW');
     const head = isLost(journey)
-        ? lead('We have lost this booking', 'Our system had a failure. Please book again.')
+        ? lead(t('We have lost this booking'), t('Our system had a failure. Please book again.'))
         : booking.status === 'REQUEST_EXPIRED'
-          ? lead('No driver found', 'All cars nearby are busy. You have not been charged.')
+          ? lead(t('No driver found'), t('All cars nearby are busy. You have not been charged.'))
           : isNoShow
-            ? lead('Your driver has left', 'They waited at the pickup, and did not find you.')
+            ? lead(t('Your driver has left'), t('They waited at the pickup, and did not find you.'))
             : lead(
-                  'Booking cancelled',
-                  booking.cancelled_by === 'RIDER' ? '' : 'We could not serve this booking.',
+                  t('Booking cancelled'),
+                  booking.cancelled_by === 'RIDER' ? '' : t('We could not serve this booking.'),
               );
     const fee = trip?.cancellation_fee_minor;
     return [
         head,
-        !!fee && note(h('strong', `Cancellation fee: ${money(fee, trip.currency)}. `), paymentText(trip)),
+        !!fee &&
+            note(
+                h('strong', t('Cancellation fee: {amount}.', { amount: money(fee, trip.currency) }), ' '),
+                paymentText(trip),
+            ),
         debtNote(),
         actions(
-            button('Book again', again),
-            button('Done', () => follow(null), 'main'),
+            button(t('Book again'), again),
+            button(t('Done'), () => follow(null), 'main'),
         ),
     ];
 }

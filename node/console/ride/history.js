@@ -6,6 +6,7 @@ import { patiently } from '../phone/network.js';
 import { button, dotted, nameOf, row, rows, when } from '../phone/parts.js';
 import { closePanel, openPages, openWhenRead } from '../phone/shell.js';
 import { receiptView } from '../receipt.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 import { follow, isOpen } from './journey.js';
 
@@ -13,19 +14,19 @@ import { follow, isOpen } from './journey.js';
 
 /** @type {Record<string, string>} */
 const STATES = {
-    SCHEDULED: 'Scheduled',
-    PENDING: 'Finding a driver',
-    ASSIGNED: 'Under way',
-    CANCELLED: 'Cancelled',
-    REQUEST_EXPIRED: 'No driver found',
+    SCHEDULED: t('Scheduled'),
+    PENDING: t('Finding a driver'),
+    ASSIGNED: t('Under way'),
+    CANCELLED: t('Cancelled'),
+    REQUEST_EXPIRED: t('No driver found'),
 };
 
 /** @param {string} trip */
 export function openReceipt(trip) {
     const reading = patiently('GET', url`/v1/trips/${trip}/receipt`);
-    openWhenRead('Receipt', reading, (receipt) => [
+    openWhenRead(t('Receipt'), reading, (receipt) => [
         receiptView(receipt),
-        button('Print or save', () => print()),
+        button(t('Print or save'), () => print()),
     ]);
 }
 
@@ -43,13 +44,13 @@ export function bookingRow(booking) {
 }
 
 export function openHistory() {
-    openPages('Your rides', url`${me.path}/bookings`, (pages) => {
+    openPages(t('Your rides'), url`${me.path}/bookings`, (pages) => {
         /** @type {Booking[]} */
         const bookings = pages.flatMap((page) => page.bookings);
         return [
             bookings.length
                 ? rows(...bookings.filter((it) => !it.replaced_by).map(bookingRow))
-                : 'You have no rides yet.',
+                : t('You have no rides yet.'),
         ];
     });
 }

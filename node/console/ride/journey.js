@@ -6,6 +6,7 @@ import { background, backoff, call, codeOf, network, origin, setSilent } from '.
 import { render, say } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
 import { advance, legOf } from '../route.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 import { readRider } from './rider.js';
 
@@ -142,7 +143,7 @@ async function listen(own, signal) {
 /** @param {Journey} own @param {string} event @param {any} data */
 function onEvent(own, event, data) {
     if (data.safety_check) own.safety ??= 'asked';
-    if (data.what === 'REASSIGNED') say('A nearer driver is coming instead.');
+    if (data.what === 'REASSIGNED') say(t('A nearer driver is coming instead.'));
     if (event === 'position') {
         moveCar(own, data);
         if (!own.stops_before) own.eta_sec = data.eta_sec;
@@ -202,7 +203,8 @@ async function read(own) {
     if (booking.replaced_by) {
         const next = await call('GET', url`/v1/bookings/${booking.replaced_by}`);
         if (own !== journey) return;
-        if (booking.trip_id) say('Your driver cannot come. We are finding you another one.');
+        if (booking.cancellation_reason === 'EDITED') say(t('The office has changed your ride.'));
+        else if (booking.trip_id) say(t('Your driver cannot come. We are finding you another one.'));
         return void follow(next);
     }
     /** @type {Trip | null} */

@@ -7,6 +7,7 @@ import { actions, button, icon, lead, roundButton } from '../phone/parts.js';
 import { here, point } from '../phone/position.js';
 import { map, render } from '../phone/shell.js';
 import { placeInput } from '../place-input.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 import { choose, draft, revise, setDraft, wayOf } from './draft.js';
 import { rider } from './rider.js';
@@ -34,7 +35,7 @@ export function recentPlaces() {
 function fieldFor(label, place) {
     const field = placeInput({
         label,
-        placeholder: label === 'Destination' ? 'Where to?' : 'Street and number, or a place',
+        placeholder: label === t('Destination') ? t('Where to?') : t('Street and number, or a place'),
         search: (body, signal) => patiently('POST', url`/v1/places/search`, { body, signal }),
         near: () => point(fields[0]?.value ?? here.last ?? map.centre()),
         suggestions: recentPlaces,
@@ -71,7 +72,7 @@ function changed(field) {
 export function editPlaces(begun) {
     const last = begun.places.length - 1;
     fields = begun.places.map((place, n) =>
-        fieldFor(n === 0 ? 'Pickup' : n === last ? 'Destination' : 'Stop', place),
+        fieldFor(n === 0 ? t('Pickup') : n === last ? t('Destination') : t('Stop'), place),
     );
     pinned = null;
     void setDraft({ ...begun, step: 'places' });
@@ -109,12 +110,16 @@ export function placesScreen(draft) {
             'li',
             item,
             kept(field),
-            kind === 'stop' && roundButton('close', `Remove stop ${n}`, remove),
+            kind === 'stop' && roundButton('close', t('Remove stop {number}', { number: n }), remove),
         );
     };
-    const addStop = () => rearrange(fields.toSpliced(-1, 0, fieldFor('Stop', null)));
+    const addStop = () => rearrange(fields.toSpliced(-1, 0, fieldFor(t('Stop'), null)));
     const missing = fields.find(({ value }) => !value);
-    const title = draft.change ? 'Change your route' : draft.delivery ? 'Send a parcel' : 'Your route';
+    const title = draft.change
+        ? t('Change your route')
+        : draft.delivery
+          ? t('Send a parcel')
+          : t('Your route');
     return {
         name: 'places',
         tall: true,
@@ -122,19 +127,19 @@ export function placesScreen(draft) {
             h(
                 'div',
                 { class: 'titled' },
-                roundButton('back', 'Back', () => setDraft(null)),
+                roundButton('back', t('Back'), () => setDraft(null)),
                 lead(title),
             ),
             actions(
                 !draft.delivery &&
-                    button([icon('plus'), 'Add a stop'], addStop, 'chip', {
+                    button([icon('plus'), t('Add a stop')], addStop, 'chip', {
                         disabled: fields.length >= STOPS_MAX + 2,
                     }),
-                button([icon('pin'), 'On the map'], () => pin(missing ?? fields.at(-1) ?? null), 'chip'),
+                button([icon('pin'), t('On the map')], () => pin(missing ?? fields.at(-1) ?? null), 'chip'),
             ),
             h('ol', { key: 'route', class: 'stops route' }, ...fields.map(line)),
             !missing &&
-                button(draft.change ? 'Save the route' : 'See prices', () => save(draft), 'main', {
+                button(draft.change ? t('Save the route') : t('See prices'), () => save(draft), 'main', {
                     disabled: isPending('stops'),
                 }),
         ],
@@ -143,7 +148,12 @@ export function placesScreen(draft) {
 
 /** @param {Field} field @returns {Screen} */
 function pinScreen(field) {
-    const what = field === fields[0] ? 'pickup' : field === fields.at(-1) ? 'destination' : 'stop';
+    const [title, confirm] =
+        field === fields[0]
+            ? [t('Set the pickup'), t('Confirm pickup')]
+            : field === fields.at(-1)
+              ? [t('Set the destination'), t('Confirm destination')]
+              : [t('Set the stop'), t('Confirm stop')];
     const take = (/** @type {{ lat: number, lng: number }} */ at) => {
         pin(null);
         void field.locate(at);
@@ -153,10 +163,10 @@ function pinScreen(field) {
         frame: [field.value ?? fields[0]?.value ?? here.last],
         sheet: [
             h('div', { class: 'crosshair' }),
-            lead(`Set the ${what}`, 'Move the map under the pin.'),
+            lead(title, t('Move the map under the pin.')),
             actions(
-                button('Back', () => pin(null)),
-                button(`Confirm ${what}`, () => take(map.centre()), 'main'),
+                button(t('Back'), () => pin(null)),
+                button(confirm, () => take(map.centre()), 'main'),
             ),
         ],
     };

@@ -1,10 +1,11 @@
 // The screen on which the rider chooses a class, a time and a payment method, and books.
 
 import { h } from '../dom.js';
-import { distance, money, sentence, some, words } from '../format.js';
+import { distance, money, sentence, words } from '../format.js';
 import { isPending } from '../phone/commands.js';
 import {
     actions,
+    boxCount,
     button,
     dotted,
     field,
@@ -22,6 +23,7 @@ import {
     when,
 } from '../phone/parts.js';
 import { ask, closePanel, openPanel } from '../phone/shell.js';
+import { t } from '../texts.js';
 import {
     book,
     canShare,
@@ -44,40 +46,42 @@ import { addCard, cardName, debtNote } from './rider.js';
 /** @import { Draft } from './draft.js' */
 
 /** The capabilities that every firm has, and that riders ask for. */
-const NEEDS = { wheelchair: 'Wheelchair', child_seat: 'Child seat', pet_friendly: 'Pet' };
+const NEEDS = { wheelchair: t('Wheelchair'), child_seat: t('Child seat'), pet_friendly: t('Pet') };
 /** The time that the form for a later ride proposes: in an hour, rounded up to a quarter. */
 const QUARTER_MS = 900_000;
 
 /** Asks when the car shall come. Returns the local time, `''` for now, or `undefined`. @param {string} [known] */
 export async function askTime(known) {
     const soon = new Date((Math.ceil(Date.now() / QUARTER_MS) + 4) * QUARTER_MS);
-    const value = known || soon.toLocaleString('sv').slice(0, 16).replace(' ', 'T');
+    const value = known?.slice(0, 16) || soon.toLocaleString('sv').slice(0, 16).replace(' ', 'T');
     const fields = () => [
-        field('Pickup time', 'at', { type: 'datetime-local', value }),
+        field(t('Pickup time'), 'at', { type: 'datetime-local', value }),
         h(
             'p',
             { class: 'muted' },
-            '15 minutes to 30 days ahead, in the local time of the pickup. You can cancel free of charge until you have a driver.',
+            t(
+                '15 minutes to 30 days ahead, in the local time of the pickup. You can cancel free of charge until you have a driver.',
+            ),
         ),
-        !!known && field('Leave now instead', 'now', { type: 'checkbox' }),
+        !!known && field(t('Leave now instead'), 'now', { type: 'checkbox' }),
     ];
-    const answer = await ask('Ride later', fields, 'Set the time');
+    const answer = await ask(t('Ride later'), fields, t('Set the time'));
     return answer?.now ? '' : answer?.at;
 }
 
 /** Asks what is sent to whom. @param {NewDelivery} [known] @returns {Promise<NewDelivery | null>} */
 export async function askParcel(known) {
     const fields = () => [
-        field('Recipient', 'name', { required: true, value: known?.recipient?.name }),
-        field('Their phone', 'phone', { type: 'tel', required: true, value: known?.recipient?.phone }),
-        field('Boxes', 'boxes', { type: 'number', min: 1, required: true, value: known?.boxes ?? 1 }),
-        field('Note for the driver', 'note', { value: known?.note }),
-        field('Hand over only for a code, which they get by SMS', 'code', {
+        field(t('Recipient'), 'name', { required: true, value: known?.recipient?.name }),
+        field(t('Their phone'), 'phone', { type: 'tel', required: true, value: known?.recipient?.phone }),
+        field(t('Boxes'), 'boxes', { type: 'number', min: 1, required: true, value: known?.boxes ?? 1 }),
+        field(t('Note for the driver'), 'note', { value: known?.note }),
+        field(t('Hand over only for a code, which they get by SMS'), 'code', {
             type: 'checkbox',
             checked: !known || !!known.proof,
         }),
     ];
-    const answer = await ask('Send a parcel', fields, 'Continue');
+    const answer = await ask(t('Send a parcel'), fields, t('Continue'));
     if (!answer) return null;
     const { name = '', phone, boxes, note, code } = answer;
     return {
@@ -93,16 +97,16 @@ async function askOptions({ seats = 1, capabilities = [], note }) {
     const own = (prices.vehicles?.capabilities ?? []).filter(({ name }) => name.startsWith('custom_'));
     const needs = [
         ...Object.entries(NEEDS),
-        ...own.map(({ name, label }) => /** @type {const} */ ([name, label])),
+        ...own.map(({ name, label }) => /** @type {const} */ ([name, t(label)])),
     ];
     const fields = () => [
-        field('Passengers', 'seats', { type: 'number', min: 1, required: true, value: seats }),
+        field(t('Passengers'), 'seats', { type: 'number', min: 1, required: true, value: seats }),
         ...needs.map(([name, label]) =>
             field(label, name, { type: 'checkbox', checked: capabilities.includes(name) }),
         ),
-        field('Note for the driver', 'note', { maxlength: 280, value: note }),
+        field(t('Note for the driver'), 'note', { maxlength: 280, value: note }),
     ];
-    const answer = await ask('Options', fields, 'Done');
+    const answer = await ask(t('Options'), fields, t('Done'));
     if (!answer) return;
     await revise({
         seats: Number(answer.seats),
@@ -114,9 +118,10 @@ async function askOptions({ seats = 1, capabilities = [], note }) {
 /** @param {string} method */
 const methodName = (method) =>
     (method === 'CARD' && cardName()) ||
-    (method === 'WALLET' && `Wallet: ${money(walletMinor(), prices.quotes?.currency)}`) ||
+    (method === 'WALLET' &&
+        t('Wallet: {amount}', { amount: money(walletMinor(), prices.quotes?.currency) })) ||
     METHODS[method] ||
-    'Other';
+    t('Other');
 /** @param {string} method */
 const methodIcon = (method) => (method === 'CARD' ? 'card' : method === 'CASH' ? 'cash' : 'receipt');
 
@@ -131,27 +136,36 @@ function askMethod(ride) {
             onclick,
         });
     };
-    openPanel('Pay with', () => [rows(...methodsOf(ride).map(option))]);
+    openPanel(t('Pay with'), () => [rows(...methodsOf(ride).map(option))]);
 }
 
 /** @param {RideQuote} ride */
 const labelOf = ({ vehicle_type }) =>
-    prices.vehicles?.classes.find(({ name }) => name === vehicle_type)?.label ??
-    sentence(words(vehicle_type));
+    t(
+        prices.vehicles?.classes.find(({ name }) => name === vehicle_type)?.label ??
+            sentence(words(vehicle_type)),
+    );
 
 /** @param {Draft} draft @param {RideQuote} ride */
 function rideRow(draft, ride) {
     const { vehicle_type, seats, pickup_s, surge, low_minor, high_minor, expected_minor = low_minor } = ride;
-    const wait = typeof pickup_s === 'number' ? `${minutes(pickup_s)} away` : 'No car nearby';
+    const wait =
+        typeof pickup_s === 'number'
+            ? t('{duration} away', { duration: minutes(pickup_s) })
+            : t('No car nearby');
     const kind =
-        ride.fixed || low_minor === high_minor ? 'Fixed price' : ride.taximeter ? 'By taximeter' : 'Estimate';
+        ride.fixed || low_minor === high_minor
+            ? t('Fixed price')
+            : ride.taximeter
+              ? t('By taximeter')
+              : t('Estimate');
     return row({
         icon: draft.delivery ? 'box' : 'car',
         title: labelOf(ride),
         detail: dotted(
             !draft.pickup_at && wait,
-            !draft.delivery && some(seats, 'seat'),
-            surge > 1 && 'High demand',
+            !draft.delivery && (seats === 1 ? t('1 seat') : t('{count} seats', { count: seats })),
+            surge > 1 && t('High demand'),
         ),
         end: h(
             'span',
@@ -178,34 +192,35 @@ function chips(draft, ride) {
     return actions(
         method
             ? button([icon(methodIcon(method)), methodName(method)], () => askMethod(ride), 'chip')
-            : button('Payment', () => {}, 'chip', { disabled: true }),
+            : button(t('Payment'), () => {}, 'chip', { disabled: true }),
         button(
-            [icon('clock'), pickup_at_ms ? when(pickup_at_ms, time_zone) : pickup_at ? 'Later' : 'Now'],
+            [icon('clock'), pickup_at_ms ? when(pickup_at_ms, time_zone) : pickup_at ? t('Later') : t('Now')],
             setTime,
             'chip',
         ),
         canShare(draft) &&
-            button([icon('people'), 'Shared'], () => revise({ share: !share }), 'chip', {
+            button([icon('people'), t('Shared')], () => revise({ share: !share }), 'chip', {
                 'aria-pressed': String(!!share),
             }),
-        delivery && button([icon('box'), some(delivery.boxes, 'box', 'boxes')], setParcel, 'chip'),
+        delivery && button([icon('box'), boxCount(delivery.boxes)], setParcel, 'chip'),
     );
 }
 
 /** @param {Draft} draft @param {RideQuote} [ride] */
 function bookButton(draft, ride) {
-    if (!ride) return button('Choose a ride', () => {}, 'main', { disabled: true });
-    if (isPending('book')) return button('Booking…', () => {}, 'main', { disabled: true });
+    if (!ride) return button(t('Choose a ride'), () => {}, 'main', { disabled: true });
+    if (isPending('book')) return button(t('Booking…'), () => {}, 'main', { disabled: true });
     if (chosenMethod(ride) === 'CARD' && !cardName())
-        return button('Add a card', addCard, 'main', { disabled: isPending('card') });
-    const verb = draft.pickup_at
-        ? 'Schedule'
+        return button(t('Add a card'), addCard, 'main', { disabled: isPending('card') });
+    const car = labelOf(ride);
+    const label = draft.pickup_at
+        ? t('Schedule {car}', { car })
         : draft.delivery
-          ? 'Send by'
+          ? t('Send by {car}', { car })
           : draft.share && canShare(draft)
-            ? 'Book shared'
-            : 'Book';
-    return button(`${verb} ${labelOf(ride)}`, () => book(draft, ride), 'main');
+            ? t('Book shared {car}', { car })
+            : t('Book {car}', { car });
+    return button(label, () => book(draft, ride), 'main');
 }
 
 /** @param {Draft} draft @returns {Screen} */
@@ -215,11 +230,11 @@ export function pricesScreen(draft) {
     const ride = chosenRide();
     const hasOptions = (draft.seats ?? 1) > 1 || !!draft.capabilities?.length || !!draft.note;
     const options = button(icon('options'), () => askOptions(draft), hasOptions ? 'round set' : 'round', {
-        'aria-label': 'Options',
+        'aria-label': t('Options'),
     });
     const length = quotes
-        ? dotted(distance(quotes.distance_m), `about ${minutes(quotes.duration_s)}`)
-        : 'Finding prices…';
+        ? dotted(distance(quotes.distance_m), t('about {duration}', { duration: minutes(quotes.duration_s) }))
+        : t('Finding prices…');
     return {
         name: 'prices',
         scene: { pins: pinsOf(way) },
@@ -228,24 +243,29 @@ export function pricesScreen(draft) {
             h(
                 'div',
                 { class: 'titled' },
-                roundButton('back', 'Back', () => setDraft(null)),
-                lead(draft.delivery ? 'Choose a car' : 'Choose a ride', !problem && length),
+                roundButton('back', t('Back'), () => setDraft(null)),
+                lead(draft.delivery ? t('Choose a car') : t('Choose a ride'), !problem && length),
                 !draft.delivery && options,
             ),
             h(
                 'div',
                 { class: 'lead' },
                 stopList(way),
-                button('Edit', () => editPlaces(draft), 'chip'),
+                button(t('Edit'), () => editPlaces(draft), 'chip'),
             ),
             debtNote(),
-            quotes?.rides.length === 0 && warning('No car has so many seats.'),
+            quotes?.rides.length === 0 && warning(t('No car has so many seats.')),
             problem
                 ? warning(problem)
                 : quotes
                   ? rows(...rides().map((ride) => rideRow(draft, ride)))
                   : progress(),
-            quotes && !ride && warning('No class of car fits these options.'),
+            ...(prices.times ?? []).map((pickup_at, n) =>
+                button(n ? t('After the clocks go back') : t('Before the clocks go back'), () =>
+                    revise({ pickup_at }),
+                ),
+            ),
+            quotes && !ride && warning(t('No class of car fits these options.')),
             h('div', { key: 'foot', class: 'stack foot' }, chips(draft, ride), bookButton(draft, ride)),
         ],
     };

@@ -8,6 +8,7 @@ import { background, call, patiently } from '../phone/network.js';
 import { actions, button, row, rows, warning } from '../phone/parts.js';
 import { complain, openPanel, render } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 
 /** @import { Booking, CardCheckout, Payment, Rider } from '../dev/types' */
@@ -73,10 +74,10 @@ export function cardName() {
 }
 
 export function openWallet() {
-    openPanel('Payment', () => {
+    openPanel(t('Payment'), () => {
         const card = cardName();
         const remove = () =>
-            button('Remove', () => send('card', 'DELETE', url`${me.path}/card`), 'bad', {
+            button(t('Remove'), () => send('card', 'DELETE', url`${me.path}/card`), 'bad', {
                 disabled: isPending('card'),
             });
         return [
@@ -86,19 +87,19 @@ export function openWallet() {
                 ...(rider.record?.balances ?? []).map(({ balance_minor, currency }) =>
                     row({
                         icon: 'receipt',
-                        title: `Wallet: ${money(balance_minor, currency)}`,
+                        title: t('Wallet: {amount}', { amount: money(balance_minor, currency) }),
                         detail:
                             balance_minor < 0
-                                ? 'Top it up with us before your next ride'
-                                : 'We top it up for you',
+                                ? t('Top it up with us before your next ride')
+                                : t('We top it up for you'),
                     }),
                 ),
                 !!rider.record?.account &&
-                    row({ icon: 'receipt', title: 'On account', detail: 'You get a bill later' }),
+                    row({ icon: 'receipt', title: t('On account'), detail: t('You get a bill later') }),
                 row({
                     icon: 'plus',
-                    title: card ? 'Use another card' : 'Add a card',
-                    detail: 'On the page of our payment service',
+                    title: card ? t('Use another card') : t('Add a card'),
+                    detail: t('On the page of our payment service'),
                     onclick: addCard,
                 }),
             ),
@@ -108,11 +109,11 @@ export function openWallet() {
 
 /** @type {Record<string, string>} */
 const FAILURES = {
-    CARD_MISSING: 'You have no card.',
-    CARD_DECLINED: 'Your card was declined.',
-    CASH_NOT_PAID: 'The driver got no cash.',
+    CARD_MISSING: t('You have no card.'),
+    CARD_DECLINED: t('Your card was declined.'),
+    CASH_NOT_PAID: t('The driver got no cash.'),
     // The confirmation needs the script of the payment service. Saving the card includes one.
-    AUTHENTICATION_REQUIRED: 'Your bank wants a confirmation. Save the card again, or use another one.',
+    AUTHENTICATION_REQUIRED: t('Your bank wants a confirmation. Save the card again, or use another one.'),
 };
 
 /** Asks for an unpaid ride, if there is one. */
@@ -125,12 +126,12 @@ export function debtNote() {
         'div',
         { class: 'stack' },
         warning(
-            h('strong', `${money(debt.total_minor, debt.currency)} is unpaid. `),
-            FAILURES[debt.reason ?? ''] ?? 'The payment has failed.',
+            h('strong', t('{amount} is unpaid.', { amount: money(debt.total_minor, debt.currency) }), ' '),
+            FAILURES[debt.reason ?? ''] ?? t('The payment has failed.'),
         ),
         actions(
-            card && button(`Pay with ${card}`, pay, '', { disabled: isPending('pay') }),
-            button(card ? 'Use another card' : 'Add a card', addCard),
+            card && button(t('Pay with {card}', { card }), pay, '', { disabled: isPending('pay') }),
+            button(card ? t('Use another card') : t('Add a card'), addCard),
         ),
     );
 }

@@ -70,7 +70,10 @@ const cityGroups = (classes, others) => [
         title: 'Rides',
         fields: [
             ticks({ name: 'classes', label: 'Classes that riders can book', options: classes }),
-            tick({ name: 'to_anywhere', label: 'Rides may end anywhere outside the border' }),
+            tick({
+                name: 'to_anywhere',
+                label: 'Rides may end anywhere outside the border, and the desk may book the way back',
+            }),
             ticks({
                 name: 'to',
                 label: 'Other cities where rides may end',
@@ -83,10 +86,11 @@ const cityGroups = (classes, others) => [
     },
     {
         title: 'Your firm',
-        about: 'Receipts and statements name it as the seller.',
+        about: 'Receipts, statements, SMS and the pages for phones name it.',
         fields: [
             text({ name: 'seller_name', label: 'Legal name', optional: true, max: 128 }),
             text({ name: 'tax_number', label: 'Tax number', optional: true }),
+            text({ name: 'phone', label: 'Phone of the office', optional: true, max: 32 }),
             text({ name: 'address', label: 'Address', optional: true, wide: true, max: 256 }),
         ],
     },
@@ -141,12 +145,18 @@ export const cities = {
                 classes: body.classes?.length ? body.classes : classes.map(([name]) => name),
             },
             groups: cityGroups(classes, old ? without(all, old) : all),
-            save({ seller_name: name, address = '', tax_number = '', ...values }) {
-                if (!name && (address || tax_number)) throw new Invalid('Receipts need it.', 'seller_name');
+            save({ seller_name: name, address = '', tax_number = '', phone, ...values }) {
+                if (!name && (address || tax_number || phone))
+                    throw new Invalid('Receipts need it.', 'seller_name');
                 const rings = values.rings.map((/** @type {Ring} */ ring) =>
                     ring.map(({ lat, lng }) => [lat, lng]),
                 );
-                return save({ ...body, ...values, rings, seller: name && { name, address, tax_number } });
+                return save({
+                    ...body,
+                    ...values,
+                    rings,
+                    seller: name && { name, address, tax_number, phone },
+                });
             },
         };
     },

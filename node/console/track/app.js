@@ -3,8 +3,10 @@
 import { events, get, Refusal, sleep } from '../api.js';
 import { h, show } from '../dom.js';
 import { duration } from '../format.js';
+import { officeLink } from '../phone/parts.js';
 import { advance } from '../route.js';
 import { StreetMap } from '../street-map.js';
+import { locale, t } from '../texts.js';
 import { url } from '../url.js';
 
 /** @import { Child } from '../dom.js' */
@@ -19,49 +21,55 @@ const OLD_S = 30;
 /** @type {Record<string, Pin['kind']>} */
 const KINDS = { PICKUP: 'pickup', STOP: 'stop', DROPOFF: 'destination' };
 /** @type {Record<string, string>} */
-const STOPS = { PICKUP: 'Pickup', STOP: 'Stop', DROPOFF: 'Destination' };
+const STOPS = { PICKUP: t('Pickup'), STOP: t('Stop'), DROPOFF: t('Destination') };
 
-const map = new StreetMap({ label: 'Map of the ride', signal: new AbortController().signal });
-const sheet = h('section', { class: 'sheet', 'aria-label': 'Status' });
+const map = new StreetMap({ label: t('Map of the ride'), signal: new AbortController().signal });
+const sheet = h('section', { class: 'sheet', 'aria-label': t('Status') });
 document.body.append(h('main', h('div', { class: 'stage' }, map.element), sheet));
 let isFitted = false;
 
 /** Returns the heading, and the line below it. @param {Tracking} ride @returns {[string, string]} */
-function wording({ status, delivery, driver, pickup_at_ms, position, caller, stops }) {
-    const who = driver ?? 'The driver';
+function wording({ status, delivery, driver, pickup_at_ms, time_zone, position, caller, stops }) {
+    const who = driver ?? t('The driver');
     switch (status) {
         case 'SCHEDULED': {
-            const options = /** @type {const} */ ({ dateStyle: 'full', timeStyle: 'short' });
+            const timeZone = time_zone ?? undefined;
+            const options = /** @type {const} */ ({ dateStyle: 'full', timeStyle: 'short', timeZone });
             return [
-                'The ride is booked',
-                `Pickup: ${new Date(pickup_at_ms ?? 0).toLocaleString([], options)}`,
+                t('The ride is booked'),
+                t('Pickup: {time}, local time', {
+                    time: new Date(pickup_at_ms ?? 0).toLocaleString(locale, options),
+                }),
             ];
         }
         case 'SEARCHING':
-            return ['Looking for a car', 'It appears here as soon as a driver accepts.'];
+            return [t('Looking for a car'), t('It appears here as soon as a driver accepts.')];
         case 'COMING':
             return [
-                `${who} is on the way`,
-                position ? 'to the pickup' : 'The map shows the car once this pickup is next.',
+                t('{name} is on the way', { name: who }),
+                position ? t('to the pickup') : t('The map shows the car once this pickup is next.'),
             ];
         case 'ARRIVED':
-            return [`${who} has arrived`, 'The car waits at the pickup.'];
+            return [t('{name} has arrived', { name: who }), t('The car waits at the pickup.')];
         case 'RIDING':
             return [
-                delivery ? 'The parcel is on its way' : 'The ride is under way',
-                stops.length > 1 ? 'to the next stop' : 'to the destination',
+                delivery ? t('The parcel is on its way') : t('The ride is under way'),
+                stops.length > 1 ? t('to the next stop') : t('to the destination'),
             ];
         case 'COMPLETED':
             return [
-                delivery ? 'The delivery has ended' : 'The ride has ended',
-                'This link no longer shows the car.',
+                delivery ? t('The delivery has ended') : t('The ride has ended'),
+                t('This link no longer shows the car.'),
             ];
         case 'CANCELLED':
-            return ['The ride was cancelled', 'No car is coming.'];
+            return [t('The ride was cancelled'), t('No car is coming.')];
         case 'EXPIRED':
-            return ['No car was found', 'Please book again.'];
+            return [t('No car was found'), t('Please book again.')];
         case 'EMERGENCY':
-            return [`${caller ?? 'A person'} needs help`, 'They have pressed the emergency button.'];
+            return [
+                t('{name} needs help', { name: caller ?? t('A person') }),
+                t('They have pressed the emergency button.'),
+            ];
     }
 }
 
@@ -84,22 +92,22 @@ function car({ driver, vehicle, plate }) {
         'div',
         { class: 'person' },
         driver && h('span', { class: 'avatar', 'aria-hidden': 'true' }, [...driver][0]),
-        h('div', { class: 'who' }, h('strong', driver ?? 'Car'), h('span', { class: 'muted' }, vehicle)),
+        h('div', { class: 'who' }, h('strong', driver ?? t('Car')), h('span', { class: 'muted' }, vehicle)),
         plate && h('span', { class: 'plate' }, plate),
     );
 }
 
 /** Returns what to tell the police. @param {Tracking} emergency */
 function whereabouts({ position, position_age_sec }) {
-    if (!position) return h('p', { class: 'note bad' }, 'Their phone has sent no position yet.');
+    if (!position) return h('p', { class: 'note bad' }, t('Their phone has sent no position yet.'));
     return h(
         'p',
         { class: 'note bad' },
-        `Last position, ${duration(position_age_sec ?? 0)} ago:`,
+        t('Last position, {duration} ago:', { duration: duration(position_age_sec ?? 0) }),
         h('br'),
         h('strong', `${position.lat.toFixed(5)}, ${position.lng.toFixed(5)}`),
         h('br'),
-        'If you call the emergency number, read it out. A call to their phone may endanger them.',
+        t('If you call the emergency number, read it out. A call to their phone may endanger them.'),
     );
 }
 
@@ -112,14 +120,23 @@ function details(ride) {
     const stop = (/** @type {Tracking['stops'][number]} */ { action, address }) =>
         h('li', { class: KINDS[action] }, h('span', address || STOPS[action]));
     return [
-        lead(...wording(ride), minutes && h('span', { class: 'eta' }, `${minutes} min`), isAlarm),
+        lead(
+            ...wording(ride),
+            minutes && h('span', { class: 'eta' }, t('{count} min', { count: minutes })),
+            isAlarm,
+        ),
         status === 'SEARCHING' && h('div', { class: 'progress' }),
         isAlarm && whereabouts(ride),
         !isAlarm && age && age > OLD_S
-            ? h('p', { class: 'note' }, `The car was last seen ${duration(age)} ago.`)
+            ? h(
+                  'p',
+                  { class: 'note' },
+                  t('The car was last seen {duration} ago.', { duration: duration(age) }),
+              )
             : null,
         car(ride),
-        stops.length > 0 && h('ol', { class: 'stops', 'aria-label': 'Stops' }, ...stops.map(stop)),
+        stops.length > 0 && h('ol', { class: 'stops', 'aria-label': t('Stops') }, ...stops.map(stop)),
+        officeLink(ride.seller),
     ];
 }
 
@@ -182,7 +199,7 @@ async function listen(shown) {
 }
 
 async function follow() {
-    show(sheet, lead('Follow the ride', 'Loading…'));
+    show(sheet, lead(t('Follow the ride'), t('Loading…')));
     for (;;) {
         const began = Date.now();
         try {
@@ -196,14 +213,14 @@ async function follow() {
             const note = h(
                 'p',
                 { class: 'note bad', role: 'alert' },
-                'No connection. The page keeps trying.',
+                t('No connection. The page keeps trying.'),
             );
-            show(sheet, ...(ride ? details(ride) : [lead('Follow the ride', '')]), note);
+            show(sheet, ...(ride ? details(ride) : [lead(t('Follow the ride'), '')]), note);
         }
         await sleep(Math.min(POLL_MS, began + POLL_MS - Date.now()));
     }
     map.show({});
-    show(sheet, lead('This link has ended', 'The ride is over, or is no longer shared with you.'));
+    show(sheet, lead(t('This link has ended'), t('The ride is over, or is no longer shared with you.')));
 }
 
 new ResizeObserver(avoidSheet).observe(sheet);

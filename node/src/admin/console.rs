@@ -11,12 +11,15 @@
 //! `BUILD` is a hash of all files, so browsers keep them and still get a new build at once. In the
 //! files whose path has no hash, it replaces that word. Each page has all files below its own path,
 //! which is the scope of its service worker.
+//!
+//! In a page, the JSON string `"TEXTS"` is replaced by the translations for the browser's language.
 
 mod folder;
 
 use crate::config::Config;
+use crate::documents::Documents;
 use crate::http::response::Reply;
-use axum::http::{HeaderValue, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use axum::{Json, Router};
@@ -37,6 +40,8 @@ const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console_file
 /// The first script. It loads the page again if the others are of another build, so each build
 /// serves it for all.
 const ENTRY_SCRIPT: &str = "start.js";
+/// The place of the translations in a page.
+const TEXTS: &str = "\"TEXTS\"";
 /// For files whose path changes with their contents.
 const CACHE_IMMUTABLE: &str = "public, max-age=31536000, immutable";
 
@@ -52,6 +57,8 @@ pub(crate) struct Site {
     /// Returns the URLs that phones need when this node fails: other regions, and the listeners for
     /// emergencies.
     pub(crate) fallbacks: Box<dyn Fn() -> Vec<String> + Send + Sync>,
+    /// Returns the documents with the operator's texts, once the node has them.
+    pub(crate) documents: Box<dyn Fn() -> Option<Documents> + Send + Sync>,
 }
 
 impl Site {
@@ -65,6 +72,7 @@ impl Site {
             directory: config.console_dir.clone(),
             tiles: config.map.tiles.clone(),
             fallbacks: Box::new(Vec::new),
+            documents: Box::new(|| None),
         }
     }
 
@@ -76,7 +84,9 @@ impl Site {
         let site = Arc::new(self);
         pages.iter().fold(Router::new(), |router, &page| {
             let site = Arc::clone(&site);
-            let serve = get(move |uri: Uri| ready(site.serve(page, uri.path())));
+            let serve = get(move |uri: Uri, headers: HeaderMap| {
+                ready(site.serve(page, uri.path(), &headers))
+            });
             let home = format!("/{page}/");
             let redirect = Redirect::permanent(&home);
             router
@@ -86,14 +96,16 @@ impl Site {
         })
     }
 
-    fn serve(&self, page: &str, whole_path: &str) -> Reply {
+    fn serve(&self, page: &str, whole_path: &str, request: &HeaderMap) -> Reply {
         let path = whole_path.splitn(3, '/').nth(2).unwrap_or_default();
         let found = match path.split_once('/') {
             Some((build, path)) if build == self.build => self.file(path, CACHE_IMMUTABLE),
             Some((_, ENTRY_SCRIPT)) => self.file(ENTRY_SCRIPT, "no-store"),
             Some(_) => None,
             None if path == "config.json" => Some(self.config()),
-            None => self.entry_point(page, if path.is_empty() { "index.html" } else { path }),
+            None => {
+                self.entry_point(page, if path.is_empty() { "index.html" } else { path }, request)
+            }
         };
         let missing = || Refusal::new(Code::NoSuchPath, format!("there is no file {whole_path}"));
         let mut response = found.ok_or_else(missing)?;
@@ -112,10 +124,26 @@ impl Site {
     }
 
     /// Returns a file whose path is the same in all builds.
-    fn entry_point(&self, page: &str, name: &str) -> Option<Response> {
+    fn entry_point(&self, page: &str, name: &str, request: &HeaderMap) -> Option<Response> {
         let bytes = self.read(&format!("{page}/{name}")).or_else(|| self.read(name))?;
         let named = str::from_utf8(&bytes).ok().map(|text| text.replace("BUILD", &self.build));
-        Some(respond(name, "no-cache", named.map_or(bytes, Bytes::from)))
+        let filled = named.map(|text| self.with_texts(text, request));
+        let response = respond(name, "no-cache", filled.map_or(bytes, Bytes::from));
+        Some(([(header::VARY, "accept-language")], response).into_response())
+    }
+
+    /// Writes the translations into a page that has a place for them.
+    fn with_texts(&self, page: String, request: &HeaderMap) -> String {
+        if !page.contains(TEXTS) {
+            return page;
+        }
+        let accepted = request.get(header::ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok());
+        let own = (self.documents)().map(|it| it.current().texts()).unwrap_or_default();
+        let built_in =
+            |code: &str| serde_json::from_slice(&self.read(&format!("texts/{code}.json"))?).ok();
+        let texts = own.for_pages(accepted.unwrap_or_default(), built_in);
+        // Without `<`, no text can end the element `script` that contains it.
+        page.replace(TEXTS, &json!(texts).to_string().replace('<', "\\u003c"))
     }
 
     fn file(&self, path: &str, keep: &'static str) -> Option<Response> {

@@ -11,7 +11,7 @@
 mod extent;
 mod frame;
 mod intervals;
-mod jobs;
+pub(super) mod jobs;
 mod merge;
 mod nodes;
 

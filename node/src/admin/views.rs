@@ -1,5 +1,6 @@
 //! Converts the rows of operators' lists. Each function leaves out rows of other kinds.
 
+use crate::admin::live::jobs::job;
 use crate::http::reader::{DataKind, Reader};
 use crate::payments::views::{doubt, payment};
 use crate::people::views::driver_status;
@@ -15,6 +16,7 @@ pub(crate) fn listed_bookings(
     reader.require_office(DataKind::Dispatch)?;
     let booking = |row: BookingRow| api::ListedBooking {
         booking_id: row.id,
+        job: row.job.map(|it| job(row.pickup_at, *it)),
         pickup_at_ms: row.pickup_at.map(|at| at.0),
         status: booking_status(row.phase),
         since_ms: row.since.0,
@@ -91,6 +93,9 @@ pub(crate) fn listed_holds(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api
             approved_minor: hold.bill.and_then(|bill| bill.approved_minor),
             blocks_charge: hold.blocks_charge(),
             cash_paid: hold.is_cash(),
+            terminal: hold
+                .bill
+                .is_some_and(|bill| bill.method == proto::record::payments::Method::Terminal),
         })
     };
     let of_kind = |row| if let ListRow::Holds(row) = row { Some(holds(row)) } else { None };

@@ -514,6 +514,7 @@ fn check_texts(_: &CurrentDocuments, id: &str, body: Value) -> Result<Value, Ref
     }
     let table = texts::check(body.clone()).map_err(bad_request)?;
     notifications::check(&table).map_err(bad_request)?;
+    texts::pages::check(&table).map_err(bad_request)?;
     Ok(body)
 }
 

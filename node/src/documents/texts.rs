@@ -2,16 +2,17 @@
 //! may have places for values, as in `Your driver is {name}`.
 //!
 //! The tag of a language has the usual spelling: `pt`, `pt-BR`, `zh-Hant-TW`. `notifications` has
-//! the texts that nodes send themselves.
+//! the texts that nodes send themselves, and `pages` those of the pages for phones.
 
 pub(crate) mod notifications;
+pub(crate) mod pages;
 
 use crate::input::language::Language;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Longest key of a text, in bytes.
-const KEY_LEN_MAX: usize = 100;
+/// Longest key of a text, in bytes. The keys of pages are whole sentences.
+const KEY_LEN_MAX: usize = 400;
 /// Maximum number of languages of a request that are considered.
 const ACCEPTED_LANGUAGES_MAX: usize = 16;
 /// The language of the texts in the program.
@@ -44,6 +45,7 @@ pub(crate) fn check(body: Value) -> Result<Table, String> {
 fn has_valid_placeholders(text: &str) -> bool {
     let mut parts = text.split('{');
     let is_name = |name: &str| {
+        let name = name.strip_prefix('?').unwrap_or(name);
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
     };
     parts.next().is_some_and(|before| !before.contains('}'))
@@ -85,7 +87,7 @@ impl Texts {
         }
         for wanted in parse_accept_language(header).into_iter().filter_map(Language::parse) {
             let found = self.closest(&wanted).into_iter().find_map(|(.., table)| table.get(key));
-            if found.is_some() || wanted.to_string().split('-').next() == Some(BUILT_IN_LANGUAGE) {
+            if found.is_some() || wanted.code() == BUILT_IN_LANGUAGE {
                 return found.map(String::as_str);
             }
         }
@@ -145,7 +147,7 @@ mod tests {
 
     #[test]
     fn each_placeholder_has_a_name() {
-        for text in ["", "Hello", "{name} is here", "{a}{b_2}!"] {
+        for text in ["", "Hello", "{name} is here", "{a}{b_2}!", "Tip: {?tip}"] {
             assert!(check(json!({ "key": text })).is_ok(), "{text}");
         }
         for text in ["{name", "name}", "{}", "{first name}", "{{name}}", "}{"] {

@@ -151,6 +151,7 @@ pub(crate) fn message(
         | EventKind::BookingReassigned { .. }
         | EventKind::OfferAccepted { .. }
         | EventKind::BookingOverdue
+        | EventKind::BookingConfirmed { .. }
         | EventKind::SafetyCheck { .. } => return Ok(None),
     };
     Ok(Some(Message::new(topic, Some(&booking), content)))

@@ -31,6 +31,10 @@ pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Ref
         DriverChanges(it) if it.city_id.is_some() => GATEWAY, "change city_id; ask an operator";
         NewInvitation(it) if it.reveal => OPERATOR, "read the link of an invitation";
         NewBooking(it) if it.by_staff || it.agreed_minor.is_some() => desk, terms;
+        NewBooking(it) if it.confirm_rides.is_some() => desk, "set confirm_rides";
+        NewBooking(it) if it.call_sign.is_some() || it.lead_ms.is_some()
+            => desk, "set call_sign or lead_ms";
+        NewQuote(it) if it.by_staff => desk, "set by_staff";
         NewBooking(it) if it.tip_minor.is_some() => RIDER | GATEWAY, tip;
         BookingChanges(it) if it.agreed_minor.is_some() => desk, terms;
         BookingChanges(it) if it.tip_minor.is_some() => RIDER | GATEWAY, tip;

@@ -144,12 +144,15 @@ endpoints! {
     ReadSplit: TripNotFound SplitNotFound WrongRegion;
     PayShare: TripNotFound SplitNotFound SplitClosed RiderNotFound WalletTooLow WrongRegion;
     TakeSms: ;
+    CreateTrackerKey: ;
+    TakeTrackerPosition: ;
     CancellationFee: TripNotFound CannotCancelInProgress TripAlreadyCompleted TripCancelled;
     ProviderEvent: BadSignature ProviderNotFound;
     RegisterDriver: KeyReused;
     ReadDriver: DriverNotFound;
     DriverBookings: DriverNotFound;
     GoOnline: UpdateRequired DriverNotFound DriverBanned KycRequired KeyReused WrongRegion;
+    CreateHail: BadCoordinate DriverNotFound DriverBusy DriverOffline DriverBanned KycRequired NotAtPlace NotServed CityClosed RideTooLong KeyReused WrongRegion;
     GoOffline: DriverNotFound DriverBusy KeyReused;
     Offers: DriverNotFound;
     BackUp: UnauthorizedDriver DriverBusy WrongRegion;
@@ -163,6 +166,7 @@ endpoints! {
     FollowBooking: BookingNotFound WrongRegion;
     OfferBooking: BookingNotFound BookingScheduled BookingAssigned BookingEnded DriverNotFound DriverNotSeen DriverUnsuitable DriverBusy DriverOffline DriverBanned KycRequired KeyReused WrongRegion;
     ChangeBooking: BookingNotFound Unauthorized BookingEnded KeyReused WrongRegion;
+    ReplaceBooking: BookingNotFound BookingAssigned BookingEnded CannotCancelInProgress UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderBanned TooManyBookings PaymentDue BillsInReview CardMissing WalletTooLow KeyReused WrongRegion;
     SearchAgain: BookingNotFound BookingScheduled BookingAssigned BookingEnded RiderBusy KeyReused WrongRegion;
     CancelBooking: BookingNotFound Unauthorized CannotCancelInProgress BookingEnded KeyReused WrongRegion;
     Decline: DriverNotFound OfferNotFound OfferExpired OfferTaken OfferAlreadyAccepted KeyReused;

@@ -24,6 +24,8 @@ pub(crate) const PINGS_MAX: u32 = 100;
 const PINGS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("it is not zero");
 /// Positions that a driver may send at once. A phone sends a hundred at a time after a tunnel.
 const PINGS_BURST: NonZeroU32 = NonZeroU32::new(4 * PINGS_MAX).expect("it is not zero");
+/// Positions a second from the tracker app of one device. It sends one every five seconds.
+const TRACKER_POSITIONS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2).expect("it is not zero");
 /// Requests that a driver's phone may send at once to back up its trips. The steps of a trip take
 /// nine: three after the accept, and two after each other step. One exchange takes at most eight.
 const BACKUPS_BURST: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
@@ -45,6 +47,8 @@ const SIGN_INS_PER_SECOND: NonZeroU32 = NonZeroU32::new(10).expect("it is not ze
 const SIGN_INS_BURST: NonZeroU32 = NonZeroU32::new(100).expect("it is not zero");
 /// Invitations by one dispatcher. They can register any number, and the firm pays for each SMS.
 const INVITATIONS_PER_HOUR: NonZeroU32 = NonZeroU32::new(30).expect("it is not zero");
+/// Requests of one driver that read all partitions.
+const SCANS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
 /// Maximum number of failed requests a second that get a line in the log.
 const FAILURE_LOGS_PER_SECOND: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
 const BURST_FACTOR: NonZeroU32 = NonZeroU32::new(2).expect("two is not zero");
@@ -54,11 +58,13 @@ const BURST_FACTOR: NonZeroU32 = NonZeroU32::new(2).expect("two is not zero");
 pub struct RateLimits {
     subjects: Limiter<Party>,
     pings: Limiter<DriverId>,
+    trackers: Limiter<(DriverId, Option<u64>, bool)>,
     backups: Limiter<DriverId>,
     provider_calls: Limiter<Party>,
     failures: Limiter<()>,
     sign_ins: Limiter<ClientAddress>,
     invitations: Limiter<Holder>,
+    scans: Limiter<Party>,
     all_provider_calls: Mutex<FairRate>,
     /// Counts a request from before its body is read. The node's own limit counts from after that.
     in_flight: FairPool,
@@ -89,11 +95,13 @@ impl RateLimits {
         Self {
             subjects: Limiter::new(subjects, &clock),
             pings: Limiter::new(pings, &clock),
+            trackers: Limiter::new(Quota::per_second(TRACKER_POSITIONS_PER_SECOND), &clock),
             backups: Limiter::new(backups, &clock),
             provider_calls: Limiter::new(provider_calls, &clock),
             failures: Limiter::new(Quota::per_second(FAILURE_LOGS_PER_SECOND), &clock),
             sign_ins: Limiter::new(sign_ins, &clock),
             invitations: Limiter::new(Quota::per_hour(INVITATIONS_PER_HOUR), &clock),
+            scans: Limiter::new(Quota::per_minute(SCANS_PER_MINUTE), &clock),
             all_provider_calls: Mutex::new(FairRate::new(
                 Shares::new(ALL_PROVIDER_CALLS_PER_MINUTE),
                 60_000,
@@ -132,6 +140,12 @@ impl RateLimits {
         self.invitations.admit_one(&author.holder(), detail)
     }
 
+    /// Counts a request that reads all partitions, unless the office sends it in its own name.
+    pub(crate) fn admit_scan(&self, principal: &Principal) -> Result<(), Refusal> {
+        let Some(party) = principal.identity().party() else { return Ok(()) };
+        self.scans.admit_one(&party, "this list was read too often; try again in some seconds")
+    }
+
     /// Returns true if another failed request may get a line in the log now.
     pub(crate) fn may_log_failure(&self) -> bool {
         self.failures.admit_one(&(), "").is_ok()
@@ -161,6 +175,16 @@ impl RateLimits {
         }
         let count = NonZeroU32::new(count).unwrap_or(NonZeroU32::MIN);
         self.pings.admit(&driver, count, "this driver sends too much, no position was stored")
+    }
+
+    /// Counts a request of the tracker app on one device. Alarms have their own budget.
+    pub(crate) fn admit_tracker(
+        &self,
+        driver: DriverId,
+        device: Option<u64>,
+        is_alarm: bool,
+    ) -> Result<(), Refusal> {
+        self.trackers.admit_one(&(driver, device, is_alarm), "this tracker sends too many requests")
     }
 
     /// Counts one request of a driver's phone to back up its trips. It counts for the driver also

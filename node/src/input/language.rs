@@ -44,6 +44,11 @@ impl Language {
         (!named.language.is_unknown()).then_some(Self { named, likely })
     }
 
+    /// Returns the tag without script and region: `pt` for `pt-BR`.
+    pub(crate) fn code(&self) -> &str {
+        self.named.language.as_str()
+    }
+
     /// Returns how far texts in `other` are from what a reader of this language wants: less is
     /// closer. The script counts first, then the region. `None` if it is another language.
     pub(crate) fn distance(&self, other: &Self) -> Option<(bool, u8)> {

@@ -79,6 +79,7 @@ impl RawPosition<'_> {
             speed_cms: quantize(self.speed_kmh, 100.0 / 3.6),
             accuracy_m: quantize(self.accuracy_m, 1.0),
             at: WallMs(self.at),
+            from_tracker: false,
         };
         position::check_usable(&ping).map_err(|why| Problem::bad_request(self.at_field, why))?;
         Ok(ping)

@@ -55,7 +55,15 @@ mod tests {
     fn ping(driver: u64, at: u64) -> Ping {
         let driver = DriverId::from_raw(driver);
         let point = Point::from_e7(1, 0).unwrap();
-        Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 0, at: WallMs(at) }
+        Ping {
+            driver,
+            point,
+            heading_deg: 0,
+            speed_cms: 0,
+            accuracy_m: 0,
+            at: WallMs(at),
+            from_tracker: false,
+        }
     }
 
     #[test]

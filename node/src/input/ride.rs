@@ -1,7 +1,7 @@
 //! Validates what a ride needs of a vehicle, and reads the states by which rides are filtered.
 
 use crate::http::problem::Problem;
-use domain::rides::booking::schedule::{AHEAD_MAX_MS, AHEAD_MIN_MS};
+use domain::rides::booking::schedule::{AHEAD_MAX_MS, AHEAD_MIN_MS, DESK_AHEAD_MAX_MS};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, civil};
 use proto::WallMs;
@@ -141,13 +141,16 @@ pub(crate) fn pickup_at(
     zone: &TimeZone,
     need: &Need,
     now: WallMs,
+    is_staff: bool,
 ) -> Result<WallMs, Problem> {
     let at = instant(text.trim(), zone).map_err(|why| Problem::bad_request("pickup_at", why))?;
     let is_hot =
         need.company == Company::Goods && need.capabilities.0 & Capabilities::HOT_FOOD.0 != 0;
+    let (min_ms, max_ms) =
+        if is_staff { (0, DESK_AHEAD_MAX_MS) } else { (AHEAD_MIN_MS, AHEAD_MAX_MS) };
     let first_ms =
-        if is_hot { now.0.saturating_sub(PICKUP_IN_PAST_MAX_MS) } else { now.0 + AHEAD_MIN_MS };
-    let allowed = first_ms..=now.0 + AHEAD_MAX_MS;
+        if is_hot { now.0.saturating_sub(PICKUP_IN_PAST_MAX_MS) } else { now.0 + min_ms };
+    let allowed = first_ms..=now.0 + max_ms;
     let at = u64::try_from(at.as_millisecond()).ok().filter(|ms| allowed.contains(ms));
     at.map(WallMs).ok_or_else(|| {
         let [first, last] = [allowed.start().div_ceil(1_000), allowed.end() / 1_000].map(|s| {
@@ -231,8 +234,9 @@ mod tests {
         let now = WallMs(1_893_456_000_000); // the first moment of 2030
         let ride = Need { capabilities: Capabilities::HOT_FOOD, ..Need::seat(VehicleType::SEDAN) };
         let food = Need { company: Company::Goods, ..ride };
-        let read =
-            |text, need| pickup_at(text, &TimeZone::UTC, need, now).map_err(|it| it.refusal.detail);
+        let read = |text, need| {
+            pickup_at(text, &TimeZone::UTC, need, now, false).map_err(|it| it.refusal.detail)
+        };
         assert_eq!(read("2030-01-01T00:00", &food), Ok(now));
         assert_eq!(read("2030-01-01T00:15", &ride), Ok(now.plus_ms(AHEAD_MIN_MS)));
         let range =

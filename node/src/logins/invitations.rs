@@ -7,6 +7,7 @@ use super::lock_out::{lock_out, min_generation, valid_invitation};
 use super::owner::{Details, LoginOwner};
 use crate::App;
 use crate::auth::Role;
+use crate::documents::texts::notifications::Sender;
 use crate::http::access::{GATEWAY, OPERATOR, RIDER, SUPPORT, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
@@ -25,6 +26,7 @@ use connectors::notifications::{
 use domain::logins::{INVITATION_TTL_MS, INVITATIONS_MAX, next_invitation_in_ms, was_invited};
 use domain::notifications::Message;
 use domain::people::profile::is_same_phone;
+use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::record::Phone;
 use proto::record::logins::{Digest, LoginsChange, Person};
@@ -67,14 +69,17 @@ pub(super) async fn invite(
                    with `hansom token new-key`";
         return Err(Problem::bad_request("person", why));
     }
-    let Details { role, phone, locale, has_other_login, .. } =
-        holder.details(&app, call.context()).await?;
+    let details = holder.details(&app, call.context()).await?;
     // Otherwise a dispatcher could register the subject of a future customer with their own number.
-    if has_other_login {
+    if details.has_other_login {
         call.require_role(OPERATOR, "invite a rider who has an external_id")?;
     }
     let tenant = tenant_of(&app, holder.person);
-    let phone = if reveal { None } else { Some(sms_recipient(&app, tenant.as_deref(), phone)?) };
+    let phone = if reveal {
+        None
+    } else {
+        Some(sms_recipient(&app, tenant.as_deref(), details.phone.clone())?)
+    };
     app.rate_limits.admit_invitation(&call)?;
 
     let code = BASE64.encode(&app.rng.secret().0[..CODE_BYTES]);
@@ -87,7 +92,7 @@ pub(super) async fn invite(
         }
         stored => stored?,
     }
-    let page = match role {
+    let page = match details.role {
         Role::Rider => "ride",
         Role::Driver => "drive",
         Role::Operator
@@ -100,7 +105,7 @@ pub(super) async fn invite(
     };
     let link = app.links.page_url(page, &format!("invite={}.{code}", holder.id));
     if let Some(phone) = phone {
-        send(&app, &call, holder.person, phone, locale.as_deref(), &link).await?;
+        send(&app, &call, holder.person, phone, &details, &link).await?;
     }
     let (by, person) = (call.author(), holder.id);
     tracing::info!(
@@ -182,11 +187,16 @@ async fn send(
     author: &RequestContext,
     person: Person,
     phone: Phone,
-    locale: Option<&str>,
+    details: &Details,
     link: &str,
 ) -> Result<(), Problem> {
-    let texts = app.documents.current().texts().clone();
-    let mut words = texts.notification(locale.as_slice(), Message::Invitation, &BTreeMap::new());
+    let current = app.documents.current();
+    let scope = details.tenant.as_ref().and_then(|name| current.tenants().named(name));
+    let cities = current.cities();
+    let sender = Sender::of(&cities, scope.unwrap_or(Scope::All), details.city);
+    let locales: Vec<&str> = details.locale.as_deref().into_iter().chain(sender.language).collect();
+    let mut words = current.texts().notification(&locales, Message::Invitation, &BTreeMap::new());
+    sender.prepend_name(&mut words.text);
     links::append(&mut words.text, link, TEXT_MAX);
     let until = app.clock.wall().plus_ms(INVITATION_TTL_MS);
     let budget = if let Person::Party(party) = person {

@@ -9,7 +9,7 @@ use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::logins::{Generation, Logins, LoginsChange, Person};
 use proto::record::people::party::Party;
-use proto::record::{Key, Phone, Profile};
+use proto::record::{CityId, Key, Phone, Profile};
 use proto::rpc::{GetDriver, GetLogins, GetRider, Submit};
 use proto::{Scope, WallMs};
 use std::str::FromStr;
@@ -33,6 +33,8 @@ pub(super) struct Details {
     pub(super) tenant: Option<String>,
     pub(super) phone: Option<Phone>,
     pub(super) locale: Option<String>,
+    /// The city of a driver.
+    pub(super) city: Option<CityId>,
     /// True for a rider with an `external_id`, who signs in with an identity provider.
     pub(super) has_other_login: bool,
 }
@@ -76,7 +78,7 @@ impl LoginOwner {
 
     /// Reads the person's record. Fails if there is none.
     pub(super) async fn details(&self, app: &App, context: Context) -> Result<Details, Refusal> {
-        let mut has_other_login = false;
+        let (mut has_other_login, mut city) = (false, None);
         let tenants = app.documents.current().tenants();
         let mut tenant = tenants.name(tenants.scope_of(self.person.slot())).map(str::to_owned);
         let (name, role, Profile { phone, locale, .. }) = match self.person {
@@ -87,6 +89,7 @@ impl LoginOwner {
             }
             Person::Party(Party::Driver(driver)) => {
                 let driver = app.router.send(GetDriver { driver }, context).await.result?;
+                city = Some(driver.city);
                 (driver.name, Role::Driver, driver.profile)
             }
             Person::Staff(_) => {
@@ -96,7 +99,7 @@ impl LoginOwner {
                 (member.name, member.role, profile)
             }
         };
-        Ok(Details { name, role, tenant, phone, locale, has_other_login })
+        Ok(Details { name, role, tenant, phone, locale, city, has_other_login })
     }
 
     /// Returns the entry of a member of staff. A tenant sees only its own.

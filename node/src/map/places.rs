@@ -108,6 +108,12 @@ async fn search_geocoder(
     places.into_iter().map(checked).collect()
 }
 
+/// Returns the address of a point, from the firm's places or the road file.
+pub(crate) fn address_of(app: &App, scope: Scope, point: Point) -> Option<String> {
+    let found = search_locally(app, scope, app.roads.as_deref(), None, point).pop()?;
+    Some(with_address(view(found)).address)
+}
+
 fn search_locally(
     app: &App,
     scope: Scope,

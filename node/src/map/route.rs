@@ -43,7 +43,7 @@ access!(route: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Booking);
 ///
 /// The line leads from the car through the booking's remaining places. Without a car, or if its position
 /// is unknown or hidden, it begins at the first of them. It never passes the stops of other bookings, so a shared
-/// car may take another way. It is empty once the ride has ended.
+/// car may take another way. It is empty once the ride has ended, or has started without a destination.
 ///
 /// For the rider, the assigned driver and staff.
 #[utoipa::path(
@@ -87,7 +87,7 @@ pub(crate) async fn route(
 
 /// Returns where the car of a trip is, if that is known and the reader may see it.
 async fn visible_car(app: &App, reader: Reader, trip: &Trip) -> Option<Point> {
-    trip.heading()?;
+    trip.heading().filter(|_| !trip.is_heading_unknown())?;
     let car = Car::new(trip, app.streams.last_position(trip.driver).await?);
     let others = match car.may_be_hidden_from(reader) {
         true => other_stops(app, (trip.driver, trip.id)).await,
@@ -104,5 +104,5 @@ fn remaining_stops(trip: &Trip) -> Vec<Point> {
         Stage::Over => return Vec::new(),
     };
     let places = pickup.into_iter().chain(trip.route.stops_in_state(StopState::Ahead));
-    places.chain([trip.dropoff()]).map(|place| place.point).collect()
+    places.chain(trip.known_dropoff()).map(|place| place.point).collect()
 }

@@ -96,7 +96,9 @@ impl Eta for RoadEstimator {
             return StraightLine.drive(policy, from, to);
         }
         match self.roads.route(from, to) {
-            Ok(route) => Drive { ms: route.duration_ms(), road_m: route.whole_m() },
+            Ok(route) => {
+                Drive { ms: route.duration_ms(), road_m: route.whole_m(), is_guess: false }
+            }
             Err(_) => StraightLine.drive(policy, from, to),
         }
     }

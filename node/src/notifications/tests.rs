@@ -43,7 +43,7 @@ fn each_device_with_a_service_gets_the_push_in_its_language() {
             at,
             draft(medium, if_away),
             &reach(),
-            (&texts, None),
+            (&texts, Sender::default()),
             has,
         )
     };

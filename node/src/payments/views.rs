@@ -85,6 +85,7 @@ pub(crate) const fn doubt(doubt: Doubt) -> api::Doubt {
         Doubt::Taximeter => api::Doubt::Taximeter,
         Doubt::Extras => api::Doubt::Extras,
         Doubt::Backdated => api::Doubt::Backdated,
+        Doubt::Terminal => api::Doubt::Terminal,
         Doubt::Excess => api::Doubt::Excess,
     }
 }
@@ -159,8 +160,8 @@ pub(crate) fn split(reader: Reader, booker: RiderId, split: &Split) -> Result<ap
 }
 
 pub(crate) fn seller(seller: &Seller) -> api::Seller {
-    let Seller { name, address, tax_number } = seller.clone();
-    api::Seller { name, address, tax_number }
+    let Seller { name, address, tax_number, phone } = seller.clone();
+    api::Seller { name, address, tax_number, phone }
 }
 
 /// Returns the IANA name of a time zone.

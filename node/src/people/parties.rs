@@ -63,7 +63,7 @@ pub(crate) async fn register_rider(
 }
 
 /// Returns the scope of a new person. The platform has no people of its own.
-fn registration_scope(app: &App, call: &RequestContext) -> Result<Scope, Refusal> {
+pub(crate) fn registration_scope(app: &App, call: &RequestContext) -> Result<Scope, Refusal> {
     if app.tenancy == Tenancy::Multi && call.scope() == Scope::All {
         let why = "people belong to a tenant; register them with a token of that tenant";
         return Err(Refusal::new(Code::Forbidden, why));

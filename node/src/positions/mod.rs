@@ -6,11 +6,19 @@ pub(crate) mod nearby;
 pub mod pings;
 pub(crate) mod splits;
 pub(crate) mod supply;
+mod tracker;
 
 use crate::http::Routes;
 use crate::http::endpoint::routes;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    routes![nearby::locate_one, nearby::locate, nearby::nearby, supply::supply]
+    routes![
+        nearby::locate_one,
+        nearby::locate,
+        nearby::nearby,
+        supply::supply,
+        tracker::create_key,
+        tracker::report
+    ]
 }

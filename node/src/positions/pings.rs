@@ -210,8 +210,15 @@ mod tests {
     #[tokio::test]
     async fn a_silent_owner_is_awaited_only_for_a_ping_that_no_copy_has() {
         let (driver, point) = (DriverId::from_raw(1), Point::from_e7(1, 1).unwrap());
-        let ping =
-            Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 0, at: WallMs(1) };
+        let ping = Ping {
+            driver,
+            point,
+            heading_deg: 0,
+            speed_cms: 0,
+            accuracy_m: 0,
+            at: WallMs(1),
+            from_tracker: false,
+        };
         let [owners, copies] = [1; 2].map(PendingBatch::new);
         Outbox::new(NodeId(2), Arc::default()).add(&[ping], &[0], CellRole::Owner, Some(&owners));
         for (result, is_done) in [(PingResult::Applied, true), (PingResult::Lost, false)] {

@@ -66,8 +66,17 @@ pub(crate) async fn quote(
 ) -> Reply {
     app.documents.ready()?;
     let rider = call.only_rider();
-    let NewQuote { pickup, destination, seats, capabilities, share, stops, pickup_at, delivery } =
-        sent.value;
+    let NewQuote {
+        pickup,
+        destination,
+        seats,
+        capabilities,
+        share,
+        stops,
+        pickup_at,
+        delivery,
+        by_staff,
+    } = sent.value;
     let from = place::place("pickup", pickup)?.point;
     let to = place::place("destination", destination)?.point;
     let stops: Vec<Point> = place::stops(stops)?.iter().map(|stop| stop.point).collect();
@@ -82,7 +91,7 @@ pub(crate) async fn quote(
     let book = app.documents.current().policy.load_full();
     let way = RidePlan { stops, ..RidePlan::direct(from, to) };
     let PlannedRide { need, way, drive } =
-        plan_ride(&app, &book, call.scope(), need, way, pickup_at.as_deref())?;
+        plan_ride(&app, &book, call.scope(), need, way, pickup_at.as_deref(), by_staff)?;
     let city = need.city;
     let tier = tier(&app, &call, rider).await?;
     let now = app.clock.wall();
@@ -118,8 +127,9 @@ pub(crate) async fn quote(
         decimals: currency.decimals(),
         distance_m: drive.road_m,
         duration_s: drive.seconds(),
+        guessed: drive.is_guess,
         pickup_at_ms: way.pickup_at.map(|at| at.0),
-        time_zone: way.pickup_at.and_then(|_| time_zone(&book, city)),
+        time_zone: time_zone(&book, city),
         rides,
     })
     .into_response())
@@ -157,19 +167,27 @@ pub(crate) fn plan_ride(
     need: Need,
     way: RidePlan,
     pickup_at: Option<&str>,
+    by_dispatcher: bool,
 ) -> Result<PlannedRide, Problem> {
-    let city = serving_city(book, scope, &way)?;
+    let city = serving_city(book, scope, &way, by_dispatcher)?;
     check_city_open(app, city)?;
     if need.company == Company::Riders && app.documents.current().is_off("sharing") {
         return Err(
             Refusal::new(Code::NotServed, "shared rides are off now; book a private one").into()
         );
     }
-    let read =
-        |text| ride::pickup_at(text, &book.cities().time_zone(city), &need, app.clock.wall());
+    let read = |text| {
+        ride::pickup_at(
+            text,
+            &book.cities().time_zone(city),
+            &need,
+            app.clock.wall(),
+            by_dispatcher,
+        )
+    };
     let way = RidePlan { pickup_at: pickup_at.map(read).transpose()?, ..way };
     let drive = estimate_drive(app, book, city, &way);
-    book.cities().allows(city, drive.road_m).map_err(Refusal::from)?;
+    book.cities().allows(city, drive.road_m, by_dispatcher).map_err(Refusal::from)?;
     Ok(PlannedRide { need: Need { city, ..need }, way, drive })
 }
 
@@ -178,7 +196,13 @@ pub(crate) fn serving_city(
     book: &Rulebook,
     scope: Scope,
     way: &RidePlan,
+    by_dispatcher: bool,
 ) -> Result<CityId, Refusal> {
+    if let Some(city) = book.cities().fetching(scope, way.pickup, way.destination) {
+        let detail =
+            "only staff can book or change a ride that begins outside the city; call the office";
+        return if by_dispatcher { Ok(city) } else { Err(Refusal::new(Code::NotServed, detail)) };
+    }
     for stop in &way.stops {
         book.cities().serving(scope, way.pickup, *stop)?;
     }
@@ -188,11 +212,13 @@ pub(crate) fn serving_city(
 /// Returns the sum of the legs of a way, in the traffic at the time of its pickup.
 pub(crate) fn estimate_drive(app: &App, book: &Rulebook, city: CityId, way: &RidePlan) -> Drive {
     let eta = app.eta.at(city, way.pickup_at);
-    let (mut from, mut sum) = (way.pickup, Drive { ms: 0, road_m: 0 });
+    let (mut from, mut sum) = (way.pickup, Drive::default());
     for to in way.waypoints() {
         let leg = eta.drive(book, from, to);
-        (from, sum) =
-            (to, Drive { ms: sum.ms + leg.ms, road_m: sum.road_m.saturating_add(leg.road_m) });
+        sum.ms += leg.ms;
+        sum.road_m = sum.road_m.saturating_add(leg.road_m);
+        sum.is_guess |= leg.is_guess;
+        from = to;
     }
     sum
 }

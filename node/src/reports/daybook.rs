@@ -46,8 +46,14 @@ const ROWS_PER_TOTAL_MAX: usize = 1_000_000;
 /// Maximum number of groups in one total: 3 MB of JSON.
 const GROUPS_MAX: usize = 10_000;
 /// The values of the filter `payment_method`.
-const PAYMENT_METHODS: [Method; 5] =
-    [Method::Cash, Method::Card, Method::Wallet, Method::Account, Method::External];
+const PAYMENT_METHODS: [Method; 6] = [
+    Method::Cash,
+    Method::Card,
+    Method::Wallet,
+    Method::Account,
+    Method::External,
+    Method::Terminal,
+];
 
 /// The rows that a report is about.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -70,7 +76,7 @@ pub(crate) struct FilterQuery {
     /// Only rows with this outcome.
     #[param(inline)]
     outcome: Option<DaybookOutcome>,
-    /// Only rows with this method: `CASH`, `CARD`, `ACCOUNT` or `EXTERNAL`.
+    /// Only rows with this method: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `EXTERNAL` or `TERMINAL`.
     payment_method: Option<String>,
 }
 

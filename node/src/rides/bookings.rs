@@ -1,4 +1,4 @@
-//! Bookings: create, read, cancel. [`super::desk`] changes them.
+//! Bookings: create, replace, read, cancel. [`super::desk`] changes them.
 
 use crate::App;
 use crate::documents::vehicles;
@@ -11,19 +11,22 @@ use crate::http::problem::Problem;
 use crate::http::reader::DataKind;
 use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
+use crate::input::place;
 use crate::payments::{charges, wallets};
-use crate::people::eligibility;
+use crate::people::{eligibility, parties};
 use crate::pricing::quotes::{self, PlannedRide, new_quote, price};
 use crate::pricing::seal::{RidePlan, SealedQuote, agreed_price};
 use crate::rides::validate::{self, ValidBooking};
 use crate::rides::views::{self, BookingOrOffer};
-use crate::rides::{desk, fares};
+use crate::rides::{desk, fares, promises};
 use actors::deps::Context;
 use api::{Booking, BookingCancellation, NewBooking, NewOffer};
 use axum::extract::{FromRequestParts, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use domain::policy::Policy;
+use domain::pricing::fare::{self, charges::without_fixed_price};
+use domain::rides::booking::schedule::default_lead_ms;
 use domain::seeded_bugs::SeededBug;
 use proto::code::Refusal;
 use proto::record::command::{Idempotency, TripStep};
@@ -66,7 +69,9 @@ access!(create: RIDER | GATEWAY | DISPATCHER, Filtered, metered);
 ///
 /// A booking with `pickup_at` is `SCHEDULED` until its search begins, ten minutes before by default. It has
 /// the tariff of that hour and no surge. A rider can have ten of them and fifty deliveries beside their current
-/// ride. Only a booking `by_staff` can add a second ride under way.
+/// ride. Only a booking `by_staff` can add a second ride under way, or up to fifty rides for later.
+///
+/// For a caller without a number, staff send `by_staff` and no `X-User-ID`. The ride is then paid in the car.
 #[utoipa::path(
     post,
     path = "/v1/bookings",
@@ -81,7 +86,61 @@ pub(crate) async fn create(
     version: AppVersion,
     sent: JsonBody<NewBooking>,
 ) -> Reply {
-    let rider = call.rider()?;
+    let is_anonymous = sent.value.by_staff && call.only_rider().is_none();
+    let rider = if is_anonymous { street_rider(&app, &call, &sent.value)? } else { call.rider()? };
+    book(app, call, version, (rider, None), sent).await
+}
+
+/// Returns the street rider of a new booking's city.
+fn street_rider(app: &App, call: &RequestContext, new: &NewBooking) -> Result<RiderId, Problem> {
+    app.documents.ready()?;
+    let scope = parties::registration_scope(app, call)?;
+    let from = place::point("pickup", new.pickup.lat, new.pickup.lng)?;
+    let to = new
+        .destination
+        .as_ref()
+        .map_or(Ok(from), |it| place::point("destination", it.lat, it.lng))?;
+    let city = app.documents.current().policy.load().cities().of_ride(scope, from, to);
+    Ok(RiderId::street(scope, city.ok_or_else(|| Refusal::from(Code::NotServed))?.0))
+}
+
+access!(replace: DISPATCHER, Booking, metered);
+/// Gives a booking another time, other places or another class.
+///
+/// For staff, who do not send `X-User-ID`. One step cancels the booking without a fee, and books the body `by_staff`
+/// for the same rider. If that is refused, the old booking stays as it was. Otherwise it has `replaced_by`, and a second
+/// replacement gets `BOOKING_ENDED`. Tracking links and the rider's tip carry over, and the rider gets one SMS.
+///
+/// A driver who is on the way becomes free. To keep them, or with the passenger aboard, use `PUT /v1/trips/{id}/stops`.
+#[utoipa::path(
+    post,
+    path = "/v1/bookings/{id}/replace",
+    operation_id = "replace_booking",
+    tag = "bookings",
+    params(("id" = BookingId, Path), openapi::IdempotencyHeader),
+    request_body = NewBooking,
+    responses((status = 201, description = "The new booking", body = Booking), openapi::ReplaceBooking),
+)]
+pub(crate) async fn replace(
+    State(app): State<App>,
+    AdmittedRequest(call): AdmittedRequest,
+    Id(booking): Id<BookingId>,
+    version: AppVersion,
+    mut sent: JsonBody<NewBooking>,
+) -> Reply {
+    let rider = app.router.send(GetBooking { booking }, call.context()).await.value()?.rider;
+    sent.value.by_staff = true;
+    book(app, call, version, (rider, Some(booking)), sent).await
+}
+
+/// Makes a booking for a rider, which may replace another one of theirs.
+async fn book(
+    app: App,
+    call: RequestContext,
+    version: AppVersion,
+    (rider, replaces): (RiderId, Option<BookingId>),
+    sent: JsonBody<NewBooking>,
+) -> Reply {
     let idempotency = call.idempotency(&sent);
     let mut valid = validate::new_booking(sent.value, || app.rng.pin())?;
     if let Proof::SmsWebhook(_) = call.proof() {
@@ -105,8 +164,9 @@ pub(crate) async fn create(
         Err(problem) if problem.refusal.code == Code::WrongRegion => Err(Code::Retry),
         Err(problem) => Err(problem.refusal.code),
     };
-    let request = CreateBooking { rider, details, terms, idempotency };
-    let served = app.router.book(request, call.context()).await;
+    let request = CreateBooking { rider, details, terms, idempotency, replaces };
+    let context = replaces.map_or(call.context(), |_| call.context().within_ms(CANCEL_TIMEOUT_MS));
+    let served = app.router.book(request, context).await;
     let view = |reader, booking| Ok(views::with_time_zone(&app, views::booking(reader, booking)?));
     let reserve = |terms: &Terms| (rider, terms.quote.tariff.currency, terms.payment.reserve_minor);
     let reserve = agreed.as_ref().ok().map(|(terms, _)| reserve(terms));
@@ -133,6 +193,28 @@ pub(crate) async fn create(
     });
     let Some(reserve) = reserve else { return reply };
     wallets::with_shortfall(&app, &call, reserve, reply).await
+}
+
+/// Returns how a booking is paid that names this method. No card or wallet pays without a quote that bounds the bill.
+fn payment_terms(
+    policy: &Policy,
+    named: &str,
+    rider: RiderId,
+    has_destination: bool,
+) -> Result<(String, PaymentTerms), Problem> {
+    let is_paid_in_car = rider.is_street() || !has_destination;
+    let named = if named.is_empty() && is_paid_in_car { Method::Cash.name() } else { named };
+    let why = match policy.payment(named) {
+        None => format!("this ride can be paid with {}", policy.payment_methods.join(", ")),
+        Some((_, terms))
+            if is_paid_in_car && terms.method.is_collected_by_cluster()
+                || rider.is_street() && terms.method == Method::Account =>
+        {
+            "this needs a known caller and a destination; add them, or choose CASH".to_owned()
+        }
+        Some(allowed) => return Ok(allowed),
+    };
+    Err(Problem::bad_request("payment_method", why))
 }
 
 /// Adds what a wallet must set aside: the highest price that the rider was shown, and the tip.
@@ -311,7 +393,7 @@ pub(crate) async fn offer(
 
 /// Returns the terms of a new booking and its way, or why it is refused. If the price has changed, the problem
 /// has a new quote. A booking request that names no payment method gets the usual one.
-async fn terms(
+pub(crate) async fn terms(
     app: &App,
     rider: RiderId,
     tier: u8,
@@ -322,14 +404,11 @@ async fn terms(
     let way =
         RidePlan { stops, ..RidePlan::direct(details.pickup.point, details.destination.point) };
     let book = app.documents.current().policy.load_full();
-    let PlannedRide { need, way, drive } = quotes::plan_ride(
-        app,
-        &book,
-        book.scope_of(rider.slot()),
-        valid.need,
-        way,
-        valid.pickup_at.as_deref(),
-    )?;
+    let scope = book.scope_of(rider.slot());
+    let by_dispatcher = details.desk.as_ref().is_some_and(|it| it.by_staff && it.by_sms.is_none());
+    let pickup_at = valid.pickup_at.as_deref();
+    let PlannedRide { need, way, drive } =
+        quotes::plan_ride(app, &book, scope, valid.need, way, pickup_at, by_dispatcher)?;
     let classes = app.documents.current().classes(need.city);
     let now = app.clock.wall();
     let check_seats = |kind| {
@@ -344,27 +423,38 @@ async fn terms(
     vehicles::check_one_of("vehicle_type", kind, &classes)?;
     check_seats(kind)?;
     let need = Need { kind, ..need };
-    let subject = quotes::subject_of(&book, &need, &way, tier, now);
+    let mut subject = quotes::subject_of(&book, &need, &way, tier, now);
+    subject.destination = subject.destination.filter(|_| valid.has_destination);
     let policy = book.for_subject(&subject);
     let variants = book.flags().variants(&subject, rider.to_raw());
     let need = Need { also: policy.also_vehicles, ..need };
-    let (payment_method, payment) = policy.payment(&details.payment_method).ok_or_else(|| {
-        let allowed = policy.payment_methods.join(", ");
-        Problem::bad_request("payment_method", format!("this ride can be paid with {allowed}"))
-    })?;
+    let (payment_method, payment) =
+        payment_terms(&policy, &details.payment_method, rider, valid.has_destination)?;
     details.payment_method = payment_method;
-    let schedule = way.pickup_at.map(|pickup_at| Schedule {
-        pickup_at,
-        due_at: Some(WallMs(pickup_at.0.saturating_sub(policy.schedule_lead_ms.into()))),
-        grace_ms: payment.grace_ms,
+    if let Some(desk) = &mut details.desk
+        && let Some(call_sign) = &desk.call_sign
+    {
+        desk.driver = Some(Box::pin(promises::find_driver(app, scope, call_sign, &need)).await?);
+    }
+    let schedule = way.pickup_at.map(|pickup_at| {
+        let usual_ms =
+            default_lead_ms(&policy, book.cities().at(scope, way.pickup).is_none(), drive.ms);
+        let lead_ms = details.desk.as_ref().and_then(|it| it.lead_ms).map_or(usual_ms, u64::from);
+        let due_at = Some(WallMs(pickup_at.0.saturating_sub(lead_ms)));
+        Schedule { pickup_at, due_at, grace_ms: payment.grace_ms }
     });
-    let current = Terms {
+    let mut current = Terms {
         tier,
         payment,
         schedule,
         variants,
         ..price(app, &book, &policy, need, (&way, drive)).await
     };
+    if !valid.has_destination {
+        let least = fare::quote(without_fixed_price(current.quote.tariff), ONE_BP, 0, 0);
+        current.quote = Quote { no_destination: Some(true), ..least };
+    }
+    let is_hail = details.desk.as_ref().is_some_and(|desk| desk.hailed.is_some());
     if app.seeded_bugs.has(SeededBug::QuoteIgnored) {
         return Ok((current, way));
     }
@@ -372,7 +462,7 @@ async fn terms(
     let kept = held.as_ref().filter(|held| held.covers(rider, &need, &way, now));
     // A pin may move a little after the quote, but not across the border of a zone with another price.
     let has_crossed = |held: &SealedQuote| {
-        let zones = book.queue_zones.seen_by(book.scope_of(rider.slot()));
+        let zones = book.queue_zones.seen_by(scope);
         held.tariff != current.quote.tariff
             && !(zones.are_together(held.way.pickup, way.pickup)
                 && zones.are_together(held.way.destination, way.destination))
@@ -380,6 +470,8 @@ async fn terms(
     let agreed = match &held {
         // Surge and a new tariff do not matter to a caller with whom staff have agreed a price.
         _ if valid.agreed_minor.is_some() => Ok((current.quote.tariff, ONE_BP)),
+        // These passengers were quoted no price, so they have accepted no surge.
+        _ if is_hail || !valid.has_destination => Ok((current.quote.tariff, ONE_BP)),
         Some(held) if !held.is_for(&need, &way) || has_crossed(held) => Err(Code::PriceChanged),
         held => agreed_price(held.as_ref(), kept.is_some(), &current.quote),
     };
@@ -387,7 +479,7 @@ async fn terms(
         Ok((mut tariff, surge_bp)) => {
             // A caller has no card for the fee, and a debt would block their next call.
             let by_staff = valid.details.desk.as_ref().is_some_and(|desk| desk.by_staff);
-            if by_staff && payment.method == Method::Cash {
+            if by_staff && payment.method == Method::Cash || rider.is_street() {
                 tariff.cancel_fee_minor = 0;
             }
             let discount_bp = kept.map_or(current.quote.discount_bp, |kept| kept.discount_bp);

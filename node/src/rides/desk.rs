@@ -27,7 +27,7 @@ access!(change: RIDER | GATEWAY | DISPATCHER, Booking);
 /// Changes passenger, note, reference, agreed price or tip of a booking.
 ///
 /// This is possible until the booking ends. The driver's trip has the new values from its next read or
-/// step. For another time or pickup, cancel the booking and make a new one.
+/// step. For another time, place or class, staff use `POST /v1/bookings/{id}/replace`, and riders book again.
 ///
 /// Staff use their own token and do not send `X-User-ID`.
 #[utoipa::path(

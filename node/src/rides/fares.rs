@@ -18,11 +18,13 @@ pub(crate) const OFFER_DETAILS_TIMEOUT_MS: u32 = 250;
 pub(crate) fn set_ride_details(offer: &mut Offer, booking: &Booking) {
     let Quote { tariff, distance_m, duration_s, total_minor, .. } = booking.quote;
     let fare = domain::pricing::fare::quoted_fare(&booking.quote);
-    offer.estimated_fare_minor = Some(total_minor);
-    offer.estimated_driver_minor = Some(fare.driver_minor());
+    offer.no_destination = !booking.quote.has_destination();
+    if !offer.no_destination {
+        offer.estimated_fare_minor = Some(total_minor);
+        offer.estimated_driver_minor = Some(fare.driver_minor());
+        (offer.ride_distance_m, offer.ride_duration_sec) = (Some(distance_m), Some(duration_s));
+    }
     offer.currency = Some(tariff.currency.to_string());
-    offer.ride_distance_m = Some(distance_m);
-    offer.ride_duration_sec = Some(duration_s);
     offer.payment_method = Some(booking.payment_method.clone());
     offer.pickup_address = address(&booking.pickup);
     offer.destination_address = address(&booking.destination);

@@ -130,7 +130,7 @@ fn places(trip: Option<&Trip>, stop: Stop) -> Vec<(StopAction, Place)> {
                 .stops_in_state(StopState::Ahead)
                 .map(|place| (StopAction::Stop, place.clone()));
             let last = if trip.is_returned() { StopAction::Return } else { StopAction::Dropoff };
-            via.chain([(last, trip.dropoff().clone())]).collect()
+            via.chain(trip.known_dropoff().map(|place| (last, place.clone()))).collect()
         }
     }
 }
@@ -224,8 +224,11 @@ pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approa
     }
     let car = app.streams.last_position(trip.driver).await;
     let book = app.documents.current().policy.load_full();
-    let city = book.cities().at(book.scope_of(trip.id.slot()), trip.pickup.point);
-    let eta_sec = car.map(|car| app.streams.eta_s(city, car.point, to));
+    let scope = book.scope_of(trip.id.slot());
+    let city = book.cities().of_ride(scope, trip.pickup.point, trip.destination.point);
+    let eta_sec = car
+        .filter(|_| !trip.is_heading_unknown())
+        .map(|car| app.streams.eta_s(city, car.point, to));
     Approach { car: car.map(|position| Car::new(trip, position)), eta_sec, others: None }
 }
 

@@ -1,4 +1,4 @@
-//! The first screen of riders' apps in one request.
+//! The first screen of riders' apps in one request, and its city alone.
 //!
 //! All parts are found at the same time. Each has a deadline, so a partition without a leader
 //! delays the response only a little, and hides only the parts that need it.
@@ -12,6 +12,7 @@ use crate::http::problem::{Problem, title};
 use crate::http::reader::Reader;
 use crate::http::response::{Json, Reply};
 use crate::input::place;
+use crate::payments::views::{seller, zone_name};
 use crate::pricing::quotes::{
     CarsQuery, cars_near, check_city_open, price_and_pickup_eta, seats_of, tier_of,
 };
@@ -39,8 +40,10 @@ use proto::record::rides::rider::LastTrip;
 use proto::record::{CityId, Place, Rider};
 use proto::rpc::{GetBooking, GetRider, RiderBookings};
 use proto::{Point, RiderId};
+use serde::Deserialize;
 use std::time::Duration;
 use tokio::time::timeout;
+use utoipa::IntoParams;
 
 /// The time for reading a record, in milliseconds.
 const READ_TIMEOUT_MS: u32 = 250;
@@ -138,15 +141,49 @@ fn with_timeout<'a, T: 'a>(
     })
 }
 
+/// The city to return.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct CityQuery {
+    /// As in a driver or a booking. Without it, the firm's first city is returned.
+    city_id: Option<u16>,
+}
+
+access!(read_city: RIDER | DRIVER | GATEWAY, Filtered);
+/// Returns a city with its time zone, and the name and phone number of its firm.
+#[utoipa::path(
+    get,
+    path = "/v1/city",
+    tag = "apps",
+    params(CityQuery),
+    responses((status = 200, description = "The city", body = City), openapi::Operations),
+)]
+pub(crate) async fn read_city(
+    State(app): State<App>,
+    call: RequestContext,
+    QueryParams(CityQuery { city_id }): QueryParams<CityQuery>,
+) -> Reply {
+    app.documents.ready()?;
+    let book = app.documents.current().policy.load_full();
+    let city = city_id.map(CityId).or_else(|| book.cities().ids(call.scope()).first().copied());
+    let city = city.filter(|city| book.cities().has(call.scope(), *city));
+    let city =
+        city.ok_or_else(|| Problem::bad_request("city_id", "must be a city of your firm"))?;
+    Ok(Json(city_view(&book, city)).into_response())
+}
+
 fn city_view(book: &Rulebook, id: CityId) -> City {
     let about = book.cities().about(id);
     let currency = about.and_then(|about| about.currency).unwrap_or(book.tariff.currency);
+    let has_document = about.is_some_and(|about| about.currency.is_some());
     City {
         city_id: id.0,
         name: about.map_or_else(String::new, |about| about.name.to_owned()),
         currency: currency.to_string(),
         decimals: currency.decimals(),
         languages: about.map_or_else(Vec::new, |about| about.languages.to_vec()),
+        time_zone: has_document.then(|| zone_name(&book.cities().time_zone(id))),
+        seller: book.cities().seller(id).map(seller),
     }
 }
 
@@ -226,7 +263,7 @@ async fn ride_type(app: &App, book: &Rulebook, need: Need, here: Point, tier: u8
     let policy = book.for_subject(&book.subject(&need, here, tier, app.clock.wall()));
     let need = Need { also: policy.also_vehicles, ..need };
     // The price of no distance is the lowest price.
-    let nowhere = Drive { ms: 0, road_m: 0 };
+    let nowhere = Drive::default();
     let plan = RidePlan::direct(here, here);
     let (Terms { quote, .. }, pickup_s) =
         price_and_pickup_eta(app, book, &policy, need, (&plan, nowhere), CAR_SEARCH_TIMEOUT).await;

@@ -7,6 +7,7 @@ pub(crate) mod fares;
 pub(crate) mod history;
 pub(crate) mod itinerary;
 pub(crate) mod launch;
+mod promises;
 pub mod sockets;
 pub(crate) mod states;
 mod step_age;
@@ -27,9 +28,12 @@ pub(crate) fn routes() -> Routes {
         history::bookings,
         trips::offers,
         history::driven,
+        promises::bookings,
         streaming::websocket::open,
         launch::launch,
+        launch::read_city,
         bookings::create,
+        bookings::replace,
         bookings::booking,
         desk::change,
         desk::search_again,

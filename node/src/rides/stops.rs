@@ -56,7 +56,7 @@ pub(crate) async fn reroute(
         RidePlan { stops: ahead, ..RidePlan::direct(before.pickup.point, destination.point) };
     let booking =
         app.router.send(GetBooking { booking: before.booking }, call.context()).await.value()?;
-    let quote = estimate(&app, (&booking, &before), ahead).await?;
+    let quote = estimate(&app, (&booking, &before), ahead, rider.is_none()).await?;
     let step = TripStep::Reroute(Box::new(NewRoute { version, stops, destination, quote }));
     let served = match rider {
         Some(rider) => {
@@ -82,9 +82,10 @@ async fn estimate(
     app: &App,
     (booking, trip): (&Booking, &Trip),
     ahead: RidePlan,
+    by_dispatcher: bool,
 ) -> Result<Quote, Refusal> {
     let book = app.documents.current().policy.load_full();
-    let city = quotes::serving_city(&book, book.scope_of(trip.id.slot()), &ahead)?;
+    let city = quotes::serving_city(&book, book.scope_of(trip.id.slot()), &ahead, by_dispatcher)?;
     let car = match fare::started_at(trip) {
         Some(_) => app.streams.last_position(trip.driver).await,
         None => None,
@@ -105,7 +106,7 @@ async fn estimate(
     let (driven_m, driven_s) = fare::distance_and_time_so_far(trip, app.clock.wall());
     let distance_m = behind.road_m.max(driven_m).saturating_add(ahead.road_m);
     let duration_s = behind.seconds().max(driven_s).saturating_add(ahead.seconds());
-    book.cities().allows(city, distance_m)?;
+    book.cities().allows(city, distance_m, by_dispatcher)?;
 
     let tariff_to = |destination| {
         let way = RidePlan { destination, ..direct.clone() };

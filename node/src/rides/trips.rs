@@ -225,6 +225,9 @@ access!(report_cash: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Before that, they get no other ride. If the rider did not pay, the driver's earnings are held,
 /// and the rider can't book before they have paid, by card or at the office
 /// (`POST /v1/payments/{id}/cash`). A dispatcher or an operator can report it too.
+///
+/// With `terminal_slip`, the rider has paid at the firm's card terminal. The `payment_method` becomes `TERMINAL`, and
+/// the driver's earnings are held until staff release them.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/cash",
@@ -240,7 +243,7 @@ pub(crate) async fn report_cash(
     sent: JsonBody<TripCash>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    let step = TripStep::Cash { paid: sent.value.paid };
+    let step = validate::cash(sent.value)?;
     driver_or_staff_step(&app, &call, trip, step, None, idempotency).await
 }
 

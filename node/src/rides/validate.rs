@@ -7,6 +7,7 @@ use crate::input::ride::{self, RideOptions};
 use crate::people::views::initiator;
 use api::input::{Check, Line, PinCode};
 use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, TripStart};
+use domain::rides::booking::schedule::LEAD_MAX_MS;
 use domain::rides::trip::RESERVED_REASONS;
 use proto::code::Refusal;
 use proto::record::command::{BookingChanges, TripStep};
@@ -14,11 +15,13 @@ use proto::record::payments::{METHODS, ON_ACCOUNT};
 use proto::record::people::party::Pin;
 use proto::record::positions::cell::Ping;
 use proto::record::pricing::fare::Extra;
-use proto::record::rides::booking::{BookingDetails, DeskDetails, Need, Passenger};
+use proto::record::rides::booking::{
+    BookingDetails, DESK_SCHEDULED_MAX, DeskDetails, Need, Passenger,
+};
 use proto::record::rides::delivery::{Delivery, Proof, ProofRule};
 use proto::record::rides::trail::{PIECE_MAX, TrailPoint};
 use proto::record::rides::trip::Ending;
-use proto::record::{Initiator, VehicleType};
+use proto::record::{Initiator, Place, VehicleType};
 use proto::units::Point;
 use proto::{Code, DriverId, WallMs};
 
@@ -162,6 +165,8 @@ pub(crate) struct ValidBooking {
     pub(crate) pickup_at: Option<String>,
     /// False if the booking names no vehicle class.
     pub(crate) has_class: bool,
+    /// False if the booking names no destination. `details` then repeats the pickup.
+    pub(crate) has_destination: bool,
     /// Not checked yet, because their limits follow from the price.
     pub(crate) agreed_minor: Option<u32>,
     pub(crate) tip_minor: Option<u32>,
@@ -178,27 +183,52 @@ pub(crate) fn new_booking(
         is_scheduled: new.pickup_at.is_some(),
         boxes: new.delivery.as_ref().map(|delivery| delivery.boxes),
     };
+    if new.confirm_rides.is_some_and(|rides| usize::from(rides) > DESK_SCHEDULED_MAX) {
+        let range = format!("must be 0 to {DESK_SCHEDULED_MAX}");
+        return Err(Problem::bad_request("confirm_rides", range));
+    }
     let kind = new.vehicle_type.unwrap_or(VehicleType::SEDAN);
+    if new.lead_ms.is_some_and(|ms| ms > LEAD_MAX_MS || new.pickup_at.is_none()) {
+        let rule = format!("needs pickup_at, and is at most {LEAD_MAX_MS} (four hours)");
+        return Err(Problem::bad_request("lead_ms", rule));
+    }
+    let call_sign = non_empty(new.call_sign.check("call_sign")?);
     let desk = DeskDetails {
         passenger: new.passenger.map(passenger).transpose()?,
         note: non_empty(new.note.check("note")?),
         reference: non_empty(new.reference.check("reference")?),
-        by_staff: new.by_staff,
+        by_staff: new.by_staff || call_sign.is_some() || new.lead_ms.is_some(),
         by_sms: None,
+        hailed: None,
+        driver: None,
+        call_sign,
+        lead_ms: new.lead_ms,
+    };
+    let (pickup, has_destination) = (place("pickup", new.pickup)?, new.destination.is_some());
+    let is_plain = !new.share && new.stops.is_empty() && new.delivery.is_none();
+    let destination = match new.destination {
+        Some(destination) => place("destination", destination)?,
+        None if desk.by_staff && is_plain => Place { point: pickup.point, address: String::new() },
+        None => {
+            let why = "is missing; only a private ride by_staff without stops needs none";
+            return Err(Problem::bad_request("destination", why));
+        }
     };
     Ok(ValidBooking {
         details: BookingDetails {
-            pickup: place("pickup", new.pickup)?,
-            destination: place("destination", new.destination)?,
+            pickup,
+            destination,
             payment_method: payment_method(new.payment_method.as_deref().unwrap_or_default())?,
             stops: stops(new.stops)?,
             delivery: new.delivery.map(|new| delivery(new, code)).transpose()?.map(Box::new),
             desk: (desk != DeskDetails::default()).then(|| Box::new(desk)),
+            confirm_rides: new.confirm_rides,
         },
         need: extras.add_to(ride::need(kind, new.seats, &new.capabilities)?)?,
         quote: new.quote,
         pickup_at: new.pickup_at,
         has_class: new.vehicle_type.is_some(),
+        has_destination,
         agreed_minor: new.agreed_minor,
         tip_minor: new.tip_minor,
     })
@@ -253,6 +283,15 @@ pub(crate) fn end(mut end: TripEnd) -> Result<TripStep, Problem> {
         }
     };
     Ok(TripStep::HandOver(trip_end_report(end)?, proof))
+}
+
+/// Returns the step that reports what the driver has collected.
+pub(crate) fn cash(report: api::TripCash) -> Result<TripStep, Problem> {
+    match (report.terminal_slip.check("terminal_slip")?, report.paid) {
+        (None, paid) => Ok(TripStep::Cash { paid }),
+        (Some(slip), true) => Ok(TripStep::Terminal { slip }),
+        (Some(_), false) => Err(Problem::bad_request("terminal_slip", "needs paid to be true")),
+    }
 }
 
 /// Checks a payment method. It stays empty if the booking names none.

@@ -19,7 +19,7 @@ pub(crate) use trip::{
 use crate::App;
 use crate::pricing::quotes;
 use proto::record::admin::list::BookingPhase;
-use proto::record::pricing::fare::ONE_BP;
+use proto::record::pricing::fare::{ONE_BP, Quote};
 use proto::record::rides::booking::Passenger;
 use proto::record::rides::itinerary::Company;
 use proto::record::{Booking, BookingState, CityId, Driver, Offer, OfferState, Phone, Place};
@@ -27,7 +27,12 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 pub(crate) fn place(place: Place) -> api::Place {
-    api::Place { at: place.point.into(), address: place.address }
+    api::Place { at: place.point.into(), address: place.address, unknown: false }
+}
+
+/// Shows the destination of a ride with this quote.
+pub(crate) fn destination(stored: Place, quote: &Quote) -> api::Place {
+    api::Place { unknown: !quote.has_destination(), ..place(stored) }
 }
 
 /// Shows an open offer that the driver's leader has sent, without its fare. The driver's record
@@ -60,6 +65,7 @@ pub(crate) fn offer(reader: Reader, offer: &Offer) -> Result<api::Offer, Refusal
         stops: Vec::new(),
         pickup_at_ms: None,
         adds_sec: None,
+        no_destination: false,
         itinerary: None,
     })
 }
@@ -135,6 +141,8 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         note: desk.note,
         reference: desk.reference,
         by_staff: desk.by_staff,
+        call_sign: desk.call_sign,
+        lead_ms: desk.lead_ms,
         agreed_minor: booking.quote.agreed_minor,
         tip_minor: booking.quote.tip_minor,
         booking_id: booking.id,
@@ -168,6 +176,6 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         created_at_ms: booking.created_at.0,
         updated_at_ms: booking.updated_at.0,
         pickup: place(booking.pickup),
-        destination: place(booking.destination),
+        destination: destination(booking.destination, &booking.quote),
     })
 }

@@ -1,5 +1,5 @@
-//! Incidents that begin without an app's emergency button. The app has asked a rider whether they
-//! are safe, and they ask for help or do not answer.
+//! Incidents that begin without an upload from a phone. The app has asked a rider whether they
+//! are safe, and they ask for help or do not answer. Or a driver has pressed SOS in a tracker app.
 
 use super::table::StoredIncident;
 use super::{Origin, Sender, Sos, SosCaller, records};
@@ -8,10 +8,13 @@ use domain::quota::{FairPool, Holder, Permit};
 use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::{Code, Refusal};
+use proto::record::logins::Digest;
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
-use proto::record::sos::incident::{Caller, Entry, EntryKey, EntryKind, Fix, PHONE, Raised};
-use proto::{IncidentId, TripId};
+use proto::record::sos::incident::{
+    Caller, Entry, EntryKey, EntryKind, Fix, PHONE, Raised, RangeSet,
+};
+use proto::{DriverId, IncidentId, TripId};
 use std::collections::BTreeMap;
 
 /// The author of notes about the answers of riders.
@@ -19,6 +22,8 @@ const AUTHOR: &str = "safety check";
 /// Maximum number of open incidents of riders who do not answer that this node begins. In a blocked
 /// city there may be thousands, and support must still find the real callers.
 const UNANSWERED_MAX: usize = 100;
+/// Alarms of a tracker app within this time count as one tap, in milliseconds.
+const TRACKER_REPEAT_MS: u64 = 60_000;
 
 /// The open incidents that alarms have begun at this node.
 pub(super) struct OpenAlarms {
@@ -55,6 +60,51 @@ impl Alarms for Sos {
 }
 
 impl Sos {
+    /// Raises the emergency of a driver who has pressed SOS in a tracker app, or adds the app's position to that
+    /// emergency while it is open. Returns once a disk has it.
+    ///
+    /// The app names no incident. So the id is a hash of its secret key and the hour, on which all nodes agree, and
+    /// which nobody else can guess. So an incident gets positions for at least an hour.
+    pub(crate) async fn report_from_tracker(
+        &self,
+        key: &str,
+        driver: DriverId,
+        is_alarm: bool,
+        fix: Option<Fix>,
+    ) -> Result<(), Refusal> {
+        let (at, party) = (self.clock.wall(), Party::Driver(driver));
+        let [current, previous] = [0, 1].map(|ago| {
+            let hour = (at.0 / 3_600_000).saturating_sub(ago);
+            let half = |n: u8| u128::from(Digest::of(&format!("{key} {hour} {n}")).prefix());
+            IncidentId::from_raw(half(0) << 64 | half(1))
+        });
+        let is_open = |id| self.store.table().get(id).is_some_and(StoredIncident::is_open);
+        let id = if is_open(previous) { previous } else { current };
+        if !is_alarm && !is_open(id) {
+            return Ok(());
+        }
+        let known = self.summary(id).unwrap_or_default();
+        let n = known.known.get(&PHONE).and_then(RangeSet::last).map_or(0, |last| last + 1);
+        let repeated =
+            known.last_tap.filter(|tap| is_open(id) && at.since(tap.at) < TRACKER_REPEAT_MS);
+        let kind = match (is_alarm && repeated.is_none(), fix) {
+            (false, Some(fix)) => EntryKind::Position(fix),
+            (false, None) => return Ok(()),
+            // The app dials no number, and a call from support could endanger the driver.
+            (true, _) => {
+                EntryKind::Raised(Box::new(Raised { silent: true, fix, ..Raised::default() }))
+            }
+        };
+        let entry = Entry { key: EntryKey { incident: id, source: PHONE, n }, at, kind };
+        let holder = Holder::person(party);
+        let origin = Origin::Request { address: holder, token: Some(holder) };
+        let sender = Sender { caller: Some(SosCaller::Person(party)), origin };
+        match self.accept_entries(id, vec![entry], sender).await? {
+            0 => Err(Refusal::new(Code::Retry, "no disk has confirmed it in time")),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the open incident of an alarm, or a new id. That is random, so nobody can write to
     /// the incident before the alarm does.
     fn incident_of(&self, alarm: &Alarm) -> Result<IncidentId, Refusal> {

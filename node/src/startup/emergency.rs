@@ -84,7 +84,9 @@ impl Emergency {
         let clients = ClientListener::new(bound, CONNECTIONS_MAX, tls);
         let of_sos = Arc::clone(&sos);
         let tiles = Tiles::new(config, &app.clock, move || of_sos.roads());
-        let page = Site::new(config).routes(&["track"]).merge(tiles.routes());
+        let (mut site, of_sos) = (Site::new(config), Arc::clone(&sos));
+        site.documents = Box::new(move || of_sos.documents());
+        let page = site.routes(&["track"]).merge(tiles.routes());
         let serving = clients.serve(listener(app.clone(), page));
         serving_task
             .spawn_on(monitor.must_run("listener for emergencies", serving), &threads.handle());

@@ -48,6 +48,7 @@ fn routes() -> Routes {
         crate::reports::routes(),
         rides::routes(),
         crate::sms::routes(),
+        crate::hails::routes(),
         sos::routes(),
         tracking::routes(),
     ];
@@ -59,7 +60,8 @@ pub(crate) fn endpoints(app: App, mut site: Site) -> Router {
     let api = routes().into_router().layer(from_fn_with_state(app.clone(), redirect::serve));
     let emergencies = sos::endpoints::routes().into_router();
     let web_origins = app.web_origins.clone();
-    let node = app.clone();
+    let (node, documents) = (app.clone(), app.documents.clone());
+    site.documents = Box::new(move || Some(documents.clone()));
     site.fallbacks = Box::new(move || {
         let regions = node.documents.current().regions().urls_for_phones();
         [regions, node.emergencies.sos.settings().listeners].concat()

@@ -255,6 +255,7 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     add("POST", "/ofrep/v1/evaluate/flags/chat".into(), &r, context);
     add("PUT", "/v1/drivers/location".into(), &d, json!([named, named]));
     add("POST", format!("/v1/drivers/{driver}/location"), &d, fix.clone());
+    add("POST", format!("/v1/bookings/{booking}/replace"), &nobody, booked.clone());
     add("POST", "/v1/bookings".into(), &r, booked);
     let changes = json!({
         "passenger": { "name": "bo", "phone": "555 0100" }, "note": "side door", "reference": "room 12",
@@ -364,6 +365,7 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     let device = json!({ "person": rider, "secret": "7".repeat(32), "code": "AAAA" });
     add("POST", "/v1/tokens".into(), &r, device.clone());
     add("POST", "/v1/tokens/revoke".into(), &r, device);
+    add("POST", format!("/v1/drivers/{driver}/tracker"), &d, json!({ "secret": "7".repeat(32) }));
     add("POST", "/v1/revocations".into(), &nobody, json!({ "role": "rider", "subject": "ada" }));
     add("POST", "/v1/invitations".into(), &nobody, json!({ "person": rider, "reveal": true }));
     add("POST", "/v1/regions/trips".into(), &r, json!("sealed"));

@@ -8,7 +8,7 @@ use testkit::{Client, Response, WAIT_TIMEOUT, booking_body, text};
 pub(crate) const PHONE: &str = "+358401230001";
 pub(crate) const THIEF: &str = "+358401230666";
 
-fn secret(n: u32) -> String {
+pub(crate) fn secret(n: u32) -> String {
     format!("{n:032x}")
 }
 

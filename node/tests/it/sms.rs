@@ -1,6 +1,7 @@
 //! Bookings by SMS, and what a forged sender gains.
 
 use crate::firm::{Firm, PUBLIC_URL};
+use crate::languages::name_firm;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::join_all;
@@ -82,6 +83,16 @@ async fn a_webhook_that_arrives_three_times_books_one_ride() {
     reply(&firm, "SM6", "iris to station").await;
     reply(&firm, "SM5", "CANCEL").await;
     assert_ne!(bookings(&firm).await[0]["status"], "CANCELLED");
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_caller_books_and_cancels_in_portuguese() {
+    let firm = firm().await;
+    name_firm(&firm).await;
+    let booked = reply(&firm, "SM1", "De station para iris").await;
+    assert!(booked.contains(">Amieiro: Procuramos o seu carro de Station para"), "{booked}");
+    assert!(reply(&firm, "SM2", "Cancelar viagem").await.contains("foi cancelada"));
     firm.node.stop().await;
 }
 

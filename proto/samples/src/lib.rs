@@ -117,6 +117,7 @@ pub fn quote() -> Quote {
         agreed_minor: None,
         tip_minor: None,
         accepted_minor: None,
+        no_destination: None,
     }
 }
 
@@ -129,6 +130,7 @@ pub fn details() -> BookingDetails {
         stops: Vec::new(),
         delivery: None,
         desk: None,
+        confirm_rides: None,
     }
 }
 
@@ -264,6 +266,7 @@ pub fn trip(offer: &Offer) -> Trip {
         no_show_ms: 300_000,
         handover: None,
         waited_ms: None,
+        terminal_slip: None,
         approved_minor: None,
     }
 }

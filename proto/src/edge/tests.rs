@@ -17,6 +17,7 @@ fn ping(driver: u64) -> Ping {
         speed_cms: 1_000,
         accuracy_m: 5,
         at: WallMs(1_700_000_000_000),
+        from_tracker: false,
     }
 }
 

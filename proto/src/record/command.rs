@@ -580,6 +580,14 @@ commands! {
         /// The cancelled intent.
         intent: Option<String>,
     } => Key::Payment(*payment);
+    /// Cancels a booking and creates another one for its rider. A refusal changes nothing.
+    ReplaceBooking {
+        booking: BookingId,
+        replacement: BookingId,
+        details: Box<BookingDetails>,
+        /// As in `CreateBooking`.
+        terms: Result<Terms, Code>,
+    } => Key::Booking(*booking);
 }
 
 impl Command {
@@ -592,6 +600,6 @@ impl Command {
                 | Self::Readmit { .. }
                 | Self::Restore { .. }
                 | Self::MergePerson { .. }
-        )
+        ) || matches!(self, Self::CreateBooking { rider, .. } if rider.is_street())
     }
 }

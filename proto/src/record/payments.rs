@@ -46,6 +46,8 @@ pub enum Method {
     Account,
     /// The cluster does, from the rider's wallet.
     Wallet,
+    /// The firm's card terminal in the car has collected it, in place of cash.
+    Terminal,
 }
 
 impl Method {
@@ -62,6 +64,7 @@ impl Method {
             Self::Cash | Self::CashPaid | Self::CashNotPaid => "CASH",
             Self::Account => ON_ACCOUNT,
             Self::Wallet => WALLET,
+            Self::Terminal => "TERMINAL",
         }
     }
 
@@ -70,7 +73,12 @@ impl Method {
         match self {
             Self::CashPaid => Some(true),
             Self::CashNotPaid => Some(false),
-            Self::External | Self::Card | Self::Cash | Self::Account | Self::Wallet => None,
+            Self::External
+            | Self::Card
+            | Self::Cash
+            | Self::Account
+            | Self::Wallet
+            | Self::Terminal => None,
         }
     }
 }
@@ -342,6 +350,8 @@ pub enum Account {
     Wallets,
     /// What the firm has collected itself for wallets, less what it has given back.
     Funding,
+    /// What the firm's card terminals have collected, by the reports of drivers.
+    Terminals,
 }
 
 impl Account {
@@ -361,6 +371,7 @@ impl Account {
             Self::Invoiced => "invoiced",
             Self::Wallets => "wallets",
             Self::Funding => "funding",
+            Self::Terminals => "terminals",
         }
     }
 }

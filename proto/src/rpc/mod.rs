@@ -190,6 +190,8 @@ Actors(ActorRequest) {
         /// City, price and requirements, or why the booking is refused.
         terms: Result<Terms, Code>,
         idempotency: Option<Idempotency>,
+        /// A booking of this rider that is cancelled in the same log entry.
+        replaces: Option<BookingId>,
     } -> Booking, |request| Route::Slot(request.rider.slot());
     /// Reads a booking.
     GetBooking {
@@ -691,6 +693,11 @@ Actors(ActorRequest) {
         /// The partitions, at most 32, and the log position up to which the caller knows each.
         after: Vec<(crate::GroupId, u64)>,
     } -> Vec<Option<RecentChanges>>, |request| Route::Node(request.node);
+    /// Reports that the socket of a driver has closed. If this is lost, the session expires.
+    EndSession {
+        driver: DriverId,
+        session: Session,
+    } -> (), |request| Route::Slot(request.driver.slot());
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

@@ -26,6 +26,8 @@ pub enum ClaimResponse {
     /// The driver is off duty, reserved, or has an offer or trip. Contains the booking responsible,
     /// if known.
     Busy(Option<BookingId>),
+    /// As `Granted`, for a driver whom only a push notification reaches. They need longer to respond.
+    GrantedAway,
 }
 
 impl ClaimResponse {
@@ -33,7 +35,7 @@ impl ClaimResponse {
     pub fn or_busy_with(self, booking: Option<BookingId>) -> Self {
         match self {
             Self::Busy(known) => Self::Busy(known.or(booking)),
-            Self::Granted | Self::Lost(_) => self,
+            Self::Granted | Self::GrantedAway | Self::Lost(_) => self,
         }
     }
 }

@@ -412,6 +412,7 @@ impl QuoteArgs {
             stops: self.kind.stops(),
             pickup_at: self.kind.pickup_at.clone(),
             delivery: self.kind.delivery(),
+            by_staff: false,
         }
     }
 }

@@ -161,7 +161,7 @@ async fn reroute(
     RerouteArgs { rider, via, to }: RerouteArgs,
 ) -> Result<String, CommandError> {
     let trip = context.request(context.client.active_trip(Party::Rider(rider))).await?;
-    let api::Place { at, address } = trip.destination;
+    let api::Place { at, address, .. } = trip.destination;
     let route = NewRoute {
         stops: via.into_iter().map(Into::into).collect(),
         destination: to.map_or(

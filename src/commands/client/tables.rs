@@ -18,6 +18,7 @@ pub(in crate::commands) fn degrees(LatLng { lat, lng }: LatLng) -> String {
 pub(super) fn format_place(place: &Place) -> String {
     let coordinates = degrees(place.at);
     match place.address.as_str() {
+        _ if place.unknown => "no destination".to_owned(),
         "" => coordinates,
         address => format!("{coordinates} ({address})"),
     }

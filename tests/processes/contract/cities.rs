@@ -43,6 +43,32 @@ impl Contract {
         .await;
     }
 
+    /// Returns the request for a hail of a free car.
+    async fn hails(&mut self) -> String {
+        let to = |lat: i32| json!({ "destination": { "lat": lat, "lng": 30 } });
+        let car = async |name| {
+            let driver = self.cluster.free_driver_at(1, name, (-30.0, 30.0)).await;
+            let meta = format!("/v1/drivers/{driver}/meta");
+            eventually("the car is seen", async || {
+                (self.cluster.get(1, &meta).await.status == 200).then_some(())
+            })
+            .await;
+            format!("POST /v1/drivers/{driver}/hails")
+        };
+        let (first, hail) = (car("hailed").await, car("still free").await);
+        let booking = self.cluster.request(1, &first).key("hail").send().await.text("booking_id");
+        self.assert_refused(&first, "IDEMPOTENCY_KEY_REUSED", |it| it.key("hail").json(&to(-30)))
+            .await;
+        let replace = format!("POST /v1/bookings/{booking}/replace");
+        self.assert_refused(&replace, "BOOKING_ALREADY_ASSIGNED", |it| {
+            it.json(&booking_body(SQUARE))
+        })
+        .await;
+        self.assert_refused(&hail, "BAD_COORDINATE", |request| request.json(&to(91))).await;
+        self.assert_refused(&hail, "RIDE_TOO_LONG", |request| request.json(&to(30))).await;
+        hail
+    }
+
     /// Cities and prices. They stay changed.
     pub(super) async fn prices(&mut self) {
         let rider = self.cluster.rider_at(1, "quinn").await;
@@ -58,6 +84,7 @@ impl Contract {
             self.assert_refused(what, "RIDE_TOO_LONG", |request| request.rider(&rider).json(&long))
                 .await;
         }
+        let hail = self.hails().await;
         let surge = json!({ "surge_min_bp": 12_000, "surge_max_bp": 12_000 });
         let set = json!({ "version": 0, "body": { "base": surge } });
         self.cluster.request(1, "PUT /v1/documents/policy").json(&set).send().await.expect(200);
@@ -94,6 +121,9 @@ impl Contract {
                 })
                 .await;
             }
+            if is_off {
+                self.assert_refused(&hail, "CITY_CLOSED", |request| request).await;
+            }
             for what in ["POST /v1/quotes", "POST /v1/bookings"].into_iter().filter(|_| is_off) {
                 self.assert_refused(what, "CITY_CLOSED", |request| {
                     request.rider(&rider).json(&here)
@@ -118,6 +148,7 @@ impl Contract {
             self.assert_refused(what, "NOT_SERVED", |request| request.rider(&rider).json(&here))
                 .await;
         }
+        self.assert_refused(&hail, "NOT_SERVED", |request| request).await;
         let cars = format!("GET /v1/cars?lat={}&lng={}", SQUARE.0, SQUARE.1);
         self.assert_refused(&cars, "NOT_SERVED", |request| request).await;
         let policy = format!("GET /v1/policy/at?lat={}&lng={}", SQUARE.0, SQUARE.1);

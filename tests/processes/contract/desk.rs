@@ -12,6 +12,12 @@ impl Contract {
         let (note, nobody) = (json!({ "note": "side door" }), unknown(7));
         self.assert_refused(&patch(&nobody.booking), "BOOKING_NOT_FOUND", |a| a.json(&note)).await;
         self.assert_refused(&again(&nobody.booking), "BOOKING_NOT_FOUND", |a| a).await;
+        let replace = |booking: &str| format!("POST /v1/bookings/{booking}/replace");
+        let ride = booking_body((10.0, 10.0));
+        self.assert_refused(&replace(&nobody.booking), "BOOKING_NOT_FOUND", |a| a.json(&ride))
+            .await;
+        let promised = format!("GET /v1/drivers/{}/bookings", nobody.driver);
+        self.assert_refused(&promised, "DRIVER_NOT_FOUND", |a| a).await;
         let extras = format!("GET /v1/trips/{}/extras", nobody.trip);
         self.assert_refused(&extras, "TRIP_NOT_FOUND", |a| a).await;
 
@@ -31,7 +37,11 @@ impl Contract {
         self.refuses_key_of(&patch(&booking), &again(&booking), |a| a.json(&json!({}))).await;
         let start = format!("/v1/trips/{trip}/start");
         self.cluster.post(&start, Caller::Nobody, &json!({})).await.expect(200);
+        self.assert_refused(&replace(&booking), "CANNOT_CANCEL_IN_PROGRESS", |a| a.json(&ride))
+            .await;
         self.cluster.step(&driver, &trip, &["end"]).await;
+        self.assert_refused(&replace(&booking), "BOOKING_ENDED", |a| a.json(&ride)).await;
+        self.assert_key_reuse_refused(&replace(&booking), ride, note.clone(), |a| a).await;
         self.assert_refused(&patch(&booking), "BOOKING_ENDED", |a| a.json(&note)).await;
         self.assert_refused(&again(&booking), "BOOKING_ENDED", |a| a).await;
 

@@ -109,6 +109,7 @@ fn listings(Ride { rider: ada, driver: dee, trip, .. }: &Ride) -> Vec<(String, V
         format!("riders/{}?stale_ok=true", ada.replacen('r', "%72", 1)),
         format!("trips/{trip}?stale_ok=true"),
         "events?wait_s=0&max=1000".to_owned(),
+        "city?city_id=1".to_owned(),
     ]);
     let reads = reads.map(|path| (format!("GET /v1/{path}"), Value::Null));
     let texts = ["ada", "Dee", "0142", "amber-1", ada, trip];

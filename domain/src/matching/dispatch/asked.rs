@@ -76,6 +76,10 @@ impl AskedDrivers {
             .is_none_or(|it| !it.is_pending && !it.has_refused && now >= it.backoff_until)
     }
 
+    pub(super) fn has_refused(&self, driver: DriverId) -> bool {
+        self.0.get(&driver).is_some_and(|asked| asked.has_refused)
+    }
+
     /// Returns the number of offers that a driver has had.
     pub(super) fn offers_to(&self, driver: DriverId) -> u32 {
         self.0.get(&driver).map_or(0, |asked| asked.offers)

@@ -2,6 +2,7 @@
 
 use super::AskedDrivers;
 use crate::matching::insertion::BestInsertion;
+use crate::rides::booking::promise::Promise;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{Dropped, SearchedNode};
@@ -33,6 +34,8 @@ pub struct RankedCandidate {
     /// Where the booking goes in the driver's itinerary, which is that of `version`. `None` if the
     /// driver has no other stops by then.
     pub insertion: Option<Insertion>,
+    /// True if the claim has shown that only a push notification reaches the driver.
+    pub is_away: bool,
 }
 
 /// A driver that a search or a board returned, with estimates that the actor adds.
@@ -119,6 +122,8 @@ pub struct Origin {
     pub is_scheduled: bool,
     /// The age from which the booking takes a car at any distance, in milliseconds. `None` if it never does.
     pub late_after_ms: Option<u32>,
+    /// The driver who is asked before all others.
+    pub promise: Option<Promise>,
 }
 
 /// An event for a dispatch.
@@ -126,6 +131,8 @@ pub struct Origin {
 pub enum Event {
     /// The result of a search.
     Found(Findings),
+    /// The promised driver as a candidate. `None` if they cannot take an offer now.
+    Located(Option<RankedCandidate>),
     /// The node is overloaded. Search again a little later.
     Deferred,
     /// The response to a claim on a driver. `None` after a timeout.
@@ -161,6 +168,8 @@ pub enum Effect {
         /// In metres. Boards beyond [`WIDEST_RADIUS_M`](super::WIDEST_RADIUS_M) get no post.
         radius_m: u32,
     },
+    /// Read the record and the position of the promised driver. Response: `Located`.
+    Locate(DriverId),
     /// Claim a driver. Response: `Claimed` or `Taken`.
     Claim {
         /// The driver and their cost.

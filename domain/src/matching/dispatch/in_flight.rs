@@ -2,7 +2,7 @@
 //! held or responded to. Each of them takes one of the places that the fan-out allows, except for
 //! drivers whom an operator has chosen.
 
-use super::RankedCandidate;
+use super::{OFFER_GRACE_MS, RankedCandidate};
 use proto::record::Offer;
 use proto::{DriverId, MonoMs, OfferId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +13,7 @@ pub(super) struct PendingOffer {
     pub(super) driver: DriverId,
     /// When the booking stops waiting for the driver's response.
     pub(super) until: MonoMs,
+    wait_ms: u64,
     /// True if an operator has chosen the driver.
     chosen: bool,
 }
@@ -69,10 +70,13 @@ impl InFlight {
         self.starting.remove(&driver)
     }
 
-    /// Adds a pending offer, whose response is awaited until `until`.
-    pub(super) fn add_offer(&mut self, offer: &Offer, until: MonoMs) {
+    /// Adds a pending offer, whose response is awaited from `now` on.
+    pub(super) fn add_offer(&mut self, offer: &Offer, now: MonoMs) {
+        let wait_ms = u64::from(offer.ttl_ms) + OFFER_GRACE_MS;
+        let until = now.plus_ms(wait_ms);
         let chosen = offer.rank == 0;
-        self.pending_offers.insert(offer.id, PendingOffer { driver: offer.driver, until, chosen });
+        self.pending_offers
+            .insert(offer.id, PendingOffer { driver: offer.driver, until, wait_ms, chosen });
     }
 
     /// Adds a hold that the driver has not responded to.
@@ -85,10 +89,10 @@ impl InFlight {
         self.holding.remove(&offer);
     }
 
-    /// Changes how long an offer's response is awaited.
-    pub(super) fn wait_until(&mut self, offer: OfferId, until: MonoMs) {
+    /// Waits anew for the response to an offer, because it has reached its driver only now.
+    pub(super) fn restart_timer(&mut self, offer: OfferId, now: MonoMs) {
         if let Some(out) = self.pending_offers.get_mut(&offer) {
-            out.until = until;
+            out.until = now.plus_ms(out.wait_ms);
         }
     }
 

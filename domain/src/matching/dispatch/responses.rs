@@ -2,7 +2,7 @@
 //! board.
 
 use super::{
-    CANDIDATES_MAX, Dispatch, Effect, Findings, OFFER_GRACE_MS, Phase, Prospect, RankedCandidate,
+    CANDIDATES_MAX, Dispatch, Effect, Findings, Phase, Prospect, RankedCandidate,
     SEARCH_BACKOFF_MAX_MS, SEARCH_BACKOFF_MS, cost,
 };
 use crate::matching::advice;
@@ -197,6 +197,7 @@ impl Dispatch {
             binds,
             version,
             insertion,
+            is_away: false,
         })
     }
 
@@ -213,9 +214,10 @@ impl Dispatch {
         response: Option<ClaimResponse>,
         out: &mut Vec<Effect>,
     ) {
-        let Some(candidate) = self.in_flight.complete_claim(driver) else { return };
+        let Some(mut candidate) = self.in_flight.complete_claim(driver) else { return };
+        candidate.is_away = response == Some(ClaimResponse::GrantedAway);
         let fate = match response {
-            Some(ClaimResponse::Granted) => CandidateOutcome::Granted,
+            Some(ClaimResponse::Granted | ClaimResponse::GrantedAway) => CandidateOutcome::Granted,
             Some(ClaimResponse::Lost(to)) => CandidateOutcome::Lost(to),
             Some(ClaimResponse::Busy(with)) => CandidateOutcome::Busy(with),
             None => CandidateOutcome::Silent,
@@ -294,6 +296,7 @@ impl Dispatch {
         }
         self.candidates.retain(|candidate| candidate.driver != offer.driver);
         self.trace.record_offer(offer.driver, offer.id);
+        self.expires_at = self.expires_at.plus_ms(self.policy.extend_search(offer).into());
         self.await_response(now, offer);
     }
 
@@ -306,10 +309,7 @@ impl Dispatch {
     ) {
         self.in_flight.complete_hold(offer);
         match response {
-            Some(HoldResponse::Held) => {
-                let wait_ms = u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS;
-                self.in_flight.wait_until(offer, now.plus_ms(wait_ms));
-            }
+            Some(HoldResponse::Held) => self.in_flight.restart_timer(offer, now),
             Some(HoldResponse::Busy | HoldResponse::Gone) => {
                 self.end_offer(now, offer, OfferEndCause::NotHeld, out);
             }

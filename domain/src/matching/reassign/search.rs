@@ -161,6 +161,10 @@ impl ReassignSearch {
                     self.phase = Phase::RecordingOffer(driver);
                     out.push(Effect::Start(candidate, self.attempt.saturating_add(1)));
                 } else {
+                    // A driver who must first unlock their phone would use up the time that they gain.
+                    if response == Some(ClaimResponse::GrantedAway) {
+                        self.passed_over.insert(driver);
+                    }
                     self.schedule_check(now, out);
                 }
             }
@@ -241,6 +245,7 @@ impl ReassignSearch {
                     binds: false,
                     version: best.candidate.version,
                     insertion: None,
+                    is_away: false,
                 };
                 self.phase = Phase::Claiming(candidate);
                 out.push(Effect::Claim(candidate));

@@ -223,7 +223,7 @@ impl Entry {
             rating_gap,
         } = known;
         let version = version.into();
-        let Self { driver, point, at, seen, .. } = *self;
+        let Self { driver, point, at, .. } = *self;
         let sought = match query.seek {
             StatusFilter::Free | StatusFilter::FreeBlurred | StatusFilter::Rested(_) => {
                 status == DriverStatus::Free
@@ -237,7 +237,7 @@ impl Entry {
                 DriverStatus::Free | DriverStatus::Offered | DriverStatus::Accepted => Filter::Busy,
             });
         }
-        if now.since(seen) > u64::from(query.fresh_ms) {
+        if !self.is_fresh(now, query.fresh_ms.into()) {
             return Err(Filter::Stale);
         }
         // The caller sets it.

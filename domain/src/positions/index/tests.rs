@@ -34,7 +34,15 @@ fn ping(id: u64, point: Point, at_ms: u64) -> Ping {
     let heading_deg = 0;
     let speed_cms = 0;
     let accuracy_m = 5;
-    Ping { driver: driver(id), point, heading_deg, speed_cms, accuracy_m, at: WallMs(at_ms) }
+    Ping {
+        driver: driver(id),
+        point,
+        heading_deg,
+        speed_cms,
+        accuracy_m,
+        at: WallMs(at_ms),
+        from_tracker: false,
+    }
 }
 
 const IDLE_SINCE: WallMs = WallMs(7_000);
@@ -528,4 +536,17 @@ fn a_driver_costs_little_memory() {
     assert!(2 * (entry + idle + sweep + bucket) + map_grown <= 215, "after the vectors doubled");
     let stop = size_of::<(u32, NextStop)>() + 1;
     assert_eq!(((stop * 8).div_ceil(7), (stop * 16).div_ceil(7)), (20, 39), "an accepted ride");
+}
+
+#[test]
+fn the_position_of_a_tracker_stays_fresh_for_30_seconds_also_at_the_next_owner() {
+    let mut supply = Supply::new(VERIFY_MS);
+    let is_fresh = |supply: &Supply, now| supply.is_fresh(driver(1), MonoMs(now), 10_000);
+    for at_ms in [1, 2] {
+        supply.ping(&Ping { from_tracker: true, ..ping(1, around(0, 0), at_ms) }, MonoMs(0));
+        assert!(is_fresh(&supply, 30_000) && !is_fresh(&supply, 30_001));
+    }
+    assert!(supply.positions(MonoMs(30_000), 10_000)[0].from_tracker);
+    supply.ping(&ping(1, around(0, 0), 3), MonoMs(0));
+    assert!(is_fresh(&supply, 10_000) && !is_fresh(&supply, 10_001));
 }

@@ -25,8 +25,8 @@ impl Supply {
         let start = slots.start.min(end);
         let some = self.entries[start..end].iter().zip(start..);
         some.filter_map(move |(entry, slot)| {
-            let Entry { driver, point, at, seen, known, bucket, .. } = *entry;
-            let here = bucket != NO_BUCKET && now.since(seen) <= fresh_ms;
+            let Entry { driver, point, at, known, bucket, .. } = *entry;
+            let here = bucket != NO_BUCKET && entry.is_fresh(now, fresh_ms);
             if !here || within.is_some_and(|within| !within.holds(point)) {
                 return None;
             }

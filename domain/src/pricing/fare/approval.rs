@@ -1,7 +1,7 @@
 //! Approves each bill before any money moves.
 //!
 //! Drivers, dispatchers and riders each enter parts of a bill, and limits on single fields would multiply. So
-//! [`approve`] checks the whole total, once, when the trip ends. A card or a wallet may pay the larger of two
+//! [`approve`] checks the whole total when the trip ends. A card or a wallet may pay the larger of two
 //! amounts, and the rider's tip up to that amount and the final quote:
 //!
 //! * The price that the payer accepted, if the car has reached the destination. Staff can't accept for them.
@@ -10,6 +10,9 @@
 //! The payment of a larger bill waits until staff release it. For example, a rider books a ride for 6.42, and a
 //! dispatcher changes its price to 64.20. The way justifies 9.63, so nothing is charged yet.
 //!
+//! A ride without a destination has no quote that could bound the driver's positions. They justify only what the
+//! passenger pays in the car, where they can object. For an invoice or a debt, nothing is approved.
+//!
 //! A trip that was never approved may cost nothing. So a new way to end a trip can't bypass this check.
 
 use super::{
@@ -17,6 +20,7 @@ use super::{
     is_start_backdated, missed_destination, with_totals,
 };
 use proto::record::Trip;
+use proto::record::payments::Method;
 use proto::record::pricing::fare::{Bill, Doubt, Fare, Measure, Quote, Tariff};
 
 /// A total up to this share of the driven way's price is justified, in percent. Taximeters and agreed prices
@@ -42,7 +46,8 @@ pub fn exceeded_limit(trip: &Trip) -> Option<u64> {
 /// Returns why staff should look at a trip, if they should.
 pub fn doubt(trip: &Trip) -> Option<Doubt> {
     let of_excess = if is_start_backdated(trip) { Doubt::Backdated } else { Doubt::Excess };
-    trip.bill?.doubt().or(exceeded_limit(trip).map(|_| of_excess))
+    let of_terminal = (trip.method == Method::Terminal).then_some(Doubt::Terminal);
+    trip.bill?.doubt().or(exceeded_limit(trip).map(|_| of_excess)).or(of_terminal)
 }
 
 /// Returns true if staff have set the price or the way of a trip, or have taken one of its steps.
@@ -66,17 +71,22 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
     let has_arrived = missed_destination(trip, ended.taken_at()).is_none();
     let ride =
         CompletedRide { trip, has_arrived, is_payers_quote, extras_minor: fare.extras_minor };
+    let driven = Way { distance_mm: u64::from(distance_m) * 1_000, moving_ms, paused_ms };
+    if !quote.has_destination() {
+        let is_paid_later = trip.method.is_collected_by_cluster() || trip.method == Method::Account;
+        if is_paid_later && !trip.rider.is_street() {
+            return 0;
+        }
+        let justified = ride.price_minor(quote.tariff, driven) * PRICE_TOLERANCE_PCT / 100;
+        return justified + fare.extras_minor + fare.tip_minor;
+    }
     let legs = 1 + u64::from(trip.is_returned());
 
     let accepted = if has_arrived { legs * quote.accepted_price_minor() } else { 0 };
     let justified = if trip.top_speed_kmh == 0 {
         ride.justified_minor(Way::quoted(quote))
     } else if ride.is_way_credible(measure, doubt) {
-        ride.justified_minor(Way {
-            distance_mm: u64::from(distance_m) * 1_000,
-            moving_ms,
-            paused_ms,
-        })
+        ride.justified_minor(driven)
     } else {
         0
     };

@@ -50,13 +50,15 @@ impl Limit {
         Self::new(quote.tariff.currency, quote.total_minor)
     }
 
-    /// Returns the limit of a reading of the taximeter.
+    /// Returns the limit of a reading of the taximeter. Without a destination, only the measured ride limits it.
     pub const fn of_meter(quote: &Quote, by: Initiator) -> Self {
         let times = match by {
             Initiator::System => STAFF_PRICE_MAX_FACTOR,
             Initiator::Rider | Initiator::Driver => METER_MAX_FACTOR,
         };
-        Self::new(quote.tariff.currency, quote.total_minor * times)
+        let max_minor =
+            if quote.has_destination() { quote.total_minor * times } else { u32::MAX as u64 };
+        Self::new(quote.tariff.currency, max_minor)
     }
 
     /// Returns true if there is no amount, or if it is within the limit.

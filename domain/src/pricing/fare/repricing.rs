@@ -58,7 +58,8 @@ pub(crate) fn reprice(trip: &mut Trip, new: &Quote, by: Initiator, progress_m: u
     let shortest_m = route.shortest_m.take().unwrap_or(u32::MAX).min(old.distance_m);
 
     let Quote { tariff, distance_m, duration_s, .. } = *new;
-    let mut quote = Quote { tariff, distance_m, duration_s, accepted_minor: None, ..old };
+    let mut quote =
+        Quote { tariff, distance_m, duration_s, accepted_minor: None, no_destination: None, ..old };
     if by != Initiator::Rider {
         // The price that the payer accepted for a long way does not cover a short one.
         quote.accepted_minor = Some(old.accepted_price_minor().min(price_minor(&quote, tariff)));

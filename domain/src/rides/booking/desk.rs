@@ -1,18 +1,26 @@
 //! What a dispatcher or a rider changes in a booking that exists: who travels, the note, the price and
-//! the tip, and a search that begins again.
+//! the tip, a search that begins again, and another time, place or class.
 
-use super::{cancel, check_searching, successor};
+use super::{cancel, check_searching, promise, successor};
 use crate::pricing::fare::{self, charges::Limit};
 use proto::record::command::BookingChanges;
 use proto::record::events::event::EventKind;
+use proto::record::payments::Method;
 use proto::record::pricing::fare::Quote;
 use proto::record::rides::booking::{DeskDetails, Passenger};
+use proto::record::rides::delivery::ProofRule;
 use proto::record::rides::trip::RiderCard;
 use proto::record::{Attempt, Booking, BookingState, Initiator, Rider};
 use proto::{BookingId, Code, WallMs};
 
 /// The cancel reason of a booking that staff have replaced, to ask all drivers again.
 pub const SEARCH_AGAIN: &str = "SEARCH_AGAIN";
+/// The cancel reason of a booking that staff have replaced with one for another time, place or class.
+pub const EDITED: &str = "EDITED";
+/// The reason with which staff cancel a ride for later and the rest of its series. Its SMS covers them all.
+pub const SERIES_ENDED: &str = "SERIES_ENDED";
+/// The reason with which they cancel each of those later rides. It sends no notification.
+pub const REST_OF_SERIES: &str = "REST_OF_SERIES";
 
 /// Changes the named values of a booking.
 ///
@@ -29,22 +37,49 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
         // Only staff name a price, and they can't accept it for the payer.
         booking.quote.accepted_minor = Some(before.accepted_price_minor());
     }
-    // Tracking links have gone to the passenger's number, which may have been a wrong one.
-    let sent_to = booking.passenger().and_then(|passenger| passenger.phone.as_ref());
-    let moves = |new: &Option<Passenger>| new.as_ref().and_then(|it| it.phone.as_ref()) != sent_to;
-    if sent_to.is_some() && passenger.as_ref().is_some_and(moves) {
-        booking.link_generation = Some(booking.link_generation.unwrap_or(0).saturating_add(1));
+    if let Some(new) = &passenger {
+        booking.link_generation = link_generation(booking, new.as_ref());
     }
-    let old = booking.desk.take().unwrap_or_default();
+    let old = *booking.desk.take().unwrap_or_default();
     let new = DeskDetails {
         passenger: passenger.unwrap_or(old.passenger),
         note: note.unwrap_or(old.note),
         reference: reference.unwrap_or(old.reference),
-        by_staff: old.by_staff,
-        by_sms: old.by_sms,
+        ..old
     };
     booking.desk = (new != DeskDetails::default()).then(|| Box::new(new));
     Ok(())
+}
+
+/// Returns the generation of a booking's tracking links once it has this passenger. Links have gone to the old
+/// passenger's number, which may have been a wrong one, so another number revokes them.
+fn link_generation(booking: &Booking, new: Option<&Passenger>) -> Option<u32> {
+    let sent_to = booking.passenger().and_then(|passenger| passenger.phone.as_ref());
+    match sent_to.is_some() && sent_to != new.and_then(|it| it.phone.as_ref()) {
+        true => Some(booking.link_generation.unwrap_or(0).saturating_add(1)),
+        false => booking.link_generation,
+    }
+}
+
+/// Gives an edited booking what staff cannot enter: the tracking links, the code of a delivery, and the rider's
+/// tip, unless that is above the limit for the new fare.
+pub fn inherit(next: &mut Booking, old: &Booking) {
+    next.replaces = Some(old.id);
+    next.link_generation = link_generation(old, next.passenger());
+    if let (Some(new), Some(old)) = (&mut next.delivery, &old.delivery)
+        && matches!((new.proof, old.proof), (ProofRule::Code(_), ProofRule::Code(_)))
+    {
+        new.proof = old.proof;
+    }
+    if next.quote.tip_minor.is_none()
+        && next.quote.tariff.currency == old.quote.tariff.currency
+        && Limit::of_tip(&next.quote).allows(old.quote.tip_minor)
+    {
+        next.quote.tip_minor = old.quote.tip_minor;
+        if next.method == Method::Wallet {
+            next.reserve_minor += old.quote.tip_minor.map_or(0, u64::from);
+        }
+    }
 }
 
 /// Returns a quote with a new agreed price and a new tip. `None` keeps one, and `Some(None)` removes it.
@@ -93,10 +128,14 @@ pub fn search_again(
 ) -> Result<Booking, Code> {
     if booking.state != BookingState::Expired || booking.replaced_by.is_some() {
         check_searching(booking)?;
+        if booking.is_hail() {
+            return Err(Code::BookingAssigned);
+        }
         cancel(booking, Initiator::System, SEARCH_AGAIN, attempts, events)?;
     }
     let mut next = successor(booking, id, at, events);
     (next.replacements, next.passed_over) = (0, Vec::new());
     next.desk.get_or_insert_default().by_staff = true;
+    promise::remove(&mut next);
     Ok(next)
 }

@@ -11,14 +11,19 @@
 //! | at the pickup | it searches | reports once that it is overdue |
 
 use crate::policy::Policy;
+use crate::rides::street::HAIL_TTL_MS;
 use proto::record::events::event::EventKind;
 use proto::record::{Booking, BookingState, Initiator};
 use proto::{Code, WallMs};
 
-/// The shortest time from a booking to its pickup, in milliseconds. Hot food has no such limit.
+/// The shortest time from a booking to its pickup, in milliseconds. Staff and hot food have no such limit.
 pub const AHEAD_MIN_MS: u64 = 15 * 60 * 1_000;
 /// The longest such time, in milliseconds: 30 days.
 pub const AHEAD_MAX_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
+/// The same if staff book: a leap year.
+pub const DESK_AHEAD_MAX_MS: u64 = 366 * 24 * 60 * 60 * 1_000;
+/// The longest time before its pickup at which staff may let a search begin, in milliseconds: four hours.
+pub const LEAD_MAX_MS: u32 = 4 * 60 * 60 * 1_000;
 /// How long after the time of its pickup a booking still searches, in milliseconds.
 pub const OVERDUE_MS: u64 = 5 * 60 * 1_000;
 /// When a booking tries again to open while its rider is on another ride, in milliseconds.
@@ -36,6 +41,20 @@ pub fn is_booked_ahead(booking: &Booking) -> bool {
     // The node has checked the time a moment before the log took the booking.
     let is_ahead = |at: WallMs| at.since(booking.created_at) + 60_000 >= AHEAD_MIN_MS;
     booking.pickup_at().is_some_and(|at| booking.delivery.is_none() || is_ahead(at))
+}
+
+/// Lets a new booking wait until it is due, or begins its search.
+pub fn wait_or_open(booking: &mut Booking, at: WallMs) {
+    match due(booking) {
+        Some(due_at) if at < due_at => booking.state = BookingState::Scheduled,
+        Some(_) | None => open(booking, at),
+    }
+}
+
+/// Returns how long before its pickup a booking opens, unless staff choose that. A car needs about the ride's own time
+/// to reach a pickup outside its city.
+pub fn default_lead_ms(usual: &Policy, begins_outside: bool, ride_ms: u64) -> u64 {
+    u64::from(usual.schedule_lead_ms) + if begins_outside { ride_ms } else { 0 }
 }
 
 /// Begins the search of a booking.
@@ -109,6 +128,12 @@ pub fn policy_of(usual: &Policy, booking: &Booking) -> Policy {
     if booking.is_by_staff() {
         let until_ms = u32::try_from(lead_ms + u64::from(usual.desk_ttl_ms)).unwrap_or(u32::MAX);
         (own.booking_ttl_ms, own.pickup_within_ms) = (own.booking_ttl_ms.max(until_ms), 0);
+    }
+    if booking.is_hail() {
+        (own.booking_ttl_ms, own.pickup_within_ms) = (HAIL_TTL_MS, 0);
+    }
+    for (offer, _) in &booking.offers {
+        own.extend_search(offer);
     }
     own
 }

@@ -225,6 +225,7 @@ fn say(effect: &Effect) -> String {
             let but_not: Vec<String> = but_not.iter().map(|it| format!(" not {it}")).collect();
             format!("appeal within {within_ms}ms{}", but_not.concat())
         }
+        Effect::Locate(_) => "locate".into(),
         Effect::Advise { .. } => "advise".into(),
         Effect::Expire => "expire".into(),
         Effect::Finish => "finish".into(),

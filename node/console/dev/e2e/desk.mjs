@@ -19,7 +19,7 @@ await scenario({ sms: true, settings: { policy } }, async (stage) => {
     const book = async (...keys) => {
         const chosen = 'document.querySelector(".job[aria-selected=true]")?.id';
         await desk.keys(...keys, 'Control+Enter');
-        await desk.see('Booked for');
+        await desk.see(/(Booked|Changed) for/);
         const id = await desk.until(`!${JSON.stringify(booked)}.includes(${chosen}) && ${chosen}`);
         booked.push(id);
         return stage.api('GET', `/v1/bookings/${id}`);
@@ -102,7 +102,7 @@ await scenario({ sms: true, settings: { policy } }, async (stage) => {
     await change('n', 'Has Ada Lind not come?');
     await becomes(again, 'it is a no-show', (it) => it.cancellation_reason === 'NO_SHOW');
 
-    // A ride for later, with a stop. For another time, it is cancelled and booked again.
+    // A ride for later, with a stop. For another time, it is replaced.
     const later = await book(
         'Alt+n',
         NUMBER,
@@ -117,9 +117,10 @@ await scenario({ sms: true, settings: { policy } }, async (stage) => {
     );
     assert.equal(later.status, 'SCHEDULED');
     assert.match(later.stops[0].address, /Clock Museum/);
-    await change('r', 'Rebook the ride of Ada Lind?');
+    await desk.keys('Alt+j', 'r');
+    await desk.see('Edit ride', '.booking');
     const moved = await book('Enter', 'Enter', 'Enter', 'Control+a', '+120');
-    await becomes(later, 'the first is cancelled', (it) => it.status === 'CANCELLED');
+    await becomes(later, 'the first is replaced', (it) => it.replaced_by === moved.booking_id);
     assert.deepEqual(moved.stops, later.stops);
     assert(moved.pickup_at_ms >= later.pickup_at_ms + 30 * 60_000);
 

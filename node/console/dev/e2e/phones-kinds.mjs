@@ -131,16 +131,22 @@ await scenario({}, async (stage) => {
     await rider.click('Done');
 
     // A ride for later, to a pin on the map. It is listed, and cancelled free of charge.
+    const enterTime = (at) => rider.run('document.querySelector("[name=at]").value = arguments[0]', at);
     await press(rider, 'Ride later');
-    await rider.run(
-        'document.querySelector("[name=at]").value = arguments[0]',
-        new Date(Date.now() + 2 * 86_400_000).toISOString().slice(0, 16),
-    );
+    await enterTime('2025-10-26T03:30');
     await press(rider, 'Set the time', 'On the map');
     await rider.clickAt('.surface', 200, 300);
     await rider.keys(...Array(4).fill('ArrowUp'));
     await rider.audit('ride-pin');
-    await press(rider, 'Confirm destination', 'Schedule');
+    // The clocks repeated that hour. Once the rider has said which they mean, the node finds that it is past.
+    await press(rider, 'Confirm destination');
+    await rider.see('This time comes twice');
+    await rider.screenshot('ride-repeated-hour');
+    await press(rider, 'After the clocks go back');
+    await rider.see('Choose a time 15 minutes');
+    await press(rider, 'Later');
+    await enterTime(new Date(Date.now() + 2 * 86_400_000).toISOString().slice(0, 16));
+    await press(rider, 'Set the time', 'Schedule');
     await rider.see('Your ride is booked');
     await rider.audit('ride-later');
     await rider.click('Home');

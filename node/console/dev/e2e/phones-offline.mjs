@@ -3,13 +3,8 @@
 // The service worker shows a push.
 
 import assert from 'node:assert/strict';
-import { createECDH } from 'node:crypto';
-import { assertDocumented, driveTo, openPhone, PATIENT, setPolicy } from '../phones.mjs';
+import { assertDocumented, driveTo, openPhone, PATIENT, setPolicy, WEB_PUSH } from '../phones.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
-
-const vapid = createECDH('prime256v1');
-const public_key = vapid.generateKeys('base64url');
-const private_key = Buffer.from(vapid.getPrivateKey('hex').padStart(64, '0'), 'hex').toString('base64url');
 
 const settings = ({ url, nodes }) => ({
     web_origins: [url],
@@ -17,7 +12,7 @@ const settings = ({ url, nodes }) => ({
         listeners: [`http://${nodes[0].sos}`],
         text: { to: '112', template: 'Help at {lat},{lng}' },
     },
-    channels: { web_push: { contact: 'mailto:ops@example.com', public_key, private_key } },
+    channels: { web_push: WEB_PUSH },
 });
 
 /** The driver takes all steps without a network, and drives back before it returns. The office gets the cash. */

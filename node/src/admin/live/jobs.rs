@@ -5,6 +5,7 @@ use crate::rides::views::{first_payment, place};
 use api::{JobCar, JobStatus, LiveJob, LiveJobs, PaymentStatus};
 use domain::admin::desk::{order, since};
 use domain::policy::rulebook::Rulebook;
+use domain::rides::booking::{pending, promise};
 use proto::WallMs;
 use proto::record::admin::desk::{DeskJob, JobPage};
 use proto::record::payments::PaymentState;
@@ -30,21 +31,30 @@ pub(super) fn jobs(pages: Vec<Option<JobPage>>, book: &Rulebook, now: WallMs) ->
     let mut all: Vec<DeskJob> = pages.into_iter().flatten().flat_map(|page| page.jobs).collect();
     all.sort_by_cached_key(order);
     let more = more || all.len() > JOBS_MAX;
-    let jobs = all.into_iter().take(JOBS_MAX).map(|it| job(it, book)).collect();
+    let jobs = all.into_iter().take(JOBS_MAX).map(|it| job(late_at(&it, book), it)).collect();
     LiveJobs { at_ms: now.0, partial, more, jobs }
 }
 
-fn job(job: DeskJob, book: &Rulebook) -> LiveJob {
-    let since = since(&job);
-    let DeskJob { booking, trip, rider_name, rider_phone, unsettled } = job;
-    let late_at = if booking.state.is_searching() {
-        let searched = since.plus_ms(book.of(&booking).booking_ttl_ms.into());
+/// Returns when a job that waits for a car becomes late.
+fn late_at(job: &DeskJob, book: &Rulebook) -> Option<WallMs> {
+    let booking = &job.booking;
+    if booking.state.is_searching() {
+        let wait_ms =
+            if promise::is_refused(booking) { 0 } else { book.of(booking).booking_ttl_ms };
+        let searched = since(job).plus_ms(wait_ms.into());
         Some(booking.pickup_at().map_or(searched, |due| due.min(searched)))
     } else {
         booking.pickup_at().filter(|_| booking.state == BookingState::Scheduled)
-    };
+    }
+}
+
+pub(crate) fn job(late_at: Option<WallMs>, job: DeskJob) -> LiveJob {
+    let since = since(&job);
+    let DeskJob { booking, trip, rider_name, rider_phone, unsettled } = job;
     let billed = trip.as_ref().and_then(|trip| Some((trip, trip.bill.as_ref()?.total_minor())));
-    let expected = if booking.state.is_over() { 0 } else { booking.quote.total_minor };
+    let has_price = booking.quote.has_destination() || booking.quote.agreed_minor.is_some();
+    let expected =
+        if booking.state.is_over() || !has_price { 0 } else { booking.quote.total_minor };
     let passenger = booking.passenger();
     let phone = passenger.and_then(|passenger| passenger.phone.clone()).or(rider_phone);
     LiveJob {
@@ -65,14 +75,16 @@ fn job(job: DeskJob, book: &Rulebook) -> LiveJob {
         vehicle_type: booking.need.kind,
         share: booking.need.company == Company::Riders,
         delivery: booking.delivery.is_some(),
-        offers: booking.offers.len(),
+        hail: booking.is_hail(),
+        offers: pending(&booking).count(),
+        call_sign: booking.desk.as_ref().and_then(|desk| desk.call_sign.clone()),
         price_minor: billed.map_or(expected, |(_, total_minor)| total_minor),
         currency: booking.quote.tariff.currency.to_string(),
         payment_status: billed.map(|(trip, _)| payment(trip, unsettled)),
         car: trip.map(car),
         payment_method: booking.payment_method,
         pickup: place(booking.pickup),
-        destination: place(booking.destination),
+        destination: crate::rides::views::destination(booking.destination, &booking.quote),
     }
 }
 
@@ -96,6 +108,11 @@ const fn status(booking: &BookingState, trip: Option<TripState>) -> JobStatus {
 fn payment(trip: &Trip, unsettled: Option<PaymentState>) -> PaymentStatus {
     match (unsettled, first_payment(trip)) {
         (Some(state), _) => payment_status(state),
+        (None, (_, Some(_)))
+            if trip.rider.is_street() && trip.method.cash_paid() == Some(false) =>
+        {
+            payment_status(PaymentState::WrittenOff)
+        }
         (None, (_, Some(_))) => PaymentStatus::Paid,
         (None, (status, None)) => status,
     }

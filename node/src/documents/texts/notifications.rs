@@ -1,14 +1,17 @@
-//! The texts of notifications. English and Hindi are built in. An entry `notice.NAME.title` or
+//! The texts of notifications. English, Hindi and Portuguese are built in. An entry `notice.NAME.title` or
 //! `notice.NAME.text` of a document replaces one of them, or adds it in another language.
 
 use super::{BUILT_IN_LANGUAGE, Table, Texts};
 use crate::input::language::Language;
 use crate::input::links;
 use domain::notifications::Message;
+use domain::policy::city::Cities;
+use proto::Scope;
+use proto::record::CityId;
 use std::collections::BTreeMap;
 
 /// The languages of the texts in the program.
-const BUILT_IN_TAGS: [&str; 2] = [BUILT_IN_LANGUAGE, "hi"];
+const BUILT_IN_TAGS: [&str; 3] = [BUILT_IN_LANGUAGE, "hi", "pt"];
 /// The first part of the keys in documents.
 const PREFIX: &str = "notice.";
 
@@ -25,11 +28,40 @@ pub(crate) struct NotificationText {
     pub(crate) text: String,
 }
 
+/// The firm that a notification comes from, as the document of a city describes it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Sender<'a> {
+    /// The language for recipients who have named none.
+    pub(crate) language: Option<&'a str>,
+    name: Option<&'a str>,
+}
+
+impl<'a> Sender<'a> {
+    /// Returns the firm of a city, or else that of the scope's first city. Messages of the platform
+    /// never have the name of a tenant.
+    pub(crate) fn of(cities: &'a Cities, scope: Scope, city: Option<CityId>) -> Self {
+        let Some(city) = city.or_else(|| cities.ids(scope).first().copied()) else {
+            return Self::default();
+        };
+        let language = cities.about(city).and_then(|about| about.languages.first());
+        let seller = cities.seller(city).filter(|_| cities.scope(city) == scope);
+        Self { language: language.map(String::as_str), name: seller.map(|it| it.name.as_str()) }
+    }
+
+    /// Begins an SMS with the firm's name. Tenants may share a number, so links in it are broken up.
+    pub(crate) fn prepend_name(self, sms: &mut String) {
+        if let Some(name) = self.name {
+            *sms = format!("{}: {sms}", links::defang_links(name));
+        }
+    }
+}
+
 /// Returns title and text of a message. `None` if this build does not have the language.
 fn built_in(language: &str, message: Message) -> Option<[&'static str; 2]> {
     match language {
         "en" => Some(english(message)),
         "hi" => Some(hindi(message)),
+        "pt" => Some(portuguese(message)),
         _ => None,
     }
 }
@@ -50,6 +82,13 @@ macro_rules! ride {
          इंतज़ार: {?waiting}\nटैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\n\
          कुल: {total}, जिसमें {tax_rate} % की दर से {tax} टैक्स है\n\n"
     };
+    (pt) => {
+        "De: {pickup}\nPara: {destination}\nPercurso: {km} km em {minutes} min\nMotorista: {driver}, {plate}\n\n\
+         Preço: {?fare}\nBandeirada: {?base}\nDistância: {?distance}\nTempo: {?time}\nPausas: {?pauses}\n\
+         Procura elevada: {?surge}\nDesconto de partilha: -{?discount}\nAté ao preço mínimo: {?minimum}\n\
+         Espera: {?waiting}\nIVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\n\
+         Total: {total}, com {tax} de IVA a {tax_rate} %\n\n"
+    };
 }
 
 /// The end of each mail about money.
@@ -59,6 +98,9 @@ macro_rules! sale {
     };
     (hi) => {
         "तारीख: {date}\nराइड: {trip}\n\n{?seller}\n{?seller_address}\nटैक्स नंबर: {?seller_tax_number}\n"
+    };
+    (pt) => {
+        "Data: {date}\nViagem: {trip}\n\n{?seller}\n{?seller_address}\nNIF: {?seller_tax_number}\n"
     };
 }
 
@@ -152,6 +194,26 @@ const fn english(message: Message) -> [&'static str; 2] {
         ],
         Message::SmsPlaces => ["Which place?", "Please send it again with one of these: {places}"],
         Message::SmsCancelled => ["Cancelled", "Your ride is cancelled."],
+        Message::Booked => {
+            ["Ride booked", "Your ride is booked for {date} at {time}, from {pickup}."]
+        }
+        Message::BookedSeries => [
+            "Rides booked",
+            "{rides} rides are booked, {first_date} to {date}, each at {time} from {pickup}.",
+        ],
+        Message::Changed => {
+            ["Ride changed", "Your ride was changed. It is on {date} at {time}, from {pickup}."]
+        }
+        Message::ChangedToNow => [
+            "Ride changed",
+            "Your ride was changed. We are now looking for a car to fetch you at {pickup}.",
+        ],
+        Message::CancelledLater => {
+            ["Ride cancelled", "Your ride on {date} at {time} was cancelled."]
+        }
+        Message::CancelledSeries => {
+            ["Rides cancelled", "Your regular rides at {time} are cancelled from {date} on."]
+        }
         Message::SmsRefused => ["Not possible", "We cannot do that by SMS. Please call us."],
         Message::Invitation => ["Sign in", "Sign in with this link. Do not pass it on:"],
         Message::DeliveryCode => [
@@ -246,6 +308,17 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         }
         Message::SmsPlaces => ["कौन सी जगह?", "इनमें से एक जगह लिखकर फिर से भेजें: {places}"],
         Message::SmsCancelled => ["रद्द", "आपकी राइड रद्द हो गई है।"],
+        Message::Booked => ["राइड बुक हो गई", "आपकी राइड {date} को {time} बजे {pickup} से बुक है।"],
+        Message::BookedSeries => [
+            "राइड बुक हो गईं",
+            "{first_date} से {date} तक {rides} राइड बुक हैं, हर बार {time} बजे {pickup} से।",
+        ],
+        Message::Changed => ["राइड बदल गई", "आपकी राइड अब {date} को {time} बजे {pickup} से है।"],
+        Message::ChangedToNow => {
+            ["राइड बदल गई", "आपकी राइड बदल गई है। हम अभी {pickup} के लिए गाड़ी खोज रहे हैं।"]
+        }
+        Message::CancelledLater => ["राइड रद्द", "{date} को {time} बजे की आपकी राइड रद्द हो गई है।"],
+        Message::CancelledSeries => ["राइड रद्द", "{time} बजे की आपकी नियमित राइड {date} से रद्द हैं।"],
         Message::SmsRefused => ["संभव नहीं", "यह SMS से नहीं हो सकता। कृपया हमें फ़ोन करें।"],
         Message::Invitation => ["साइन इन करें", "इस लिंक से साइन इन करें। इसे किसी और को न भेजें:"],
         Message::DeliveryCode => {
@@ -259,6 +332,153 @@ const fn hindi(message: Message) -> [&'static str; 2] {
             concat!(
                 "नमस्ते {rider},\n\nआपकी राइड के {total} में से {amount} वापस किए जा रहे हैं।\n\n",
                 sale!(hi)
+            ),
+        ],
+    }
+}
+
+/// As it is written in Portugal.
+#[expect(clippy::too_many_lines, reason = "one table")]
+const fn portuguese(message: Message) -> [&'static str; 2] {
+    match message {
+        Message::Offer => [
+            "Nova viagem: {fare}",
+            "{km} km, {minutes} min. A recolha fica a {pickup_minutes} min.",
+        ],
+        Message::OfferTaken => [
+            "A viagem já não está disponível",
+            "Ficou com outro motorista, ou o passageiro cancelou.",
+        ],
+        Message::Assigned => {
+            ["O seu motorista está a caminho", "{driver} vai a caminho. Procure {vehicle} {plate}."]
+        }
+        Message::Reassigned => {
+            ["Vem outro motorista", "{driver} chega mais cedo. Procure {vehicle} {plate}."]
+        }
+        Message::Arrived => [
+            "O seu motorista chegou",
+            "{driver} espera no local de recolha. Procure {vehicle} {plate}.",
+        ],
+        Message::Started => ["A sua viagem começou", "Está a caminho com {driver}."],
+        Message::SafetyCheck => [
+            "Está tudo bem?",
+            "Há algo de invulgar na sua viagem com {driver}. Responda na aplicação.",
+        ],
+        Message::Completed => ["Como correu a viagem?", "Avalie a sua viagem com {driver}."],
+        Message::PaymentDue => [
+            "Pagamento em falta: {total}",
+            "A sua viagem ainda não foi paga. Pague na aplicação antes de voltar a reservar.",
+        ],
+        Message::Expired => [
+            "Nenhum motorista disponível",
+            "Não encontrámos motorista. Por favor, reserve de novo.",
+        ],
+        Message::DriverCancelled => {
+            ["O seu motorista cancelou", "{driver} não pode ir. Por favor, reserve de novo."]
+        }
+        Message::SearchesAgain => [
+            "O seu motorista cancelou",
+            "{driver} não pode ir. Estamos a procurar outro motorista.",
+        ],
+        Message::RiderCancelled => ["Viagem cancelada", "{rider} cancelou a viagem."],
+        Message::Cancelled => {
+            ["Viagem cancelada", "A viagem foi cancelada. A central pode explicar o motivo."]
+        }
+        Message::TakenOver => [
+            "Outro motorista fica com a viagem",
+            "{rider} vai com um motorista que chega mais cedo.",
+        ],
+        Message::Receipt => [
+            "Recibo da sua viagem: {total}",
+            concat!(
+                "Olá, {rider},\n\npagou {total} pela sua viagem com o cartão {card}.\n\n",
+                ride!(pt),
+                sale!(pt)
+            ),
+        ],
+        Message::Bill => [
+            "A sua viagem: {total}",
+            concat!("Olá, {rider},\n\na sua viagem custa {total}.\n\n", ride!(pt), sale!(pt)),
+        ],
+        Message::CashReceipt => [
+            "Recibo da sua viagem: {total}",
+            concat!(
+                "Olá, {rider},\n\npagou {total} em dinheiro pela sua viagem.\n\n",
+                ride!(pt),
+                sale!(pt)
+            ),
+        ],
+        Message::Fee => [
+            "Taxa de cancelamento: {total}",
+            concat!(
+                "Olá, {rider},\n\ncancelou quando o motorista já ia a caminho. A taxa é de {total}.\n\n",
+                sale!(pt)
+            ),
+        ],
+        Message::Opened => {
+            ["A sua viagem aproxima-se", "Estamos agora a procurar o seu motorista."]
+        }
+        Message::Overdue => [
+            "Ainda sem motorista",
+            "A sua viagem continua sem motorista. Vamos procurar mais alguns minutos.",
+        ],
+        Message::NoShow => [
+            "O seu motorista já partiu",
+            "{driver} esperou no local de recolha e não encontrou ninguém.",
+        ],
+        Message::DriverDelayed => [
+            "O seu motorista está atrasado",
+            "{driver} não chega a tempo. Estamos a procurar outro motorista.",
+        ],
+        Message::SmsBooked => [
+            "Reservado",
+            "Procuramos o seu carro de {pickup} para {destination}, cerca de {total} em dinheiro. Para \
+             cancelar, responda CANCELAR VIAGEM.",
+        ],
+        Message::SmsHelp => [
+            "Como reservar",
+            "Mensagem ou local desconhecido. Escreva assim: Aeroporto para Rua do Moinho 4",
+        ],
+        Message::SmsPlaces => ["Qual é o local?", "Envie de novo com um destes locais: {places}"],
+        Message::SmsCancelled => ["Cancelada", "A sua viagem foi cancelada."],
+        Message::Booked => {
+            ["Viagem marcada", "Viagem marcada para {date}, às {time}. Recolha: {pickup}."]
+        }
+        Message::BookedSeries => [
+            "Viagens marcadas",
+            "{rides} viagens marcadas, de {first_date} a {date}, sempre às {time}. Recolha: {pickup}.",
+        ],
+        Message::Changed => {
+            ["Viagem alterada", "A sua viagem foi alterada: {date}, às {time}. Recolha: {pickup}."]
+        }
+        Message::ChangedToNow => [
+            "Viagem alterada",
+            "A sua viagem foi alterada. Estamos a procurar um carro. Recolha: {pickup}.",
+        ],
+        Message::CancelledLater => {
+            ["Viagem cancelada", "A sua viagem de {date}, às {time}, foi cancelada."]
+        }
+        Message::CancelledSeries => [
+            "Viagens canceladas",
+            "As suas viagens habituais das {time} foram canceladas a partir de {date}.",
+        ],
+        Message::SmsRefused => {
+            ["Não é possível", "Não podemos fazer isso por SMS. Por favor, ligue-nos."]
+        }
+        Message::Invitation => ["Iniciar sessão", "Entre com este link. Não o partilhe:"],
+        Message::DeliveryCode => [
+            "Entrega",
+            "Uma encomenda de {sender} vai a caminho. Ao recebê-la, diga ao motorista o código {code}.",
+        ],
+        Message::Emergency => [
+            "Emergência",
+            "{name} carregou no botão de emergência.\nLocal: {?place}.\nCarro: {?car}.",
+        ],
+        Message::Refund => [
+            "Reembolso: {amount}",
+            concat!(
+                "Olá, {rider},\n\nvai receber de volta {amount} dos {total} da sua viagem.\n\n",
+                sale!(pt)
             ),
         ],
     }
@@ -367,7 +587,10 @@ mod tests {
                     .unwrap()
                     .map(|text| placeholders(text).collect::<BTreeSet<_>>())
             };
-            assert_eq!(names("en"), names("hi"), "{message:?}");
+            for tag in BUILT_IN_TAGS.into_iter().skip(1) {
+                assert_eq!(names("en"), names(tag), "{message:?} in {tag}");
+                assert_ne!(built_in(tag, message).unwrap()[1], english(message)[1]);
+            }
             let mut used = names("en").into_iter().flatten();
             assert!(used.all(|name| message.values().contains(&name)), "{message:?}");
         }

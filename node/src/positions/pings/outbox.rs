@@ -291,6 +291,7 @@ mod tests {
             speed_cms: 0,
             accuracy_m: 0,
             at: WallMs(at),
+            from_tracker: false,
         }
     }
 

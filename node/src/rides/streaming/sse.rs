@@ -290,6 +290,7 @@ fn log_event_view(
         }
         EventKind::Registered
         | EventKind::Erased
+        | EventKind::BookingConfirmed { .. }
         | EventKind::SupplyCounted
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)
@@ -336,6 +337,7 @@ const fn name(what: &EventKind) -> Option<EventName> {
         EventKind::SafetyCheck { .. } => EventName::SafetyCheck,
         EventKind::Registered
         | EventKind::Erased
+        | EventKind::BookingConfirmed { .. }
         | EventKind::SupplyCounted
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)

@@ -45,7 +45,7 @@ use proto::code::{Code, Refusal};
 use proto::edge::Refused;
 use proto::record::CityId;
 use proto::record::rides::itinerary::Placement;
-use proto::rpc::RegisterSession;
+use proto::rpc::{EndSession, RegisterSession};
 use proto::{DriverId, MonoMs, WallMs};
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,6 +70,8 @@ const HEARTBEATS_PER_CURSOR: u32 = 6;
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a phone may take to read why its socket was closed.
 const LINGER: Duration = Duration::from_secs(2);
+/// How long the driver's partition may take to note that a socket has closed, in milliseconds.
+const END_SESSION_TIMEOUT_MS: u32 = 500;
 /// After this many bad messages in a row, the socket is closed, because the client is broken.
 const INVALID_MESSAGES_MAX: u32 = 16;
 /// From this many sockets on, a node [coalesces](crate::net::coalescing) their reads. With fewer, the
@@ -253,9 +255,16 @@ struct OpenSocket {
 impl OpenSocket {
     async fn run_socket(mut self: Box<Self>, mut socket: Box<WebSocket>) {
         let ended = self.event_loop(&mut socket).await;
+        let app = self.app.clone();
+        let end = EndSession { driver: self.driver, session: self.connection.session };
         // This removes the registration, so that later pushes go to another socket of the driver,
         // or to none.
         drop(self);
+        if matches!(ended, Err(CloseReason::ClosedByClient | CloseReason::ConnectionLost)) {
+            // The next offer goes out as a push notification, and must last longer.
+            let context = app.router.internal_context(END_SESSION_TIMEOUT_MS);
+            let _expires_otherwise = Box::pin(app.router.send(end, context)).await;
+        }
         match ended {
             Err(CloseReason::ClosedByServer(code, reason)) => {
                 close(&mut socket, code, reason).await

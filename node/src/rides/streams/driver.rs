@@ -401,6 +401,7 @@ None => FollowTarget::Booking { booking, trip },
             }
             EventKind::Registered
             | EventKind::Erased
+            | EventKind::BookingConfirmed { .. }
             | EventKind::SupplyCounted
             | EventKind::TrailExtended { .. }
             | EventKind::BookingCreated

@@ -1,7 +1,7 @@
 //! Converts trips, receipts and trails.
 
-use super::place;
 use super::privacy::{check_trail_visible, redact_trip};
+use super::{destination, place};
 use crate::http::reader::{DataKind, Reader, Relation};
 use crate::payments::views::{seller, zone_name};
 use crate::people::views::{initiator, mean, vehicle};
@@ -93,7 +93,7 @@ fn route_of(trip: &Trip) -> api::Route {
     };
     api::Route {
         stops: trip.route.stops.iter().map(stop).collect(),
-        destination: place(trip.destination.clone()),
+        destination: destination(trip.destination.clone(), &trip.quote),
         stops_version: trip.route.version,
     }
 }
@@ -129,7 +129,10 @@ pub(crate) fn first_payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentI
     if trip.bill.map_or(0, |bill| bill.total_minor()) == 0 {
         return (api::PaymentStatus::NothingToPay, None);
     }
-    let is_paid = matches!(trip.method, Method::CashPaid | Method::Account | Method::Wallet);
+    let is_paid = matches!(
+        trip.method,
+        Method::CashPaid | Method::Terminal | Method::Account | Method::Wallet
+    );
     let status = match (is_charged(trip), is_paid) {
         (false, _) => return (api::PaymentStatus::Pending, None),
         _ if needs_review(trip) => api::PaymentStatus::InReview,
@@ -162,6 +165,7 @@ pub(crate) fn trip_with(
     let DriverCard { name, phone, vehicle: car, rating } = trip.driver_card.clone();
     let summary = trip.bill.as_ref().and_then(summary);
     let fare = fare(&trip);
+    let is_unnamed = trip.rider.is_street() && trip.rider_card.name == domain::rides::street::NAME;
     let called_off = trip.state == TripState::Cancelled;
     let (payment_status, payment_id) = first_payment(&trip);
     let api::Route { stops, destination, stops_version } = route_of(&trip);
@@ -180,6 +184,7 @@ pub(crate) fn trip_with(
         trip_id: trip.id,
         share: trip.spec.company == Company::Riders,
         next_ride: trip.after.is_some(),
+        street_rider: trip.rider.is_street(),
         stops_before: details.approach.stops_before(),
         dropoff_by_ms: (trip.spec.company != Company::Alone).then_some(trip.spec.dropoff_by.0),
         stops,
@@ -194,7 +199,7 @@ pub(crate) fn trip_with(
         status: trip_status(trip.state),
         rider: api::RiderCard {
             rider_id: trip.rider,
-            name: trip.rider_card.name,
+            name: if is_unnamed { String::new() } else { trip.rider_card.name },
             phone: trip.rider_card.phone.map(|Phone(number)| number),
             quiet_ride: trip.rider_card.quiet_ride,
             rating: mean(trip.rider_card.rating),
@@ -337,7 +342,8 @@ pub(crate) fn receipt(
         driver: trip.driver_card.name,
         plate: trip.driver_card.vehicle.plate,
         pickup: place(trip.pickup),
-        destination: place(trip.destination),
+        destination: destination(trip.destination, &trip.quote),
+        terminal_slip: trip.terminal_slip,
     })
 }
 

@@ -30,7 +30,7 @@ pub struct JobPage {
 /// A booking, with the records of its partition that belong to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeskJob {
-    /// The booking. It has no attempts, and only the offers that are pending.
+    /// The booking. It has no attempts, and only the offers that are pending or went to its promised driver.
     pub booking: Booking,
     /// Its current or last trip.
     pub trip: Option<Trip>,

@@ -1,6 +1,7 @@
 //! Lists of live records, for operators. Each partition returns the rows of its own records. A row
 //! has what a table shows, and the record has the rest.
 
+use super::desk::DeskJob;
 use crate::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
 use crate::record::payments::{Hold, Payment};
 use crate::record::{BookingState, CityId, DriverStatus, Place, TripState, VehicleType};
@@ -52,6 +53,10 @@ pub enum ListKind {
     Holds,
     /// Payments that are neither paid nor written off. They have no city.
     Payments,
+    /// Bookings for later that are promised to this driver, until their search begins.
+    Promised(DriverId),
+    /// Drivers with this call sign, in upper or lower case.
+    CallSign(String),
 }
 
 /// Which records of a partition to list.
@@ -125,6 +130,8 @@ pub struct BookingRow {
     pub destination: Place,
     /// When the rider wants the car. `None` if that is at once.
     pub pickup_at: Option<WallMs>,
+    /// All that the desk shows of a scheduled booking. `None` in other states.
+    pub job: Option<Box<DeskJob>>,
 }
 
 /// A trip in a list.

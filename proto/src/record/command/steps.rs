@@ -52,6 +52,11 @@ pub enum TripStep {
     /// Cancels a next ride whose driver cannot come, so that another booking replaces it. Only the
     /// cluster takes this step.
     Replace,
+    /// In place of `Cash`, the driver reports that the rider has paid at the firm's card terminal.
+    Terminal {
+        /// The number of the terminal's slip.
+        slip: String,
+    },
 }
 
 /// The new way of a trip.

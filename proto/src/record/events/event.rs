@@ -9,6 +9,7 @@ use crate::record::rides::trip::TripState;
 use crate::record::sos::safety::Sign;
 use crate::record::{AttemptError, Initiator, Key};
 use crate::slot::GroupId;
+use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
 /// A position in a partition's event log. The default is before the first event.
@@ -171,6 +172,12 @@ pub enum EventKind {
         skip: u32,
         /// The number of new points.
         count: u32,
+    },
+    /// A dispatcher has booked for later, or changed a booking. The subject, its rider, gets a confirmation.
+    BookingConfirmed {
+        booking: BookingId,
+        /// If it is the last of several rides: their number, and the first pickup.
+        series: Option<(u8, WallMs)>,
     },
 }
 

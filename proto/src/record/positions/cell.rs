@@ -23,6 +23,10 @@ pub struct Ping {
     pub accuracy_m: u16,
     /// When the phone measured the position. The newest wins.
     pub at: WallMs,
+    /// True if a tracker app has sent it from the background. Those send less often, so it stays fresh for longer.
+    /// Nodes send it to each other in the format of [`super::pings`].
+    #[serde(skip)]
+    pub from_tracker: bool,
 }
 
 /// What happened to a ping.

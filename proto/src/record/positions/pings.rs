@@ -8,7 +8,7 @@
 //! | 8..12 | latitude, i32 | 1e-7 degrees, -900,000,000 to 900,000,000 |
 //! | 12..16 | longitude, i32 | 1e-7 degrees, -1,800,000,000 to 1,800,000,000 |
 //! | 16..22 | time of the measurement, u48 | milliseconds since 1970 (until the year 10889) |
-//! | 22..24 | heading, u16 | degrees clockwise from north, 0 to 359; more means unknown, and is read as 0 |
+//! | 22..24 | heading, u16 | degrees clockwise from north, 0 to 359, plus 16,384 from a tracker app; any other value means unknown, and is read as 0 |
 //! | 24..26 | speed, u16 | centimetres per second |
 //! | 26..28 | accuracy, u16 | radius in metres |
 //!
@@ -28,6 +28,8 @@ pub const PING_BYTES: usize = 28;
 pub const TIMESTAMP_MAX_MS: WallMs = WallMs((1 << 48) - 1);
 /// The upper bound of a heading, exclusive, in degrees.
 const FULL_CIRCLE_DEG: u16 = 360;
+/// The bit of the heading that marks the position of a tracker app.
+const FROM_TRACKER: u16 = 1 << 14;
 
 /// Why 28 bytes are not a valid ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -40,14 +42,15 @@ pub enum BadPing {
 /// Appends a ping. A time beyond [`TIMESTAMP_MAX_MS`] is written as [`TIMESTAMP_MAX_MS`]. A heading of 360 degrees or
 /// more is reduced to the same direction below 360.
 pub fn put(ping: &Ping, to: &mut Vec<u8>) {
-    let Ping { driver, point, heading_deg, speed_cms, accuracy_m, at } = *ping;
+    let Ping { driver, point, heading_deg, speed_cms, accuracy_m, at, from_tracker } = *ping;
+    let heading = heading_deg % FULL_CIRCLE_DEG + u16::from(from_tracker) * FROM_TRACKER;
     let (lat_e7, lng_e7) = point.to_e7();
     let mut bytes = [0; PING_BYTES];
     bytes[..8].copy_from_slice(&driver.to_raw().to_le_bytes());
     bytes[8..12].copy_from_slice(&lat_e7.to_le_bytes());
     bytes[12..16].copy_from_slice(&lng_e7.to_le_bytes());
     bytes[16..22].copy_from_slice(&at.min(TIMESTAMP_MAX_MS).0.to_le_bytes()[..6]);
-    bytes[22..24].copy_from_slice(&(heading_deg % FULL_CIRCLE_DEG).to_le_bytes());
+    bytes[22..24].copy_from_slice(&heading.to_le_bytes());
     bytes[24..26].copy_from_slice(&speed_cms.to_le_bytes());
     bytes[26..].copy_from_slice(&accuracy_m.to_le_bytes());
     to.extend_from_slice(&bytes);
@@ -62,15 +65,16 @@ pub fn get(bytes: &[u8; PING_BYTES]) -> Result<Ping, BadPing> {
     // This reads two bytes too many and masks them out: one load instead of six.
     let at = WallMs(u64::from_le_bytes(part::<16, 8>(bytes)) & TIMESTAMP_MAX_MS.0);
     // Phones send -1 if the heading is unknown.
-    let heading_deg = u16::from_le_bytes(part::<22, 2>(bytes));
-    let heading_deg = if heading_deg < FULL_CIRCLE_DEG { heading_deg } else { 0 };
+    let heading = u16::from_le_bytes(part::<22, 2>(bytes));
+    let heading = if heading & !FROM_TRACKER < FULL_CIRCLE_DEG { heading } else { 0 };
     Ok(Ping {
         driver: DriverId::from_raw(u64::from_le_bytes(part::<0, 8>(bytes))),
         point,
-        heading_deg,
+        heading_deg: heading & !FROM_TRACKER,
         speed_cms: u16::from_le_bytes(part::<24, 2>(bytes)),
         accuracy_m: u16::from_le_bytes(part::<26, 2>(bytes)),
         at,
+        from_tracker: heading & FROM_TRACKER != 0,
     })
 }
 
@@ -164,10 +168,11 @@ mod tests {
             heading_deg in 0..360_u16,
             speed_cms: u16,
             accuracy_m: u16,
+            from_tracker: bool,
         ) -> Ping {
             let point = Point::from_e7(lat, lng).expect("on the globe");
             let driver = DriverId::from_raw(driver);
-            Ping { driver, point, heading_deg, speed_cms, accuracy_m, at: WallMs(at) }
+            Ping { driver, point, heading_deg, speed_cms, accuracy_m, at: WallMs(at), from_tracker }
         }
     }
 
@@ -187,7 +192,7 @@ mod tests {
                 let mut again = Vec::new();
                 put(&ping, &mut again);
                 let mut expected = bytes;
-                if u16::from_le_bytes(part::<22, 2>(&bytes)) >= FULL_CIRCLE_DEG {
+                if u16::from_le_bytes(part::<22, 2>(&bytes)) & !FROM_TRACKER >= FULL_CIRCLE_DEG {
                     expected[22..24].fill(0); // an unknown heading
                 }
                 prop_assert_eq!(again, expected);
@@ -204,6 +209,7 @@ mod tests {
             speed_cms: 0x4142,
             accuracy_m: 0x5152,
             at: WallMs(0x2122_2324_2526),
+            from_tracker: false,
         };
         let mut bytes = Vec::new();
         put(&ping, &mut bytes);

@@ -159,9 +159,17 @@ pub struct Quote {
     /// What the payer has accepted, if staff have set the price or the way since: 0 if staff made the booking.
     /// `None` if the payer has accepted this quote.
     pub accepted_minor: Option<u64>,
+    /// `Some(true)` if nobody has named a destination. The ride then stores its pickup in that field, and the total
+    /// is only the lowest possible fare.
+    pub no_destination: Option<bool>,
 }
 
 impl Quote {
+    /// Returns false for a ride without a destination, whose estimates are 0.
+    pub const fn has_destination(&self) -> bool {
+        !matches!(self.no_destination, Some(true))
+    }
+
     /// Returns the price that the payer has accepted, with tax and without the tip.
     pub fn accepted_price_minor(&self) -> u64 {
         self.accepted_minor.unwrap_or(self.total_minor)
@@ -262,6 +270,8 @@ pub enum Doubt {
     Excess,
     /// The start arrived late, and the ride costs more than its quote.
     Backdated,
+    /// The driver says that the firm's card terminal has taken the fare.
+    Terminal,
 }
 
 /// The charge for a trip.

@@ -16,6 +16,8 @@ use std::collections::BTreeMap;
 pub const OFFERS_MAX: usize = 64;
 /// Maximum number of scheduled rides of one rider that have not opened yet.
 pub const SCHEDULED_MAX: usize = 10;
+/// The same if a dispatcher books: ten weeks of school runs.
+pub const DESK_SCHEDULED_MAX: usize = 50;
 
 /// The variants that shares of flags have given to a booking, by the key of the flag.
 pub type Variants = BTreeMap<String, String>;
@@ -58,6 +60,8 @@ pub struct BookingDetails {
     /// The goods, if the booking is a delivery.
     pub delivery: Option<Box<Delivery>>,
     pub desk: Option<Box<DeskDetails>>,
+    /// How many rides the caller's confirmation covers, this one included. `None` means 1, and 0 sends none.
+    pub confirm_rides: Option<u8>,
 }
 
 /// What a booking may have beyond its ride, usually because a dispatcher took it.
@@ -73,6 +77,14 @@ pub struct DeskDetails {
     pub by_staff: bool,
     /// `Some(true)` if a node made it for the sender of an SMS, with the rights of staff.
     pub by_sms: Option<bool>,
+    /// The driver to whom the booking is promised. They get its offer before any other.
+    pub driver: Option<DriverId>,
+    /// The call sign by which staff named that driver.
+    pub call_sign: Option<String>,
+    /// How long before the pickup the search begins, if staff have chosen that.
+    pub lead_ms: Option<u32>,
+    /// `Some(true)` if `driver` made the booking, for a passenger who hailed their car.
+    pub hailed: Option<bool>,
 }
 
 /// A person for whom a rider books.
@@ -282,7 +294,8 @@ impl Booking {
         terms: Terms,
         at: WallMs,
     ) -> Self {
-        let BookingDetails { pickup, destination, payment_method, stops, delivery, desk } = details;
+        let BookingDetails { pickup, destination, payment_method, stops, delivery, desk, .. } =
+            details;
         let Terms { need, quote, tier, payment, schedule, variants } = terms;
         Self {
             id,
@@ -330,6 +343,16 @@ impl Booking {
     /// Returns true if a person of the staff made the booking, and not an SMS.
     pub fn is_by_dispatcher(&self) -> bool {
         self.is_by_staff() && !self.is_by_sms()
+    }
+
+    /// Returns the driver to whom the booking was promised, even if they have declined it since.
+    pub fn promised_driver(&self) -> Option<DriverId> {
+        self.desk.as_ref()?.driver
+    }
+
+    /// Returns true if a driver made the booking, for a passenger who hailed their car.
+    pub fn is_hail(&self) -> bool {
+        self.desk.as_ref().is_some_and(|desk| desk.hailed == Some(true))
     }
 
     /// Returns who travels, if that is not the rider.

@@ -97,6 +97,8 @@ pub struct Progress {
     pub dropoff: Point,
     /// Whether goods go back to their sender. That stop comes after all others.
     pub is_returning: bool,
+    /// `Some(true)` if `dropoff` is only a placeholder, because the ride has no destination.
+    pub no_destination: Option<bool>,
 }
 
 /// What a driver does at a stop.

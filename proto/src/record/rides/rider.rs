@@ -40,7 +40,7 @@ pub struct Rider {
     /// acknowledged that yet. An entry stays for a moment, or as long as that partition is down.
     pub collected: Vec<(TripId, DriverId)>,
     /// The rides for later that have not opened, at most
-    /// [`SCHEDULED_MAX`](super::booking::SCHEDULED_MAX).
+    /// [`DESK_SCHEDULED_MAX`](super::booking::DESK_SCHEDULED_MAX).
     pub scheduled: Vec<BookingId>,
     /// The deliveries that have not ended, all such bookings of an account, and a dispatcher's rides that
     /// run beside the active one. At [`DELIVERIES_MAX`](super::delivery::DELIVERIES_MAX), new ones are refused.

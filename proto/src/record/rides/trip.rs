@@ -220,6 +220,8 @@ pub struct Trip {
     pub waited_ms: Option<u32>,
     /// How much of the bill may be charged without a release by staff. `None` counts as 0.
     pub approved_minor: Option<u64>,
+    /// The number of the slip, if the rider paid at a card terminal.
+    pub terminal_slip: Option<String>,
 }
 
 /// The stops of a private ride between its pickup and its destination.
@@ -291,6 +293,16 @@ impl Trip {
         if self.is_returned() { &self.pickup } else { &self.destination }
     }
 
+    /// Like [`Self::dropoff`], but `None` for a ride without a destination.
+    pub fn known_dropoff(&self) -> Option<&Place> {
+        self.quote.has_destination().then(|| self.dropoff())
+    }
+
+    /// Returns true if the rider is aboard a ride without a destination. [`Self::heading`] then means nothing.
+    pub fn is_heading_unknown(&self) -> bool {
+        !self.quote.has_destination() && self.progress().stage != Stage::Fetching
+    }
+
     /// Returns true for a private ride to its first destination, which follows no other trip.
     pub fn is_plain(&self) -> bool {
         self.spec.company == Company::Alone
@@ -311,6 +323,7 @@ impl Trip {
             via: self.route.stops_in_state(StopState::Ahead).next().map(|place| place.point),
             dropoff: self.dropoff().point,
             is_returning: self.is_returned(),
+            no_destination: self.quote.no_destination,
         }
     }
 }

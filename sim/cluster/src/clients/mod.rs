@@ -320,6 +320,7 @@ impl City {
             others.push(spawn_local(Rc::clone(&self).operate()));
             if self.plan.regions == 1 {
                 others.push(spawn_local(read_probe::run(Rc::clone(&self))));
+                others.extend(self.plan.hails.then(|| spawn_local(people::hail(Rc::clone(&self)))));
             }
             if self.plan.pays && self.plan.regions == 1 {
                 others.push(spawn_local(backups::run(Rc::clone(&self))));

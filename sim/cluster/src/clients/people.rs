@@ -5,7 +5,8 @@ use super::network::ClientNetwork;
 use super::office::home_of;
 use super::phone::{ClientContext, Party, get_once};
 use super::wallets;
-use super::{CITY_CENTRE, City, Workload, expect_success, id};
+use super::{CITY_CENTRE, City, Workload, expect_success, id, maybe_id, poll_until, text};
+use crate::invariants::Violation;
 use crate::plan::schedule::Schedule;
 use crate::world::clock::TrueClock;
 use crate::world::libc_overrides;
@@ -125,7 +126,7 @@ pub(super) async fn accept_payments(city: &City) {
     let change = json!({ "version": policy["version"], "set": set });
     expect_success("accepting cards", phone.send("PATCH", "/v1/policy", change).await);
     for node in city.cluster.running() {
-        super::poll_until("a node accepts cards", async || {
+        poll_until("a node accepts cards", async || {
             let (_, view) = get_once(node, "/v1/policy").await.ok()?;
             (view["policy"]["payment_methods"] == set["payment_methods"]).then_some(())
         })
@@ -166,6 +167,35 @@ pub(super) async fn drive(city: Rc<City>, n: usize) {
     );
     while let Some(ended) = tasks.join_next().await {
         ended.expect("no task of a driver panics");
+    }
+}
+
+/// Hails one car after the other, whatever its driver is doing. A driver's app treats the offer as any other, so the
+/// checker sees these trips too, and finds a car that is double-booked.
+pub(super) async fn hail(city: Rc<City>) {
+    let mut phone = city.phone("street");
+    while !city.is_closing() {
+        sleep(phone.rng().ms(200..1_500)).await;
+        let drivers = city.drivers();
+        let Some(driver) = drivers.get(phone.rng().one_of(0..city.plan.drivers)) else { continue };
+        let Ok(hail) = phone.post(&format!("/v1/drivers/{driver}/hails"), json!({})).await else {
+            continue;
+        };
+        let path = format!("/v1/bookings/{}", text(&hail, "booking_id"));
+        let ended = poll_until("a hail ends", async || {
+            let booking = phone.try_once("GET", &path, None).await?;
+            (booking["status"] != "PENDING" && booking["status"] != "ASSIGNED").then_some(booking)
+        })
+        .await;
+        let has_other_car =
+            maybe_id::<DriverId>(&ended, "driver_id").is_some_and(|it| it != *driver);
+        if has_other_car || ended["replaced_by"].is_string() {
+            city.report_violations([Violation::new(
+                "a hail stays with its car",
+                ended.to_string(),
+            )]);
+        }
+        tracing::info!(target: "sim_cluster", %driver, status = %ended["status"], "hail ended");
     }
 }
 

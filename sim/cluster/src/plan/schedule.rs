@@ -76,7 +76,7 @@ const REGION_LOST_MS: std::ops::Range<u64> = 15_000..25_000;
 const JUMP_MS: i64 = 3_600_000;
 
 /// Whether a regression test or a seeded bug depends on the exact faults of this seed. Such a run
-/// has no actor panics, because they would change its course.
+/// has no actor panics or hails, because they would change its course.
 fn is_pinned(seed: u64) -> bool {
     const ABOVE_40: &[u64] =
         &[44, 48, 50, 239, 285, 513, 1051, 1132, 1182, 1235, 1283, 1536, 9078, 87_177_597];
@@ -127,6 +127,8 @@ pub struct Schedule {
     pub is_patient: bool,
     /// Whether actors panic now and then, in addition to `faults`.
     pub actor_panics: bool,
+    /// Whether drivers are hailed in the street.
+    pub hails: bool,
     /// All faults, in order of time.
     pub faults: Vec<ScheduledFault>,
     /// When all faults end.
@@ -197,6 +199,7 @@ impl Schedule {
             map: false,
             is_patient: false,
             actor_panics,
+            hails: !is_pinned(seed),
             faults,
             heal,
             end,
@@ -277,6 +280,7 @@ impl Schedule {
             map: false,
             is_patient: false,
             actor_panics: false,
+            hails: false,
             faults,
             end: Duration::from_millis(END_MS),
             ..self
@@ -305,6 +309,7 @@ impl Schedule {
             map: false,
             is_patient: false,
             actor_panics: false,
+            hails: false,
             faults,
             heal: Duration::from_millis(RUSH_HEAL_MS),
             end: Duration::from_millis(RUSH_END_MS),
@@ -336,6 +341,7 @@ impl Schedule {
             map: false,
             is_patient: false,
             actor_panics: false,
+            hails: false,
             faults,
             heal,
             end,

@@ -15,6 +15,7 @@ fn run_with_panics(seed: u64, detail: Detail) -> Run {
         initial_nodes: 3,
         drivers: 10,
         changes: true,
+        hails: false,
         faults: Vec::new(),
         ..Schedule::random(seed, &usual()).with_payments()
     };

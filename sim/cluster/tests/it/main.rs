@@ -113,6 +113,20 @@ fn check(seed: u64, run: &Run, workload: Workload) {
 }
 
 #[test]
+fn no_hailed_car_is_double_booked_during_faults() {
+    let seed = number("SIM_SEED").unwrap_or(101);
+    let plan =
+        Schedule { hails: true, drivers: 8, ..Schedule::random(seed, &usual()).with_payments() };
+    let run = run(&Job::random(seed, plan, Detail::Full));
+    check(seed, &run, Workload::Chaotic);
+    let hails = run.trace.grep(&["hail ended"]);
+    assert!(
+        hails.iter().any(|line| line.contains("PAID") || line.contains("COMPLETED")),
+        "{hails:#?}"
+    );
+}
+
+#[test]
 fn without_faults_every_booking_completes_and_nobody_retries() {
     let seed = number("SIM_SEED").unwrap_or(1);
     let run = quiet(seed, None);

@@ -449,3 +449,40 @@ fn race_f_an_accept_beside_the_end_of_the_offers_time_is_in_time_or_not() {
     });
     only(&seen, &[("ok", "assigned"), ("OFFER_EXPIRED", "still looking")]);
 }
+
+#[test]
+fn of_a_hail_and_a_booking_for_one_car_one_gets_it() {
+    let seen = endings(&[], |mut town| async move {
+        town.work(1).await;
+        sleep(RELEASE_TIMEOUT).await;
+        let me = format!("/v1/drivers/{}", town.drivers[0].1);
+        let at = |lng| json!({ "lat": town.lat, "lng": lng });
+        let ride = json!({ "pickup": at(-73.98), "destination": at(-73.97) });
+        let [hail, booking] =
+            town.both((&format!("{me}/hails"), json!({})), ("/v1/bookings", ride)).await;
+        assert!(["ok", "DRIVER_BUSY"].contains(&response_code(&hail).as_str()), "{hail:?}");
+        let booking = expect_success("booking", booking);
+        let (driver, offers) = (&mut town.drivers[0].0, format!("{me}/offers"));
+        let offer = poll_until("an offer", async || {
+            driver.get(&offers).await.ok()?["offers"].get(0).cloned()
+        })
+        .await;
+        let yes = json!({ "offer_id": offer["offer_id"] });
+        let trip = expect_success("accepting", driver.post("/v1/trips/accept", yes).await);
+        // This outlasts a hail that has lost.
+        for _ in 0..16 {
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!(expect_success("reading", driver.get(&offers).await)["offers"], json!([]));
+        }
+        let cancel = format!("/v1/trips/{}/cancel", text(&trip, "trip_id"));
+        expect_success("cancelling", driver.post(&cancel, json!({})).await);
+        town.rest().await;
+        let (hail, booking) = if trip["booking_id"] == booking["booking_id"] {
+            ("lost", "ok")
+        } else {
+            ("ok", "lost")
+        };
+        (town, (hail.to_owned(), booking.to_owned()))
+    });
+    only(&seen, &[("ok", "lost"), ("lost", "ok")]);
+}

@@ -189,6 +189,7 @@ impl CarGroup {
                 speed_cms: 1_000,
                 accuracy_m: 5,
                 at: self.at,
+                from_tracker: false,
             };
             pings::put(&ping, to);
             self.next += 1;

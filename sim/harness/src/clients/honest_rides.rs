@@ -81,7 +81,7 @@ impl Ride<'_> {
         let rider = send_expecting_success(client, api.register_rider(name), rng).await?.rider_id;
         sleep(POLL_INTERVAL).await;
         let mut new = NewBooking::sedan(pickup, destination);
-        let route = NewQuote::direct(new.pickup.clone(), new.destination.clone());
+        let route = NewQuote::direct(pickup.into(), destination.into());
         let mut quotes =
             send_expecting_success(client, api.quote(rider, &route), rng).await?.rides.into_iter();
         new.quote = quotes.find(|it| it.vehicle_type == VehicleType::SEDAN).map(|it| it.quote);

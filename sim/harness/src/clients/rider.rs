@@ -184,7 +184,8 @@ async fn book(
     let mut new_booking = NewBooking::sedan(request.pickup, request.dropoff);
     let address = |place| Some(context.roads.roads()?.name_of(place)?.name.into());
     new_booking.pickup.address = address(request.pickup);
-    new_booking.destination.address = address(request.dropoff);
+    new_booking.destination =
+        Some(api::NewPlace { address: address(request.dropoff), ..request.dropoff.into() });
     new_booking.payment_method =
         context.payments.as_ref().and_then(|it| it.choose_method(rider, rng));
     // The place decides, so that a run with tips draws the same random numbers as one without.
@@ -271,7 +272,7 @@ async fn request_quote(
     rng: &mut SeededRng,
 ) -> Option<RideQuote> {
     let NewBooking { pickup, destination, seats, share, .. } = booking.clone();
-    let ride = NewQuote { seats, share, ..NewQuote::direct(pickup, destination) };
+    let ride = NewQuote { seats, share, ..NewQuote::direct(pickup, destination?) };
     let call = context.client.api.quote(rider, &ride).within_ms(gives_up_ms);
     let quotes = context.client.send(call, rng).await.ok()?;
     tokio::time::sleep(rng.ms(0..context.habits.reads_price_ms + 1)).await;

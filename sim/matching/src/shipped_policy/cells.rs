@@ -160,7 +160,10 @@ impl Cells {
         let speed_cms = 0;
         let accuracy_m = 5;
         let at = WallMs(self.pings);
-        supply.ping(&Ping { driver, point, heading_deg, speed_cms, accuracy_m, at }, now);
+        supply.ping(
+            &Ping { driver, point, heading_deg, speed_cms, accuracy_m, at, from_tracker: false },
+            now,
+        );
         let availability = DriverAvailability {
             driver,
             status,

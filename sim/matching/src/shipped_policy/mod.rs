@@ -432,7 +432,7 @@ impl PolicyRun<'_, '_> {
                     self.queue.push(at_ms, appealed);
                 }
                 Effect::Advise { chosen } => self.advise(now_ms, rider, chosen),
-                Effect::EndOffer(..) => {}
+                Effect::EndOffer(..) | Effect::Locate(_) => {}
             }
         }
     }

@@ -1,0 +1,51 @@
+//! A booking that is promised to a driver. Only they get its offer, until they refuse it or the booking is late. Then
+//! it searches as any other. The promise is stored with the booking alone, so it does not reserve the driver.
+
+use crate::policy::Policy;
+use crate::positions::unmet_requirement;
+use proto::DriverId;
+use proto::record::matching::explain::Filter;
+use proto::record::rides::booking::Need;
+use proto::record::rides::driver::DriverAvailability;
+use proto::record::{Booking, Driver, OfferState};
+
+/// The driver whom a search asks before it looks for others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Promise {
+    pub driver: DriverId,
+    /// The booking's age at which others are asked too. With `None` they never are, and a refusal ends the booking.
+    pub until_ms: Option<u32>,
+}
+
+/// Returns the promise with which a booking's search begins.
+pub fn of(usual: &Policy, booking: &Booking) -> Option<Promise> {
+    let driver = booking.promised_driver()?;
+    // A search that begins at or after the time of the pickup still gives the driver the usual time.
+    let lead_ms = booking.pickup_at().map(|at| at.since(booking.opened_at)).filter(|ms| *ms > 0);
+    let lead_ms = lead_ms.and_then(|ms| u32::try_from(ms).ok()).unwrap_or(u32::MAX);
+    Some(Promise {
+        driver,
+        until_ms: (!booking.is_hail()).then_some(lead_ms.min(usual.booking_ttl_ms)),
+    })
+}
+
+/// Returns true if the promised driver has declined the booking, or has cancelled its trip.
+pub fn is_refused(booking: &Booking) -> bool {
+    booking.promised_driver().is_some_and(|driver| {
+        let mut own = booking.offers.iter().filter(|(offer, _)| offer.driver == driver);
+        booking.passed_over.contains(&driver) || own.any(|(_, it)| *it == OfferState::Declined)
+    })
+}
+
+/// Removes the promise from a replacement, so that its rider does not wait for that driver a second time.
+pub(super) fn remove(booking: &mut Booking) {
+    if let Some(desk) = &mut booking.desk {
+        (desk.driver, desk.call_sign) = (None, None);
+    }
+}
+
+/// Returns why a driver could not serve a booking even with an empty car.
+pub fn why_unfit(driver: &Driver, need: &Need) -> Option<Filter> {
+    let (seats_free, boxes_free) = (driver.vehicle.seats, driver.vehicle.boxes);
+    unmet_requirement(&DriverAvailability { seats_free, boxes_free, ..driver.availability() }, need)
+}

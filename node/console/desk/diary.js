@@ -1,0 +1,49 @@
+// The rides for later of all days. The live stream has only those of the next 24 hours, so the desk reads the
+// others when a dispatcher asks for them. No series is stored: it is the rides of one caller with the same
+// places and the same time of day.
+
+/** @import { Booking, ListedBooking, LiveJob } from '../dev/types' */
+
+import { get, Refusal } from '../api.js';
+import { url } from '../url.js';
+import { clock } from './when.js';
+
+/** The most pages that are read, each with up to 200 rides. */
+const PAGES_MAX = 50;
+
+/** Returns the rides for later, the next first, and whether some may be missing. @param {number} [city] */
+export async function readLater(city) {
+    /** @type {LiveJob[]} */
+    const jobs = [];
+    let [cursor, partial, pages] = ['', false, 0];
+    do {
+        const filter = url`${city ? url`&city=${city}` : ''}${cursor ? url`&cursor=${cursor}` : ''}`;
+        /** @type {{ bookings: ListedBooking[], next_cursor?: string | null, partial: boolean }} */
+        const page = await get(url`/v1/bookings?state=SCHEDULED&limit=200${filter}`);
+        jobs.push(...page.bookings.flatMap(({ job }) => job ?? []));
+        partial ||= page.partial;
+        cursor = page.next_cursor ?? '';
+    } while (cursor && (pages += 1) < PAGES_MAX);
+    jobs.sort((a, b) => (a.pickup_at_ms ?? 0) - (b.pickup_at_ms ?? 0));
+    return { jobs, partial: partial || cursor !== '' };
+}
+
+/** Returns all rides for later of a rider. Throws if some may be missing. @param {string} rider */
+export async function laterOf(rider) {
+    const { jobs, partial } = await readLater();
+    if (partial) throw new Refusal({ detail: "The caller's other rides could not all be read. Try again." });
+    return jobs.filter(({ rider_id }) => rider_id === rider);
+}
+
+/** Returns the rides of a booking's series that come after it. @param {Booking} booking */
+export async function restOfSeries(booking) {
+    // A school or a clinic books the same way for several passengers.
+    const keyOf = (/** @type {Booking | LiveJob} */ { pickup, destination, pickup_at_ms }, name = '') =>
+        JSON.stringify([pickup, destination, clock(pickup_at_ms ?? 0, booking.time_zone ?? undefined), name]);
+    const key = keyOf(booking, booking.passenger?.name);
+    return (await laterOf(booking.rider_id)).filter(
+        (job) =>
+            (job.pickup_at_ms ?? 0) > (booking.pickup_at_ms ?? 0) &&
+            keyOf(job, job.passenger_name ?? '') === key,
+    );
+}

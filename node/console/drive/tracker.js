@@ -1,0 +1,86 @@
+// Work with a locked screen. The app Traccar Client sends the positions, and offers arrive as pushes.
+
+import { h } from '../dom.js';
+import { duration } from '../format.js';
+import { me, pushRow } from '../phone/account.js';
+import { call, origin, patiently } from '../phone/network.js';
+import { actions, icon, note, rows, warning } from '../phone/parts.js';
+import { complain, openPanel } from '../phone/shell.js';
+import { currentLogin } from '../session.js';
+import { t } from '../texts.js';
+import { url } from '../url.js';
+
+/** @import { Url } from '../url.js' */
+/** @import { LatLng } from '../dev/types' */
+
+/** By default the app is silent while a car stands, and a refused position holds back all later ones. */
+const SETTINGS = url`accuracy=highest&distance=0&interval=5&stop_detection=false&buffer=false&wakelock=true`;
+/** An iPad calls itself a Macintosh. */
+const IS_APPLE = /iPhone|iPad|Macintosh/.test(navigator.userAgent);
+
+/**
+ * How old the app's last position was when the page came back to the screen. `null` if it had sent none.
+ * @type {{ age_ms: number | null }}
+ */
+export const tracker = { age_ms: null };
+
+/** Updates `tracker`. @param {number} sent_ms when the page itself last sent a position */
+export async function checkTracker(sent_ms) {
+    const seen = await call('GET', url`${me.path}/meta`, { response_timeout_ms: 3_000 }).catch(() => null);
+    tracker.age_ms = seen?.last_updated_ms > sent_ms ? Math.max(0, Date.now() - seen.last_updated_ms) : null;
+}
+
+/** A link to another app. A web address must not replace this page. @param {Url} to @param {(string | Element)[]} label */
+function appLink(to, ...label) {
+    const href = String(to);
+    return h('a', { class: 'btn', href, target: href.startsWith('https:') ? '_blank' : null }, ...label);
+}
+
+/** Opens the phone's navigation app. @param {LatLng} place */
+export const navigateButton = ({ lat, lng }) =>
+    appLink(
+        IS_APPLE ? url`https://maps.apple.com/?daddr=${lat},${lng}` : url`geo:${lat},${lng}?q=${lat},${lng}`,
+        icon('pin'),
+        t('Navigate'),
+    );
+
+/** @param {string} key */
+const steps = (key) => [
+    h(
+        'p',
+        t(
+            'The free app Traccar Client sends your position while this page is hidden. Allow it to use your location at all times.',
+        ),
+    ),
+    appLink(url`https://www.traccar.org/client/`, t('1. Install the app')),
+    appLink(
+        url`org.traccar.client://config?url=${`${origin()}/v1/tracker`}&id=${key}&${SETTINGS}`,
+        t('2. Set up the app'),
+    ),
+    actions(
+        appLink(url`org.traccar.client://action/start`, t('3. Start the app')),
+        appLink(url`org.traccar.client://action/stop`, t('Stop the app')),
+    ),
+    pushRow()
+        ? rows(pushRow())
+        : warning(
+              t(
+                  'Offers cannot reach you as notifications. On an iPhone, add this page to the home screen. Otherwise ask the office.',
+              ),
+          ),
+    note(
+        tracker.age_ms === null
+            ? t(
+                  'No position from the app was seen. To test it, go online, lock the screen for half a minute, and look here again.',
+              )
+            : t('The last position from the app was {duration} old when you came back.', {
+                  duration: duration(Math.round(tracker.age_ms / 1_000)),
+              }),
+    ),
+];
+
+export const openTrackerSetup = () =>
+    patiently('POST', url`${me.path}/tracker`, { body: { secret: currentLogin()?.secret } }).then(
+        ({ key }) => openPanel(t('Work with a locked screen'), () => steps(key)),
+        complain,
+    );
