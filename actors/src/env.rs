@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use domain::policy::rulebook::Rulebook;
 use domain::seeded_bugs::SeededBugs;
 use futures_util::FutureExt;
+use ledger::Pace;
 use proto::units::Clock;
 use proto::{BookingId, NodeId, OfferId, RegionId, Scope, Slot, TripId, WallMs};
 use std::collections::BTreeSet;
@@ -27,6 +28,8 @@ pub(crate) struct Env {
     pub(crate) seeded_bugs: SeededBugs,
     pub(crate) stages: Arc<dyn Stages>,
     pub(crate) counters: Counters,
+    /// How long the node's threads let work collect.
+    pub(crate) pace: Pace,
 }
 
 impl Env {

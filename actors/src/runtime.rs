@@ -226,6 +226,7 @@ fn build_infra(deps: &RuntimeDeps) -> Infra {
         stages: deps.stages.clone(),
         seeded_bugs: deps.seeded_bugs,
         counters: Counters::default(),
+        pace: deps.pace.clone(),
     });
     let store = Arc::new(Store {
         env: env.clone(),

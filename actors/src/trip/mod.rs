@@ -27,7 +27,6 @@ use ledger::Partitions;
 use live_positions::ActiveTrips;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
-use proto::record::rides::trip::Ended;
 use proto::record::{Key, Trip};
 use proto::rpc::{ReleaseDriver, Request, Rpc};
 use proto::{BookingId, GroupId, PaymentId, TripId, WallMs};
@@ -208,8 +207,7 @@ pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
     }
     let driver = trip.driver;
     let offer = trip.offer;
-    let earned = domain::rides::trip::earned_amounts(trip);
-    let ended = Ended { trip: trip.id, state: trip.state, earned };
+    let ended = domain::rides::trip::ended(trip);
     let with_strike = strikes::is_for_driver(&trip.transitions, strikes::has_not_waited(trip));
     Some(ReleaseDriver { driver, offer, ended: Some(ended), with_strike }.wrap())
 }

@@ -69,11 +69,13 @@ impl Actor for TrailActor {
                 if !self.is_flush_scheduled {
                     self.is_flush_scheduled = true;
                     let now = self.env.clock.mono();
-                    // Busy partitions flush at the same moment, so that they share frames and syncs.
-                    let wait = match self.flushed_at.filter(|at| now.since(*at) < FLUSH_INTERVAL_MS)
-                    {
-                        Some(_) => self.env.clock.wall().until_next_multiple(FLUSH_INTERVAL_MS),
-                        None => Duration::ZERO,
+                    // Busy partitions, and all those of a busy node, flush at the same moment. So they share
+                    // frames and syncs.
+                    let is_busy = !self.env.pace.interval().is_zero()
+                        || self.flushed_at.is_some_and(|at| now.since(at) < FLUSH_INTERVAL_MS);
+                    let wait = match is_busy {
+                        true => self.env.clock.wall().until_next_multiple(FLUSH_INTERVAL_MS),
+                        false => Duration::ZERO,
                     };
                     ctx.send_after(wait, Message::Flush);
                 }

@@ -35,7 +35,9 @@ impl Machine {
         let left = driver::release(driver, offer, state, at, &mut events);
         // A repeated release finds the driver without the offer, so nothing is posted twice.
         let earns = left.is_some() || seeded_bugs.has(SeededBug::ReleasePostsAgain);
-        if left.is_some() && state == Some(TripState::Completed) {
+        // A driver can invent a hail, so it makes up for nothing.
+        let is_street = ended.is_some_and(|ended| ended.is_street.is_some());
+        if left.is_some() && state == Some(TripState::Completed) && !is_street {
             strikes::remove_strike(&mut driver.strikes);
         }
         effects.changed(Key::Driver(id), events);

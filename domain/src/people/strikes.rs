@@ -3,7 +3,7 @@
 //!
 //! | party | one more | one less |
 //! |---|---|---|
-//! | driver | refuses an offer, lets it expire, or cancels a trip | completes a trip |
+//! | driver | refuses an offer, lets it expire, or cancels a trip | completes a trip, except of the street rider |
 //! | driver | is on duty and sends no positions | |
 //! | rider | cancels a booking or a trip, or does not come | completes a trip |
 //!

@@ -77,7 +77,7 @@ pub fn past_trip_record(
 ) -> (Key, Vec<u8>) {
     let Offer { booking, pickup, destination, .. } = *offer;
     let (pickup, destination) = (coarsen(pickup), coarsen(destination));
-    let Ended { trip, state, earned } = ended;
+    let Ended { trip, state, earned, .. } = ended;
     let owed_minor =
         earned.map_or(0, |earned| earnings::balance_with_held_earnings(driver, earned.currency));
     let driven =

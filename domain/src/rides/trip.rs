@@ -41,7 +41,7 @@ use proto::record::rides::booking::{Booking, Offer, OfferState};
 use proto::record::rides::delivery::{Handover, Proof, ProofRule};
 use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{
-    CODE_ATTEMPTS_MAX, DriverCard, Earned, Ending, RiderCard, Route, StartCode, StopState,
+    CODE_ATTEMPTS_MAX, DriverCard, Earned, Ended, Ending, RiderCard, Route, StartCode, StopState,
     Transition, Trip, TripState,
 };
 use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
@@ -464,6 +464,12 @@ pub fn cancellation_fee(
     step(&mut trip, &cancel, mover, stamp, &mut Vec::new())?;
     let bill = trip.bill.filter(|_| !fare::was_driver_late(&trip, booking));
     Ok(bill.map_or(0, |bill| bill.total_minor()))
+}
+
+/// Returns what the driver's partition needs to know about a trip that is over.
+pub fn ended(trip: &Trip) -> Ended {
+    let is_street = trip.rider.is_street().then_some(true);
+    Ended { trip: trip.id, state: trip.state, earned: earned_amounts(trip), is_street }
 }
 
 /// Returns the amounts that an ended trip earned. `None` if the trip has no bill.

@@ -103,7 +103,7 @@ impl Model {
                     return;
                 }
                 let earned = domain::rides::trip::earned_amounts(&trip);
-                let ended = Some(Ended { trip: trip.id, state: trip.state, earned });
+                let ended = Some(Ended { earned, ..Ended::without_bill(trip.id, trip.state) });
                 samples::release(dee(), id, ended)
             }
             9 => {

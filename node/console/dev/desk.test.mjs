@@ -62,7 +62,8 @@ test('an hour that the clocks repeat needs its offset, and keeps it in an edit',
     assert.throws(() => timesOf({ when: '31.10. 1:30' }, now, time_zone), /01:30\+01:00 .* 01:30\+00:00/);
     for (const [offset, which] of Object.entries({ '+01:00': /before/, '+00:00': /after/ })) {
         const at = `2027-10-31T01:30${offset}`;
-        const { values } = copyOf({ capabilities: [], pickup_at_ms: Date.parse(at), time_zone }, now);
+        const booking = { destination: {}, capabilities: [], pickup_at_ms: Date.parse(at), time_zone };
+        const { values } = copyOf(booking, now);
         for (const when of [`31.10. 1:30${offset}`, values.when])
             assert.deepEqual(timesOf({ when }, now, time_zone), [at]);
         assert.match(dayAndTime(Date.parse(at), now, time_zone), which);

@@ -204,9 +204,9 @@ test('an operator does not cancel a booking in the name of its rider, who would 
     const booking = { booking_id: 'bkg_1', rider_id: 'rdr_1', status: 'SCHEDULED' };
     const button = actions({ booking, trip: null, payment: null }, () => {}).at(-1);
     const sent = [];
-    globalThis.fetch = async (path, { headers }) => {
-        sent.push([path, headers['X-User-ID']]);
-        return Response.json({});
+    globalThis.fetch = async (path, { method, headers }) => {
+        if (method === 'POST') sent.push([path, headers['X-User-ID']]);
+        return Response.json({ bookings: [], partial: false });
     };
     const clicked = button.onclick();
     await new Promise(setImmediate);

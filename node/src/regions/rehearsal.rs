@@ -5,13 +5,12 @@ use super::RegionService;
 use super::sealed::{Message as _, TripQuery, TripResult, TripsRequest, TripsResponse};
 use crate::telemetry::metrics::regions::TRIPS_PATH;
 use actors::deps::{Context, Vault as _};
-use domain::rides::trip::earned_amounts;
+use domain::rides::trip::ended;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::Trip;
 use proto::record::backup::Backup;
 use proto::record::command::Command;
-use proto::record::rides::trip::Ended;
 use proto::rpc::{GetTrip, Submit};
 
 /// Maximum number of trips in a request.
@@ -87,8 +86,7 @@ impl RegionService {
 fn known_trip_result(trip: &Trip) -> TripResult {
     match trip.transitions.last() {
         Some(last) if trip.state.is_over() => {
-            let ended = Ended { trip: trip.id, state: trip.state, earned: earned_amounts(trip) };
-            TripResult::Over { ended, region: last.region }
+            TripResult::Over { ended: ended(trip), region: last.region }
         }
         Some(_) | None => TripResult::UnderWay,
     }

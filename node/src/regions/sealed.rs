@@ -213,7 +213,7 @@ mod tests {
         let copy = Some((key, b"sealed".into()));
         let trips = vec![TripQuery { driver: DriverId::from_raw(4), trip, copy }];
         check_one("node/trips_request.hex", TripsRequest { number, at, to, trips });
-        let ended = Ended { trip, state: TripState::Completed, earned: None };
+        let ended = Ended::without_bill(trip, TripState::Completed);
         let fates = vec![
             TripResult::Over { ended, region: to },
             TripResult::UnderWay,

@@ -277,3 +277,24 @@ async fn the_top_speed_bounds_a_hail_and_the_measured_way_its_taximeter() {
     );
     firm.node.stop().await;
 }
+
+#[tokio::test]
+async fn a_hail_makes_up_for_no_strike() {
+    let firm = Firm::new(json!({ "strikes_max": 2 })).await;
+    let Firm { node, dee, .. } = &firm;
+    let cancel_a_ride = async |name| {
+        node.book(&node.rider(name).await, SQUARE).await;
+        let trip = node.accepted_trip(dee).await;
+        let next = firm.step(&trip, "cancel", json!({})).await.text("replaced_by");
+        node.post(&format!("/v1/bookings/{next}/cancel"), &json!({})).await.ok();
+    };
+    cancel_a_ride("ada").await;
+    firm.return_to_square().await;
+    let invented = firm.hailed_ride("one", json!({})).await;
+    firm.step(&invented, "cash", json!({ "paid": true })).await.ok();
+    firm.return_to_square().await;
+    cancel_a_ride("bo").await;
+    let may = format!("/v1/drivers/{dee}/can_accept_bookings");
+    node.wait_for_field(&may, "code", "DRIVER_BANNED").await;
+    firm.node.stop().await;
+}

@@ -167,7 +167,7 @@ impl SingleNodeLedger {
                 .await;
             }
         }
-        let ended = Ended { trip, state: TripState::Completed, earned: None };
+        let ended = Ended::without_bill(trip, TripState::Completed);
         self.propose_ok(samples::release(driver, offer.id, Some(ended))).await;
         self.propose_ok(Command::Released { trip }).await;
         trip

@@ -236,7 +236,7 @@ impl World {
             }
             all.push((To::Rider, step));
             if trip.release_due {
-                let ended = Some(Ended { trip: trip.id, state: trip.state, earned: None });
+                let ended = Some(Ended::without_bill(trip.id, trip.state));
                 all.push((To::Driver, release(trip.driver, trip.offer, ended)));
             }
         }

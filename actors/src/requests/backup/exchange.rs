@@ -9,7 +9,6 @@ use domain::backup::{OnPhone, RegionTrip, Step, decide, driver_copy};
 use domain::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, RideCopy, VALUE_LEN_MAX, Version};
-use proto::record::rides::trip::Ended;
 use proto::record::{Driver, Offer};
 use proto::rpc::{GetRideCopy, RestoreTrip, SettleTrip};
 use proto::{DriverId, TripId};
@@ -142,8 +141,7 @@ impl<'a> BackupExchange<'a> {
         // The key of a trip that too many regions have moved is not valid.
         key.to_string().parse::<BackupKey>().ok()?;
         let value = if copy.trip.state.is_over() {
-            let earned = domain::rides::trip::earned_amounts(&copy.trip);
-            Backup::Over(Ended { trip: copy.trip.id, state: copy.trip.state, earned })
+            Backup::Over(domain::rides::trip::ended(&copy.trip))
         } else {
             let driver = Box::new(driver_copy(self.record.clone()?));
             Backup::UnderWay { driver, ride: Box::new(copy) }

@@ -119,6 +119,15 @@ pub struct Ended {
     pub state: TripState,
     /// What the trip cost and earned. `None` if it cost nothing.
     pub earned: Option<Earned>,
+    /// `Some(true)` for a trip of the street rider, which only its driver can vouch for.
+    pub is_street: Option<bool>,
+}
+
+impl Ended {
+    /// Returns the end of an ordinary trip that cost nothing.
+    pub const fn without_bill(trip: TripId, state: TripState) -> Self {
+        Self { trip, state, earned: None, is_street: None }
+    }
 }
 
 /// How many wrong codes a driver may enter. After that, the code no longer starts the trip.
