@@ -59,7 +59,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/drivers/{id}/meta", "DGOPS"),
     ("GET /v1/drivers/{id}/offers", "DGOPS"),
     ("GET /v1/drivers/{id}/itinerary", "DGOPS"),
-    ("GET /v1/drivers/{id}/bookings", "DGOPS"),
+    ("GET /v1/drivers/{id}/promises", "DGOPS"),
     ("GET /v1/drivers/{id}/queue", "DGOPS"),
     ("GET /v1/drivers/{id}/backup", "O"),
     ("POST /v1/drivers/{id}/backup", "DGO"),

@@ -279,7 +279,7 @@ impl Model {
         for trip in due.cloned().collect::<Vec<Trip>>() {
             let Trip { id, state, offer, driver, .. } = trip;
             let earned = domain::rides::trip::earned_amounts(&trip);
-            let ended = Some(Ended { trip: id, state, earned });
+            let ended = Some(Ended { trip: id, state, earned, is_street: None });
             let _free = self.commit(place, samples::release(driver, offer, ended))?;
             if self.one_in(4) {
                 return Ok(());

@@ -129,7 +129,8 @@ impl Partition {
             self.repeats(&step_trip(trip, dee(), TripStep::Cash { paid }));
         }
         let record: Trip = self.read(Key::Trip(trip));
-        let ended = Ended { trip, state: record.state, earned: earned_amounts(&record) };
+        let ended =
+            Ended { trip, state: record.state, earned: earned_amounts(&record), is_street: None };
         self.repeats(&samples::release(dee(), offer.id, Some(ended)));
         self.repeats(&Command::Released { trip });
         if method == Method::Card {

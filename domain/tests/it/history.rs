@@ -92,7 +92,7 @@ impl Partition {
         for command in samples::ride(&offer, trip) {
             self.does(command);
         }
-        let ended = Some(Ended { trip, state: TripState::Completed, earned: None });
+        let ended = Some(Ended::without_bill(trip, TripState::Completed));
         self.does(release(dee(), offer.id, ended));
         self.does(release(dee(), offer.id, ended));
         self.does(Command::Released { trip });

@@ -238,7 +238,7 @@ fn a_vehicle_and_an_erasure_wait_for_the_end_of_a_ride() {
     assert_eq!(two.driver().unwrap().vehicle, samples::vehicle());
 
     two.does(end);
-    let ended = Ended { trip, state: TripState::Completed, earned: None };
+    let ended = Ended::without_bill(trip, TripState::Completed);
     two.does(samples::release(dee(), offer.id, Some(ended)));
     two.does(Command::Released { trip });
     two.merge([]);

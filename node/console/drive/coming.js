@@ -29,6 +29,6 @@ function listView({ bookings, time_zone }) {
 /** Returns the row that opens the list. */
 export function comingJobsRow() {
     const title = t('Coming jobs');
-    const onclick = () => openPages(title, url`${me.path}/bookings`, ([list]) => listView(list));
+    const onclick = () => openPages(title, url`${me.path}/promises`, ([list]) => listView(list));
     return row({ icon: 'clock', title, onclick });
 }

@@ -37,7 +37,7 @@ access!(bookings: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver);
 /// asks for it, and do not poll: more than twelve reads a minute get `RATE_LIMITED`.
 #[utoipa::path(
     get,
-    path = "/v1/drivers/{id}/bookings",
+    path = "/v1/drivers/{id}/promises",
     operation_id = "promised_bookings",
     tag = "drivers",
     params(("id" = DriverId, Path)),

@@ -112,7 +112,7 @@ async fn a_driver_sees_their_own_coming_jobs_and_gets_each_as_far_ahead_as_staff
         let body = merged(for_car(call_sign), json!({ "lead_ms": 45 * 60_000 }));
         booked.push(office.book_with(&ada, &at(body, firm.now_ms() + hours * HOUR_MS)).await);
     }
-    let (phone, path) = (firm.user("driver", "dee"), format!("/v1/drivers/{twelve}/bookings"));
+    let (phone, path) = (firm.user("driver", "dee"), format!("/v1/drivers/{twelve}/promises"));
     let list = phone.read(&path).await;
     assert_eq!(column(&list["bookings"], "booking_id"), json!([booked[1], booked[0]]));
     firm.user("driver", "eve").get(&path).await.expect(403);

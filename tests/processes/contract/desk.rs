@@ -16,7 +16,7 @@ impl Contract {
         let ride = booking_body((10.0, 10.0));
         self.assert_refused(&replace(&nobody.booking), "BOOKING_NOT_FOUND", |a| a.json(&ride))
             .await;
-        let promised = format!("GET /v1/drivers/{}/bookings", nobody.driver);
+        let promised = format!("GET /v1/drivers/{}/promises", nobody.driver);
         self.assert_refused(&promised, "DRIVER_NOT_FOUND", |a| a).await;
         let extras = format!("GET /v1/trips/{}/extras", nobody.trip);
         self.assert_refused(&extras, "TRIP_NOT_FOUND", |a| a).await;

@@ -37,7 +37,7 @@ pub(crate) fn quote() -> Quote {
 }
 
 pub(crate) fn ended(name: &str) -> Ended {
-    Ended { trip: trip(name), state: TripState::Completed, earned: None }
+    Ended::without_bill(trip(name), TripState::Completed)
 }
 
 pub(crate) fn offer(id: &str, of: &str, to: &str, attempt: u16) -> Offer {

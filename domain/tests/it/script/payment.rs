@@ -95,7 +95,8 @@ impl Stage {
             ["pay-driver", offer, name] => {
                 let trip: Trip = self.read(Key::Trip(trip(name)));
                 let earned = domain::rides::trip::earned_amounts(&trip);
-                let ended = Some(Ended { trip: trip.id, state: trip.state, earned });
+                let ended =
+                    Some(Ended { trip: trip.id, state: trip.state, earned, is_street: None });
                 let Offer { id, driver, .. } = self.offers[*offer];
                 samples::release(driver, id, ended)
             }
