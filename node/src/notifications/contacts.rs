@@ -131,7 +131,8 @@ access!(set_rider_device: RIDER | GATEWAY, Rider);
 /// The data of a push has its name in `notice`, the `booking_id`, and the `trip_id` if there is
 /// one. The names are `assigned`, `reassigned`, `arrived`, `started`, `safety_check`, `completed`,
 /// `payment_due`, `expired`, `driver_cancelled`, `searches_again`, `cancelled`, `opened`,
-/// `overdue`, `no_show` and `driver_delayed`.
+/// `overdue`, `no_show` and `driver_delayed`. Rides for later and the desk's edits add `booked`,
+/// `booked_series`, `changed`, `changed_to_now`, `cancelled_later` and `cancelled_series`.
 #[utoipa::path(
     put,
     path = "/v1/riders/{id}/devices/{device}",

@@ -44,7 +44,7 @@ async fn daybook_kinds(firm: &Firm) -> Value {
     let (yesterday, today) = (timestamp(firm.now_ms() - DAY_MS), timestamp(firm.now_ms()));
     let path = format!("/v1/daybook?from={}&to={}", &yesterday[..10], &today[..10]);
     eventually("the daybook has a row", async || {
-        Some(column(&firm.operator().read(&path).await["rows"], "kind"))
+        Some(column(&firm.operator().read(&path).await["rows"], "outcome"))
             .filter(|it| *it != json!([]))
     })
     .await
