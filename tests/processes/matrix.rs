@@ -254,6 +254,10 @@ fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value)
         "PUT /v1/trips/{id}/stops" => {
             json!({ "destination": booking_body(SQUARE)["destination"], "stops_version": 77 })
         }
+        // It is too long, so the ride of this test stays.
+        "POST /v1/bookings/{id}/replace" => {
+            json!({ "pickup": booking_body(SQUARE)["pickup"], "destination": { "lat": 1, "lng": 1 } })
+        }
         "POST /v1/trips/{id}/rating" => json!({ "stars": 5 }),
         "POST /v1/trips/{id}/cash" => json!({ "paid": true }),
         "POST /v1/trips/{id}/safety-check" => json!({ "safe": true }),
@@ -378,7 +382,9 @@ async fn every_operation_is_for_the_roles_of_its_row() {
                     (expected.contains(*role) || ![429, 503].contains(&status)).then_some(status)
                 })
                 .await;
-            if ![400, 401, 403].contains(&status) {
+            // The driver has no signed-in device, so the handler itself refuses a tracker's key.
+            let lacks_device = status == 400 && *operation == "POST /v1/drivers/{id}/tracker";
+            if lacks_device || ![400, 401, 403].contains(&status) {
                 admitted.push(*role);
             }
         }

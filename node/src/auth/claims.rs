@@ -169,7 +169,11 @@ pub fn identity(scope: Scope, role: Role, subject: &str) -> Result<Identity, Tok
     let rider = || subject.parse().ok().or_else(|| Some(RiderId::of_name_in(scope, external()?)));
     let driver = || subject.parse().ok().or_else(|| Some(DriverId::of_name_in(scope, external()?)));
     match role {
-        Role::Rider => rider().map(Identity::Rider).ok_or(TokenError::InvalidSubject),
+        // A token of the street rider would show the rides of all hails and anonymous callers.
+        Role::Rider => rider()
+            .filter(|id| !id.is_street())
+            .map(Identity::Rider)
+            .ok_or(TokenError::InvalidSubject),
         Role::Driver => driver().map(Identity::Driver).ok_or(TokenError::InvalidSubject),
         Role::Gateway => Ok(Identity::Gateway),
         Role::Operator => Ok(Identity::Operator),
@@ -275,7 +279,8 @@ mod tests {
             Ok(Identity::Driver(driver))
         );
         let shortened = rider.to_string()[..12].to_owned();
-        for subject in ["", &driver.to_string(), &shortened] {
+        let street = RiderId::street(Scope::All, 1).to_string();
+        for subject in ["", &driver.to_string(), &shortened, &street] {
             assert_eq!(
                 identity(Scope::All, Role::Rider, subject),
                 Err(TokenError::InvalidSubject),

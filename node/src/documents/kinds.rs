@@ -8,11 +8,13 @@ use crate::documents::drill::{self, LastDrill};
 use crate::documents::places::{self, Places};
 use crate::documents::regions::{RegionTable, wrong_region};
 use crate::documents::retention::{self, Retention};
-use crate::documents::texts::{self, Texts, notifications};
+use crate::documents::texts::notifications::{self, NotificationText, Sender};
+use crate::documents::texts::{self, Texts};
 use crate::documents::vehicles::{self, Catalog};
 use crate::input::language::Language;
 use api::input::{Check, Name, PhoneNumber};
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
+use domain::notifications::Message;
 use domain::policy::city::{Cities, City};
 use domain::policy::flags::{Flag, Flags};
 use domain::policy::rulebook::Rulebook;
@@ -137,6 +139,22 @@ impl CurrentDocuments {
     /// Returns the texts of all languages.
     pub(crate) fn texts(&self) -> Guard<Arc<Texts>> {
         self.texts.load()
+    }
+
+    /// Returns an SMS that begins with the name of a city's firm. Without a `locale`, it has the city's language.
+    pub(crate) fn sms(
+        &self,
+        (scope, city): (Scope, Option<CityId>),
+        locale: Option<&str>,
+        message: Message,
+        values: &BTreeMap<&'static str, String>,
+    ) -> NotificationText {
+        let cities = self.cities();
+        let sender = Sender::of(&cities, scope, city);
+        let locales: Vec<&str> = locale.into_iter().chain(sender.language).collect();
+        let mut words = self.texts().notification(&locales, message, values);
+        sender.prepend_name(&mut words.text);
+        words
     }
 
     /// Returns the vehicle classes.

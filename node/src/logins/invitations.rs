@@ -7,7 +7,6 @@ use super::lock_out::{lock_out, min_generation, valid_invitation};
 use super::owner::{Details, LoginOwner};
 use crate::App;
 use crate::auth::Role;
-use crate::documents::texts::notifications::Sender;
 use crate::http::access::{GATEWAY, OPERATOR, RIDER, SUPPORT, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
@@ -192,11 +191,9 @@ async fn send(
 ) -> Result<(), Problem> {
     let current = app.documents.current();
     let scope = details.tenant.as_ref().and_then(|name| current.tenants().named(name));
-    let cities = current.cities();
-    let sender = Sender::of(&cities, scope.unwrap_or(Scope::All), details.city);
-    let locales: Vec<&str> = details.locale.as_deref().into_iter().chain(sender.language).collect();
-    let mut words = current.texts().notification(&locales, Message::Invitation, &BTreeMap::new());
-    sender.prepend_name(&mut words.text);
+    let firm = (scope.unwrap_or(Scope::All), details.city);
+    let mut words =
+        current.sms(firm, details.locale.as_deref(), Message::Invitation, &BTreeMap::new());
     links::append(&mut words.text, link, TEXT_MAX);
     let until = app.clock.wall().plus_ms(INVITATION_TTL_MS);
     let budget = if let Person::Party(party) = person {

@@ -257,8 +257,8 @@ pub(crate) async fn rider(
 access!(register_driver: DRIVER | GATEWAY, Filtered);
 /// Registers a driver.
 ///
-/// With a driver's own token, `external_id` must be its `sub`. A repeated registration with the
-/// same `external_id` returns the existing driver and changes nothing. A new driver is offline.
+/// With a driver's own token, `external_id` must be its `sub`, and `call_sign` is ignored. A repeated registration
+/// with the same `external_id` returns the existing driver and changes nothing. A new driver is offline.
 #[utoipa::path(
     post,
     path = "/v1/drivers",
@@ -276,7 +276,12 @@ pub(crate) async fn register_driver(
     let idempotency = call.idempotency(&sent);
     let city = CityId(sent.value.city_id);
     let kyc_verified = sent.value.kyc_verified;
-    let (NewPerson { external_id, name, profile }, vehicle) = validate::driver(&app, sent.value)?;
+    let (NewPerson { external_id, name, profile }, mut vehicle) =
+        validate::driver(&app, sent.value)?;
+    if call.identity().party().is_some() {
+        // With a colleague's call sign, they would get or block the jobs that are promised to it.
+        vehicle.call_sign = None;
+    }
     let home = registration_scope(&app, &call)?;
     let driver = match &external_id {
         Some(key) => DriverId::of_name_in(home, key),

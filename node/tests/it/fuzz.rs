@@ -294,7 +294,12 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     let copies = json!({ &trip: { &key: "AQIDBAUGBwgJ", format!("{key}+over"): "AQ" } });
     let copies = json!({ "app": "bob/1.0", "keys": [key], "values": copies });
     add("POST", format!("/v1/drivers/{driver}/backup"), &d, copies);
-    add("POST", format!("/v1/drivers/{driver}/hails"), &d, json!({ "destination": { "lat": 40.76, "lng": -73.98 } }));
+    add(
+        "POST",
+        format!("/v1/drivers/{driver}/hails"),
+        &d,
+        json!({ "destination": { "lat": 40.76, "lng": -73.98 } }),
+    );
     let payment = trip.replace("trp_", "pay_");
     let back = json!({ "return_url": "https://taxi.example/ride/" });
     add("POST", format!("/v1/riders/{rider}/card/checkout"), &r, back);

@@ -141,6 +141,8 @@ async fn a_promise_needs_staff_and_one_fitting_car_of_the_city() {
     for (name, call_sign, city) in cars {
         car(&office, name, call_sign, city).await;
     }
+    let own = json!({ "external_id": "eve", "name": "Eve", "vehicle": { "type": "SEDAN", "call_sign": "99" } });
+    firm.user("driver", "eve").post("/v1/drivers", &own).await.expect(201);
     let ada = office.rider("ada").await;
     let later = at(booking_body(DOOR), firm.now_ms() + 5 * HOUR_MS);
     let ahead = |lead_ms: u64| merged(later.clone(), json!({ "lead_ms": lead_ms }));
