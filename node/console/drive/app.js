@@ -21,6 +21,7 @@ import {
     roundButton,
     row,
     rows,
+    total,
     warning,
     when,
     who,
@@ -169,13 +170,7 @@ function offerScreen(offer) {
                 `${Math.ceil(left / 1_000)} s`,
             ),
             h('div', { class: 'progress', vars: { '--left': left / (offer.until_ms - offer.from_ms) } }),
-            !!share &&
-                h(
-                    'p',
-                    { class: 'total' },
-                    h('strong', money(share, currency)),
-                    h('span', { class: 'muted' }, t('Your share')),
-                ),
+            !!share && total(money(share, currency), t('Your share')),
             !!offer.pickup_at_ms &&
                 note(h('strong', t('Booked for {time}', { time: when(offer.pickup_at_ms) }))),
             h(

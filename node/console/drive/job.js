@@ -23,6 +23,7 @@ import {
     row,
     rows,
     stars,
+    total,
     when,
     who,
 } from '../phone/parts.js';
@@ -354,10 +355,6 @@ function fareLines({ fare, trip_summary, currency }) {
         included.length > 0 && t('with {amounts}', { amounts: included.join(', ') }),
     );
 }
-
-/** @param {string} amount @param {string} detail */
-const total = (amount, detail) =>
-    h('p', { class: 'total' }, h('strong', amount), h('span', { class: 'muted' }, detail));
 
 /** @param {Trip} trip */
 const isCashReported = (trip) => stepsOf(trip, pendingSteps()).some(({ name }) => name === 'cash');

@@ -3,7 +3,7 @@
 import { h } from '../dom.js';
 import { money } from '../format.js';
 import { me } from '../phone/account.js';
-import { dotted, METHODS, row, rows, when } from '../phone/parts.js';
+import { dotted, METHODS, row, rows, total, when } from '../phone/parts.js';
 import { openPages } from '../phone/shell.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
@@ -25,12 +25,7 @@ const KINDS = {
 function balanceView({ balance_minor, held_minor, currency }) {
     const held = !!held_minor && t('{amount} is held', { amount: money(held_minor, currency) });
     const detail = dotted(balance_minor < 0 ? t('You owe the firm') : t('The firm owes you'), held);
-    return h(
-        'p',
-        { class: 'total' },
-        h('strong', money(Math.abs(balance_minor), currency)),
-        h('span', { class: 'muted' }, detail),
-    );
+    return total(money(Math.abs(balance_minor), currency), detail);
 }
 
 /** @param {Statement['entries'][number]} entry @param {string} zone */

@@ -216,3 +216,12 @@ export const METHODS = {
     ACCOUNT: t('On account'),
     TERMINAL: t('Card terminal'),
 };
+
+/** An amount in large type, which shrinks if it is long. @param {string} amount @param {string} detail */
+export const total = (amount, detail) =>
+    h(
+        'p',
+        { class: 'total', vars: { '--length': amount.length } },
+        h('strong', amount),
+        h('span', { class: 'muted' }, detail),
+    );

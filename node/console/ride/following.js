@@ -23,6 +23,7 @@ import {
     rows,
     stars,
     stopList,
+    total,
     when,
     who,
 } from '../phone/parts.js';
@@ -284,13 +285,7 @@ function paymentText({ payment_status, payment_method }) {
 }
 
 /** @param {Trip} trip @param {number} minor */
-const total = (trip, minor) =>
-    h(
-        'p',
-        { class: 'total' },
-        h('strong', money(minor, trip.currency)),
-        h('span', { class: 'muted' }, paymentText(trip)),
-    );
+const amountDue = (trip, minor) => total(money(minor, trip.currency), paymentText(trip));
 
 /** @param {Journey} journey @param {Trip} trip @returns {Child[]} */
 function completed({ stars: given = 0, was_unpaid }, trip) {
@@ -306,7 +301,7 @@ function completed({ stars: given = 0, was_unpaid }, trip) {
     };
     return [
         lead(title, nameOf(delivery?.returned ? trip.pickup : trip.destination)),
-        total(was_unpaid ? { ...trip, payment_method: 'CARD' } : trip, fare?.total_minor ?? 0),
+        amountDue(was_unpaid ? { ...trip, payment_method: 'CARD' } : trip, fare?.total_minor ?? 0),
         debtNote(),
         stars(t('How was {name}?', { name: firstName(trip.driver.name) }), given, rate),
         actions(

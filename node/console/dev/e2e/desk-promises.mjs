@@ -1,7 +1,7 @@
 // The desk promises jobs to a car, and books a ride home from an airport 100 km beyond the border and the map.
 
 import assert from 'node:assert/strict';
-import { assertDocumented, driveTo, openPhone, PATIENT, setPolicy } from '../phones.mjs';
+import { assertDocumented, driveTo, openPhone, PATIENT } from '../phones.mjs';
 import { PLACES, scenario } from '../stage.mjs';
 
 const { station } = PLACES;
@@ -14,7 +14,10 @@ await scenario({ city: { to_anywhere: true, currency: 'IDR' } }, async (stage) =
     await stage.document('places', () => ({ places: [{ name: 'Northfield Terminal', ...north(100) }] }));
     const set = { tariff: { fixed_minor: 125_000_000 } };
     const rules = ['from', 'to'].map((end) => ({ where: { [end]: ['Far'] }, set }));
-    await setPolicy(stage, PATIENT, rules);
+    // The policy has the zones too, so they must stay.
+    const setPolicy = (values) =>
+        stage.document('policy', ({ base }) => ({ base: { ...base, ...values }, rules }));
+    await setPolicy(PATIENT);
     const ada = await stage.rider();
     const twelve = await stage.driver({ vehicle: { call_sign: '12' } });
     const twenty = await stage.driver({ name: 'Rui Costa', vehicle: { call_sign: '20' } });
@@ -57,7 +60,7 @@ await scenario({ city: { to_anywhere: true, currency: 'IDR' } }, async (stage) =
     await phone.click('Close');
 
     // With car 12 offline, car 20 gets the job when it is late.
-    await setPolicy(stage, { ...PATIENT, booking_ttl_ms: 1_000 }, rules);
+    await setPolicy({ booking_ttl_ms: 1_000 });
     await twenty.online();
     await call('central sta', 'hospital', { Car: '12' });
     await desk.gone('a guess', '.quote');
@@ -67,7 +70,7 @@ await scenario({ city: { to_anywhere: true, currency: 'IDR' } }, async (stage) =
     await twenty.end();
 
     // Car 12 is 6 km away, and gets the job although car 20 stands at the door.
-    await setPolicy(stage, PATIENT, rules);
+    await setPolicy(PATIENT);
     await phone.click('Go online');
     await driveTo(stage, phone, twelve, north(6));
     await call('central sta', 'museum', { Car: '12' });

@@ -44,13 +44,14 @@ function along(line, step_m) {
 await scenario({ settings }, async (stage) => {
     if (!IS_FULL) await setPolicy(stage, { offer_ttl_ms: 3_000, offer_shown_ms: 3_000, top_speed_kmh: 0 });
     const [ada, dee] = [await stage.rider(), await stage.driver()];
-    const pickup = { lat: PLACES.station.lat, lng: PLACES.station.lng };
+    // On the street: the ten metres from the station's door would be 6 % of the short ride.
+    const pickup = { lat: PLACES.station.lat - 0.00009, lng: PLACES.station.lng };
     const { lat, lng } = IS_FULL ? PLACES.museum : { ...pickup, lng: pickup.lng + 0.003 };
     const book = () =>
         stage.api('POST', '/v1/bookings', { pickup, destination: { lat, lng } }, { token: ada.token });
     const page = await openPhone(stage, dee, pickup, { width: 360, height: 740 });
     await page.click('Go online');
-    await driveTo(stage, page, dee, PLACES.station);
+    await driveTo(stage, page, dee, pickup);
     for (const label of ['Menu', 'Work with a locked screen']) await page.click(label);
     const app = new URL(await hrefOf(page, 'org.traccar.client://config')).searchParams;
     assert.deepEqual([app.get('interval'), app.get('buffer')], ['5', 'false']);

@@ -29,7 +29,7 @@ async function rideOffline(stage, driver, { token }) {
     await driver.offline(true);
     for (const label of ['I have arrived', 'Start the ride']) await driver.click(label);
     await driver.see('Drop off Ada');
-    const trail = `import(new URL('../phone/store.js', document.querySelector('script').src))
+    const trail = `import(new URL('../phone/store.js', document.querySelector('script[src]').src))
         .then(({ Table }) => new Table('trail').values())`;
     for (const place of [40, 80, 120].map(north)) {
         await driver.position(place);

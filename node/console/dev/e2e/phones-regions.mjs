@@ -8,11 +8,11 @@ import { eventually, PLACES, scenario } from '../stage.mjs';
 
 const SCRIPT = new URL('../../../../api/fixtures/phone-backup.json', import.meta.url);
 /** An expression for the module with the page's tables. */
-const STORE = `import(new URL('../phone/store.js', document.querySelector('script').src))`;
+const STORE = `import(new URL('../phone/store.js', document.querySelector('script[src]').src))`;
 
 /** Runs in the page, on its real table. Returns each request of a case, and what is stored after its response. */
 async function runCase({ stored, exchanges }) {
-    const app = document.querySelector('script').src;
+    const app = document.querySelector('script[src]').src;
     const [{ exchange }, { Table }] = await Promise.all(
         ['backup.js', '../phone/store.js'].map((path) => import(new URL(path, app))),
     );
