@@ -54,6 +54,7 @@ pub use map::*;
 pub use matching::explain::*;
 pub use matching::travel_times::*;
 pub use matching::zone::*;
+pub use millis::rfc3339;
 pub use notifications::*;
 pub use payments::reports::*;
 pub use payments::totals::*;

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
-/// The shared secret of the cluster, as given. It is never printed.
-#[derive(Clone, PartialEq, Eq)]
+/// A password, token or key, as given. It is never printed.
+#[derive(Clone, PartialEq, Eq, serde::Deserialize)]
+#[serde(transparent)]
 pub struct Secret(pub String);
 
 impl Secret {

@@ -182,6 +182,10 @@ fn why_unreachable(error: &reqwest::Error) -> String {
     let cause = root_cause(error);
     let check = if cause.contains("UnknownIssuer") {
         "this machine does not trust its certificate, so name the authority in --ca-file"
+    } else if cause.contains("CaUsedAsEndEntity") {
+        "its certificate is that of an authority; make it again with `openssl req -addext basicConstraints=CA:FALSE`"
+    } else if cause.contains("invalid peer certificate") {
+        "its certificate must be current, and have the name or address in --node as a subjectAltName"
     } else if cause.contains("invalid HTTP version") {
         "if it has TLS, begin --node with https://"
     } else {

@@ -132,7 +132,7 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
     let certificate = server.directory.path().join("data/server.crt");
     let (port, certificate) = (&server.port, certificate.display());
     let sink = json!([{
-        "name": "db", "kind": "postgresql", "credentials": credentials.path(), "start": "oldest",
+        "name": "db", "kind": "postgresql", "credentials": { "file": credentials.path() }, "start": "oldest",
         "address": format!("postgresql://127.0.0.1:{port}/postgres?sslrootcert={certificate}"),
     }]);
     fs::write(&sinks, sink.to_string()).unwrap();

@@ -214,7 +214,7 @@ async fn a_webhook_loses_nothing_behind_a_proxy_and_gets_its_pause() {
     let hook = |name| {
         json!({
             "name": name, "kind": "webhook", "address": format!("http://{at}/{name}"),
-            "credentials": secret.path(), "topics": ["booking.created"],
+            "credentials": { "file": secret.path() }, "topics": ["booking.created"],
         })
     };
     std::fs::write(&sinks, json!([hook("away"), hook("busy")]).to_string()).unwrap();
@@ -239,7 +239,7 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
     std::fs::write(&secret, SECRET).unwrap();
     let sinks = NamedTempFile::new().unwrap();
     let hook = json!([{
-        "name": "hook", "kind": "webhook", "address": address, "credentials": secret.path(),
+        "name": "hook", "kind": "webhook", "address": address, "credentials": { "file": secret.path() },
     }]);
     std::fs::write(&sinks, "[]").unwrap();
     let flags = [&table_from("sinks", sinks.path()), "--partitions=3"];
@@ -302,7 +302,7 @@ async fn a_sink_without_room_is_named_in_the_log_until_a_former_one_is_forgotten
     std::fs::write(&secret, SECRET).unwrap();
     let hook = |name: &str| {
         let address = "http://127.0.0.1:1/hook";
-        json!({ "name": name, "kind": "webhook", "address": address, "credentials": secret.path() })
+        json!({ "name": name, "kind": "webhook", "address": address, "credentials": { "file": secret.path() } })
     };
     let former: Vec<Value> = (1..=16).map(|n| hook(&format!("former-{n}"))).collect();
     let sinks = NamedTempFile::new().unwrap();

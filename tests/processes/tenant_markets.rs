@@ -70,7 +70,7 @@ async fn sinks(inboxes: &Inboxes, secret: &NamedTempFile) -> Value {
     let sink = |name| {
         json!({
             "name": name, "tenant": name, "kind": "webhook", "address": format!("http://{at}/{name}"),
-            "credentials": secret.path(), "start": "oldest",
+            "credentials": { "file": secret.path() }, "start": "oldest",
         })
     };
     NAMES.map(sink).into()

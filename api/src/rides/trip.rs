@@ -313,6 +313,25 @@ pub struct Trip {
     pub itinerary: Option<Itinerary>,
     /// All steps of the trip, oldest first.
     pub transitions: Vec<Transition>,
+    /// When the driver got the trip. This and the next four fields summarise `transitions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub assigned_at: Option<String>,
+    /// When the ride began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub started_at: Option<String>,
+    /// When it was completed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub ended_at: Option<String>,
+    /// When it was cancelled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime)]
+    pub cancelled_at: Option<String>,
+    /// Who cancelled it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cancelled_by: Option<Initiator>,
     /// The booking's note for the driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,

@@ -23,10 +23,11 @@ const RESTART_ONLY_TABLES: [&str; 3] = ["map", "geocoder", "policy"];
 /// What `--print-config` shows in the place of a secret.
 pub(super) const REDACTED: &str = "(hidden)";
 /// The keys in tables whose values are paths.
-const PATH_KEYS: [&str; 4] = ["file", "json_file", "credentials", "token_file"];
+const PATH_KEYS: [&str; 2] = ["file", "json_file"];
 /// The keys in tables whose values are secret or personal. So is the `url` of `mail`, which has a
 /// password.
-const SECRET_KEYS: [&str; 5] = ["api_key", "webhook_secrets", "private_key", "auth_token", "phone"];
+const SECRET_KEYS: [&str; 7] =
+    ["api_key", "webhook_secrets", "private_key", "auth_token", "credentials", "token", "phone"];
 
 /// Settings by name, which are not checked yet.
 #[derive(Clone, Default)]

@@ -2,7 +2,7 @@
 
 use crate::events::topics::topics;
 use crate::events::views::{ConversionError, TopicFilter, message};
-use api::Event;
+use api::{Event, rfc3339};
 use ledger::{Cursor, LoggedEvent, LoggedPage, Partitions, Refused};
 use proto::record::Key;
 use proto::record::events::event::{self, Mark};
@@ -138,21 +138,4 @@ fn is_in_scope(scope: Scope, logged: &LoggedEvent) -> bool {
         || codec::decode(&logged.event).is_ok_and(|event::Event { subject, .. }| {
             !matches!(subject, Key::SurgeTable(..)) && scope.owns(subject.slot())
         })
-}
-
-/// Writes a time as RFC 3339 has it, in UTC with milliseconds.
-fn rfc3339(at: WallMs) -> String {
-    let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
-    format!("{:.3}", at.unwrap_or_default())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_time_is_rfc3339_in_utc_with_milliseconds() {
-        assert_eq!(rfc3339(WallMs(1_700_000_000_123)), "2023-11-14T22:13:20.123Z");
-        assert_eq!(rfc3339(WallMs(1_700_000_000_000)), "2023-11-14T22:13:20.000Z");
-    }
 }

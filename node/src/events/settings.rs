@@ -1,4 +1,4 @@
-//! The table `sinks` of the configuration: a list of sinks. Secrets are in files of their own.
+//! The table `sinks` of the configuration: a list of sinks.
 
 use crate::events::topics::topics;
 use connectors::events::kafka::{Kafka, Mechanism};
@@ -6,14 +6,14 @@ use connectors::events::nats::{Credentials, Nats, Servers};
 use connectors::events::postgres::{self, Postgres};
 use connectors::events::webhook::{Webhook, key};
 use connectors::events::{ConfiguredSink, MAIL, Sink, Start, tls};
-use connectors::secret::{Secret, secret_file};
+use connectors::secret::Secret;
 use proto::record::events::sink::{NAME_MAX, SINKS_MAX};
 use proto::units::Clock;
 use reqwest::Url;
 use rustls::pki_types::ServerName;
 use serde::Deserialize;
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// The ports if the address has none.
@@ -60,7 +60,7 @@ pub(crate) struct SinkEntry {
     kind: Kind,
     address: String,
     #[serde(default)]
-    credentials: Option<PathBuf>,
+    credentials: Option<Secret>,
     #[serde(default)]
     sasl: Option<Mechanism>,
     #[serde(default)]
@@ -95,7 +95,8 @@ pub(super) fn check(
 }
 
 fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<ConfiguredSink, String> {
-    let SinkEntry { name, kind, address, credentials, sasl, topics: wanted, start, tenant } = entry;
+    let SinkEntry { name, kind, address, credentials: secret, sasl, topics: wanted, start, tenant } =
+        entry;
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(plain) {
         return Err("name must have 1 to 32 lower-case letters, digits or dashes".to_owned());
@@ -106,7 +107,6 @@ fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Configured
     if let Some(unknown) = wanted.iter().find(|wanted| topics().all(|topic| topic != **wanted)) {
         return Err(format!("there is no topic {unknown}"));
     }
-    let secret = credentials.as_deref().map(read_secret).transpose()?;
     let clock = Arc::clone(clock);
     let sink: Arc<dyn Sink> = match kind {
         Kind::Nats => Arc::new(Nats::new(parse_nats(&address, secret)?, clock)),
@@ -119,11 +119,6 @@ fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Configured
         StartPosition::Oldest => Start::Oldest,
     };
     Ok(ConfiguredSink { name, topics: wanted, start, tenant, sink })
-}
-
-fn read_secret(path: &Path) -> Result<Secret, String> {
-    let file = secret_file(&path.display().to_string());
-    file.map(|file| file.secret).map_err(|error| format!("credentials {}: {error}", path.display()))
 }
 
 /// Parses an address whose scheme says whether the connection is encrypted. Returns that, and the
@@ -223,7 +218,7 @@ fn parse_webhook(
     if url.scheme() != "https" && !(url.scheme() == "http" && is_local) {
         return Err("address must begin with https://; http:// is for this machine only".to_owned());
     }
-    let secret = secret.ok_or("credentials must name a file with the secret")?;
+    let secret = secret.ok_or("credentials must have the secret, as in { file = \"hook.key\" }")?;
     let keys: Option<Vec<Vec<u8>>> =
         secret.0.split_ascii_whitespace().map(|line| key(&Secret::new(line))).collect();
     let keys = keys.filter(|keys| (1..=2).contains(&keys.len()));
@@ -244,26 +239,20 @@ mod tests {
         check(entries, &clock).map_err(|error| error.to_string())
     }
 
-    fn file(text: &str) -> tempfile::NamedTempFile {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, text).unwrap();
-        file
-    }
-
     #[test]
     fn the_table_lists_sinks() {
-        let secret = file("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\n");
-        let user = file("ada:secret\n");
+        let secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+        let user = "ada:secret";
         let all = parsed(&json!([
             { "name": "bus", "kind": "nats", "address": "nats://127.0.0.1" },
             { "name": "cloud", "kind": "nats", "address": "tls://a.example.com:443,b.example.com",
-              "credentials": user.path() },
+              "credentials": user },
             { "name": "log", "kind": "kafka", "address": "kafkas://a.example.com,b.example.com:9093",
-              "credentials": user.path(), "sasl": "scram-sha-512", "start": "oldest" },
+              "credentials": user, "sasl": "scram-sha-512", "start": "oldest" },
             { "name": "db", "kind": "postgresql", "address": "postgresql://db.example.com/rides?sslrootcert=system",
-              "credentials": user.path() },
+              "credentials": user },
             { "name": "hook", "kind": "webhook", "address": "https://example.com/hook",
-              "credentials": secret.path(), "topics": ["trip.completed", "payment.paid"] },
+              "credentials": secret, "topics": ["trip.completed", "payment.paid"] },
         ]));
         let all = all.unwrap();
         assert_eq!(all.len(), 5);
@@ -274,7 +263,7 @@ mod tests {
 
     #[test]
     fn a_wrong_value_is_named_without_a_secret() {
-        let secret = file("whsec_short");
+        let secret = "whsec_short";
         let bus = |change: Value| {
             let mut bus = json!({ "name": "bus", "kind": "nats", "address": "nats://127.0.0.1" });
             bus.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
@@ -287,7 +276,6 @@ mod tests {
             (json!({ "address": "127.0.0.1:4222" }), "nats:// or tls://"),
             (json!({ "address": "nats://ada:secret@host" }), "without user"),
             (json!({ "topics": ["trip.flown"] }), "no topic trip.flown"),
-            (json!({ "credentials": "/nowhere" }), "/nowhere"),
             (json!({ "kind": "kafka" }), "kafka:// or kafkas://"),
             (json!({ "kind": "postgresql" }), "postgresql://"),
             (
@@ -300,13 +288,13 @@ mod tests {
             ),
             (
                 json!({ "kind": "postgresql", "address": "postgresql://a.b",
-                        "credentials": secret.path() }),
+                        "credentials": secret }),
                 "USER:PASSWORD",
             ),
             (json!({ "kind": "webhook", "address": "http://example.com" }), "https://"),
             (json!({ "kind": "webhook", "address": "https://example.com" }), "secret"),
             (
-                json!({ "kind": "webhook", "address": "https://a.b", "credentials": secret.path() }),
+                json!({ "kind": "webhook", "address": "https://a.b", "credentials": secret }),
                 "24 to 64",
             ),
             (json!({ "pasword": "s3cret" }), "pasword"),

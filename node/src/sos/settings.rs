@@ -3,7 +3,7 @@
 
 use api::{NewDevice, SosSettings, SosText};
 use connectors::notifications::{Recipient, Service, checked_device};
-use connectors::secret::{Secret, secret_file};
+use connectors::secret::Secret;
 use connectors::sos::Centre;
 use domain::sos::incident::escalation::Recipients;
 use h3o::{CellIndex, LatLng, Resolution};
@@ -104,7 +104,7 @@ struct CentreEntry {
     name: String,
     adapter: Adapter,
     url: String,
-    token_file: Option<String>,
+    token: Option<Secret>,
     #[serde(default)]
     cells: Vec<String>,
 }
@@ -121,7 +121,7 @@ enum Adapter {
 struct PersonEntry {
     name: String,
     url: Option<String>,
-    token_file: Option<String>,
+    token: Option<Secret>,
     phone: Option<String>,
     mail: Option<String>,
     device: Option<NewDevice>,
@@ -156,24 +156,21 @@ pub(crate) fn checked(table: EmergencyTable) -> Result<Settings, String> {
             false => Err(format!("the name {name} is used twice")),
         }
     };
-    let centre = |name: &str, to: &str, token_file: Option<String>| {
-        let token = token_file.as_deref().map(token).transpose()?;
+    let centre = |name: &str, to: &str, token: Option<Secret>| {
         let url = url(to).map_err(|why| format!("url: {to} {why}"))?;
         Centre::new(name, url, token).map_err(|error| format!("no client for HTTPS: {error}"))
     };
     let mut checked_centres = Vec::new();
-    for CentreEntry { name: wanted, adapter: Adapter::Http, url, token_file, cells } in centres {
-        checked_centres.push((centre(&name(wanted)?, &url, token_file)?, area(&cells)?));
+    for CentreEntry { name: wanted, adapter: Adapter::Http, url, token, cells } in centres {
+        checked_centres.push((centre(&name(wanted)?, &url, token)?, area(&cells)?));
     }
     let mut checked_tiers = Vec::new();
     for tier in tiers {
         let mut people = Vec::new();
-        for PersonEntry { name: wanted, url, token_file, phone, mail, device } in tier {
+        for PersonEntry { name: wanted, url, token, phone, mail, device } in tier {
             let name = name(wanted)?;
             let contact_method = match (url, phone, mail, device) {
-                (Some(url), None, None, None) => {
-                    ContactMethod::Url(centre(&name, &url, token_file)?)
-                }
+                (Some(url), None, None, None) => ContactMethod::Url(centre(&name, &url, token)?),
                 (None, Some(phone), None, None) => {
                     ContactMethod::Service(Recipient::Phone(Phone(phone)))
                 }
@@ -220,11 +217,6 @@ fn url(text: &str) -> Result<Url, &'static str> {
     let url = Url::parse(text).map_err(|_| "is no URL")?;
     let is_web = matches!(url.scheme(), "http" | "https") && url.has_host();
     is_web.then_some(url).ok_or("must begin with https:// or http://")
-}
-
-fn token(path: &str) -> Result<Secret, String> {
-    let found = secret_file(path).map_err(|why| format!("token_file: {path}: {why}"))?;
-    Ok(found.secret)
 }
 
 impl Settings {
@@ -277,13 +269,11 @@ mod tests {
         let settings = read_json(&json!({})).unwrap();
         assert_eq!((settings.app.dial.as_str(), settings.agent_dial.as_str()), ("112", "112"));
         assert_eq!(settings.keep_ms, Settings::default().keep_ms);
-        let token = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&token, "very-secret\n").unwrap();
         let settings = read_json(&json!({
             "listeners": ["https://sos1.example.com", "http://127.0.0.1:9001"],
             "dial": { "agent": "+351 1" },
             "centres": [{ "name": "city", "adapter": "http", "url": "https://centre.example.com/in",
-                "token_file": token.path() }],
+                "token": "very-secret" }],
             "tiers": [[{ "name": "night desk", "phone": "+351 555 1" }],
                 [{ "name": "pager", "url": "http://127.0.0.1:9" }]],
         }));
@@ -341,10 +331,6 @@ mod tests {
             (
                 json!({ "tiers": [[{ "name": "eve", "device": { "kind": "apns", "token": "x" } }]] }),
                 "device of eve: token: must be",
-            ),
-            (
-                json!({ "tiers": [[{ "name": "eve", "url": "https://a.b", "token_file": "none" }]] }),
-                "token_file",
             ),
         ] {
             let refused = read_json(&file).unwrap_err();

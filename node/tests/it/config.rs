@@ -148,6 +148,7 @@ fn what_is_printed_loads_from_anywhere_with_the_same_meaning() {
 fn a_secret_in_the_file_is_not_printed_and_its_placeholder_is_not_used() {
     let folder = tempfile::tempdir().unwrap();
     let text = "single = true\n[[payments]]\napi_key = 's3cret'\nwebhook_secrets = ['s3cret']\n\
+                [[sinks]]\ncredentials = 's3cret'\n[[emergencies.centres]]\ntoken = 's3cret'\n\
                 [channels]\nmail.url = 'smtps://ada:s3cret@a.b'\nsms.auth_token = 's3cret'\n\
                 fcm.service_account.private_key = 's3cret'";
     let config = from_file(folder.path(), text, "").unwrap();

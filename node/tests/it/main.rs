@@ -21,6 +21,7 @@ mod failures;
 mod firm;
 mod fuzz;
 mod gate;
+mod gist;
 mod hails;
 mod inputs;
 mod itineraries;

@@ -27,6 +27,7 @@ securityContext:
 
 {{/* What their containers share. */}}
 {{- define "hansom.container" -}}
+{{- if not (kindIs "string" (.Values.image.tag | default "")) }}{{ fail "put image.tag in quotes, or use --set-string, because YAML reads it as a number" }}{{ end }}
 image: {{ required "set image.repository to where you have pushed the image" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 securityContext:
   allowPrivilegeEscalation: false

@@ -13,7 +13,8 @@
 use super::BackupError;
 use futures_util::TryStreamExt as _;
 use ledger::{KeyId, StorageKeys};
-use object_store::aws::AmazonS3Builder;
+use object_store::ClientConfigKey;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
@@ -105,8 +106,38 @@ fn manifest_path(name: &str) -> String {
 
 /// Returns the name of the backup of a time, such as `2031-05-17T02-00-00.123Z`. Names sort by time.
 pub(super) fn name_of(at: WallMs) -> String {
-    let at = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
-    format!("{:.3}", at.unwrap_or_default()).replace(':', "-")
+    api::rfc3339(at).replace(':', "-")
+}
+
+/// Refuses the settings from which the library would build an invalid URL, because it panics then. No error has a
+/// value, because an endpoint may contain a password.
+fn check_s3(builder: &AmazonS3Builder, bucket: &str) -> Result<(), &'static str> {
+    let is_name =
+        |text: &str| text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it));
+    if bucket.is_empty() || !is_name(bucket) {
+        return Err("the name of a bucket has letters, digits, dots and dashes");
+    }
+    if !builder.get_config_value(&AmazonS3ConfigKey::Region).as_deref().is_none_or(is_name) {
+        return Err("AWS_REGION must be a name such as us-east-1");
+    }
+    let keys = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+    let Some(endpoint) = keys.iter().find_map(|key| builder.get_config_value(key)) else {
+        return Ok(());
+    };
+    let allow_http =
+        builder.get_config_value(&AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp));
+    let is_on =
+        |text: String| ["1", "true", "on", "yes", "y"].contains(&text.to_lowercase().as_str());
+    let uri =
+        endpoint.parse::<axum::http::Uri>().ok().filter(|_| reqwest::Url::parse(&endpoint).is_ok());
+    match uri.as_ref().and_then(|uri| uri.scheme_str()) {
+        Some("https") => Ok(()),
+        Some("http") if allow_http.is_some_and(is_on) => Ok(()),
+        Some("http") => {
+            Err("AWS_ENDPOINT has no encryption; use https://, or set AWS_ALLOW_HTTP=true")
+        }
+        _ => Err("AWS_ENDPOINT must be a URL, such as https://s3.example.com:9000"),
+    }
 }
 
 impl Repository {
@@ -115,7 +146,9 @@ impl Repository {
         let (store, folder): (Box<dyn ObjectStore>, _) = match url.split_once("://") {
             Some(("s3", rest)) => {
                 let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-                let bucket = AmazonS3Builder::from_env().with_bucket_name(bucket).build();
+                let builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
+                check_s3(&builder, bucket).map_err(|why| usage(&why))?;
+                let bucket = builder.build();
                 (Box::new(PrefixStore::new(bucket.map_err(|error| usage(&error))?, prefix)), None)
             }
             Some(_) => return Err(usage(&"give a folder, or s3://BUCKET/PREFIX")),
@@ -318,5 +351,28 @@ impl Repository {
         };
         let _ends_by_itself = self.store.delete(&lock).await;
         done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_setting_of_s3_is_named() {
+        let at = |endpoint: &str| AmazonS3Builder::new().with_endpoint(endpoint);
+        for (builder, bucket, says) in [
+            (at("localhost:9000").with_allow_http(true), "b", "AWS_ENDPOINT must"),
+            (at("https://a.b "), "b", "AWS_ENDPOINT must"),
+            (at(""), "b", "AWS_ENDPOINT must"),
+            (at("http://localhost:9000"), "b", "AWS_ALLOW_HTTP=true"),
+            (at("https://a.b").with_region("us east"), "b", "AWS_REGION"),
+            (at("https://a.b"), "my bucket", "name of a bucket"),
+        ] {
+            assert!(check_s3(&builder, bucket).unwrap_err().contains(says), "{says}");
+        }
+        for builder in [AmazonS3Builder::new(), at("http://localhost:9000").with_allow_http(true)] {
+            assert_eq!(check_s3(&builder, "rides.backup-1"), Ok(()));
+        }
     }
 }

@@ -18,7 +18,7 @@ use proto::record::rides::itinerary::Company;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::{DriverCard, PastTrip, StopState, Transition};
 use proto::record::{Booking, Phone, Place, Trip, TripState};
-use proto::{PaymentId, WallMs};
+use proto::{DriverId, PaymentId, WallMs};
 
 pub(crate) const fn trip_status(state: TripState) -> api::TripStatus {
     match state {
@@ -162,7 +162,6 @@ pub(crate) fn trip_with(
     let is_waiting = matches!(trip.state, TripState::Assigned | TripState::Arrived);
     let position = details.approach.position(reader);
     let current_status = details.payment.map(|paid| visible_payment(relation, paid).0);
-    let DriverCard { name, phone, vehicle: car, rating } = trip.driver_card.clone();
     let summary = trip.bill.as_ref().and_then(summary);
     let fare = fare(&trip);
     let is_unnamed = trip.rider.is_street() && trip.rider_card.name == domain::rides::street::NAME;
@@ -174,7 +173,14 @@ pub(crate) fn trip_with(
         returned: handover.is_returned,
         ..delivery(relation, &handover.delivery, trip.spec.load)
     });
+    let step_to = |state| trip.transitions.iter().find(|step| step.to == state);
+    let time_of = |state| step_to(state).map(|step| api::rfc3339(step.taken_at()));
     Ok(api::Trip {
+        assigned_at: time_of(TripState::Assigned),
+        started_at: time_of(TripState::InProgress),
+        ended_at: time_of(TripState::Completed),
+        cancelled_at: time_of(TripState::Cancelled),
+        cancelled_by: step_to(TripState::Cancelled).map(|step| initiator(step.by)),
         extras: extras(&trip),
         rates: rates(&trip),
         note: trip.rider_card.note.clone(),
@@ -204,13 +210,7 @@ pub(crate) fn trip_with(
             quiet_ride: trip.rider_card.quiet_ride,
             rating: mean(trip.rider_card.rating),
         },
-        driver: api::DriverCard {
-            driver_id: trip.driver,
-            name,
-            phone: phone.map(|Phone(number)| number),
-            vehicle: vehicle(car),
-            rating: mean(rating),
-        },
+        driver: driver_card(trip.driver, trip.driver_card),
         otp_required: trip.code.is_some(),
         otp: trip
             .code
@@ -240,6 +240,12 @@ pub(crate) fn trip_with(
         destination,
         transitions: trip.transitions.into_iter().map(|it| transition(reader, it)).collect(),
     })
+}
+
+fn driver_card(driver_id: DriverId, card: DriverCard) -> api::DriverCard {
+    let DriverCard { name, phone, vehicle: car, rating } = card;
+    let phone = phone.map(|Phone(number)| number);
+    api::DriverCard { driver_id, name, phone, vehicle: vehicle(car), rating: mean(rating) }
 }
 
 /// Returns the extras that a trip's bill charges.
