@@ -45,7 +45,7 @@ pub struct ServedCity {
 }
 
 /// The result of the last drill: the restoration of all trips, tried in another region.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Drill {
     /// When it began, in milliseconds since 1970.
     pub began_at_ms: u64,
@@ -57,6 +57,13 @@ pub struct Drill {
     pub stored: u32,
     /// Those that the other region could restore.
     pub restored: u32,
+    /// How long the other region needed for them, in milliseconds.
+    #[serde(default)]
+    pub took_ms: u32,
+    /// After a drill with `load`: the estimated time from the loss of this region until the other one has all these
+    /// trips, in milliseconds. It assumes that an operator moves the cities within ten seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover_ms: Option<u32>,
 }
 
 /// The regions as this cluster knows them.
@@ -76,4 +83,19 @@ pub struct Regions {
     /// other responses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent: Vec<u16>,
+    /// What riders have in their wallets in the city's other regions, when this region took it. That money pays for
+    /// no ride here. Left out in all other responses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub wallets: Vec<RegionWallets>,
+}
+
+/// The sum of all wallets of one currency in a region.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RegionWallets {
+    /// The region that has the money.
+    pub region: u16,
+    /// The currency (ISO 4217).
+    pub currency: String,
+    /// Balances less debts, in minor units.
+    pub balance_minor: i64,
 }

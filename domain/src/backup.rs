@@ -28,7 +28,8 @@
 //! Each step makes a trip longer, so a version loses against all that follow from it. A region
 //! never returns to fewer steps. So a region and the number of its step name one step for ever.
 
-use proto::record::backup::{BackupKey, RideCopy, Version};
+use crate::rides::trip::ended;
+use proto::record::backup::{Backup, BackupKey, RideCopy, Version};
 use proto::record::rides::trail::Meter;
 use proto::record::wallet::Wallet;
 use proto::record::{Booking, BookingState, Driver, OfferState, Rider, Trip};
@@ -185,6 +186,14 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
     booking.offers.retain(|(_, state)| *state == OfferState::Accepted);
     let trip = Trip { meter: Meter::default(), live: Meter::default(), ..trip };
     RideCopy { rider, booking, trip }
+}
+
+/// Returns the content of a phone's copy. `None` if the trip is under way, and its driver is not known.
+pub fn value(ride: RideCopy, driver: Option<Driver>) -> Option<Backup> {
+    if ride.trip.state.is_over() {
+        return Some(Backup::Over(ended(&ride.trip)));
+    }
+    Some(Backup::UnderWay { driver: Box::new(driver_copy(driver?)), ride: Box::new(ride) })
 }
 
 /// Returns what a phone stores of its driver.

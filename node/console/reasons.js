@@ -54,6 +54,7 @@ const OWN_REASONS = {
     NO_SHOW: 'the passenger did not come',
     SEARCH_AGAIN: 'staff began the search again',
     EDITED: 'staff changed the ride',
+    MOVED: 'it has followed its city to another region, and goes on there',
     SERIES_ENDED: 'staff cancelled it with all later rides of its series',
     REST_OF_SERIES: 'staff cancelled its series',
     BANNED_BEFORE_ERASURE: 'was banned before their erasure',

@@ -5,6 +5,7 @@ use super::{QueryOptions, ToolError, exchange, finish, request};
 use api::{Drill, PhoneBackup, Regions, RegionsFile, ServedCity};
 use api::{UrlPath, url_path};
 use node::print;
+use proto::record::pricing::fare::{Currency, money};
 use proto::{DriverId, WallMs};
 use reqwest::Method;
 use std::path::{Path, PathBuf};
@@ -52,6 +53,9 @@ Examples:
     hansom client ride --name ada --from 40.7585,-73.9850 --to 40.7128,-74.0060
     hansom region drill
 
+  How long would it take? This also loads region 2
+    hansom region drill --load
+
 Exit status: 0 done, 1 refused or no response; for `drill` also 1 if less than 99.99 % of the trips
 could be restored. docs/guides/operators/regions.md has the full explanation.")]
 pub(crate) struct RegionArgs {
@@ -77,8 +81,8 @@ enum RegionAction {
         #[command(flatten)]
         options: QueryOptions,
     },
-    /// Let the region of --node serve a city from now on. New bookings go there within seconds;
-    /// rides under way stay where they are, unless their region has failed.
+    /// Let the region of --node serve a city from now on. New bookings go there within seconds, and rides for later
+    /// follow. Rides under way stay where they are, unless their region has failed. Riders' wallets stay too.
     Take {
         /// Number of the city in the regions file.
         city: u16,
@@ -92,6 +96,10 @@ enum RegionAction {
         /// contact at least once a minute.
         #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=600))]
         within_s: u32,
+        /// Also load the other region, and estimate how long a real failover would take. Each restoration passes
+        /// through its log as padding without personal data. Its own rides go first.
+        #[arg(long)]
+        load: bool,
         #[command(flatten)]
         options: QueryOptions,
     },
@@ -132,8 +140,8 @@ pub(crate) async fn run_region_command(args: RegionArgs) -> ExitCode {
                 exchange(&options.target, Method::POST, &path, &[], None).await;
             finish("hansom region take", &options, taken, |view| takeover_message(view, city))
         }
-        RegionAction::Drill { within_s, options } => {
-            let done = run_drill(&options, within_s).await;
+        RegionAction::Drill { within_s, load, options } => {
+            let done = run_drill(&options, within_s, load).await;
             let failed = done.as_ref().is_ok_and(|drill| !is_success(drill));
             let printed = finish("hansom region drill", &options, done, result);
             if failed { ExitCode::FAILURE } else { printed }
@@ -154,11 +162,15 @@ async fn set(options: &QueryOptions, file: &Path) -> Result<Regions, RegionError
 }
 
 /// Starts a drill and waits for its result.
-async fn run_drill(options: &QueryOptions, within_s: u32) -> Result<Drill, RegionError> {
+async fn run_drill(
+    options: &QueryOptions,
+    within_s: u32,
+    load: bool,
+) -> Result<Drill, RegionError> {
     let target = &options.target;
     let path = UrlPath::from(PATH).join("drill");
     let seconds = within_s.to_string();
-    let query = [("within_s", seconds.as_str())];
+    let query = [("within_s", seconds.as_str()), ("load", if load { "true" } else { "false" })];
     let begun: Regions = exchange(target, Method::POST, &path, &query, None).await?;
     let began_at_ms = begun.drill.map_or(0, |drill| drill.began_at_ms);
     print::print_message(format_args!("drivers' phones send their copies for {within_s} s ..."));
@@ -181,14 +193,21 @@ fn is_success(drill: &Drill) -> bool {
 }
 
 fn result(drill: &Drill) -> String {
-    let Drill { trips, stored, restored, .. } = *drill;
+    let Drill { trips, stored, restored, took_ms, failover_ms, .. } = *drill;
+    let estimate = failover_ms.map_or_else(String::new, |ms| {
+        format!(
+            "\nit wrote them to its log in {:.1} s; a real failover would take about {} s, if you move the cities at once",
+            f64::from(took_ms) / 1_000.0,
+            ms.div_ceil(1_000)
+        )
+    });
     match trips {
         0 => "nothing was tested, because no phone of a driver with a ride was in contact; \
               repeat it during a ride (hansom region --help)"
             .to_owned(),
         _ => format!(
             "{restored} of {trips} rides could go on in another region; \
-             {stored} had a current copy on the driver's phone"
+             {stored} had a current copy on the driver's phone{estimate}"
         ),
     }
 }
@@ -202,10 +221,19 @@ fn takeover_message(view: &Regions, city: u16) -> String {
              status` that region {region} serves the city\n"
         )
     });
+    let wallets = view.wallets.iter().filter_map(|wallets| {
+        let currency: Currency = wallets.currency.parse().ok()?;
+        Some(format!(
+            "riders have {} {currency} in wallets of region {}, which pay for no ride here; \
+             their rides for later are paid by card, or in cash\n",
+            money(wallets.balance_minor.unsigned_abs(), currency.decimals()),
+            wallets.region
+        ))
+    });
     format!(
-        "region {region} serves city {city}; the others know it within seconds\n{}\
+        "region {region} serves city {city}; the others know it within seconds, and send its rides for later\n{}\
          if one of them has failed, stop its nodes that still run: apps stay while it responds",
-        silent.collect::<String>()
+        wallets.chain(silent).collect::<String>()
     )
 }
 
@@ -280,8 +308,7 @@ mod tests {
 
     #[test]
     fn one_trip_of_ten_thousand_may_be_lost() {
-        let drill =
-            |trips, restored| Drill { began_at_ms: 1, done: true, trips, stored: trips, restored };
+        let drill = |trips, restored| Drill { trips, stored: trips, restored, ..Drill::default() };
         assert!(is_success(&drill(0, 0)) && is_success(&drill(10_000, 9_999)));
         assert!(!is_success(&drill(9_999, 9_998)) && !is_success(&drill(10_000, 9_998)));
     }

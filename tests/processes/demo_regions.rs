@@ -32,6 +32,8 @@ fn trips_of_a_lost_region_go_on_in_the_other_one() {
     let report = demo("--seconds 6");
     let figures = &report["regions"];
     assert!(count(figures, "stored") > 5, "{figures}");
+    assert_eq!(count(figures, "steps_not_stored"), 0, "{figures}");
+    assert_eq!(count(figures, "stored"), count(figures, "under_way"), "{figures}");
     assert_eq!(count(figures, "restored"), count(figures, "stored"), "{figures}");
     assert_eq!((count(figures, "twice"), count(figures, "came_back")), (0, 0), "{figures}");
     assert_eq!(figures["readable_ms"]["n"], figures["restored"], "{figures}");

@@ -2,7 +2,9 @@
 //! phone to the other region, and finds out if the seal keys differ.
 
 mod copies;
+mod moves;
 
+use crate::restore::contains;
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom};
 use crate::support::people::Caller;
@@ -20,7 +22,10 @@ const EXCHANGES_MAX: usize = 8;
 /// A drill takes three seconds here. So phones poll all the time whether it has begun.
 const FAST_DRILL_FLAGS: &str = "--backups-per-minute=600000";
 
-/// Two regions of one node each. They have the same token keys.
+/// A pickup that is personal data.
+const ADDRESS: &str = "17 Quince Yard";
+
+/// Two regions. They have the same token keys.
 struct Regions {
     one: Cluster,
     two: Cluster,
@@ -30,7 +35,12 @@ struct Regions {
 }
 
 impl Regions {
+    /// Starts regions of one node each.
     async fn start() -> Self {
+        Self::of(1).await
+    }
+
+    async fn of(nodes: u64) -> Self {
         let issuer = Issuer::new();
         let seals = tempfile::NamedTempFile::new().unwrap();
         std::fs::copy(issuer.keys(), seals.path()).unwrap();
@@ -38,14 +48,18 @@ impl Regions {
         let keys = format!("--auth-keys={}", issuer.keys().display());
         let seal = |file: &Path| format!("--seal-keys={}", file.display());
         let own = seal(&issuer.keys());
-        let one =
-            Cluster::start_for(1, &["--region=1", &keys, &own, FAST_DRILL_FLAGS], headers.clone())
-                .await;
+        let one = Cluster::start_for(
+            nodes,
+            &["--region=1", &keys, &own, FAST_DRILL_FLAGS],
+            headers.clone(),
+        )
+        .await;
         let own = seal(seals.path());
         let two =
-            Cluster::start_second(1, &["--region=2", &keys, &own, FAST_DRILL_FLAGS], headers).await;
+            Cluster::start_second(nodes, &["--region=2", &keys, &own, FAST_DRILL_FLAGS], headers)
+                .await;
         let regions = Self { one, two, issuer, seals };
-        let place = |region: &Cluster| json!({ "nodes": [region.http(1)] });
+        let place = |region: &Cluster| json!({ "nodes": Vec::from_iter((1..=nodes).map(|id| region.http(id))) });
         let file = json!({
             "regions": { "1": place(&regions.one), "2": place(&regions.two) },
             "cities": { "1": [1, 2] },
@@ -175,6 +189,15 @@ async fn a_region_keeps_a_city_that_it_took_while_the_region_before_it_was_down(
 struct Copies(BTreeMap<String, String>);
 
 impl Copies {
+    fn apply(&mut self, orders: &Value) {
+        for (key, value) in orders["set"].as_object().unwrap() {
+            self.0.insert(key.clone(), value.as_str().unwrap().to_owned());
+        }
+        for key in orders["delete"].as_array().unwrap() {
+            self.0.remove(key.as_str().unwrap());
+        }
+    }
+
     /// Has exchanges with a region until the phone has nothing to do. Returns their number.
     async fn back_up(&mut self, region: &Cluster, driver: &str) -> usize {
         let mut values = json!({});
@@ -184,12 +207,7 @@ impl Copies {
             let request =
                 region.request(1, &format!("POST /v1/drivers/{driver}/backup")).json(&body);
             let orders = request.send().await.expect(200).json;
-            for (key, value) in orders["set"].as_object().unwrap() {
-                self.0.insert(key.clone(), value.as_str().unwrap().to_owned());
-            }
-            for key in orders["delete"].as_array().unwrap() {
-                self.0.remove(key.as_str().unwrap());
-            }
+            self.apply(&orders);
             values = json!({});
             for trip in orders["get"].as_array().unwrap() {
                 let trip = trip.as_str().unwrap();
@@ -207,8 +225,9 @@ impl Copies {
 
 impl Regions {
     /// Starts a drill in region 1, in which the phone has exchanges. Returns the result.
-    async fn drill(&self, phone: &mut Copies, driver: &str) -> Value {
-        let request = self.one.request(1, "POST /v1/regions/drill?within_s=3");
+    async fn drill(&self, phone: &mut Copies, driver: &str, load: bool) -> Value {
+        let request =
+            self.one.request(1, &format!("POST /v1/regions/drill?within_s=3&load={load}"));
         let begun = request.send().await.expect(202).json;
         assert_eq!(begun["drill"]["done"], false, "{begun}");
         // All nodes learn of the drill within a moment. Then the phone is asked for its copy.
@@ -230,20 +249,39 @@ async fn trip_bytes(region: &Cluster, direction: &str) -> u64 {
     region.metric(1, &format!("hansom_region_bytes_total{{{labels}}}")).await
 }
 
+/// Returns how many entries of padding a region has committed.
+async fn padding(region: &Cluster) -> u64 {
+    let metrics = region.get(1, "/metrics").await.expect(200).text;
+    let counts = metrics
+        .lines()
+        .filter(|line| line.starts_with("hansom_actor_requests_total") && line.contains("Padding"));
+    counts.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
+}
+
 #[tokio::test]
 async fn a_drill_shows_whether_another_region_could_go_on() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let Ride { driver, trip, .. } = one.assigned_ride(1).await;
+    let (driver, mut body) = (one.free_driver_at(1, "dee", SQUARE).await, booking_body(SQUARE));
+    body["pickup"]["address"] = json!(ADDRESS);
+    let Ride { trip, .. } = one.at(1).ride(&one.rider_at(1, "ada").await, &driver, &body).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     assert!(phone.0.keys().all(|key| key.starts_with(&trip)) && phone.0.len() == 1);
 
     let counts = |drill: &Value| ["trips", "stored", "restored"].map(|name| drill[name].clone());
-    let drill = regions.drill(&mut phone, &driver).await;
+    let drill = regions.drill(&mut phone, &driver, false).await;
     assert_eq!(counts(&drill), [1, 1, 1].map(|count| json!(count)));
     let unknown = two.get(1, &format!("/v1/trips/{trip}")).await;
     assert_redirected(&unknown, 1); // the drill has stored nothing there
+    assert_eq!((padding(two).await, &drill["failover_ms"]), (0, &Value::Null));
+
+    // With load, the driver's partition and the rider's each get one entry.
+    let drill = regions.drill(&mut phone, &driver, true).await;
+    assert_eq!((&drill["restored"], padding(two).await), (&json!(1), 2));
+    assert!(drill["failover_ms"].as_u64() > Some(10_000), "{drill}");
+    assert!(!contains(&two.data(1), ADDRESS), "the other region has stored personal data");
+    assert!(contains(&one.data(1), ADDRESS), "this search would not find it");
     for region in [one, two] {
         for direction in ["sent", "received"] {
             assert!(trip_bytes(region, direction).await > 0, "{direction}");
@@ -261,7 +299,7 @@ async fn a_drill_shows_whether_another_region_could_go_on() {
         log.contains("reloaded the configuration").then_some(())
     })
     .await;
-    let drill = regions.drill(&mut phone, &driver).await;
+    let drill = regions.drill(&mut phone, &driver, false).await;
     assert_eq!(counts(&drill), [1, 1, 0].map(|count| json!(count)));
     let metrics = one.get(1, "/metrics").await.expect(200).text;
     let unreadable = r#"hansom_drill_trips_total{result="unreadable"} 1"#;

@@ -136,7 +136,8 @@ impl BackupFixture {
     }
 }
 
-fn contains(folder: &Path, text: &str) -> bool {
+/// Returns true if a file in a folder or below it has a text.
+pub(crate) fn contains(folder: &Path, text: &str) -> bool {
     let has = |content: Vec<u8>| String::from_utf8_lossy(&content).contains(text);
     files(folder).iter().any(|file| fs::read(file).is_ok_and(has))
 }

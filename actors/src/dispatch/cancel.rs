@@ -35,8 +35,7 @@ impl Dispatcher {
         };
         let command = Command::CancelBooking { booking: id, by, reason, attempts };
         let cancelled = self.store.propose::<Booking>(idempotency, command).await?;
-        self.actors.send_if_running(id, Message::Settled(None));
-
+        self.stop_search(id);
         if by == Initiator::Rider {
             penalise_rider(&self.env, &self.store, id);
         }
@@ -69,8 +68,7 @@ impl Dispatcher {
         if !matches!(booking.state, BookingState::Cancelled { .. }) {
             return;
         }
-        self.actors.send_if_running(id, Message::Settled(None));
-
+        self.stop_search(id);
         if let Some(trip) = booking.trip {
             (self.recover_trip)(trip);
         }

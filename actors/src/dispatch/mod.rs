@@ -582,6 +582,11 @@ impl Dispatcher {
         self.actors.send_if_running(id, Message::Settled(Some(offer)));
     }
 
+    /// Reports that a booking needs no driver any more.
+    pub(crate) fn stop_search(&self, id: BookingId) {
+        self.actors.send_if_running(id, Message::Settled(None));
+    }
+
     /// Reports that an offer ended, to the actor that made it.
     pub(crate) fn offer_ended(&self, id: BookingId, offer: OfferId, news: OfferNews) {
         if !self.actors.send_if_running(id, Event::News(offer, news).into()) {

@@ -55,9 +55,6 @@ impl PhoneBackups {
             return Ok(BackupOrders::default());
         }
         let _permit = self.phones.begin(driver)?;
-        for found in self.phones.check(driver, &keys) {
-            vault.count_check(driver, &app, found);
-        }
         // Usually the phone names exactly the driver's trips. Their own partitions then decide, with a barrier.
         let on_phone: BTreeSet<_> = keys.iter().map(|key| key.trip).collect();
         let is_routine = |record: &Driver| {
@@ -84,6 +81,9 @@ impl PhoneBackups {
             if let Err(refusal) = exchange.compare_trip(trip, held).await {
                 refused.get_or_insert(refusal);
             }
+        }
+        for found in self.phones.check(driver, &keys, &exchange.under_way) {
+            vault.count_check(driver, &app, found);
         }
         let orders = exchange.orders;
         let state = PhoneState { app, keys, at: clock.wall() };

@@ -26,6 +26,7 @@ use crate::supply::search::Searcher;
 use crate::trip::Trips;
 use crate::{driver, payments};
 use backup::PhoneBackups;
+use domain::rides::booking::transfer;
 use domain::rides::trip::StepInitiator;
 use follow::Followers;
 use people_search::Scans;
@@ -318,12 +319,13 @@ impl Handlers {
                           and then run `hansom on payments`";
             return Err(Refusal::new(Code::NotReady, detail));
         }
-        let leaves_record = matches!(
-            *command,
-            Command::RegisterDriver { .. }
-                | Command::ChangeContacts { .. }
-                | Command::Rehearse { .. }
-        );
+        if let Command::Padding { .. } = *command {
+            // Under overload, a drill is refused as early as a poll is, and so before any ride suffers.
+            let _permit = self.shedder.admit_read().await?;
+            return self.store.commit(None, *command).await;
+        }
+        let leaves_record =
+            matches!(*command, Command::RegisterDriver { .. } | Command::ChangeContacts { .. });
         if let Key::Driver(id) = command.subject()
             && !leaves_record
         {
@@ -337,6 +339,11 @@ impl Handlers {
         let entity = self.store.commit(idempotency, *command).await?;
         if moves_money && let Entity::Rider(rider) = &entity {
             self.outbox.flush(rider.id);
+        }
+        if let Entity::Booking(booking) = &entity
+            && transfer::leaving_to(booking).or(transfer::left_to(booking)).is_some()
+        {
+            self.dispatcher.stop_search(booking.id);
         }
         if let Entity::Payment(payment) = &entity {
             self.payments.resume(payment.id);

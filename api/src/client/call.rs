@@ -44,6 +44,8 @@ pub(super) struct Request {
     pub(super) within_ms: Option<u64>,
     /// Only the steps of a trip have an age.
     pub(super) age: Option<StepAge>,
+    /// Whether the response to a step is to bring the phone's copy of the trip.
+    pub(super) wants_backup: bool,
 }
 
 /// How long ago the driver took a step, as of some time.
@@ -67,6 +69,7 @@ impl Request {
             key: Key(0),
             within_ms: None,
             age: None,
+            wants_backup: false,
         }
     }
 
@@ -149,6 +152,12 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
     pub fn with_age_ms(self, ms: u64) -> Self {
         let age = self.request.age.map(|age| StepAge { ms, ..age });
         Self { request: Request { age, ..self.request }, ..self }
+    }
+
+    /// Asks for the phone's copy of the trip in the response to a driver's step or acceptance. Store it with
+    /// [`store_copy`](super::store_copy) before the app shows the step as confirmed. Other calls ignore it.
+    pub fn with_backup(self, wants_backup: bool) -> Self {
+        Self { request: Request { wants_backup, ..self.request }, ..self }
     }
 
     /// Sets how long the call is tried, in milliseconds. The default is the client's

@@ -183,6 +183,9 @@ impl HttpTransport {
         if let Some(age) = request.age {
             sent = sent.header("x-step-age-ms", age.ms);
         }
+        if request.wants_backup {
+            sent = sent.header("x-backup", "true");
+        }
         if request.body.is_some() {
             sent = sent.header(CONTENT_TYPE, "application/json");
         }

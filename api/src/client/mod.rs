@@ -108,7 +108,7 @@ mod retry_budget;
 mod sos;
 
 pub use backoff::RetryPolicy;
-pub use backup::{BackedUp, BackupError, Exchange, Files, InMemory, Store, StoreError};
+pub use backup::{BackedUp, BackupError, Exchange, Files, InMemory, Store, StoreError, store_copy};
 pub use call::{Call, Party};
 pub use error::{Failure, OutcomeUnknown, Reason, Refused, Unreadable};
 pub use follow::{Follow, RideEvent, RideEventData};

@@ -1,6 +1,7 @@
 //! Trips, their steps and their prices.
 
 use super::itinerary::Itinerary;
+use crate::BackupOrders;
 use crate::delivery::Delivery;
 use crate::input::{Line, PinCode, ProofReference};
 use crate::payments::PaymentStatus;
@@ -311,6 +312,10 @@ pub struct Trip {
     /// private ride without stops. It is current also in the response to a repeated request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub itinerary: Option<Itinerary>,
+    /// What the phone must store and delete, in the response to a driver's step with `X-Backup: true`. If it is missing
+    /// there, run an exchange with `POST /v1/drivers/{id}/backup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Box<BackupOrders>>,
     /// All steps of the trip, oldest first.
     pub transitions: Vec<Transition>,
     /// When the driver got the trip. This and the next four fields summarise `transitions`.

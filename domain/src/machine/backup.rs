@@ -290,11 +290,9 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip)))
     }
 
-    /// Applies a restoration to an empty partition, and forgets the result.
-    pub(super) fn dry_run_restore(&self, at: WallMs, command: Command) -> Outcome {
-        if !matches!(command, Command::Readmit { .. } | Command::Restore { .. }) {
-            return Err(Code::BadRequest);
-        }
-        Self::with_seeded_bugs(self.seeded_bugs).command(at, command, &mut Effects::default())
+    /// Applies a `Readmit` or `Restore` to an empty partition, and forgets the result. A drill does this outside the
+    /// log, so that no personal data is stored.
+    pub fn dry_run(at: WallMs, command: Command) -> Outcome {
+        Self::default().command(at, command, &mut Effects::default())
     }
 }

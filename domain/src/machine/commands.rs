@@ -6,7 +6,7 @@ use crate::matching::queue;
 use crate::payments::{payment, split, wallet};
 use crate::people::strikes::{self, Penalty};
 use crate::people::{profile, rating};
-use crate::rides::booking::{self, reassign};
+use crate::rides::booking::{self, reassign, transfer};
 use crate::rides::{driver, rider, street};
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::people::party::Party;
@@ -23,6 +23,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         self.check_same_tenant(&command)?;
+        self.check_not_leaving(&command)?;
         street::check_command(&command)?;
         let seeded_bugs = self.seeded_bugs;
         match command {
@@ -289,7 +290,17 @@ impl Machine {
             }
             Command::Restore { copy, region } => self.restore_ride(at, *copy, region, effects),
             Command::Settle { ended, region } => self.settle_trip(at, ended, region, effects),
-            Command::Rehearse { command } => self.dry_run_restore(at, *command),
+            Command::Padding { .. } => Ok(Entity::Nothing),
+            Command::BeginTransfer { booking, to, epoch } => {
+                self.begin_transfer(at, booking, (to, epoch), effects)
+            }
+            Command::AdoptBooking { booking } => self.adopt_booking(at, *booking, effects),
+            Command::EndTransfer { booking, version, is_delivered } => {
+                self.update_booking(at, booking, effects, |booking, _| {
+                    transfer::end(booking, version, is_delivered);
+                    Ok(())
+                })
+            }
             Command::Erase { party, repeats } => self.erase(at, party, repeats, effects),
             Command::MergePerson { copy } => self.merge_person(at, *copy, effects),
             Command::SetCopyCursor { slot, region, cursor } => {

@@ -26,6 +26,7 @@ mod rides;
 mod stored;
 mod table;
 mod tenants;
+mod transfers;
 mod travel_times;
 mod wallets;
 

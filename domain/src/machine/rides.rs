@@ -4,7 +4,7 @@
 use super::{Effects, Machine};
 use crate::people::profile;
 use crate::pricing::fare;
-use crate::rides::booking::{self, desk, schedule};
+use crate::rides::booking::{self, desk, schedule, transfer};
 use crate::rides::trip::{self, Stamp};
 use crate::rides::{history, rider, street};
 use crate::seeded_bugs::SeededBug;
@@ -128,17 +128,22 @@ impl Machine {
         details: &BookingDetails,
         effects: &mut Effects,
     ) -> Result<(), Code> {
-        if !self.riders.contains_key(&id) {
-            self.riders
-                .insert(id, rider::new_rider(id, None, street::NAME.into(), Profile::default()));
-            effects.changed(Key::Rider(id), vec![EventKind::Registered]);
-        }
+        self.add_street_rider(id, effects);
         let hail = details.desk.as_ref().filter(|desk| desk.hailed == Some(true));
         let rider = self.riders.get(&id).ok_or(Code::RiderNotFound)?;
         let mut hailed =
             rider.bookings().filter_map(|id| street::hailed_driver(self.bookings.get(&id)?));
         let is_busy = hail.is_some_and(|hail| hailed.any(|driver| hail.driver == Some(driver)));
         if is_busy { Err(Code::DriverBusy) } else { Ok(()) }
+    }
+
+    /// Creates a rider who is a street rider and does not exist yet.
+    pub(super) fn add_street_rider(&mut self, id: RiderId, effects: &mut Effects) {
+        if id.is_street() && !self.riders.contains_key(&id) {
+            self.riders
+                .insert(id, rider::new_rider(id, None, street::NAME.into(), Profile::default()));
+            effects.changed(Key::Rider(id), vec![EventKind::Registered]);
+        }
     }
 
     /// Returns a rider's active ride, unless a dispatcher has booked it.
@@ -161,10 +166,10 @@ impl Machine {
         }
         let rider = self.riders.get(&booking.rider).ok_or(Code::RiderNotFound)?;
         let own = self.own_ride(rider.id);
-        let admission = if is_served {
+        let admission = if is_served && transfer::leaving_to(booking).is_none() {
             rider::can_open(&rider, booking, own, at)
         } else {
-            Err(Code::NotServed)
+            Err(Code::WrongRegion)
         };
         let (card, was_scheduled) = (rider.card.clone(), booking.state == BookingState::Scheduled);
         let outcome = self.update_booking(at, id, effects, |booking, events| {

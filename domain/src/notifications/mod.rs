@@ -325,7 +325,7 @@ pub const fn may_notify(command: &Command) -> bool {
             | Command::Sighted { .. }
             | Command::MoveQueue { .. }
             | Command::SetSurge { .. }
-            | Command::Rehearse { .. }
+            | Command::Padding { .. }
     )
 }
 

@@ -11,7 +11,7 @@
 //!
 //! A booking for later is *scheduled* before it is open: see [`schedule`]. Before the pickup, an assigned
 //! booking may change to a better driver: see [`reassign`]. A phone can bring back a trip: see
-//! [`restore`].
+//! [`restore`]. A booking for later follows its city to another region: see [`transfer`].
 
 pub mod attempts;
 pub mod desk;
@@ -19,6 +19,7 @@ pub mod promise;
 pub mod reassign;
 pub mod restore;
 pub mod schedule;
+pub mod transfer;
 
 use crate::rides::street;
 use proto::record::command::OfferEndCause;

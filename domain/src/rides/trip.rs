@@ -71,7 +71,8 @@ pub const UNDELIVERABLE: &str = "UNDELIVERABLE";
 /// The reason of the end of a delivery that staff have ended without its proof.
 pub const WITHOUT_PROOF: &str = "WITHOUT_PROOF";
 /// The reasons that only the cluster gives. They decide who is informed of the end of a trip.
-pub const RESERVED_REASONS: [&str; 9] = [
+pub const RESERVED_REASONS: [&str; 10] = [
+    super::booking::transfer::MOVED,
     super::booking::desk::EDITED,
     super::booking::desk::SEARCH_AGAIN,
     ABANDONED,

@@ -15,4 +15,5 @@ mod regions;
 mod schedule;
 mod script;
 mod time;
+mod transfers;
 mod wallets;

@@ -50,7 +50,9 @@ fn a_booking_opens_once_however_many_leaders_propose_it() {
         (53, open(1, true), vec![]),
         (60, open(1, true), vec![EventKind::BookingOverdue]),
         (61, open(1, true), vec![]),
-        (110, open(2, false), vec![EventKind::BookingCancelled { by }]),
+        // The city has moved, and the booking cannot follow.
+        (110, open(2, false), vec![]),
+        (125, open(2, false), vec![EventKind::BookingExpired]),
         (186, open(3, true), vec![EventKind::BookingExpired]),
     ] {
         assert_eq!(apply(machine, minute, command), events, "minute {minute}");

@@ -61,6 +61,13 @@ async function nextRequest(copies, wanted) {
     return { keys: current.filter((key) => !isOver(key)).slice(0, KEYS_MAX), values };
 }
 
+/** Stores and deletes what a response orders. @param {Copies} copies @param {BackupOrders} orders */
+export async function applyOrders(copies, orders) {
+    for (const [key, value] of Object.entries(orders.set))
+        if ((await copies.get(key)) === undefined) await copies.set(key, value);
+    for (const key of orders.delete) await copies.delete(key);
+}
+
 /**
  * Runs one exchange. If a request or the disk fails, it throws, and has lost no copy.
  * @param {string} app the name and version of the app
@@ -72,12 +79,9 @@ export async function exchange(app, copies, post) {
     let wanted = [];
     for (let requests = 0; requests < REQUESTS_MAX; requests++) {
         const orders = await post({ app, ...(await nextRequest(copies, wanted)) });
-        const set = Object.entries(orders.set);
-        for (const [key, value] of set)
-            if ((await copies.get(key)) === undefined) await copies.set(key, value);
-        for (const key of orders.delete) await copies.delete(key);
+        await applyOrders(copies, orders);
         wanted = orders.get;
-        if (set.length + orders.delete.length + wanted.length === 0) return;
+        if (Object.keys(orders.set).length + orders.delete.length + wanted.length === 0) return;
     }
 }
 

@@ -12,7 +12,7 @@ import { here } from '../phone/position.js';
 import { complain, render, say } from '../phone/shell.js';
 import { recall, remember, Table } from '../phone/store.js';
 import { advance, legOf, lengthM } from '../route.js';
-import { copiedTrips, exchange, finishedTrips, forgetOld } from './backup.js';
+import { applyOrders, copiedTrips, exchange, finishedTrips, forgetOld } from './backup.js';
 import { afterSteps } from './offline.js';
 import { prune, upload, uploadAgain } from './trail.js';
 
@@ -118,7 +118,7 @@ export function setOffer(next) {
 }
 
 /** Takes the state of a trip, unless a newer one is known. @param {Trip} trip */
-function take(trip) {
+function take(trip, isCopied = false) {
     trip.rider.name ||= t('Passenger');
     const known = jobOf(trip.trip_id);
     const steps = trip.transitions.length - (known?.trip.transitions.length ?? 0);
@@ -128,19 +128,22 @@ function take(trip) {
     if (!known && !isOver(trip))
         for (const old of shift.jobs) if (isOver(old.trip) && !isCashDue(old.trip)) void dismiss(old);
     if (steps >= 0) job.trip = trip;
-    if (steps > 0) backUp();
+    // The response to the driver's own step brings its copy.
+    if (steps > 0 && !isPending('step') && !isCopied) backUp();
     return job;
 }
 
 /** Takes the response to a command: a trip, or the driver. @param {Command} command @param {any} response */
-export function applied(command, response) {
+export async function applied(command, response) {
+    // The copy comes first. So each step that the driver sees confirmed survives the loss of the region.
+    if (command.name === 'accept' || command.name === 'step') await keepCopy(response);
     changes += 1;
     if (command.name === 'duty') shift.driver = response;
     if (['accept', 'step', 'cash'].includes(command.name)) {
         // The socket may have brought this step already, and a newer note with it.
         const known = command.name !== 'cash' && jobOf(response.trip_id);
         const job =
-            known && known.trip.transitions.length >= response.transitions.length ? known : take(response);
+            known && known.trip.transitions.length >= response.transitions.length ? known : take(response, true);
         if (command.name === 'step') job.steps.push({ ...command, sequence: response.transitions.length });
         if (command.name === 'cash') job.cash = command;
         if (response.status !== 'DRIVER_ARRIVED' && response.status !== 'PAUSED') shift.chosen = null;
@@ -285,20 +288,38 @@ export const readShift = background(async () => {
     }
 }, complain);
 
+/** Forgets the copies, steps and trails that no region needs any more. */
+async function tidy() {
+    await forgetOld(copies);
+    finished = await finishedTrips(copies);
+    const copied = await copiedTrips(copies);
+    if (shift.dismissed.length && !isNewRegion) {
+        shift.dismissed = shift.dismissed.filter(
+            ({ trip }) => copied.has(trip.trip_id) && !finished.has(trip.trip_id),
+        );
+        await save();
+    }
+    await prune((trip) => !finished.has(trip) && (!!jobOf(trip) || isDismissed(trip)));
+}
+
+/** Stores the copy in the response to a step, and removes it from there. Else an exchange gets it. @param {Trip} trip */
+async function keepCopy(trip) {
+    const orders = trip.backup;
+    delete trip.backup;
+    if (!orders) return backUp();
+    try {
+        await applyOrders(copies, orders);
+        if (isOver(trip)) await tidy();
+    } catch {
+        backUp();
+    }
+}
+
 async function runExchange() {
     const post = (/** @type {unknown} */ body) => call('POST', url`${me.path}/backup`, { body });
     try {
         await exchange(APP, copies, post);
-        await forgetOld(copies);
-        finished = await finishedTrips(copies);
-        const copied = await copiedTrips(copies);
-        if (shift.dismissed.length && !isNewRegion) {
-            shift.dismissed = shift.dismissed.filter(
-                ({ trip }) => copied.has(trip.trip_id) && !finished.has(trip.trip_id),
-            );
-            await save();
-        }
-        await prune((trip) => !finished.has(trip) && (!!jobOf(trip) || isDismissed(trip)));
+        await tidy();
     } catch (error) {
         if (!(error instanceof DOMException)) throw error;
         say(t('The storage of this phone is full, so your ride has no backup.'));

@@ -44,14 +44,18 @@ export const stalledSteps = () =>
         ({ pressed_ms }) => (isStalled || isSilent()) && Math.abs(Date.now() - pressed_ms) > DOUBLE_TAP_MS,
     );
 
-/** Returns the options of a command's next try. A step says how long ago it was pressed. @param {Command} command */
+/**
+ * Returns the options of a command's next try. A step says how long ago it was pressed, and asks for
+ * the sealed copy of its trip.
+ * @param {Command} command
+ */
 export function requestOptions({ name, body, key, pressed_ms }) {
     const age_ms = Date.now() - pressed_ms;
-    return {
-        body,
-        key,
-        ...(name === 'step' && age_ms > 0 ? { headers: { 'X-Step-Age-Ms': String(age_ms) } } : {}),
-    };
+    /** @type {Record<string, string>} */
+    const headers = {};
+    if (name === 'step' || name === 'accept') headers['X-Backup'] = 'true';
+    if (name === 'step' && age_ms > 0) headers['X-Step-Age-Ms'] = String(age_ms);
+    return { body, key, headers };
 }
 
 /** Continues the commands that an earlier page has left. @param {Handlers} given */

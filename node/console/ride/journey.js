@@ -112,13 +112,15 @@ export function take({ booking, trip }) {
 
 /** @param {Journey} own @param {AbortSignal} signal */
 async function listen(own, signal) {
+    /** The region that has the booking, if it has followed its city there. @type {number | undefined} */
+    let region;
     for (let failures = 0; !signal.aborted && mayChange(own);) {
         const path = url`/v1/bookings/${own.booking.booking_id}/stream?state=true&cursor=${own.cursor ?? ''}`;
         downSince ??= Date.now();
         const openedAt = Date.now();
         let failure;
         try {
-            for await (const { event, data, id } of events(path, { origin: origin(), signal })) {
+            for await (const { event, data, id } of events(path, { origin: origin(region), signal })) {
                 if (signal.aborted) return;
                 if (downSince) setSilent(false);
                 [failures, downSince] = [0, null];
@@ -129,6 +131,7 @@ async function listen(own, signal) {
         } catch (error) {
             // A banned rider may not follow a ride that has ended.
             if (signal.aborted || codeOf(error) === 'FORBIDDEN') break;
+            if (error instanceof Refusal && codeOf(error) === 'WRONG_REGION') region = error.problem.region ?? undefined;
             // The next address gets a try. Only if that fails too, a request finds out why.
             if (failures > 0 || error instanceof Refusal) readJourney();
             else setSilent(true);

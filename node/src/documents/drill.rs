@@ -10,6 +10,12 @@ use serde::{Deserialize, Serialize};
 
 /// The name of the document.
 pub(crate) const NAME: &str = "drill";
+/// How long phones wait for a silent region before they leave it, in milliseconds.
+const PHONE_PATIENCE_MS: u32 = 10_000;
+/// How many times as long as in a drill with load the restorations take in a failover. A drill has their log entries.
+/// But in a failover each phone also connects, and sends three requests of its own. Measured with
+/// `hansom demo --regions 2 --under-way N`: see `docs/results/platform.md`.
+const FAILOVER_PER_DRILL: u32 = 8;
 
 /// The document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,8 +45,8 @@ impl LastDrill {
     }
 
     /// Starts a drill. One that is running ends without a result.
-    pub(crate) fn start(&mut self, now: WallMs, phones_ms: u32) {
-        *self = Self { round: Some(DrillRound { began_at: now, phones_ms }), counts: None };
+    pub(crate) fn start(&mut self, now: WallMs, phones_ms: u32, load: bool) {
+        *self = Self { round: Some(DrillRound { began_at: now, phones_ms, load }), counts: None };
     }
 
     /// Stores the result of a drill, unless it has one.
@@ -52,9 +58,12 @@ impl LastDrill {
 
     /// Returns the drill as clients see it. `None` if there was none.
     pub(crate) fn view(&self) -> Option<Drill> {
-        let DrillCounts { trips, stored, restored } = self.counts.unwrap_or_default();
-        let began_at_ms = self.round?.began_at.0;
-        Some(Drill { began_at_ms, done: self.counts.is_some(), trips, stored, restored })
+        let DrillCounts { trips, stored, restored, took_ms } = self.counts.unwrap_or_default();
+        let DrillRound { began_at, load, .. } = self.round?;
+        let failover_ms = (load && restored > 0)
+            .then(|| PHONE_PATIENCE_MS.saturating_add(took_ms.saturating_mul(FAILOVER_PER_DRILL)));
+        let (began_at_ms, done) = (began_at.0, self.counts.is_some());
+        Some(Drill { began_at_ms, done, trips, stored, restored, took_ms, failover_ms })
     }
 }
 
@@ -68,25 +77,26 @@ mod tests {
     fn a_drill_has_one_result_and_no_other_round_disturbs_it() {
         let mut drill = LastDrill::default();
         assert_eq!((drill.view(), drill.current_round(None)), (None, None));
-        drill.start(WallMs(1), 1_000);
-        drill.start(NOW, 60_000);
+        drill.start(WallMs(1), 1_000, true);
+        drill.start(NOW, 60_000, false);
         let round = drill.running().unwrap();
         assert!(
             round.is_collecting_copies(NOW.plus_ms(59_999))
                 && !round.is_collecting_copies(NOW.plus_ms(60_000))
         );
         assert_eq!(round.ends_at(), NOW.plus_ms(62_000));
-        let moved = Some(DrillRound { began_at: NOW.plus_ms(5), phones_ms: 0 });
+        let moved = Some(DrillRound { began_at: NOW.plus_ms(5), phones_ms: 0, load: false });
         assert_eq!(drill.current_round(moved), Some(round));
 
-        let counts = DrillCounts { trips: 9, stored: 8, restored: 7 };
-        drill.finish(DrillRound { began_at: WallMs(1), phones_ms: 1_000 }, counts);
+        let counts = DrillCounts { trips: 9, stored: 8, restored: 7, took_ms: 300 };
+        drill.finish(DrillRound { began_at: WallMs(1), phones_ms: 1_000, load: true }, counts);
         assert_eq!(drill.running(), Some(round));
         assert_eq!(drill.view().map(|view| (view.done, view.trips)), Some((false, 0)));
         drill.finish(round, counts);
         drill.finish(round, DrillCounts::default());
         let done = drill.view().unwrap();
         assert_eq!((done.done, done.trips, done.restored), (true, 9, 7));
+        assert_eq!(done.failover_ms, None, "only a drill with load can tell");
         assert_eq!((drill.running(), drill.round()), (None, Some(round)));
         assert_eq!(drill.current_round(moved), moved, "the move is newer");
         assert_eq!(drill.current_round(None), Some(round));

@@ -6,7 +6,7 @@
 //! region wins. So the last move wins, also if its region was down during the ones before. A new
 //! order in the file moves no city.
 
-use api::{Drill, RegionPlace, Regions, RegionsFile, ServedCity};
+use api::{RegionPlace, Regions, RegionsFile, ServedCity};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::{RegionId, WallMs};
@@ -58,6 +58,9 @@ pub(crate) struct DrillRound {
     pub(crate) began_at: WallMs,
     /// How long copies are requested from phones, in milliseconds. 0 if none are requested.
     pub(crate) phones_ms: u32,
+    /// Whether the other region writes padding to its log for each restoration.
+    #[serde(default)]
+    pub(crate) load: bool,
 }
 
 impl DrillRound {
@@ -85,9 +88,6 @@ pub(crate) struct RegionTable {
     /// The round after the last move of a city.
     #[serde(default)]
     round: Option<DrillRound>,
-    /// Versions before the document `drill` have the last drill here.
-    #[serde(default, rename = "drill", skip_serializing)]
-    _drill: Option<Drill>,
 }
 
 /// Returns the places as anyone may see them: without the nodes of a region whose phones have URLs.
@@ -191,6 +191,14 @@ impl RegionTable {
         let served = RegionId::new(self.served_by(city.0)?.region)?;
         (served != own).then_some(served)
     }
+    /// Returns the epoch of a city's last move, or 0.
+    pub(crate) fn epoch(&self, city: CityId) -> u64 {
+        self.moved.get(&city.0).map_or(0, |served| served.epoch)
+    }
+    /// Returns when an operator last moved any city, or 0.
+    pub(crate) fn last_move(&self) -> WallMs {
+        WallMs(self.moved.values().map(|served| served.epoch).max().unwrap_or(0))
+    }
     /// Returns the cities that an operator has moved within the last two hours. Their rides and
     /// drivers may be in several regions.
     pub(crate) fn recently_moved(&self, now: WallMs) -> BTreeSet<CityId> {
@@ -251,7 +259,7 @@ impl RegionTable {
         let known = self.moved.get(&city).map_or(0, |moved| moved.epoch);
         let epoch = known.saturating_add(1).max(now.0);
         self.moved.insert(city, ServedCity { epoch, region: own.get() });
-        self.round = Some(DrillRound { began_at: now, phones_ms: 0 });
+        self.round = Some(DrillRound { began_at: now, phones_ms: 0, load: false });
         Ok(())
     }
 
@@ -314,6 +322,7 @@ fn is_bare_host_url(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::Drill;
     use serde_json::json;
 
     const ONE: RegionId = RegionId::FIRST;
@@ -406,7 +415,7 @@ mod tests {
             (table.other_serving_region(ONE, city), table.other_serving_region(two(), city)),
             (Some(two()), None)
         );
-        assert_eq!(table.round(), Some(DrillRound { began_at: NOW, phones_ms: 0 }));
+        assert_eq!(table.round(), Some(DrillRound { began_at: NOW, phones_ms: 0, load: false }));
         for unlisted in [5, 1] {
             let three = RegionId::new(3).unwrap();
             let refused = table.take_over_city(three, unlisted, NOW).unwrap_err();
@@ -502,7 +511,14 @@ mod tests {
     #[test]
     fn strangers_see_no_private_address_and_no_number_of_trips() {
         let table = table();
-        let drill = Drill { began_at_ms: NOW.0, done: true, trips: 9, stored: 9, restored: 9 };
+        let drill = Drill {
+            began_at_ms: NOW.0,
+            done: true,
+            trips: 9,
+            stored: 9,
+            restored: 9,
+            ..Drill::default()
+        };
         let all = Regions { drill: Some(drill), ..table.view(ONE) };
         let shown = public(all.clone());
         assert_eq!((shown.drill, &shown.serving), (None, &all.serving));
@@ -510,16 +526,5 @@ mod tests {
         assert!(shown.regions[&1].nodes.is_empty());
         assert_eq!(shown.regions[&3], all.regions[&3], "phones have no other address");
         assert!(table.has_same_file(&shown) && table.has_same_file(&all));
-    }
-
-    #[test]
-    fn a_version_with_a_drill_can_still_be_read() {
-        let mut old = serde_json::to_value(table()).unwrap();
-        old["drill"] =
-            json!({ "began_at_ms": 5, "done": true, "trips": 1, "stored": 1, "restored": 1 });
-        old["round"] = json!({ "began_at": 5, "phones_ms": 60_000 });
-        let read: RegionTable = serde_json::from_value(old).unwrap();
-        assert_eq!(read.view(ONE), table().view(ONE));
-        assert_eq!(serde_json::to_value(read).unwrap().get("drill"), None);
     }
 }

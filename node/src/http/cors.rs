@@ -9,7 +9,7 @@ use tower_http::cors::{AllowOrigin, CorsLayer};
 /// How long browsers remember the response to a preflight request. This is the maximum of Chromium.
 const MAX_AGE: Duration = Duration::from_hours(2);
 /// The request headers that apps may send, besides those that browsers always allow.
-const ALLOWED_HEADERS: [&str; 14] = [
+const ALLOWED_HEADERS: [&str; 15] = [
     "authorization",
     "content-type",
     "idempotency-key",
@@ -19,6 +19,7 @@ const ALLOWED_HEADERS: [&str; 14] = [
     "traceparent",
     "tracestate",
     "x-app-version",
+    "x-backup",
     "x-driver-id",
     "x-idempotency-key",
     "x-step-age-ms",

@@ -48,6 +48,7 @@ pub(crate) struct RequestContext {
     method: Method,
     path: String,
     key: Option<u64>,
+    wants_backup: bool,
     principal: Principal,
     reader: Reader,
 }
@@ -64,7 +65,8 @@ impl RequestContext {
     pub(crate) fn new(app: &App, principal: Principal, Trace(trace): Trace, key: &str) -> Self {
         let key = Some(frozen_hash(key.as_bytes()));
         let reader = Reader::new(principal.identity(), app.clock.wall());
-        Self { trace, method: Method::POST, path: String::new(), key, reader, principal }
+        let (method, path) = (Method::POST, String::new());
+        Self { trace, method, path, key, wants_backup: false, reader, principal }
     }
     /// Returns the context with which this request is sent to owners.
     pub(crate) fn context(&self) -> Context {
@@ -83,6 +85,10 @@ impl RequestContext {
     /// Returns for whom the response is, at the time of the request.
     pub(crate) const fn reader(&self) -> Reader {
         self.reader
+    }
+    /// Returns true if the response to a driver's step is to bring the phone's copy of the trip.
+    pub(crate) const fn wants_backup(&self) -> bool {
+        self.wants_backup
     }
     /// Returns a copy of the principal, for a stream that outlives the request.
     pub(crate) fn principal(&self) -> Principal {
@@ -185,6 +191,7 @@ impl FromRequestParts<App> for RequestContext {
             method: parts.method.clone(),
             path: parts.uri.path().to_owned(),
             key: idempotency_key(&parts.headers)?,
+            wants_backup: parts.headers.get("x-backup").is_some_and(|value| value == "true"),
         })
     }
 }
@@ -400,6 +407,7 @@ mod tests {
                 method: Method::POST,
                 path: path.to_owned(),
                 key: Some(7),
+                wants_backup: false,
                 reader: Reader::new(Identity::Operator, proto::WallMs(0)),
                 principal,
             };

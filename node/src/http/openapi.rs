@@ -25,6 +25,17 @@ pub(crate) struct IdempotencyHeader {
     key: Option<String>,
 }
 
+/// The header with which a driver's phone asks for its copy of the trip.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Header)]
+#[expect(dead_code, reason = "see `IdempotencyHeader`")]
+pub(crate) struct BackupHeader {
+    /// With `true`, the response to a driver has `backup`: the sealed copy with which another region can continue
+    /// the trip. Store it before you show the step as confirmed.
+    #[param(rename = "X-Backup")]
+    backup: Option<bool>,
+}
+
 /// The header that names the rider.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
@@ -126,8 +137,8 @@ endpoints! {
     ChangeRiderContacts: RiderNotFound KeyReused;
     ChangeDriverContacts: DriverNotFound KeyReused;
     Quote: BadCoordinate NotServed CityClosed RideTooLong WrongRegion;
-    Cars: BadCoordinate NotServed;
-    Launch: UpdateRequired BadCoordinate;
+    Cars: BadCoordinate NotServed WrongRegion;
+    Launch: UpdateRequired BadCoordinate WrongRegion;
     Hotspots: BadCoordinate NotServed;
     RiderBookings: RiderNotFound;
     SetUpCard: RiderNotFound CardNotReady ProviderNotFound;

@@ -464,6 +464,8 @@ pub(crate) async fn cars(
     let center = place::point("lat, lng", here.lat, here.lng)?;
     let city = app.documents.current().policy.load().cities().at(call.scope(), center);
     let city = city.ok_or_else(|| Problem::from(Refusal::from(Code::NotServed)))?;
+    // This moves an idle app to the region that has the cars, and its rides for later.
+    app.documents.current().check_serves_city(city)?;
     Ok(Json(Cars { cars: cars_near(&app, city, center).await }).into_response())
 }
 

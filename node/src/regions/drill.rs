@@ -48,6 +48,9 @@ const REQUEST_BYTES_MAX: usize = 128 << 10;
 /// The requests to another region at the same time.
 const CONCURRENT_REQUESTS_MAX: usize = 4;
 
+/// The region that gets trips, and whether their restorations are to load its log.
+type Target = (RegionId, bool);
+
 /// What the leader of group 0 must do.
 #[derive(Debug, PartialEq, Eq)]
 enum DrillAction {
@@ -104,7 +107,7 @@ impl RegionService {
     async fn begin_hourly(&self, now: WallMs) -> Result<(), Refusal> {
         let start = |drill: &mut LastDrill| {
             if next_action(&self.store.table(), drill, self.region, now) == DrillAction::Start {
-                drill.start(now, COPY_COLLECTION_MS);
+                drill.start(now, COPY_COLLECTION_MS, false);
             }
             Ok(())
         };
@@ -136,11 +139,12 @@ impl RegionService {
             Ok(())
         };
         self.store.change(SYSTEM_AUTHOR, "result of the drill", finish).await?;
-        let DrillCounts { trips, stored, restored } = sum;
+        let DrillCounts { trips, stored, restored, took_ms } = sum;
         tracing::info!(
             trips_checked = trips,
             valid_phone_copies = stored,
             restorable = restored,
+            took_ms,
             "failover drill finished"
         );
         Ok(())
@@ -204,8 +208,9 @@ impl RegionService {
                     by_region.entry(region).or_default().push(named);
                 }
             }
-            let told =
-                by_region.into_iter().map(|(region, all)| self.send_trips(&table, region, all));
+            let told = by_region
+                .into_iter()
+                .map(|(region, all)| self.send_trips(&table, (region, false), all));
             join_all(told).await;
         }
     }
@@ -241,10 +246,13 @@ impl RegionService {
                 by_region.entry(region).or_default().push(named);
             }
         }
-        let told = by_region.into_iter().map(|(region, all)| self.send_trips(&table, region, all));
+        let told = by_region
+            .into_iter()
+            .map(|(region, all)| self.send_trips(&table, (region, round.load), all));
         counts.restored = join_all(told).await.into_iter().sum();
+        let took_ms = self.clock.mono().since(began);
+        counts.took_ms = u32::try_from(took_ms).unwrap_or(u32::MAX);
         if round.phones_ms > 0 {
-            let took_ms = self.clock.mono().since(began);
             self.metrics.regions.seconds.set(Duration::from_millis(took_ms).as_secs_f64());
         }
         counts
@@ -281,14 +289,12 @@ impl RegionService {
     /// Sends trips to another region, in several requests. Gives up once all requests at a time
     /// fail, because each may wait for half a minute. Returns the number of copies from which the
     /// region could restore a trip.
-    async fn send_trips(&self, table: &RegionTable, region: RegionId, all: Vec<TripQuery>) -> u32 {
+    async fn send_trips(&self, table: &RegionTable, to: Target, all: Vec<TripQuery>) -> u32 {
         let mut restored = 0;
         let mut failed = None;
         for some in batches(all).chunks(CONCURRENT_REQUESTS_MAX) {
             let told = match failed {
-                None => {
-                    join_all(some.iter().map(|batch| self.send_batch(table, region, batch))).await
-                }
+                None => join_all(some.iter().map(|batch| self.send_batch(table, to, batch))).await,
                 Some(result) => vec![Err(result); some.len()],
             };
             failed = told.iter().copied().reduce(Result::or).and_then(Result::err);
@@ -310,10 +316,10 @@ impl RegionService {
     async fn send_batch(
         &self,
         table: &RegionTable,
-        region: RegionId,
+        to @ (region, _): Target,
         trips: &[TripQuery],
     ) -> Result<u32, &'static str> {
-        let fates = match self.request(table, region, trips).await {
+        let fates = match self.request(table, to, trips).await {
             Ok(fates) => fates,
             Err(error) => {
                 tracing::warn!(%region, %error, "failover drill request to remote region failed");
@@ -369,7 +375,7 @@ impl RegionService {
         let named = [TripQuery { driver, trip, copy: None }];
         let others = table.others(self.region).map(|(region, _)| region);
         let requests = others.map(|region| {
-            tokio::time::timeout(TRIP_STATUS_TIMEOUT, self.request(&table, region, &named))
+            tokio::time::timeout(TRIP_STATUS_TIMEOUT, self.request(&table, (region, false), &named))
         });
         let responses = futures_util::future::join_all(requests).await;
         responses
@@ -384,7 +390,7 @@ impl RegionService {
     async fn request(
         &self,
         table: &RegionTable,
-        region: RegionId,
+        (region, load): Target,
         trips: &[TripQuery],
     ) -> Result<Vec<TripResult>, RegionCallError> {
         let place = table.others(self.region).find(|(known, _)| *known == region);
@@ -392,7 +398,7 @@ impl RegionService {
         let (_, place) = place.ok_or_else(unlisted)?;
         let number = self.rng.random();
         let at = self.clock.wall();
-        let request = TripsRequest { number, at, to: region, trips: trips.to_vec() };
+        let request = TripsRequest { number, at, to: region, trips: trips.to_vec(), load };
         let sealed = request.seal(&self.seal_keys).ok_or(RegionCallError::KeyMismatch)?;
         let response = self.neighbours.send(place, &sealed).await?;
         let response =
@@ -455,7 +461,7 @@ mod tests {
         let after = |drill: &LastDrill, ms: u64| next_action(&two, drill, own, hour.plus_ms(ms));
         assert_eq!(after(&drill, START_WINDOW_MS), DrillAction::Nothing);
         assert_eq!(after(&drill, START_WINDOW_MS - 1), DrillAction::Start);
-        drill.start(hour, COPY_COLLECTION_MS);
+        drill.start(hour, COPY_COLLECTION_MS, false);
         let round = drill.running().unwrap();
         assert_eq!(after(&drill, 60_000), DrillAction::Nothing);
         assert_eq!(after(&drill, 62_000), DrillAction::Count(round));

@@ -68,7 +68,8 @@ access!(take_city: OPERATOR, Platform, before_ready);
 /// Lets this region serve a city from now on.
 ///
 /// For operators. Other regions learn it within seconds, and then refuse new bookings there with
-/// `WRONG_REGION`. Their trips under way go on.
+/// `WRONG_REGION`. Their trips under way go on. Their bookings for later move to this region, and keep their ids.
+/// Riders' wallets stay: see `wallets`.
 #[utoipa::path(
     post,
     path = "/v1/regions/cities/{city_id}/take",
@@ -91,6 +92,9 @@ pub(crate) struct DrillQuery {
     /// are in contact at least every minute.
     #[param(minimum = 1, maximum = 600)]
     within_s: Option<u16>,
+    /// With `true`, each restoration passes through the other region's log as padding of the same size, without
+    /// personal data. Its own rides go first. The result then has `failover_ms`.
+    load: Option<bool>,
 }
 
 access!(start_drill: OPERATOR, Platform, before_ready);
@@ -108,7 +112,7 @@ access!(start_drill: OPERATOR, Platform, before_ready);
 pub(crate) async fn start_drill(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(DrillQuery { within_s }): QueryParams<DrillQuery>,
+    QueryParams(DrillQuery { within_s, load }): QueryParams<DrillQuery>,
 ) -> Reply {
     if within_s.is_some_and(|within_s| !COLLECTION_RANGE_S.contains(&within_s)) {
         let range =
@@ -116,7 +120,7 @@ pub(crate) async fn start_drill(
         return Err(Problem::bad_request("within_s", range));
     }
     let phones_ms = within_s.map(|within_s| u32::from(within_s) * 1_000);
-    let begun = app.regions.start_drill(phones_ms, call.author()).await?;
+    let begun = app.regions.start_drill(phones_ms, load == Some(true), call.author()).await?;
     Ok((StatusCode::ACCEPTED, Json(begun)).into_response())
 }
 
@@ -156,7 +160,7 @@ pub(crate) async fn trips(State(app): State<App>, request: Request) -> Reply {
 }
 
 access!(copies: signed);
-/// Takes the people of another region, or gives it the newer documents.
+/// Takes the people or the bookings for later of another region, or gives it the newer documents.
 ///
 /// For other regions. Request and response are sealed with the keys of `--seal-keys`, so no token
 /// is needed.

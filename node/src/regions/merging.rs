@@ -1,16 +1,22 @@
-//! Responds to the copying of another region: merges its people, and gives it documents.
+//! Responds to the copying of another region: merges its people, adopts its bookings, and gives it documents.
 
 use super::RegionService;
 use super::sealed::{
-    Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _, PEOPLE_PER_REQUEST_MAX,
+    BOOKINGS_PER_REQUEST_MAX, Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _,
+    PEOPLE_PER_REQUEST_MAX,
 };
 use crate::telemetry::metrics::regions::COPIES_PATH;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
+use proto::record::Booking;
 use proto::record::command::Command;
 use proto::record::logins::Person;
+use proto::record::payments::Account;
+use proto::record::pricing::fare::Currency;
 use proto::record::regions::PersonCopy;
-use proto::rpc::Submit;
+use proto::rpc::GetAccounts;
+use proto::{BookingId, Scope};
+use std::collections::BTreeMap;
 
 fn bad_request(what: &str) -> Refusal {
     Refusal::new(Code::BadRequest, format!("body: {what}"))
@@ -36,17 +42,20 @@ impl RegionService {
             return Err(bad_request("is from a region that is not in this region's file"));
         }
         self.metrics.regions.count_received(COPIES_PATH, sealed.len());
-        let documents = match copies {
-            Copies::People(people) => self.merge_all(people).await.map(|()| Vec::new())?,
+        let cluster = self.ledger.member().cluster_id.0;
+        let mut response = CopiesResponse { number, cluster, ..CopiesResponse::default() };
+        match copies {
+            Copies::People(people) => self.merge_all(people).await?,
+            Copies::Bookings(bookings) => response.adopted = self.adopt_all(bookings).await?,
+            Copies::Wallets => response.wallets = self.wallets().await?,
             Copies::Documents(known) => {
                 // One list replaces the other, so it goes in both directions or in none.
                 let with_staff =
                     table.may_copy(self.region, from) && table.may_copy(from, self.region);
-                self.store.documents().newer_than(&known, with_staff)?
+                response.documents = self.store.documents().newer_than(&known, with_staff)?;
             }
-        };
-        let cluster = self.ledger.member().cluster_id.0;
-        let response = CopiesResponse { number, cluster, documents }.seal(&self.seal_keys);
+        }
+        let response = response.seal(&self.seal_keys);
         let response =
             response.ok_or_else(|| bad_request("this region has no seal keys any more"))?;
         self.metrics.regions.count_sent(COPIES_PATH, response.len());
@@ -67,11 +76,42 @@ impl RegionService {
         join_all(people.into_iter().map(|sent| self.merge(sent.copy))).await.into_iter().collect()
     }
 
+    /// Returns the bookings that are stored here now. One that is refused does not hold up the others.
+    async fn adopt_all(&self, bookings: Vec<Booking>) -> Result<Vec<BookingId>, Refusal> {
+        if bookings.len() > BOOKINGS_PER_REQUEST_MAX {
+            return Err(bad_request("has too many bookings"));
+        }
+        let count = u32::try_from(bookings.len()).unwrap_or(u32::MAX);
+        let _places = self.merge_permits.try_acquire_many(count).map_err(|_| Code::Overloaded)?;
+        Ok(join_all(bookings.into_iter().map(|it| self.adopt(it)))
+            .await
+            .into_iter()
+            .flatten()
+            .collect())
+    }
+
+    /// Returns the sums of all wallets, by currency.
+    async fn wallets(&self) -> Result<BTreeMap<Currency, i64>, Refusal> {
+        let partitions = self.ledger.partitions();
+        let read = |group| {
+            let request = GetAccounts { slot: partitions.first_slot(group), scope: Scope::All };
+            self.router.send(request, self.context())
+        };
+        let mut wallets = BTreeMap::new();
+        for accounts in join_all(partitions.groups().map(read)).await {
+            for ((account, currency), sum) in accounts.result?.sums {
+                if account == Account::Wallets {
+                    // The account has debits less credits.
+                    *wallets.entry(currency).or_default() -= sum;
+                }
+            }
+        }
+        Ok(wallets)
+    }
+
     /// Merges a copy in the partition of its person.
     pub(super) async fn merge(&self, copy: PersonCopy) -> Result<(), Refusal> {
-        let command = Box::new(Command::MergePerson { copy: Box::new(copy) });
-        let request = Submit { command, idempotency: None };
-        self.router.send(request, self.context()).await.result.map(drop)
+        self.submit(Command::MergePerson { copy: Box::new(copy) }).await
     }
 
     /// Returns the name of the tenant whose number is in the id of a rider or driver.

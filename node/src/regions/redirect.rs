@@ -2,22 +2,26 @@
 
 use crate::App;
 use crate::documents::regions::wrong_region;
+use crate::http::extractors::REQUEST_TIMEOUT_MS;
 use crate::http::problem::Problem;
 use actors::deps::Context;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+use domain::rides::booking::transfer;
 use domain::rides::trip::SETTLED;
 use proto::code::{Code, Refusal};
-use proto::record::{CityId, Trip};
-use proto::rpc::GetDriver;
+use proto::record::{Booking, CityId, Trip};
+use proto::rpc::{GetBooking, GetDriver};
 use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
 
 /// Serves a request. If its booking, trip or payment is unknown here and another region made it, names
-/// that region.
+/// that region. It does the same for a change of a booking that has moved.
 pub(crate) async fn serve(State(app): State<App>, request: Request, next: Next) -> Response {
     let table = app.documents.current().regions();
     let made_in = if table.is_set() { origin_region(request.uri().path()) } else { None };
+    let booking =
+        made_in.and_then(|_| request.uri().path().split('/').find_map(|it| it.parse().ok()));
     let mut response = next.run(request).await;
     let own = app.documents.current().region();
     let maker = made_in.filter(|region| table.others(own).any(|(other, _)| other == *region));
@@ -31,7 +35,26 @@ pub(crate) async fn serve(State(app): State<App>, request: Request, next: Next) 
         let detail = format!("region {region} made this id, and this region does not know it");
         problem.refusal = wrong_region(region, detail);
     }
+    if let Some(booking) = booking
+        && let Some(problem) = response.extensions_mut().get_mut::<Problem>()
+        && problem.refusal.code == Code::BookingEnded
+        && let context = app.router.internal_context(REQUEST_TIMEOUT_MS)
+        && let Ok(booking) = Box::pin(app.router.send(GetBooking { booking }, context)).await.result
+        && let Err(moved) = check_booking_region(&booking)
+    {
+        problem.refusal = moved;
+    }
     response
+}
+
+/// Refuses a booking that has followed its city to another region.
+pub(crate) fn check_booking_region(booking: &Booking) -> Result<(), Refusal> {
+    transfer::left_to(booking).map_or(Ok(()), |region| {
+        Err(wrong_region(
+            region,
+            format!("this booking has moved to region {region}; nothing was changed here"),
+        ))
+    })
 }
 
 /// Returns the region that made the booking, trip or payment in a path.

@@ -48,7 +48,7 @@ const RESEND_INTERVAL_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Why another region is not up to date.
 #[derive(Debug, thiserror::Error)]
-enum ReplicationError {
+pub(super) enum ReplicationError {
     #[error(transparent)]
     NoResponse(#[from] RegionCallError),
     #[error("this node has no --seal-keys")]
@@ -62,6 +62,12 @@ enum ReplicationError {
     DisconnectedTooLong,
     #[error("its document {0} is refused here: {1}")]
     Document(String, Refusal),
+    #[error("it has not stored some bookings for later; it may lack their riders")]
+    BookingsRefused,
+    #[error(
+        "`copies_to` keeps the riders of some bookings for later from it, so these will expire"
+    )]
+    BookingsWithheld,
     #[error("{0}")]
     Local(Refusal),
     #[error(transparent)]
@@ -107,7 +113,7 @@ fn cursor_for(
 }
 
 /// Logs a fault when it begins, changes or ends.
-fn log_transition(
+pub(super) fn log_transition(
     last: &mut Option<String>,
     region: RegionId,
     dataset: &str,
@@ -155,13 +161,13 @@ impl RegionService {
     }
 
     /// Returns the partitions that this node leads.
-    fn led_partitions(&self) -> Vec<GroupId> {
+    pub(super) fn led_partitions(&self) -> Vec<GroupId> {
         let led = self.ledger.leadership().borrow().clone();
         self.ledger.partitions().groups().filter(|group| led.contains_key(group)).collect()
     }
 
     /// Sends a sealed request to a region, and opens the response.
-    async fn exchange(
+    pub(super) async fn exchange(
         &self,
         to: RegionId,
         copies: Copies,
@@ -322,16 +328,19 @@ impl RegionService {
     /// Returns what a region may get of a person. Each one gets erasures, because it may have the person
     /// from a driver's phone, or from a time before `copies_to` excluded it.
     fn export_person(&self, mut copy: PersonCopy, to: RegionId) -> Option<ExportedPerson> {
-        let home = *copy.home.get_or_insert(self.region);
-        let table = self.store.table();
-        // The people of a region that has left the file count as those of this one.
-        let owner = if table.place(home).is_some() { home } else { self.region };
-        if !table.may_copy(owner, to) {
+        if !self.may_store(to, *copy.home.get_or_insert(self.region)) {
             copy.parts.clear();
         }
         let tenant = self.tenant_of(copy.person);
         (copy.erasure.is_some() || !copy.parts.is_empty())
             .then_some(ExportedPerson { tenant, copy })
+    }
+
+    /// Returns true if a region may store the people who were registered in `home`.
+    pub(super) fn may_store(&self, region: RegionId, home: RegionId) -> bool {
+        let table = self.store.table();
+        // The people of a region that has left the file count as those of this one.
+        table.may_copy(if table.place(home).is_some() { home } else { self.region }, region)
     }
 
     /// Proposes the copies again that wait for the end of a ride.

@@ -4,17 +4,22 @@
 use crate::backup::SealKeys;
 use crate::documents::replication::VersionStamps;
 use ledger::replicated::Document;
+use proto::record::Booking;
 use proto::record::backup::BackupKey;
+use proto::record::pricing::fare::Currency;
 use proto::record::regions::PersonCopy;
 use proto::record::rides::trip::Ended;
-use proto::{Code, DriverId, RegionId, TripId, WallMs, codec};
+use proto::{BookingId, Code, DriverId, RegionId, TripId, WallMs, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// How old a request may be, in milliseconds. The clocks of two regions can differ.
 const REQUEST_AGE_MAX_MS: u64 = 10 * 60 * 1_000;
 /// Maximum number of people in a request.
 pub(super) const PEOPLE_PER_REQUEST_MAX: usize = 128;
+/// Maximum number of bookings in a request. With its stops and notes, one has a few kilobytes at most.
+pub(super) const BOOKINGS_PER_REQUEST_MAX: usize = 32;
 
 fn is_recent(at: WallMs, now: WallMs) -> bool {
     now.since(at).max(at.since(now)) <= REQUEST_AGE_MAX_MS
@@ -74,6 +79,8 @@ pub(super) struct TripsRequest {
     pub(super) at: WallMs,
     pub(super) to: RegionId,
     pub(super) trips: Vec<TripQuery>,
+    /// Whether each restoration is to pass through the log, as padding.
+    pub(super) load: bool,
 }
 
 impl TripsRequest {
@@ -113,6 +120,10 @@ pub(super) enum Copies {
     People(Vec<ExportedPerson>),
     /// The documents that the sender has. It wants the newer ones.
     Documents(VersionStamps),
+    /// Bookings for later that are leaving the sender, at most [`BOOKINGS_PER_REQUEST_MAX`].
+    Bookings(Vec<Booking>),
+    /// The sender wants the sums of the wallets.
+    Wallets,
 }
 
 /// A request that keeps two regions equal. If it is replayed, it changes nothing.
@@ -134,12 +145,16 @@ impl CopiesRequest {
 }
 
 /// The response. All people of the request are stored by then.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CopiesResponse {
     pub(super) number: u64,
     /// The id of the cluster that responds.
     pub(super) cluster: u64,
     pub(super) documents: Vec<(String, Document)>,
+    /// The bookings of the request that the region has now, or had before.
+    pub(super) adopted: Vec<BookingId>,
+    /// What riders have in their wallets, in minor units.
+    pub(super) wallets: BTreeMap<Currency, i64>,
 }
 
 impl Message for CopiesRequest {
@@ -160,7 +175,13 @@ mod tests {
     use std::sync::Arc;
 
     fn request() -> TripsRequest {
-        TripsRequest { number: 7, at: WallMs(1), to: RegionId::FIRST, trips: Vec::new() }
+        TripsRequest {
+            number: 7,
+            at: WallMs(1),
+            to: RegionId::FIRST,
+            trips: Vec::new(),
+            load: false,
+        }
     }
 
     fn keys() -> SealKeys {
@@ -212,7 +233,7 @@ mod tests {
         let key = BackupKey::of(&samples::trip(&samples::nth_offer(1)));
         let copy = Some((key, b"sealed".into()));
         let trips = vec![TripQuery { driver: DriverId::from_raw(4), trip, copy }];
-        check_one("node/trips_request.hex", TripsRequest { number, at, to, trips });
+        check_one("node/trips_request.hex", TripsRequest { number, at, to, trips, load: true });
         let ended = Ended::without_bill(trip, TripState::Completed);
         let fates = vec![
             TripResult::Over { ended, region: to },
@@ -230,12 +251,17 @@ mod tests {
         let copies = vec![
             Copies::People(vec![ExportedPerson { tenant: Some("blue".into()), copy }]),
             Copies::Documents([("policy".into(), VersionStamp { at, body: 8 })].into()),
+            Copies::Bookings(vec![samples::booking(proto::record::BookingState::Scheduled)]),
+            Copies::Wallets,
         ];
         let request = |(name, copies)| (name, CopiesRequest { number, at, from, to, copies });
         check("node/copies_request.hex", each_variant(copies).into_iter().map(request).collect());
         let (by, why, body) = ("ann".into(), "rain".into(), b"{}".into());
         let documents =
             vec![("policy".into(), Document { version: 4, at, stamp: at, by, why, body })];
-        check_one("node/copies_response.hex", CopiesResponse { number, cluster: 77, documents });
+        let (adopted, wallets) =
+            (vec![BookingId::from_raw(6)], [("EUR".parse().unwrap(), 5_000)].into());
+        let response = CopiesResponse { number, cluster: 77, documents, adopted, wallets };
+        check_one("node/copies_response.hex", response);
     }
 }

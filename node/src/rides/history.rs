@@ -16,6 +16,7 @@ use crate::rides::views::{self, are_places_hidden, with_time_zone};
 use api::{BookingsPage, TripsPage};
 use axum::extract::State;
 use axum::http::StatusCode;
+use domain::rides::booking::transfer;
 use futures_util::future::join_all;
 use proto::record::rides::trip::PastTrip;
 use proto::record::{Booking, Trip};
@@ -59,10 +60,9 @@ pub(crate) async fn bookings(
     call.respond(StatusCode::OK, served, |_, found: Vec<Booking>| {
         // A page that is not full is the last one.
         let last = found.last().filter(|_| found.len() == usize::from(max));
-        Ok(BookingsPage {
-            next_cursor: last.map(|booking| booking.id.to_string()),
-            bookings: found.into_iter().map(view).collect::<Result<_, _>>()?,
-        })
+        let next_cursor = last.map(|booking| booking.id.to_string());
+        let own = found.into_iter().filter(|booking| transfer::left_to(booking).is_none());
+        Ok(BookingsPage { next_cursor, bookings: own.map(view).collect::<Result<_, _>>()? })
     })
 }
 

@@ -99,6 +99,7 @@ pub(crate) async fn launch(
     // An app that restarts during a ride finds it here.
     if rider.as_ref().is_ok_and(|rider| rider.active.is_none()) {
         version.check(&app, city)?;
+        city.map_or(Ok(()), |city| app.documents.current().check_serves_city(city))?;
     }
     let languages = headers.get(header::ACCEPT_LANGUAGE);
     let error_view = |refusal: Refusal| {

@@ -8,7 +8,7 @@ use crate::http::response::Reply;
 use crate::input::place;
 use crate::pricing::quotes;
 use crate::pricing::seal::RidePlan;
-use crate::rides::trips::respond;
+use crate::rides::trips::{ForDriver, respond};
 use axum::extract::State;
 use domain::pricing::fare::{self, repricing};
 use proto::code::Refusal;
@@ -73,7 +73,7 @@ pub(crate) async fn reroute(
                 .await
         }
     };
-    respond(&app, &call, trip, served, None).await
+    respond(&app, &call, trip, served, ForDriver::default()).await
 }
 
 /// Returns the quote of a whole trip whose way goes on as `ahead` does. The bill has bounds that follow from the quote,

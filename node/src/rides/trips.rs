@@ -1,9 +1,11 @@
 //! Replies of drivers to offers, and the steps of a trip.
 
+use crate::backup::step::orders_after_step;
 use crate::http::access::{STAFF, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::Reader;
 use crate::http::response::Reply;
 use crate::rides::step_age::StepAge;
 use crate::rides::{desk, fares, itinerary, validate, views};
@@ -17,6 +19,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use domain::pricing::fare;
 use domain::rides::trip::waiting;
+use proto::code::Refusal;
 use proto::record::command::{Idempotency, StepReport, TripStep};
 use proto::record::rides::trip::CODE_ATTEMPTS_MAX;
 use proto::record::{self, Initiator};
@@ -39,7 +42,7 @@ access!(accept: DRIVER | GATEWAY, Filtered);
     post,
     path = "/v1/trips/accept",
     tag = "offers",
-    params(openapi::DriverHeader, openapi::IdempotencyHeader),
+    params(openapi::DriverHeader, openapi::IdempotencyHeader, openapi::BackupHeader),
     request_body = Acceptance,
     responses((status = 201, description = "The trip", body = Trip), openapi::Accept),
 )]
@@ -54,11 +57,31 @@ pub(crate) async fn accept(
     let context = call.context().within_ms(ACCEPT_TIMEOUT_MS);
     let request = Accept { driver, offer, idempotency };
     let served = app.router.send(request, context).await;
-    let itinerary =
-        itinerary::after_step(&app, call.reader(), context, served.result.as_ref().ok()).await;
-    call.respond(StatusCode::CREATED, served, |reader, trip| {
-        Ok(Trip { itinerary, ..views::trip(reader, trip)? })
-    })
+    let for_driver = ForDriver::after_step(&app, &call, &served).await;
+    call.respond(StatusCode::CREATED, served, |reader, trip| for_driver.view(reader, trip))
+}
+
+/// What only the response to a driver's own step has.
+#[derive(Default)]
+pub(super) struct ForDriver {
+    itinerary: Option<api::Itinerary>,
+    backup: Option<Box<api::BackupOrders>>,
+}
+
+impl ForDriver {
+    async fn after_step(app: &App, call: &RequestContext, served: &Served<record::Trip>) -> Self {
+        let trip = served.result.as_ref().ok();
+        let (itinerary, backup) = tokio::join!(
+            itinerary::after_step(app, call.reader(), call.context(), trip),
+            orders_after_step(app, call, trip),
+        );
+        Self { itinerary, backup }
+    }
+
+    fn view(self, reader: Reader, trip: record::Trip) -> Result<Trip, Refusal> {
+        let Self { itinerary, backup } = self;
+        Ok(Trip { itinerary, backup, ..views::trip(reader, trip)? })
+    }
 }
 
 access!(decline: DRIVER | GATEWAY, Offer);
@@ -94,7 +117,7 @@ macro_rules! driver_steps {
             post,
             path = $path,
             tag = "trips",
-            params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, StepAge),
+            params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, openapi::BackupHeader, StepAge),
             request_body = Empty,
             responses((status = 200, description = "The trip", body = Trip), openapi::$codes),
         )]
@@ -146,7 +169,7 @@ access!(pause: DRIVER | GATEWAY, Trip);
     post,
     path = "/v1/trips/{id}/pause",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, StepAge),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, openapi::BackupHeader, StepAge),
     request_body = TripPause,
     responses((status = 200, description = "The trip", body = Trip), openapi::Pause),
 )]
@@ -171,7 +194,7 @@ access!(start: DRIVER | GATEWAY | DISPATCHER, Trip);
     post,
     path = "/v1/trips/{id}/start",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, StepAge),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, openapi::BackupHeader, StepAge),
     request_body = TripStart,
     responses((status = 200, description = "The trip", body = Trip), openapi::Start),
 )]
@@ -200,7 +223,7 @@ access!(end: DRIVER | GATEWAY | DISPATCHER, Trip);
     post,
     path = "/v1/trips/{id}/end",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, StepAge),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, openapi::BackupHeader, StepAge),
     request_body = TripEnd,
     responses((status = 200, description = "The trip", body = Trip), openapi::End),
 )]
@@ -264,7 +287,7 @@ access!(cancel: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Trip);
     path = "/v1/trips/{id}/cancel",
     operation_id = "cancel_trip",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::PartyHeaders, openapi::IdempotencyHeader),
+    params(("id" = TripId, Path), openapi::PartyHeaders, openapi::IdempotencyHeader, openapi::BackupHeader),
     request_body = TripCancellation,
     responses((status = 200, description = "The trip", body = Trip), openapi::CancelTrip),
 )]
@@ -321,7 +344,8 @@ async fn operator_step(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     let request = OperatorStep { trip, step, staff: call.staff(), idempotency };
-    respond(app, call, trip, app.router.send(request, call.context()).await, None).await
+    respond(app, call, trip, app.router.send(request, call.context()).await, ForDriver::default())
+        .await
 }
 
 async fn driver_step(
@@ -337,10 +361,8 @@ async fn driver_step(
     let request =
         DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency, report };
     let served = app.router.send(request, call.context()).await;
-    let itinerary =
-        itinerary::after_step(app, call.reader(), call.context(), served.result.as_ref().ok())
-            .await;
-    respond(app, call, trip, served, itinerary).await
+    let for_driver = ForDriver::after_step(app, call, &served).await;
+    respond(app, call, trip, served, for_driver).await
 }
 
 /// Returns the response to a step.
@@ -349,11 +371,9 @@ pub(super) async fn respond(
     call: &RequestContext,
     trip: TripId,
     served: Served<record::Trip>,
-    itinerary: Option<api::Itinerary>,
+    for_driver: ForDriver,
 ) -> Reply {
-    match call.respond(StatusCode::OK, served, |reader, trip| {
-        Ok(Trip { itinerary, ..views::trip(reader, trip)? })
-    }) {
+    match call.respond(StatusCode::OK, served, |reader, trip| for_driver.view(reader, trip)) {
         Err(problem) => Err(Box::pin(add_refusal_details(app, call, trip, problem)).await),
         shown => shown,
     }

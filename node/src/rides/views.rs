@@ -18,6 +18,7 @@ pub(crate) use trip::{
 
 use crate::App;
 use crate::pricing::quotes;
+use crate::regions::redirect::check_booking_region;
 use proto::record::admin::list::BookingPhase;
 use proto::record::pricing::fare::{ONE_BP, Quote};
 use proto::record::rides::booking::Passenger;
@@ -120,6 +121,7 @@ pub(crate) fn open_offer(reader: Reader, booking: &Booking) -> Option<Offer> {
 pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, Refusal> {
     let driver_id = driver_of(&booking);
     let relation = reader.relation(DataKind::Dispatch, booking.rider, driver_id)?;
+    check_booking_region(&booking)?;
     let booking = privacy::redact_booking(relation, booking, reader.now());
     let status = booking_status(BookingPhase::from(&booking.state));
     let mut cancelled_by = None;

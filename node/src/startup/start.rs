@@ -378,6 +378,7 @@ impl NodeParts {
         spawn_restarting(tasks, "documents", &self.documents, Documents::follow);
         spawn_restarting(tasks, "other regions", regions, RegionService::poll_regions);
         spawn_restarting(tasks, "copies for other regions", regions, RegionService::replicate);
+        spawn_restarting(tasks, "transfers of bookings", regions, RegionService::transfer_bookings);
         spawn_restarting(tasks, "drills", regions, RegionService::conduct_drills);
         spawn_restarting(
             tasks,
@@ -471,6 +472,7 @@ impl NodeParts {
             metrics: Arc::clone(&self.metrics),
             emergencies: self.emergencies.clone(),
             regions: Arc::clone(&self.regions),
+            seal_keys: Arc::clone(&self.seal_keys),
             channels: Arc::clone(&self.channels),
             providers: Arc::clone(&self.providers),
             provider: Arc::clone(&self.provider),

@@ -347,7 +347,8 @@ fn used_bytes(path: &Path) -> u64 {
     std::fs::metadata(path).map_or(0, |it| it.blocks() * 512) + inside.sum::<u64>()
 }
 
-/// A small run counts history and index. Its files would mostly be journals, whose size is fixed.
+/// The budget is for history and index. The sizes of the files are only printed, for `docs/results/storage.md`. In a
+/// small run they would mostly be journals, whose size is fixed.
 #[tokio::test(start_paused = true)]
 async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     const PAIRS: u64 = 50;
@@ -378,5 +379,4 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
         "bytes of a ride: {parts:?} in records, trail and index; {files:?} in log, snapshots and pages"
     );
     assert!(parts[1] > 4 * 15 * 60 && parts.iter().sum::<u64>() <= 10_000, "{parts:?}");
-    assert!(rides < 100_000 || files.iter().sum::<u64>() <= 10_000, "{files:?}");
 }

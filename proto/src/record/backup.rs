@@ -2,7 +2,7 @@
 //! back from there. Design: `docs/guides/apps/phone-backup.md`.
 
 use super::rides::driver::Driver;
-use super::rides::trip::{Ended, Trip};
+use super::rides::trip::{Ended, Transition, Trip};
 use super::{Booking, Rider};
 use crate::ids::{IdError, RegionId, TripId};
 use crate::units::WallMs;
@@ -28,7 +28,10 @@ pub struct Version(BTreeMap<RegionId, u32>);
 impl Version {
     /// Returns the version of a trip, from its steps.
     pub fn of(trip: &Trip) -> Self {
-        Self(trip.transitions.iter().map(|step| (step.region, step.sequence)).collect())
+        Self::after(&trip.transitions)
+    }
+    fn after(steps: &[Transition]) -> Self {
+        Self(steps.iter().map(|step| (step.region, step.sequence)).collect())
     }
     /// Returns the number of the last step, and the region that made it.
     pub fn last(&self) -> Option<(u32, RegionId)> {
@@ -67,6 +70,17 @@ impl BackupKey {
     /// Returns the key of a trip.
     pub fn of(trip: &Trip) -> Self {
         Self { trip: trip.id, version: Version::of(trip), over: trip.state.is_over() }
+    }
+
+    /// Returns the key of a trip, followed by those that it had before each of its last steps: at most `max` in all.
+    pub fn latest_of(trip: &Trip, max: usize) -> Vec<Self> {
+        let before = |steps: usize| Self {
+            trip: trip.id,
+            version: Version::after(&trip.transitions[..steps]),
+            over: false,
+        };
+        let earlier = (1..trip.transitions.len()).rev().map(before);
+        std::iter::once(Self::of(trip)).chain(earlier).take(max).collect()
     }
 }
 

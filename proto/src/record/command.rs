@@ -23,7 +23,7 @@ use super::people::party::{Party, Tombstone};
 use super::pricing::fare::Currency;
 use super::pricing::surge::SurgeTable;
 use super::regions::{CopyCursor, PersonCopy};
-use super::rides::booking::{BookingDetails, Offer, Terms};
+use super::rides::booking::{Booking, BookingDetails, Offer, Terms};
 use super::rides::driver::Kyc;
 use super::rides::rider::OwedRating;
 use super::rides::trail::{TrailPiece, TrailPoint};
@@ -35,6 +35,7 @@ use crate::code::Code;
 use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId};
 use crate::record::people::vehicle::Vehicle;
 use crate::slot::Slot;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// A command and the client's idempotency key, as proposed to the ledger.
@@ -283,7 +284,7 @@ commands! {
     /// Before that time, it changes nothing.
     OpenBooking {
         booking: BookingId,
-        /// Whether this region still serves the booking's city.
+        /// Whether this region still serves the booking's city. If not, the booking waits for its transfer.
         is_served: bool,
     } => Key::Booking(*booking);
     /// Adds live positions of drivers to the measured distances of their trips.
@@ -455,11 +456,12 @@ commands! {
         /// The region that ended it.
         region: RegionId,
     } => Key::Trip(ended.trip);
-    /// Applies a `Readmit` or `Restore` to an empty partition and forgets the result. So a drill
-    /// has the work of a real restoration. The outcome is that of the command.
-    Rehearse {
-        command: Box<Command>,
-    } => command.subject();
+    /// Changes nothing. A drill sends it in place of a `Readmit` or `Restore`, to load the log as those would.
+    Padding {
+        slot: Slot,
+        /// As many as the real command has.
+        bytes: Bytes,
+    } => Key::Accounts(*slot);
     /// Lets the app ask the rider of a trip whether they are safe. The trip stays as it is.
     AskRider {
         trip: TripId,
@@ -588,6 +590,25 @@ commands! {
         /// As in `CreateBooking`.
         terms: Result<Terms, Code>,
     } => Key::Booking(*booking);
+    /// Marks a booking for later as leaving for the region that serves its city. The outcome is the booking, which
+    /// is unchanged if it cannot leave.
+    BeginTransfer {
+        booking: BookingId,
+        to: RegionId,
+        /// The epoch of the city's move.
+        epoch: u64,
+    } => Key::Booking(*booking);
+    /// Stores a booking that is leaving another region. Repeating it changes nothing.
+    AdoptBooking {
+        booking: Box<Booking>,
+    } => Key::Rider(booking.rider);
+    /// Ends the transfer of a booking.
+    EndTransfer {
+        booking: BookingId,
+        version: u64,
+        /// False if the other region is lost. The booking then stays here.
+        is_delivered: bool,
+    } => Key::Booking(*booking);
 }
 
 impl Command {
@@ -601,5 +622,6 @@ impl Command {
                 | Self::Restore { .. }
                 | Self::MergePerson { .. }
         ) || matches!(self, Self::CreateBooking { rider, .. } if rider.is_street())
+            || matches!(self, Self::AdoptBooking { booking } if booking.rider.is_street())
     }
 }

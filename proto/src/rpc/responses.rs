@@ -358,11 +358,15 @@ pub struct DrillCounts {
     pub stored: u32,
     /// Those that the other region could restore.
     pub restored: u32,
+    /// How long the other regions needed for them, in milliseconds. Nodes send at the same time, so the slowest counts.
+    #[serde(default)]
+    pub took_ms: u32,
 }
 
 impl DrillCounts {
     /// Adds the counts of another node.
-    pub const fn add(&mut self, other: Self) {
+    pub fn add(&mut self, other: Self) {
+        self.took_ms = self.took_ms.max(other.took_ms);
         self.trips = self.trips.saturating_add(other.trips);
         self.stored = self.stored.saturating_add(other.stored);
         self.restored = self.restored.saturating_add(other.restored);

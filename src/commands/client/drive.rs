@@ -360,7 +360,7 @@ impl Car<'_> {
                 continue;
             }
             let accept = client.accept(self.driver, offer.offer_id).within_ms(offer.expires_in_ms);
-            let accepted = accept.send().await;
+            let accepted = accept.with_backup(self.phone.is_some()).send().await;
             if matches!(accepted, Err(Failure::OutcomeUnknown(_))) {
                 self.offer = None; // the next poll accepts it again if it is still pending
             }
@@ -442,7 +442,7 @@ impl Car<'_> {
         let since = leg.since;
         self.leg = Some(leg);
         if let Some(phone) = self.phone.as_mut().filter(|_| !news.is_empty()) {
-            phone.request_sync();
+            phone.keep(trip, &self.printer)?;
         }
         news.into_iter().try_for_each(|news| self.printer.print(news))?;
         Ok(since)
@@ -487,6 +487,7 @@ impl Car<'_> {
             // The terminal that paused the trip also resumes it.
             TripStatus::Paused | TripStatus::Completed | TripStatus::Cancelled => return Ok(()),
         };
+        let call = call.with_backup(self.phone.is_some());
         if let Some(trip) = self.printer.write_result(call.send().await)? {
             self.show(&trip)?;
         }

@@ -4,9 +4,10 @@
 use super::context::CommandContext;
 use super::error::CommandError;
 use super::event_printer::{ClientEvent, EventPrinter};
-use api::Regions;
-use api::client::{BackedUp, BackupError, Client, Failure, Files, RegionPolicy};
+use api::client::{BackupError, Client, Failure, Files, RegionPolicy, store_copy};
+use api::{Regions, Trip};
 use node::print;
+use proto::record::backup::BackupKey;
 use proto::units::Clock as _;
 use proto::{Code, DriverId, MonoMs, RegionId};
 use serde_json::json;
@@ -72,9 +73,17 @@ impl Phone {
         CommandContext { client, transport, clock: context.clock.clone(), json: context.json }
     }
 
-    /// Makes an exchange due, because the trip has changed.
-    pub(super) fn request_sync(&mut self) {
-        self.due = MonoMs(0);
+    /// Stores the copy that came with a changed trip. Without one, an exchange is due.
+    pub(super) fn keep(
+        &mut self,
+        trip: &Trip,
+        printer: &EventPrinter<'_>,
+    ) -> Result<(), CommandError> {
+        let Some(stored) = store_copy(trip, &self.copies) else {
+            self.due = MonoMs(0);
+            return Ok(());
+        };
+        print_stored_keys(printer, &stored)
     }
 
     /// Makes an exchange due, because the region may have lost the trip.
@@ -119,7 +128,7 @@ impl Phone {
                         format_args!("cannot write {}: {error}", self.file.display()),
                     );
                 }
-                print_stored_keys(printer, &done)?;
+                print_stored_keys(printer, &done.stored)?;
             }
             Err(error) => {
                 let retry_after_ms = error.retry_after_ms().unwrap_or(0);
@@ -152,9 +161,9 @@ impl Phone {
     }
 }
 
-/// Prints the keys that an exchange has stored.
-fn print_stored_keys(printer: &EventPrinter<'_>, done: &BackedUp) -> Result<(), CommandError> {
-    let keys: Vec<String> = done.stored.iter().map(ToString::to_string).collect();
+/// Prints the keys that the phone has stored.
+fn print_stored_keys(printer: &EventPrinter<'_>, stored: &[BackupKey]) -> Result<(), CommandError> {
+    let keys: Vec<String> = stored.iter().map(ToString::to_string).collect();
     if keys.is_empty() {
         return Ok(());
     }

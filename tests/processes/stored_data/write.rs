@@ -211,6 +211,22 @@ impl Writer {
         self.keep([format!("/v1/riders/{bob}/bookings")]);
     }
 
+    /// Ends two rides faster than a car can drive. So a card's bill is in review, and both earnings are held.
+    async fn doubted_rides(&mut self, at: LatLng) {
+        self.cluster.set_policy(json!({ "top_speed_kmh": 150 })).await;
+        let (kim, lee) = (&self.rider("kim").await, &self.driver("lee", at).await);
+        self.emulator.save_card(&self.cluster, kim, "pm_card_visa").await;
+        for (method, status) in [("CASH", "PAID"), ("CARD", "IN_REVIEW")] {
+            let (_, trip) = self.start(kim, lee, at, json!({ "payment_method": method })).await;
+            self.end(lee, &trip, json!({}), status).await;
+        }
+        let are_held =
+            async || self.cluster.get(1, "/v1/holds").await.json["holds"].get(1).map(drop);
+        eventually("both earnings are held", are_held).await;
+        self.cluster.set_policy(json!({ "top_speed_kmh": 0 })).await;
+        self.keep(["/v1/holds".to_owned()]);
+    }
+
     /// Signs a device in by invitation.
     async fn sign_in(&mut self, person: &str) {
         let new = json!({ "person": person, "reveal": true });
@@ -323,6 +339,7 @@ pub(super) async fn write(release: &Release) {
             _ => {}
         }
     }
+    Box::pin(writer.doubted_rides(north_of(SQUARE, 70_000.0))).await;
     let at = north_of(SQUARE, 80_000.0);
     let (rider, driver) = (writer.rider("ida").await, writer.driver("jo", at).await);
     let (_, trip) = writer.start(&rider, &driver, at, json!({ "payment_method": "CASH" })).await;

@@ -5,10 +5,10 @@ use super::PhoneBackups;
 use crate::deps::{BackupStatus, Restoration};
 use crate::driver::Message;
 use crate::trip::release_request;
-use domain::backup::{OnPhone, RegionTrip, Step, decide, driver_copy};
+use domain::backup::{OnPhone, RegionTrip, Step, decide};
 use domain::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
-use proto::record::backup::{Backup, BackupKey, BackupOrders, RideCopy, VALUE_LEN_MAX, Version};
+use proto::record::backup::{Backup, BackupKey, BackupOrders, RideCopy, Version};
 use proto::record::{Driver, Offer};
 use proto::rpc::{GetRideCopy, RestoreTrip, SettleTrip};
 use proto::{DriverId, TripId};
@@ -47,6 +47,8 @@ pub(super) struct BackupExchange<'a> {
     record: Option<Driver>,
     /// What the phone must do.
     pub(super) orders: BackupOrders,
+    /// The compared trips that were under way in this region.
+    pub(super) under_way: Vec<TripId>,
 }
 
 impl<'a> BackupExchange<'a> {
@@ -56,7 +58,14 @@ impl<'a> BackupExchange<'a> {
         app: &'a str,
         record: Option<Driver>,
     ) -> Self {
-        Self { backups, driver, app, record, orders: BackupOrders::default() }
+        Self {
+            backups,
+            driver,
+            app,
+            record,
+            orders: BackupOrders::default(),
+            under_way: Vec::new(),
+        }
     }
 
     /// Returns the trips that this region has for the driver.
@@ -72,6 +81,7 @@ impl<'a> BackupExchange<'a> {
     ) -> Result<(), Refusal> {
         let copy = self.read_ride_copy(trip).await?;
         let mut known = read_known_trip(copy.as_ref());
+        self.under_way.extend(matches!(known, RegionTrip::UnderWay(_)).then_some(trip));
         let revives = self.backups.env.seeded_bugs.has(SeededBug::RestoreRevives);
         if revives && matches!(known, RegionTrip::Over(_)) {
             // Every copy on the phone has steps that this version lacks.
@@ -138,16 +148,9 @@ impl<'a> BackupExchange<'a> {
 
     fn seal(&self, copy: RideCopy) -> Option<(BackupKey, Vec<u8>)> {
         let key = BackupKey::of(&copy.trip);
-        // The key of a trip that too many regions have moved is not valid.
-        key.to_string().parse::<BackupKey>().ok()?;
-        let value = if copy.trip.state.is_over() {
-            Backup::Over(domain::rides::trip::ended(&copy.trip))
-        } else {
-            let driver = Box::new(driver_copy(self.record.clone()?));
-            Backup::UnderWay { driver, ride: Box::new(copy) }
-        };
+        let value = domain::backup::value(copy, self.record.clone())?;
         let sealed = self.backups.vault.seal(self.driver, &key, &value)?;
-        (sealed.len() <= VALUE_LEN_MAX).then_some((key, sealed))
+        Some((key, sealed))
     }
 
     /// Opens a value of the phone.

@@ -4,10 +4,10 @@ use crate::IN_FLIGHT_MAX;
 use crate::deps::BackupStatus;
 use domain::quota::{FairPool, Holder, Permit, Shares};
 use parking_lot::Mutex;
-use proto::DriverId;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{BackupKey, BackupOrders, PhoneState};
 use proto::record::people::party::Party;
+use proto::{DriverId, TripId};
 use std::collections::BTreeMap;
 
 /// Maximum number of exchanges at once: a quarter of the requests in progress. Requests about trips
@@ -71,12 +71,18 @@ impl PhoneRegistry {
     }
 
     /// Compares the keys of a phone with those that it should have after its last exchange. Returns
-    /// a result for each of these.
-    pub(super) fn check(&self, driver: DriverId, keys: &[BackupKey]) -> Vec<BackupStatus> {
+    /// a result for each of these whose trip is still `under_way`. Steps may have brought newer copies since.
+    pub(super) fn check(
+        &self,
+        driver: DriverId,
+        keys: &[BackupKey],
+        under_way: &[TripId],
+    ) -> Vec<BackupStatus> {
         let phones = self.phones.lock();
         let ordered = phones.get(driver).into_iter().flat_map(|phone| &phone.ordered);
-        let found = ordered.map(|ordered| {
-            if keys.contains(ordered) {
+        let found = ordered.filter(|ordered| under_way.contains(&ordered.trip)).map(|ordered| {
+            if keys.iter().any(|key| key.trip == ordered.trip && key.version.has(&ordered.version))
+            {
                 BackupStatus::Current
             } else if keys.iter().any(|key| key.trip == ordered.trip) {
                 BackupStatus::Behind
@@ -145,16 +151,19 @@ mod tests {
         let dee = DriverId::from_raw(1);
         let old = key("1.1");
         let new = key("1.2");
-        assert_eq!(backups.check(dee, &[]), [], "nothing was ordered yet");
+        let check = |keys: &[BackupKey]| backups.check(dee, keys, &[key("1.1").trip]);
+        assert_eq!(check(&[]), [], "nothing was ordered yet");
         let set = vec![(new.clone(), vec![1]), (key("1.2+over"), vec![2])];
         let orders = BackupOrders { set, delete: vec![old.clone()], get: Vec::new() };
         backups.update(dee, said(std::slice::from_ref(&old)), &orders);
         assert_eq!(backups.phone(dee), Some(said(std::slice::from_ref(&old))));
-        assert_eq!(backups.check(dee, &[old.clone(), new]), [BackupStatus::Current]);
-        assert_eq!(backups.check(dee, &[old]), [BackupStatus::Behind]);
-        assert_eq!(backups.check(dee, &[]), [BackupStatus::Missing]);
+        assert_eq!(check(&[old.clone(), new]), [BackupStatus::Current]);
+        assert_eq!(check(&[old]), [BackupStatus::Behind]);
+        assert_eq!(check(&[]), [BackupStatus::Missing]);
+        assert_eq!(check(&[key("1.3")]), [BackupStatus::Current], "a step has brought it");
+        assert_eq!(backups.check(dee, &[], &[]), [], "the trip has ended");
         backups.remove_where(|driver| *driver == dee);
-        assert_eq!((backups.phone(dee), backups.check(dee, &[])), (None, Vec::new()));
+        assert_eq!((backups.phone(dee), check(&[])), (None, Vec::new()));
     }
 
     #[test]

@@ -5,9 +5,9 @@
 //! | when it is due | and | the booking |
 //! |---|---|---|
 //! | before the pickup | the rider may book | opens |
-//! | | the rider is on another ride | is due again in 5 s |
-//! | | the rider may not book, or the city is not served | is cancelled, with the code as its reason |
-//! | over 5 min after the pickup | the cluster was down, or the rider busy | expires |
+//! | | the rider is on another ride, or the city has moved and the booking is yet to follow | is due again in 5 s |
+//! | | the rider may not book | is cancelled, with the code as its reason |
+//! | over 5 min after the pickup | the cluster was down, or it still waits | expires |
 //! | at the pickup | it searches | reports once that it is overdue |
 
 use crate::policy::Policy;
@@ -26,8 +26,8 @@ pub const DESK_AHEAD_MAX_MS: u64 = 366 * 24 * 60 * 60 * 1_000;
 pub const LEAD_MAX_MS: u32 = 4 * 60 * 60 * 1_000;
 /// How long after the time of its pickup a booking still searches, in milliseconds.
 pub const OVERDUE_MS: u64 = 5 * 60 * 1_000;
-/// When a booking tries again to open while its rider is on another ride, in milliseconds.
-const RIDER_BUSY_RETRY_MS: u64 = 5_000;
+/// When a booking tries again to open while it waits for its rider or its transfer, in milliseconds.
+const OPEN_RETRY_MS: u64 = 5_000;
 
 /// Returns when the leader must attend to a booking next. `None` if it need not.
 pub fn due(booking: &Booking) -> Option<WallMs> {
@@ -86,7 +86,9 @@ pub fn process_due(
             open(booking, at);
             events.push(EventKind::BookingOpened);
         }
-        Err(Code::RiderBusy) => schedule.due_at = Some(at.plus_ms(RIDER_BUSY_RETRY_MS)),
+        Err(Code::RiderBusy | Code::WrongRegion) => {
+            schedule.due_at = Some(at.plus_ms(OPEN_RETRY_MS))
+        }
         Err(code) => {
             let by = Initiator::System;
             booking.state = BookingState::Cancelled { by, reason: code.as_str().into() };

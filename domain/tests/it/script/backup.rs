@@ -70,9 +70,6 @@ impl Stage {
                 }
             }
             ["restore", copy] => self.restore(copy, region),
-            ["rehearse", copy] => {
-                Command::Rehearse { command: Box::new(self.restore(copy, region)) }
-            }
             ["settle", name, how] => {
                 let state = match *how {
                     "completed" => TripState::Completed,

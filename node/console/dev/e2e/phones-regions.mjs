@@ -1,5 +1,6 @@
 // The driver's page passes the script for all phones, and brings a trip to a second region after the first has
-// died. That includes a step which its sealed copy lacks, and the end of a trip that has left the screen.
+// died. That includes a step which its sealed copy lacks, and the end of a trip that has left the screen. Other
+// drivers lose the region directly after each kind of step, with no copy but that in its response.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -56,14 +57,50 @@ async function runCase({ stored, exchanges }) {
     return seen;
 }
 
-/** Waits until a phone has a version of its trip, and lets it get no later one. Returns the path of the trip. */
-async function lastCopy(stage, page, driver, version) {
+/** Waits until a phone has a version of its trip. Returns the path of the trip. */
+async function storedCopy(page, version) {
     const copy = await eventually(`the phone has the copy ${version}`, async () => {
-        const { keys } = await stage.api('GET', `/v1/drivers/${driver.id}/backup`);
+        const keys = await page.run(`return ${STORE}.then(({ Table }) => new Table('copies').keys())`);
         return keys.find((key) => key.endsWith(version));
     });
-    await loseResponses(page, '/backup', { sent: false });
     return `/v1/trips/${copy.split('@')[0]}`;
+}
+
+/** Waits until a phone has a version of its trip, and lets it get no later one, as if the region could seal none. */
+async function lastCopy(page, version) {
+    const path = await storedCopy(page, version);
+    await loseResponses(page, '/backup', { sent: false });
+    await page.run(`const real = fetch;
+        window.fetch = (url, options) => {
+            const headers = new Headers(options?.headers);
+            headers.delete('X-Backup');
+            return real(url, { ...options, headers });
+        }`);
+    return path;
+}
+
+/** The buttons of a ride up to each kind of step, the copy after it, and what the second region then has. */
+const STEPS = [
+    { labels: ['Accept'], version: '@1.1', status: 'DRIVER_ASSIGNED' },
+    { labels: ['Accept', 'I have arrived'], version: '@1.2', status: 'DRIVER_ARRIVED' },
+    { labels: ['Accept', 'I have arrived', 'Start the ride'], version: '@1.3', status: 'IN_PROGRESS' },
+    { labels: ['Accept', 'I have arrived', 'Start the ride', 'End the ride', 'Confirm'], version: '+over' },
+    { labels: ['Accept', 'More', 'Cancel the ride', 'Yes, cancel', 'Done'], version: '+over' },
+];
+
+/** A driver whose exchanges never arrive takes a ride up to one kind of step. */
+async function rideUntil(stage, { labels, version, status }, n) {
+    const rider = await stage.rider({ name: `Rider ${n}` });
+    const driver = await stage.driver({ name: `Driver ${n}`, vehicle: { type: 'AUTO' } });
+    const page = await openPhone(stage, driver, PLACES.cafe);
+    await page.click('Go online');
+    await driveTo(stage, page, driver, PLACES.cafe);
+    await loseResponses(page, '/backup', { sent: false });
+    const [pickup, destination] = [PLACES.cafe, PLACES.airport].map(({ lat, lng }) => ({ lat, lng }));
+    const body = { pickup, destination, vehicle_type: 'AUTO' };
+    await stage.api('POST', '/v1/bookings', body, { token: rider.token });
+    for (const label of labels) await page.click(label);
+    return { page, status, path: await storedCopy(page, version) };
 }
 
 /** Returns the first position of the first trail that a page has sent for the trip with this address. */
@@ -88,7 +125,7 @@ async function dismissRide(stage) {
         { token: bo.token },
     );
     for (const label of ['Accept', 'I have arrived', 'Start the ride']) await page.click(label);
-    const path = await lastCopy(stage, page, eli, '@1.3');
+    const path = await lastCopy(page, '@1.3');
     await page.until(`${STORE}.then(({ Table }) => new Table('trail').keys()).then((keys) => keys.length)`);
     await page.click('End the ride');
     await page.fill('Taximeter', '6,40');
@@ -132,17 +169,20 @@ await scenario({ secondRegion: true, settings }, async (stage) => {
     await rider.click('Book');
     await driver.click('Accept');
     await driver.click('I have arrived');
-    const path = await lastCopy(stage, driver, dee, '@1.2');
+    const path = await lastCopy(driver, '@1.2');
     await driver.click('Start the ride');
     await driver.see('Drop off Ada');
     await rider.see('On your way');
     const dismissed = await dismissRide(stage);
+    const confirmed = [];
+    for (const [n, step] of STEPS.entries()) confirmed.push(await rideUntil(stage, step, n));
 
     for (const copied of ['documents/policy', `riders/${ada.id}`, `drivers/${dee.id}`])
         await stage.copied(`/v1/${copied}`);
     await stage.nodes[0].kill();
     await second.api('POST', '/v1/regions/cities/1/take');
     await dismissed.page.reload();
+    for (const { page } of confirmed) await page.reload();
     await driver.reload();
     await driver.see('Drop off Ada');
     await driver.see('No connection');
@@ -177,4 +217,17 @@ await scenario({ secondRegion: true, settings }, async (stage) => {
     await dismissed.page.until(
         `${STORE}.then(({ recall }) => recall('shift')).then((it) => !it.dismissed.length)`,
     );
+
+    for (const { page, path, status } of confirmed) {
+        if (!status) {
+            await page.see('You are online');
+            assert.equal((await second.request('GET', path)).body.code, 'WRONG_REGION', 'it stays ended');
+            continue;
+        }
+        const trip = await eventually(`the second region has ${status}`, async () => {
+            const { body } = await second.request('GET', path);
+            return body.status === status && body;
+        });
+        assert(trip.transitions.every(({ region }) => region === 1), 'no step was repeated');
+    }
 });

@@ -146,6 +146,7 @@ pub(crate) async fn follow(
     let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
     // Drivers who only got an offer may read the booking, but not the position of its driver.
     call.reader().relation(DataKind::Dispatch, booking.rider, None)?;
+    crate::regions::redirect::check_booking_region(&booking)?;
     if booking.state.is_over() {
         eligibility::check_not_banned(&app, &call).await?;
     }

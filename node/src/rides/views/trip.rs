@@ -199,6 +199,7 @@ pub(crate) fn trip_with(
         wait_until_ms: waiting::ends_at(&trip).map(|at| at.0),
         delivery,
         itinerary: None,
+        backup: None,
         booking_id: trip.booking,
         rider_id: trip.rider,
         driver_id: trip.driver,

@@ -39,7 +39,7 @@ struct BytesLabels {
 struct LagLabels {
     /// The other region. Prometheus may add a label `region` for this one.
     other: u16,
-    /// `people`, which go there, or `documents`, which come from there.
+    /// `people` and `bookings`, which go there, or `documents`, which come from there.
     of: &'static str,
 }
 
@@ -88,7 +88,7 @@ impl RegionMetrics {
         r.register("region_lag_seconds", "How far the copying between regions is behind", lags);
     }
 
-    /// Sets the lag of the people that go to a region, or of the documents that come from it.
+    /// Sets the lag of the people or bookings that go to a region, or of the documents that come from it.
     pub(crate) fn set_lag(&self, other: RegionId, of: &'static str, lag_ms: u64) {
         let lag_s = Duration::from_millis(lag_ms).as_secs_f64();
         self.lags.get_or_create(&LagLabels { other: other.get(), of }).set(lag_s);

@@ -2,7 +2,7 @@
 
 use super::delivery::Delivery;
 use super::itinerary::{Company, JobSpec, Placement};
-use crate::ids::{BookingId, DriverId, OfferId, RiderId, TripId};
+use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::{Card, Method, PaymentTerms};
 use crate::record::people::vehicle::{Capabilities, VehicleTypes};
 use crate::record::pricing::fare::Quote;
@@ -223,6 +223,25 @@ impl BookingState {
     }
 }
 
+/// The last transfer of a booking for later between two regions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transfer {
+    /// Greater than that of all earlier transfers of the booking.
+    pub version: u64,
+    pub state: TransferState,
+}
+
+/// Which region has a booking that was transferred.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TransferState {
+    /// This one.
+    Here,
+    /// It is on its way to that region, which may have it already.
+    Leaving(RegionId),
+    /// That region. The record here remains only to send clients there.
+    Left(RegionId),
+}
+
 /// A booking as stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Booking {
@@ -283,6 +302,8 @@ pub struct Booking {
     pub reserve_minor: u64,
     /// The experiments that it takes part in. A replacement inherits them.
     pub variants: Variants,
+    /// `None` unless its city has moved to another region.
+    pub transfer: Option<Transfer>,
 }
 
 impl Booking {
@@ -327,6 +348,7 @@ impl Booking {
             link_generation: None,
             variants,
             reserve_minor: payment.reserve_minor,
+            transfer: None,
         }
     }
 

@@ -22,6 +22,9 @@ pub struct LostRegion {
     pub under_way: BTreeSet<TripId>,
     /// Trips under way of which a phone had a copy.
     pub stored: BTreeSet<TripId>,
+    /// How many steps were confirmed to a driver, and not on their phone. A response lacks its copy only if the
+    /// region could not read the trip in time.
+    pub steps_not_stored: usize,
     /// Stored trips that the next region has, with all steps of the copy.
     pub restored: BTreeSet<TripId>,
     /// The trips that the next region has, although phones knew that they were over.
@@ -103,7 +106,12 @@ impl LostRegion {
         let is_over = |trip: &TripId| {
             known.ended.contains(trip) || known.copies.get(trip).is_some_and(|copy| copy.over)
         };
-        let mut lost = Self::default();
+        let steps = before.iter().filter_map(|one| one.operation.confirmed_step());
+        let is_stored = |(trip, step): &(TripId, u32)| {
+            known.copies.get(trip).is_some_and(|copy| copy.over || copy.step >= *step)
+        };
+        let steps_not_stored = steps.filter(|it| !is_stored(it)).count();
+        let mut lost = Self { steps_not_stored, ..Self::default() };
         for trip in &known.trips {
             let record = at_end.trips.get(trip).and_then(Read::is);
             let copy = known.copies.get(trip);
@@ -313,6 +321,7 @@ mod tests {
         assert_eq!(lost.under_way, BTreeSet::from([trip(2), trip(3), trip(4)]));
         assert_eq!(lost.stored, BTreeSet::from([trip(3), trip(4)]));
         assert_eq!(lost.restored, lost.stored);
+        assert_eq!(lost.steps_not_stored, 2, "the acceptance of 2, and the arrival of 4");
         assert_eq!(lost.booked_again, BTreeSet::from([RiderId::from_raw(2)]));
     }
 

@@ -38,6 +38,8 @@ const PINGS_PER_S: f64 = 2_500.0;
 #[derive(Debug)]
 pub(crate) struct ActiveRegion {
     number: watch::Sender<u16>,
+    /// Makes all phones run an exchange. Real ones do so each minute, and a drill here is shorter.
+    pub(crate) drills: watch::Sender<()>,
     /// Number of trips that wait until the region is lost, so that all are under way at once. 0 in
     /// other runs.
     crowd: usize,
@@ -48,7 +50,12 @@ pub(crate) struct ActiveRegion {
 impl ActiveRegion {
     /// Creates the region of a run in which a crowd of trips waits. `crowd` is 0 if none does.
     pub(crate) fn new(crowd: usize) -> Self {
-        Self { number: watch::Sender::new(FIRST_REGION), crowd, with_driver: Mutex::default() }
+        Self {
+            number: watch::Sender::new(FIRST_REGION),
+            drills: watch::Sender::new(()),
+            crowd,
+            with_driver: Mutex::default(),
+        }
     }
 
     /// The number of the region.

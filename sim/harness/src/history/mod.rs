@@ -357,6 +357,20 @@ pub enum PhoneObservation {
 }
 
 impl Operation {
+    /// Returns the trip and the number of a step that was confirmed to its driver. The acceptance is step 1.
+    pub(crate) const fn confirmed_step(&self) -> Option<(TripId, u32)> {
+        if let Self::AcceptAcked { trip, .. } = self {
+            return Some((*trip, 1));
+        }
+        let Self::StepAcked { trip, step, .. } = self else { return None };
+        let number = match step {
+            Step::Arrive => 2,
+            Step::Start => 3,
+            Step::End => 4,
+        };
+        Some((*trip, number))
+    }
+
     /// Records a booking with the surge that its rider was shown, and its own, as factors.
     pub fn priced(booking: BookingId, shown: f64, surge: f64) -> Self {
         let [shown_bp, surge_bp] = [shown, surge].map(|factor| saturating_u32(factor * 10_000.0));

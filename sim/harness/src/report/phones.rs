@@ -1,6 +1,6 @@
 //! How well drivers' phones stored their trips.
 
-use crate::history::{Observation, Operation, PhoneObservation, Step};
+use crate::history::{Observation, Operation, PhoneObservation};
 use crate::stats::Distribution;
 use proto::TripId;
 use serde::Serialize;
@@ -36,20 +36,6 @@ struct TripTimes {
 /// The number of the step that ends a trip without pauses.
 const END: u32 = 4;
 
-/// Returns the trip and the number of a step that was confirmed to its driver.
-fn step_of(what: &Operation) -> Option<(TripId, u32)> {
-    if let Operation::AcceptAcked { trip, .. } = what {
-        return Some((*trip, 1));
-    }
-    let Operation::StepAcked { trip, step, .. } = what else { return None };
-    let number = match step {
-        Step::Arrive => 2,
-        Step::Start => 3,
-        Step::End => END,
-    };
-    Some((*trip, number))
-}
-
 impl PhoneBackupStats {
     /// Computes the figures.
     pub fn of(observations: &[Observation]) -> Self {
@@ -76,7 +62,7 @@ impl PhoneBackupStats {
                 let stored = ride.open.extract_if(.., |(made, _)| *made <= *step);
                 after_ms.extend(stored.map(|(_, ms)| at_ms.saturating_sub(ms) as f64));
             }
-            let Some((trip, made)) = step_of(operation) else { continue };
+            let Some((trip, made)) = operation.confirmed_step() else { continue };
             figures.steps += 1;
             let ride = rides.entry(trip).or_default();
             ride.began_ms.get_or_insert(*at_ms);
@@ -84,7 +70,7 @@ impl PhoneBackupStats {
                 ride.ended_ms.get_or_insert(*at_ms);
             }
             match made <= ride.copied {
-                // The exchange after the step before has stored this one too.
+                // The response has brought its copy.
                 true => after_ms.push(0.0),
                 false => ride.open.push((made, *at_ms)),
             }
@@ -129,6 +115,7 @@ impl PhoneBackupStats {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::Step;
     use proto::{BookingId, DriverId, OfferId, Slot, WallMs};
 
     #[test]

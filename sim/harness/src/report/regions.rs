@@ -17,6 +17,8 @@ pub struct RegionLossStats {
     pub under_way: usize,
     /// Trips under way of which a phone had a copy.
     pub stored: usize,
+    /// Steps that were confirmed to a driver, and were not on their phone at the loss.
+    pub steps_not_stored: usize,
     /// Stored trips that the next region has restored.
     pub restored: usize,
     /// How often a driver had two trips, or a booking two drivers.
@@ -64,6 +66,7 @@ impl RegionLossStats {
             lost_at_ms,
             under_way: lost.under_way.len(),
             stored: lost.stored.len(),
+            steps_not_stored: lost.steps_not_stored,
             restored: lost.restored.len(),
             twice: violations.iter().filter(twice).count(),
             came_back: lost.came_back.len(),
@@ -83,8 +86,9 @@ impl RegionLossStats {
             [
                 "region 1 lost all nodes and disks".to_owned(),
                 format!(
-                    "after {:.1} s, with {under_way} trips under way, {stored} of them on phones",
-                    *lost_at_ms as f64 / 1_000.0
+                    "after {:.1} s, with {under_way} trips under way, {stored} of them on phones; {} confirmed steps on none",
+                    *lost_at_ms as f64 / 1_000.0,
+                    self.steps_not_stored
                 ),
             ],
             [
@@ -112,6 +116,16 @@ impl RegionLossStats {
                 self.drill_unreadable
             );
             rows.push(["drill before the loss".to_owned(), value]);
+        }
+        if let Some(Drill { took_ms, failover_ms: Some(estimate_ms), .. }) = self.drill {
+            // Real phones wait for ten seconds before they move, and these for two.
+            let value = format!(
+                "{:.1} s, from a drill of {:.1} s; with real phones this one would have taken {:.1} s",
+                f64::from(estimate_ms) / 1_000.0,
+                f64::from(took_ms) / 1_000.0,
+                max / 1_000.0 + 8.0,
+            );
+            rows.push(["estimated failover".to_owned(), value]);
         }
         rows
     }

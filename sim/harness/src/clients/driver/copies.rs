@@ -1,11 +1,12 @@
-//! The copies of trips on a driver's phone. After each step, the phone gets a new copy from the
-//! cluster, in the background. No step waits for it.
+//! The copies of trips on a driver's phone. The response to each step brings a new copy. After other changes, the
+//! phone gets one by an exchange in the background.
 
 use super::DriverState;
 use crate::clients::context::ClientContext;
 use crate::history::{Operation, PhoneObservation};
 use crate::random::SeededRng;
-use api::client::{InMemory, Store, StoreError};
+use api::Trip;
+use api::client::{InMemory, Store, StoreError, store_copy};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use proto::record::backup::BackupKey;
@@ -30,7 +31,7 @@ pub(super) struct TripBackups {
     pub(super) store: InMemory,
     /// Held during an exchange: a phone has one at a time.
     exchange: Mutex<()>,
-    /// Number of steps so far. Each makes the last copy old.
+    /// Number of changes whose copy came with no response. Each makes the last copy old.
     steps: watch::Sender<u64>,
 }
 
@@ -49,6 +50,14 @@ impl TripBackups {
     /// A trip has changed, so the phone needs a new copy.
     pub(super) fn expire(&self) {
         self.steps.send_modify(|steps| *steps += 1);
+    }
+
+    /// Stores the copy in the response to a step. Without one, the phone needs an exchange.
+    pub(super) fn keep(&self, context: &ClientContext, response: &Trip) {
+        let phone = PhoneCopyStore { context, driver: response.driver_id, store: &self.store };
+        if store_copy(response, &phone).is_none() {
+            self.expire();
+        }
     }
 
     /// Returns the trips that a copy shows as under way. Another region restores these.
@@ -82,15 +91,21 @@ pub(super) async fn pause(requested: Duration, rng: &mut SeededRng) {
     tokio::time::sleep(requested + more).await;
 }
 
-/// Gets a new copy after each step, until the task is dropped.
+/// Runs an exchange when a copy has become old, and in a drill, until the task is dropped.
 pub(super) async fn keep_current(
     context: Arc<ClientContext>,
     me: Arc<DriverState>,
     mut rng: SeededRng,
 ) {
     let mut steps = me.copies.steps.subscribe();
-    // The sender lives as long as `me`.
-    while steps.changed().await.is_ok() {
+    let mut drills = context.region.drills.subscribe();
+    loop {
+        // The senders live as long as `me` and `context`.
+        let _changed = tokio::select! {
+            biased;
+            changed = steps.changed() => changed,
+            changed = drills.changed() => changed,
+        };
         for _ in 0..TRIES_MAX {
             let Err(requested) = me.copies.sync_trips(&context, me.id).await else { break };
             pause(requested, &mut rng).await;

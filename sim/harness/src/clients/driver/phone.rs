@@ -346,11 +346,13 @@ async fn respond(
             client.send(client.api.decline(me.id, id).within_ms(left_ms), &mut rng).await;
         return;
     }
-    let call = client.api.accept(me.id, id).within_ms(left_ms);
+    let call =
+        client.api.accept(me.id, id).within_ms(left_ms).with_backup(context.exchanges.is_some());
     let name = call.name();
     let sent_ms = history.now_ms();
     match client.send(call, &mut rng).await {
         Ok(trip) => {
+            me.copies.keep(context, &trip);
             counters.decision_latency.add(history.now_ms().saturating_sub(sent_ms));
             history.note(Operation::Shown(ObservedState::trip(
                 sent_ms,
@@ -390,6 +392,7 @@ async fn adopt_trip(
         && !trip.status.is_over()
         && trip.driver_id == me.id
     {
+        me.copies.expire();
         take_trip(context, me, trip, jobs);
     }
 }
@@ -398,7 +401,6 @@ async fn adopt_trip(
 /// cluster.
 fn take_trip(context: &ClientContext, me: &DriverState, trip: Trip, jobs: &mpsc::Sender<Trip>) {
     if me.is_new_trip(trip.trip_id) {
-        me.copies.expire();
         context.region.found_driver(trip.booking_id);
         let stops = trip.itinerary.iter().flat_map(|itinerary| &itinerary.stops);
         let order: Vec<_> = stops.filter_map(|stop| Some((stop.trip_id?, stop.action))).collect();

@@ -149,10 +149,13 @@ async fn cancel(context: &ClientContext, me: &DriverState, trip: &Trip, rng: &mu
     let booking = trip.booking_id;
     context.history.note(Operation::CancelRequested { booking });
     let call = context.client.api.cancel_trip(Party::Driver(me.id), trip.trip_id, "a flat tyre");
-    if context.client.send(call, rng).await.is_ok() {
-        context.history.note(Operation::CancelAcked { booking });
+    match context.client.send(call.with_backup(context.exchanges.is_some()), rng).await {
+        Ok(cancelled) => {
+            me.copies.keep(context, &cancelled);
+            context.history.note(Operation::CancelAcked { booking });
+        }
+        Err(_) => me.copies.expire(),
     }
-    me.copies.expire();
 }
 
 /// Drives to a place.
@@ -253,8 +256,9 @@ pub(super) async fn step(
     let sent_ms = context.history.now_ms();
     context.history.note(Operation::StepRequested { trip, driver, step });
     let sent_us = context.history.precise_us();
-    match context.client.send(call, rng).await {
+    match context.client.send(call.with_backup(context.exchanges.is_some()), rng).await {
         Ok(now) => {
+            me.copies.keep(context, &now);
             context
                 .counters
                 .step_latency_us
@@ -265,7 +269,6 @@ pub(super) async fn step(
                 &(&now).into(),
             )));
             context.history.note(Operation::StepAcked { trip, driver, step });
-            me.copies.expire();
             if let Some(fare) = now.fare.filter(|fare| fare.total_minor > 0) {
                 let total = Money { minor: fare.total_minor, currency: fare.currency };
                 context

@@ -20,6 +20,10 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// If no trip was added in this many readings, the region is lost with fewer trips: half a minute.
 const IDLE_POLLS_MAX: u32 = 150;
+/// How often the result of a crowd's drill is read: for three minutes.
+const DRILL_POLLS_MAX: u32 = 900;
+/// How long it takes until all nodes know of a drill.
+const DRILL_SPREAD: Duration = Duration::from_secs(1);
 
 /// Destroys the first region, and moves the clients to the second.
 pub(super) struct RegionLossRunner<'a> {
@@ -124,14 +128,14 @@ impl RegionLossRunner<'_> {
         regions.drill.filter(|drill| drill.done)
     }
 
-    /// Waits until half of the riders have booked, or until the crowd is under way. Meanwhile there
-    /// is a drill, unless the trips of a crowd stand still.
+    /// Waits until half of the riders have booked, or until the crowd is under way. There is a
+    /// drill before the loss.
     async fn until_due(&self, office: &RegionOperator) {
         if self.crowd == 0 {
             let early = self.demand / 8;
             tokio::time::sleep(early).await;
-            office.drill(&self.regions.addresses).await;
-            tokio::time::sleep((self.demand / 2).saturating_sub(early)).await;
+            let until_half = tokio::time::sleep((self.demand / 2).saturating_sub(early));
+            tokio::join!(self.start_drill(office), until_half);
             return;
         }
         let mut under_way = 0;
@@ -142,5 +146,18 @@ impl RegionLossRunner<'_> {
             quiet = if now > under_way { 0 } else { quiet + 1 };
             under_way = now;
         }
+        self.start_drill(office).await;
+        for _ in 0..DRILL_POLLS_MAX {
+            if self.drill_result().await.is_some() {
+                return;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn start_drill(&self, office: &RegionOperator) {
+        office.drill(&self.regions.addresses, self.crowd).await;
+        tokio::time::sleep(DRILL_SPREAD).await;
+        self.region.drills.send_replace(());
     }
 }

@@ -14,7 +14,9 @@ use std::time::Duration;
 /// The city that both regions can serve.
 const CITY: u16 = 1;
 /// How long phones are queried for their copies in a drill, in seconds; a minute in a real city.
-const DRILL_S: u32 = 3;
+const DRILL_S: usize = 3;
+/// A crowd gets a second more for so many phones.
+const PHONES_PER_S: usize = 150;
 /// How often a request is sent, to one node after the other. With the pauses that is half a minute.
 const TRIES_MAX: usize = 150;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -70,10 +72,11 @@ impl RegionOperator {
         Ok(())
     }
 
-    /// Starts a drill: the next region tries to restore the trips under way. If that fails, the
+    /// Starts a drill: the next region tries to restore the trips under way, with load. If that fails, the
     /// report lacks its result.
-    pub(super) async fn drill(&self, nodes: &NodeAddresses) {
-        let url = format!("http://{}/v1/regions/drill?within_s={DRILL_S}", nodes.at(0));
+    pub(super) async fn drill(&self, nodes: &NodeAddresses, crowd: usize) {
+        let within_s = DRILL_S + crowd / PHONES_PER_S;
+        let url = format!("http://{}/v1/regions/drill?load=true&within_s={within_s}", nodes.at(0));
         let _begun = self.http.post(url).send().await;
     }
 

@@ -1,0 +1,90 @@
+//! Commands that move a booking for later between regions, by the rules of [`transfer`].
+
+use super::{Effects, Machine};
+use crate::rides::booking::transfer;
+use crate::rides::rider;
+use proto::record::command::{Command, Entity, Outcome};
+use proto::record::events::event::EventKind;
+use proto::record::people::party::Party;
+use proto::record::{Booking, Key};
+use proto::{BookingId, Code, RegionId, WallMs};
+
+impl Machine {
+    /// Refuses a client's change of a booking that is leaving, because the other region may have it already. The
+    /// next try is sent there.
+    pub(super) fn check_not_leaving(&self, command: &Command) -> Result<(), Code> {
+        let (Command::CancelBooking { booking, .. }
+        | Command::ChangeBooking { booking, .. }
+        | Command::ReplaceBooking { booking, .. }) = command
+        else {
+            return Ok(());
+        };
+        self.bookings
+            .get(booking)
+            .and_then(transfer::leaving_to)
+            .map_or(Ok(()), |_| Err(Code::Retry))
+    }
+
+    pub(super) fn begin_transfer(
+        &mut self,
+        at: WallMs,
+        id: BookingId,
+        (to, epoch): (RegionId, u64),
+        effects: &mut Effects,
+    ) -> Outcome {
+        let outcome = self.update_booking(at, id, effects, |booking, _| {
+            transfer::begin(booking, to, epoch, at);
+            Ok(())
+        })?;
+        if self.bookings.get(&id).and_then(transfer::leaving_to).is_some() {
+            self.list_with_rider(id, effects);
+        }
+        Ok(outcome)
+    }
+
+    /// Stores a booking from another region. The proposer must look for it in the archive first.
+    pub(super) fn adopt_booking(
+        &mut self,
+        at: WallMs,
+        mut booking: Booking,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let id = booking.id;
+        if transfer::leaving_to(&booking).is_none() || !booking.offers.is_empty() {
+            return Err(Code::BadRequest);
+        }
+        let known = self.bookings.get(&id);
+        if known.is_some_and(|known| !transfer::supersedes(&booking, known))
+            || self.was_erased_after(Party::Rider(booking.rider), booking.created_at)
+        {
+            return Ok(Entity::Nothing);
+        }
+        let is_known = known.is_some();
+        self.add_street_rider(booking.rider, effects);
+        let rider = self.riders.get_mut(&booking.rider).ok_or(Code::RiderNotFound)?;
+        rider::finish(rider, id);
+        transfer::adopt(&mut booking, rider);
+        if is_known {
+            self.update_booking(at, id, effects, |known, events| {
+                *known = booking;
+                events.push(EventKind::BookingCreated);
+                Ok(())
+            })?;
+        } else {
+            self.add_booking(booking, effects);
+        }
+        self.list_with_rider(id, effects);
+        Ok(Entity::Nothing)
+    }
+
+    /// Puts a scheduled booking into its rider's record. If it was their active ride, the next one takes its place.
+    fn list_with_rider(&mut self, id: BookingId, effects: &mut Effects) {
+        if let Some(booking) = self.bookings.get(&id)
+            && let Some(rider) = self.riders.get_mut(&booking.rider)
+        {
+            rider::add_unchecked(rider, booking);
+            rider::promote(rider, |id| self.bookings.get(id));
+            effects.changed(Key::Rider(rider.id), Vec::new());
+        }
+    }
+}

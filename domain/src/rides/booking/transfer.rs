@@ -1,0 +1,93 @@
+//! The transfer of a booking for later to the region that now serves its city. The booking keeps its id, and at most one
+//! region can give it a driver at any time.
+//!
+//! ```text
+//!   old region:  here --BeginTransfer--> leaving ----------------------- EndTransfer--> left
+//!   new region:                                  `--AdoptBooking--> here --'
+//! ```
+//!
+//! A booking that is leaving neither opens nor changes, so it can be sent any number of times. Each transfer has a
+//! greater version than the one before. That tells a booking that returns from a repeated message.
+
+use super::schedule::OVERDUE_MS;
+use crate::payments::wallet;
+use proto::record::payments::Method;
+use proto::record::rides::booking::{Transfer, TransferState};
+use proto::record::{Booking, BookingState, Initiator, Rider};
+use proto::{RegionId, WallMs};
+
+/// The reason with which the record in the old region ends. Its rider is sent to the new region, and never sees it.
+pub const MOVED: &str = "MOVED";
+
+/// Returns the region to which a booking is on its way.
+pub fn leaving_to(booking: &Booking) -> Option<RegionId> {
+    let TransferState::Leaving(to) = booking.transfer?.state else { return None };
+    (booking.state == BookingState::Scheduled).then_some(to)
+}
+
+/// Returns the region that has taken a booking from this one.
+pub fn left_to(booking: &Booking) -> Option<RegionId> {
+    let TransferState::Left(to) = booking.transfer?.state else { return None };
+    Some(to)
+}
+
+/// Returns the version of a booking's last transfer, or 0.
+pub fn version(booking: &Booking) -> u64 {
+    booking.transfer.map_or(0, |transfer| transfer.version)
+}
+
+/// Returns true for a booking for later that still needs a driver. One with a pending offer waits for the response.
+pub fn can_leave(booking: &Booking, now: WallMs) -> bool {
+    matches!(booking.state, BookingState::Scheduled | BookingState::Open)
+        && booking.pickup_at().is_some_and(|at| now.since(at) < OVERDUE_MS)
+}
+
+/// Begins a transfer, if the booking can leave. One that searches is scheduled again, and is due at once.
+/// `epoch` is that of the city's move.
+pub fn begin(booking: &mut Booking, to: RegionId, epoch: u64, at: WallMs) {
+    if !can_leave(booking, at) || leaving_to(booking).is_some() {
+        return;
+    }
+    if let Some(schedule) = booking.schedule.as_mut().filter(|_| booking.state.is_searching()) {
+        (schedule.due_at, booking.state) = (Some(at), BookingState::Scheduled);
+    }
+    // The epoch keeps versions apart if this region has given up a transfer that did arrive.
+    let version = epoch.max(version(booking).saturating_add(1));
+    booking.transfer = Some(Transfer { version, state: TransferState::Leaving(to) });
+}
+
+/// Ends the transfer with this version. If it was not delivered, the booking belongs to this region again.
+pub fn end(booking: &mut Booking, version: u64, is_delivered: bool) {
+    let Some(to) = leaving_to(booking).filter(|_| self::version(booking) == version) else {
+        return;
+    };
+    let state = if is_delivered { TransferState::Left(to) } else { TransferState::Here };
+    booking.transfer = Some(Transfer { version, state });
+    if is_delivered {
+        booking.state = BookingState::Cancelled { by: Initiator::System, reason: MOVED.into() };
+    }
+}
+
+/// Returns a leaving booking as it is sent. Its search begins anew, with the cars of the other region.
+pub fn export(booking: Booking) -> Booking {
+    Booking { attempt: 0, offers: Vec::new(), attempts: Vec::new(), ..booking }
+}
+
+/// Returns true if a booking that arrives replaces what this region has: it has left here earlier, and now returns.
+pub fn supersedes(arriving: &Booking, known: &Booking) -> bool {
+    leaving_to(known).or(left_to(known)).is_some() && version(known) < version(arriving)
+}
+
+/// Makes a booking that arrives one of this region. Balances stay in their region. So unless the rider's wallet here
+/// covers a wallet ride, they pay it by card, or in cash if they have none.
+pub fn adopt(booking: &mut Booking, rider: &Rider) {
+    booking.transfer = Some(Transfer { version: version(booking), state: TransferState::Here });
+    let currency = booking.quote.tariff.currency;
+    if booking.method == Method::Wallet
+        && wallet::covers(&rider.wallet, currency, booking.reserve_minor).is_err()
+    {
+        booking.method = if rider.card.is_some() { Method::Card } else { Method::Cash };
+        booking.method.name().clone_into(&mut booking.payment_method);
+        booking.reserve_minor = 0;
+    }
+}

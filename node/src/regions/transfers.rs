@@ -1,0 +1,187 @@
+//! Moves bookings for later to the region that now serves their city, by the rules of [`transfer`]. The leader of each
+//! partition sends its own. Each step is stored and can be repeated, so the next leader continues where one has died.
+
+use super::RegionService;
+use super::replication::{ReplicationError, log_transition};
+use super::sealed::{BOOKINGS_PER_REQUEST_MAX, Copies};
+use crate::documents::regions::RegionTable;
+use domain::rides::booking::{schedule, transfer};
+use futures_util::future::join_all;
+use ledger::Ledger as _;
+use proto::code::{Code, Refusal};
+use proto::record::command::Command;
+use proto::record::logins::Person;
+use proto::record::people::party::Party;
+use proto::record::regions::Stamps;
+use proto::record::{Booking, Key};
+use proto::rpc::GetBooking;
+use proto::{BookingId, MonoMs, RegionId, codec};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The pause between two scans for bookings, after a move or while some wait.
+const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+/// The same at other times, in milliseconds. A region may hear of a move days later, and a new file can move a city too.
+const IDLE_SCAN_INTERVAL_MS: u64 = 30_000;
+/// How long after a move the scans stay frequent, in milliseconds. A booking may be created while the news spreads, or
+/// lose its driver during the last rides.
+const AFTER_MOVE_MS: u64 = 30 * 60 * 1_000;
+/// If a region has taken no booking for so many milliseconds and no longer serves the city, it counts as lost.
+const GIVE_UP_AFTER_MS: u64 = 60_000;
+
+/// The bookings that wait for one region.
+#[derive(Debug, Default)]
+struct Backlog {
+    bookings: Vec<Booking>,
+    /// How many more must stay, because the region may not store their riders.
+    withheld: usize,
+}
+
+/// Since when bookings wait for a region, and why.
+#[derive(Debug)]
+struct Delay {
+    since: MonoMs,
+    fault: Option<String>,
+}
+
+impl RegionService {
+    /// Transfers bookings as long as the node runs.
+    pub(crate) async fn transfer_bookings(self: Arc<Self>) {
+        let mut delays: BTreeMap<RegionId, Delay> = BTreeMap::new();
+        let mut scanned_at = self.clock.mono();
+        loop {
+            sleep(SCAN_INTERVAL).await;
+            let (table, now) = (self.store.table(), self.clock.mono());
+            let is_due = now.since(scanned_at) >= IDLE_SCAN_INTERVAL_MS && table.is_set()
+                || self.clock.wall().since(table.last_move()) < AFTER_MOVE_MS;
+            if !is_due && delays.is_empty() {
+                continue;
+            }
+            scanned_at = now;
+            let backlogs = self.backlogs(&table).await;
+            for (to, _) in delays.extract_if(.., |to, _| !backlogs.contains_key(to)) {
+                self.metrics.regions.set_lag(to, "bookings", 0);
+            }
+            let sending =
+                backlogs.iter().map(|(to, backlog)| self.send_backlog(&table, *to, backlog));
+            for ((to, backlog), sent) in backlogs.iter().zip(join_all(sending).await) {
+                let delay = delays.entry(*to).or_insert(Delay { since: now, fault: None });
+                if sent.is_ok() {
+                    delay.since = now;
+                }
+                let waited_ms = now.since(delay.since);
+                self.metrics.regions.set_lag(*to, "bookings", waited_ms);
+                let takes_all = matches!(sent, Ok(()) | Err(ReplicationError::BookingsWithheld));
+                log_transition(&mut delay.fault, *to, "bookings", sent.err());
+                if !takes_all && waited_ms >= GIVE_UP_AFTER_MS {
+                    self.give_up(*to, &backlog.bookings).await;
+                }
+            }
+        }
+    }
+
+    /// Returns the bookings that must leave the partitions which this node leads, the most urgent first.
+    async fn backlogs(&self, table: &RegionTable) -> BTreeMap<RegionId, Backlog> {
+        let mut backlogs: BTreeMap<RegionId, Backlog> = BTreeMap::new();
+        let now = self.clock.wall();
+        for group in self.led_partitions() {
+            let Ok(live) = self.ledger.live(group).await else { continue };
+            let records = live.starting_at(Key::Booking(BookingId::from_raw(0)).to_bytes());
+            let records =
+                records.take_while(|(key, _)| matches!(Key::from_bytes(key), Ok(Key::Booking(_))));
+            for booking in records.filter_map(|(_, record)| codec::decode::<Booking>(record).ok()) {
+                let serving = table.other_serving_region(self.region, booking.need.city);
+                let serving = serving.filter(|_| transfer::can_leave(&booking, now));
+                let Some(to) = transfer::leaving_to(&booking).or(serving) else { continue };
+                let stamps =
+                    live.get(&Key::Stamps(Person::Party(Party::Rider(booking.rider))).to_bytes());
+                let home = stamps.and_then(|it| codec::decode::<Stamps>(it).ok()?.home);
+                let backlog = backlogs.entry(to).or_default();
+                match self.may_store(to, home.unwrap_or(self.region)) {
+                    true => backlog.bookings.push(booking),
+                    false => backlog.withheld += 1,
+                }
+            }
+        }
+        backlogs.values_mut().for_each(|it| it.bookings.sort_by_key(schedule::due));
+        backlogs
+    }
+
+    async fn send_backlog(
+        &self,
+        table: &RegionTable,
+        to: RegionId,
+        backlog: &Backlog,
+    ) -> Result<(), ReplicationError> {
+        // A booking that is leaving cannot be cancelled. So none begins to leave for a region that is down.
+        self.exchange(to, Copies::Bookings(Vec::new())).await?;
+        let mut refused = 0;
+        for some in backlog.bookings.chunks(BOOKINGS_PER_REQUEST_MAX) {
+            let begun = join_all(some.iter().map(|it| self.begin_transfer(table, to, it))).await;
+            let leaving: Vec<Booking> = begun.into_iter().flatten().map(transfer::export).collect();
+            let adopted = self.exchange(to, Copies::Bookings(leaving.clone())).await?.adopted;
+            let delivered = leaving.iter().filter(|booking| adopted.contains(&booking.id));
+            let ended = join_all(delivered.map(|booking| self.end_transfer(booking, true))).await;
+            refused += leaving.len() - ended.len();
+            if !ended.is_empty() {
+                tracing::info!(region = %to, bookings = ended.len(), "transferred bookings for later");
+            }
+        }
+        match (refused, backlog.withheld) {
+            (0, 0) => Ok(()),
+            (0, _) => Err(ReplicationError::BookingsWithheld),
+            _ => Err(ReplicationError::BookingsRefused),
+        }
+    }
+
+    /// Returns a booking once it is stored as leaving. After a failure, the next scan tries again.
+    async fn begin_transfer(
+        &self,
+        table: &RegionTable,
+        to: RegionId,
+        booking: &Booking,
+    ) -> Option<Booking> {
+        if transfer::leaving_to(booking).is_some() {
+            return Some(booking.clone());
+        }
+        let epoch = table.epoch(booking.need.city);
+        let command = Command::BeginTransfer { booking: booking.id, to, epoch };
+        let begun = self.router.submit::<Booking>(command, None, self.context()).await.result;
+        begun.ok().filter(|booking| transfer::leaving_to(booking) == Some(to))
+    }
+
+    /// Stores the end of a transfer. After a failure, the next scan sends the booking again.
+    async fn end_transfer(&self, booking: &Booking, is_delivered: bool) {
+        let version = transfer::version(booking);
+        let command = Command::EndTransfer { booking: booking.id, version, is_delivered };
+        let _tried_again_soon = self.submit(command).await;
+    }
+
+    /// Takes back the bookings that are leaving for a lost region, if their city has left it too.
+    async fn give_up(&self, to: RegionId, bookings: &[Booking]) {
+        let table = self.store.table();
+        for booking in bookings.iter().filter(|it| transfer::leaving_to(it).is_some()) {
+            if table.other_serving_region(self.region, booking.need.city) != Some(to) {
+                tracing::warn!(
+                    region = %to, booking = %booking.id,
+                    "gave up the transfer of a booking; the other region may have it too"
+                );
+                self.end_transfer(booking, false).await;
+            }
+        }
+    }
+
+    /// Stores a booking from another region, unless this one has had it before.
+    pub(super) async fn adopt(&self, booking: Booking) -> Result<BookingId, Refusal> {
+        let id = booking.id;
+        // The state machine does not know archived bookings, and would serve one a second time.
+        match self.router.send(GetBooking { booking: id }, self.context()).await.result {
+            Ok(known) if !transfer::supersedes(&booking, &known) => return Ok(id),
+            Err(refusal) if refusal.code != Code::BookingNotFound => return Err(refusal),
+            Ok(_) | Err(_) => {}
+        }
+        self.submit(Command::AdoptBooking { booking: Box::new(booking) }).await.map(|()| id)
+    }
+}
