@@ -1,5 +1,5 @@
 //! Messages about bookings, trips and payments, for other systems. All sinks and `GET /v1/events`
-//! send the same messages.
+//! send the same messages, except that only sinks get `driver.location`.
 //!
 //! [`Event`] has what every message has. The other types are the content of each topic.
 
@@ -35,8 +35,8 @@ pub struct Event {
     /// When it happened (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub timestamp: String,
-    /// The booking. Every topic has it, except `person.erased` and `supply.snapshot`. A payment lacks
-    /// it if its rider was erased.
+    /// The booking. Every topic has it, except `driver.location`, `person.erased` and `supply.snapshot`.
+    /// A payment lacks it if its rider was erased.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub booking_id: Option<BookingId>,
     /// The city of the booking or of the snapshot, if there is one.
@@ -80,6 +80,25 @@ pub struct LocationUpdated {
     pub driver_id: DriverId,
     /// The new positions of one upload of the driver's phone.
     pub locations: Vec<TrailPoint>,
+}
+
+/// The content of `driver.location`. Only sinks get it, at most once. It is in no log, so its ids give
+/// no order and show no gaps. The position is personal data of the driver, and of a rider in the car.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct DriverLocated {
+    /// The driver, who is on duty.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// Degrees north.
+    #[schema(minimum = -90, maximum = 90)]
+    pub lat: f64,
+    /// Degrees east.
+    #[schema(minimum = -180, maximum = 180)]
+    pub lng: f64,
+    /// The radius of uncertainty in metres, in steps of 8 up to 120. 0 if the phone does not report it.
+    pub accuracy_m: u16,
+    /// When the position was measured by the phone's clock, in milliseconds since 1970.
+    pub recorded_at_ms: u64,
 }
 
 /// Messages of one partition, oldest first.

@@ -84,6 +84,8 @@ mod lists;
 #[cfg(feature = "slow-tests")]
 mod live;
 #[cfg(feature = "slow-tests")]
+mod locations;
+#[cfg(feature = "slow-tests")]
 mod login;
 #[cfg(all(feature = "slow-tests", target_os = "linux"))]
 mod memory;

@@ -57,7 +57,8 @@ async fn drive(cluster: &Cluster, tenant: &Tenant) -> String {
     payment
 }
 
-/// Starts a receiver of webhooks. Returns the table `sinks` with one for each tenant.
+/// Starts a receiver of webhooks. Returns the table `sinks` with two for each tenant: one for events,
+/// and one for positions.
 async fn sinks(inboxes: &Inboxes, secret: &NamedTempFile) -> Value {
     std::fs::write(secret, format!("whsec_{}", "A".repeat(32))).unwrap();
     let take = async |State(inboxes): State<Inboxes>, Path(name): Path<String>, body: String| {
@@ -73,7 +74,29 @@ async fn sinks(inboxes: &Inboxes, secret: &NamedTempFile) -> Value {
             "credentials": { "file": secret.path() }, "start": "oldest",
         })
     };
-    NAMES.map(sink).into()
+    let of_cars = |name| {
+        let mut sink: Value = sink(name);
+        sink["name"] = format!("{name}-cars").into();
+        sink["address"] = format!("http://{at}/{name}-cars").into();
+        sink["topics"] = json!(["driver.location"]);
+        sink["location_interval_ms"] = 1_000.into();
+        sink
+    };
+    [NAMES.map(sink), NAMES.map(of_cars)].concat().into()
+}
+
+/// Both drivers are in one cell, and each tenant's sink gets the positions of its own.
+async fn get_their_own_positions(inboxes: &Inboxes, tenants: [&Tenant; 2]) {
+    for (name, tenant) in NAMES.into_iter().zip(tenants) {
+        let positions = eventually("a sink has positions", async || {
+            for any in tenants {
+                any.ping().await;
+            }
+            inboxes.lock().get(&format!("{name}-cars")).filter(|got| got.len() >= 3).cloned()
+        })
+        .await;
+        assert!(positions.iter().all(|it| it["driver_id"] == tenant.driver), "{positions:?}");
+    }
 }
 
 /// Returns the table `payments` with a service for each tenant.
@@ -193,6 +216,7 @@ async fn two_tenants_share_a_town_but_no_cars_money_events_or_limits() {
     cluster.request(1, "PUT /v1/zones").json(&zones).send().await.expect(200);
     let amber = Tenant::new(&cluster, &issuer, "amber", 1).await;
     let birch = Tenant::new(&cluster, &issuer, "birch", 2).await;
+    get_their_own_positions(&inboxes, [&amber, &birch]).await;
     have_their_own_markets(&amber, &birch).await;
     for (tenant, emulator) in [&amber, &birch].into_iter().zip(&emulators) {
         emulator.save_card(&cluster, &tenant.rider, "pm_card_visa").await;

@@ -1,5 +1,5 @@
-//! Shows this node's cells on the live map. A cell is locked for some 20 µs at a time, and other
-//! tasks get a turn after some 100 µs.
+//! Shows this node's cells on the live map, and reads their positions for sinks. A cell is locked
+//! for some 20 µs at a time, and other tasks get a turn after some 100 µs.
 
 use super::Cells;
 use super::cell::Cell;
@@ -12,9 +12,11 @@ use proto::record::admin::map::{
     BOOKINGS_MAX, MapArea, MapBooking, MapBox, MapCar, MapCars, MapCell, MapPlace, MapQuery,
     MapView, NodeStats,
 };
+use proto::rpc::LastPosition;
 use proto::{MonoMs, Scope};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// How many slots of an index are read while the cell is locked.
@@ -34,13 +36,7 @@ impl Cells {
         query: MapQuery,
         figures: impl FnOnce() -> NodeStats,
     ) -> MapView {
-        let view = self.peers.membership.view();
-        let me = self.env.node;
-        let cells = self.table.select(|key| view.cell_owner(key) == Some(me));
-        let now = self.env.clock.mono();
-        let fresh_ms = self.env.policy.load().fresh_ms.into();
-        let mut reader =
-            CellReader { topology: &self.topology, scope, view, now, fresh_ms, read: 0 };
+        let (cells, mut reader) = self.owned_cells(scope);
         let mut shown = MapView::default();
         if let Some(area) = query.area {
             if let Some(highest) = area.cars {
@@ -59,6 +55,37 @@ impl Cells {
             NodeStats { cars: u32::try_from(cars).unwrap_or(u32::MAX), ..figures() }
         });
         shown
+    }
+
+    /// Calls `take` with the position of each driver on duty whose last ping arrived in a period, in
+    /// the cells that this node owns. No cell is locked during a call.
+    pub async fn each_position(
+        &self,
+        scope: Scope,
+        period: Range<MonoMs>,
+        mut take: impl FnMut(LastPosition),
+    ) {
+        let (cells, mut reader) = self.owned_cells(scope);
+        for cell in cells {
+            let slots = cell.state.lock().supply.slots();
+            for from in (0..slots).step_by(SLOTS_PER_LOCK) {
+                let some = from..slots.min(from + SLOTS_PER_LOCK);
+                let found: Vec<_> =
+                    cell.state.lock().supply.heard_in(some.clone(), period.clone()).collect();
+                found.into_iter().filter(|it| scope.owns(it.driver.slot())).for_each(&mut take);
+                reader.spend(CELL_OVERHEAD_SLOTS + some.len()).await;
+            }
+        }
+    }
+
+    /// Returns the cells that this node owns, without its copies, and a reader for them.
+    fn owned_cells(&self, scope: Scope) -> (Vec<Arc<Cell>>, CellReader<'_>) {
+        let view = self.peers.membership.view();
+        let me = self.env.node;
+        let cells = self.table.select(|key| view.cell_owner(key) == Some(me));
+        let now = self.env.clock.mono();
+        let fresh_ms = self.env.policy.load().fresh_ms.into();
+        (cells, CellReader { topology: &self.topology, scope, view, now, fresh_ms, read: 0 })
     }
 }
 

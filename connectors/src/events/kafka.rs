@@ -1,9 +1,9 @@
 //! Kafka: a batch of records for each topic, stored by all replicas that are in sync.
 //!
 //! The Kafka partition follows from the partition of the cluster, so that the messages of one log
-//! stay in order. The key is the booking.
+//! stay in order. The key is the booking, or the driver of a position.
 
-use super::{Sink, SinkError, failed};
+use super::{DRIVER_LOCATION, Sink, SinkError, failed};
 use crate::secret::Secret;
 use api::Event;
 use futures_util::future::BoxFuture;
@@ -155,8 +155,14 @@ impl Kafka {
 fn record(message: &Event) -> serde_json::Result<Record> {
     let at = DateTime::parse_from_rfc3339(&message.timestamp);
     let id = message.event_id.to_string().into_bytes();
+    let key = match message.event_type.as_str() {
+        DRIVER_LOCATION => {
+            message.content.get("driver_id").and_then(|id| id.as_str()).map(str::to_owned)
+        }
+        _ => message.booking_id.map(|booking| booking.to_string()),
+    };
     Ok(Record {
-        key: message.booking_id.map(|booking| booking.to_string().into_bytes()),
+        key: key.map(String::into_bytes),
         value: Some(serde_json::to_vec(message)?),
         headers: BTreeMap::from([("event_id".to_owned(), id)]),
         timestamp: at.map(|at| at.to_utc()).unwrap_or_default(),
@@ -186,6 +192,16 @@ mod tests {
     use super::*;
     use proto::{BookingId, EventId, GroupId, Slot, WallMs};
     use tokio::net::TcpListener;
+
+    #[test]
+    fn the_key_of_a_position_is_its_driver() {
+        let message = serde_json::json!({
+            "event_id": "evt_1_9_1", "previous_event_id": "evt_1_0_0", "event_type": DRIVER_LOCATION,
+            "timestamp": "", "driver_id": "drv_1",
+        });
+        let message: Event = serde_json::from_str(&message.to_string()).unwrap();
+        assert_eq!(record(&message).unwrap().key.unwrap(), b"drv_1");
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_broker_is_forgotten_before_the_sender_gives_up() {

@@ -16,8 +16,11 @@ use std::time::Duration;
 /// The name of the sink that sends receipts by mail. No sink in the table `sinks` can have it.
 pub const MAIL: &str = "mail";
 
-/// The topics that only consumers get who name them. They are large, and one has positions of people.
-pub const OPT_IN_TOPICS: [&str; 2] = ["supply.snapshot", "trip.location_updated"];
+/// The topic of live positions. It is in no event log.
+pub const DRIVER_LOCATION: &str = "driver.location";
+
+/// The topics that only consumers get who name them. They are large, and two have positions of people.
+pub const OPT_IN_TOPICS: [&str; 3] = [DRIVER_LOCATION, "supply.snapshot", "trip.location_updated"];
 
 /// Stores messages outside the cluster.
 pub trait Sink: Send + Sync + 'static {
@@ -73,6 +76,18 @@ pub struct ConfiguredSink {
     pub start: Start,
     /// The name of the tenant whose events it gets. `None` for all events.
     pub tenant: Option<String>,
+    pub sink: Arc<dyn Sink>,
+    /// Set if the topics have [`DRIVER_LOCATION`].
+    pub locations: Option<LocationSink>,
+}
+
+/// How a sink gets [`DRIVER_LOCATION`].
+#[derive(Clone)]
+pub struct LocationSink {
+    /// The time between two positions of a driver. Not zero.
+    pub interval: Duration,
+    /// A second client of the sink. It shares no connection, lock or pause with that of the events, so
+    /// that positions cannot delay them.
     pub sink: Arc<dyn Sink>,
 }
 

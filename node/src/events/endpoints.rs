@@ -12,6 +12,7 @@ use actors::deps::Context;
 use api::{DeadLetter, Event, EventsPage, NewCursor, Sink, SinkPartition};
 use axum::extract::State;
 use axum::response::IntoResponse;
+use connectors::events::DRIVER_LOCATION;
 use futures_util::future::join_all;
 use ledger::Partitions;
 use proto::code::{Code, Refusal};
@@ -44,7 +45,7 @@ pub(crate) struct EventsQuery {
     /// beginning of partition 17. The default is the beginning of partition 1.
     after: Option<String>,
     /// Only messages of this topic. `supply.snapshot` and `trip.location_updated` come only if they
-    /// are named here.
+    /// are named here. `driver.location` is refused, because only sinks get it.
     topic: Option<String>,
     /// Messages in the response; 100 by default.
     #[param(minimum = 1, maximum = 1000)]
@@ -80,6 +81,9 @@ pub(crate) async fn events(
         && !topics::topics().any(|topic| topic == wanted)
     {
         return Err(Problem::bad_request("topic", "there is no such topic"));
+    }
+    if wanted.topic.as_deref() == Some(DRIVER_LOCATION) {
+        return Err(Problem::bad_request("topic", "it is not stored, so only sinks get it"));
     }
     let max = wanted.max.unwrap_or(DEFAULT_PAGE_SIZE);
     if !(1..=PAGE_SIZE_MAX).contains(&max) {

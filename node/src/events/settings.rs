@@ -5,7 +5,7 @@ use connectors::events::kafka::{Kafka, Mechanism};
 use connectors::events::nats::{Credentials, Nats, Servers};
 use connectors::events::postgres::{self, Postgres};
 use connectors::events::webhook::{Webhook, key};
-use connectors::events::{ConfiguredSink, MAIL, Sink, Start, tls};
+use connectors::events::{ConfiguredSink, DRIVER_LOCATION, LocationSink, MAIL, Sink, Start, tls};
 use connectors::secret::Secret;
 use proto::record::events::sink::{NAME_MAX, SINKS_MAX};
 use proto::units::Clock;
@@ -13,12 +13,20 @@ use reqwest::Url;
 use rustls::pki_types::ServerName;
 use serde::Deserialize;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The ports if the address has none.
 const NATS_PORT: u16 = 4222;
 const KAFKA_PORT: u16 = 9092;
+
+/// The default of `location_interval_ms`.
+const LOCATION_INTERVAL_MS: u64 = 5_000;
+/// Its range. Each interval costs a scan of the node's drivers, and cells forget a position after a
+/// minute.
+const LOCATION_INTERVALS_MS: RangeInclusive<u64> = 1_000..=60_000;
 
 /// Why the table is not usable. No message contains a secret.
 #[derive(Debug, thiserror::Error)]
@@ -69,6 +77,8 @@ pub(crate) struct SinkEntry {
     start: StartPosition,
     #[serde(default)]
     tenant: Option<String>,
+    #[serde(default)]
+    location_interval_ms: Option<u64>,
 }
 
 pub(super) fn check(
@@ -95,7 +105,8 @@ pub(super) fn check(
 }
 
 fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<ConfiguredSink, String> {
-    let SinkEntry { name, kind, address, credentials: secret, sasl, topics: wanted, start, tenant } =
+    let interval = location_interval(&entry)?;
+    let SinkEntry { name, kind, address, credentials, sasl, topics: wanted, start, tenant, .. } =
         entry;
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(plain) {
@@ -107,18 +118,45 @@ fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Configured
     if let Some(unknown) = wanted.iter().find(|wanted| topics().all(|topic| topic != **wanted)) {
         return Err(format!("there is no topic {unknown}"));
     }
-    let clock = Arc::clone(clock);
-    let sink: Arc<dyn Sink> = match kind {
-        Kind::Nats => Arc::new(Nats::new(parse_nats(&address, secret)?, clock)),
-        Kind::Kafka => Arc::new(parse_kafka(&address, secret, sasl.unwrap_or_default())?),
-        Kind::Postgresql => Arc::new(parse_postgres(&address, secret, clock)?),
-        Kind::Webhook => Arc::new(parse_webhook(&address, secret, clock)?),
+    let client = || -> Result<Arc<dyn Sink>, String> {
+        let (secret, clock) = (credentials.clone(), Arc::clone(clock));
+        Ok(match kind {
+            Kind::Nats => Arc::new(Nats::new(parse_nats(&address, secret)?, clock)),
+            Kind::Kafka => Arc::new(parse_kafka(&address, secret, sasl.unwrap_or_default())?),
+            Kind::Postgresql => Arc::new(parse_postgres(&address, secret, clock)?),
+            Kind::Webhook => Arc::new(parse_webhook(&address, secret, clock)?),
+        })
+    };
+    let sink = client()?;
+    let locations = match interval {
+        Some(interval) => Some(LocationSink { interval, sink: client()? }),
+        None => None,
     };
     let start = match start {
         StartPosition::Now => Start::Now,
         StartPosition::Oldest => Start::Oldest,
     };
-    Ok(ConfiguredSink { name, topics: wanted, start, tenant, sink })
+    Ok(ConfiguredSink { name, topics: wanted, start, tenant, sink, locations })
+}
+
+/// Returns how often a sink gets a driver's position. `None` if it gets none.
+fn location_interval(entry: &SinkEntry) -> Result<Option<Duration>, String> {
+    if !entry.topics.contains(DRIVER_LOCATION) {
+        return match entry.location_interval_ms {
+            Some(_) => Err(format!("location_interval_ms needs {DRIVER_LOCATION} in topics")),
+            None => Ok(None),
+        };
+    }
+    // Its table keeps each message for ever, and orders them by their place in the log.
+    if matches!(entry.kind, Kind::Postgresql) {
+        return Err(format!("postgresql cannot get {DRIVER_LOCATION}; use nats, kafka or webhook"));
+    }
+    let ms = entry.location_interval_ms.unwrap_or(LOCATION_INTERVAL_MS);
+    if !LOCATION_INTERVALS_MS.contains(&ms) {
+        let (min, max) = LOCATION_INTERVALS_MS.into_inner();
+        return Err(format!("location_interval_ms must be {min} to {max}"));
+    }
+    Ok(Some(Duration::from_millis(ms)))
 }
 
 /// Parses an address whose scheme says whether the connection is encrypted. Returns that, and the
@@ -276,6 +314,10 @@ mod tests {
             (json!({ "address": "127.0.0.1:4222" }), "nats:// or tls://"),
             (json!({ "address": "nats://ada:secret@host" }), "without user"),
             (json!({ "topics": ["trip.flown"] }), "no topic trip.flown"),
+            (json!({ "topics": ["driver.*"] }), "no topic driver.*"),
+            (json!({ "location_interval_ms": 1_000 }), "needs driver.location in topics"),
+            (json!({ "topics": [DRIVER_LOCATION], "location_interval_ms": 0 }), "1000 to 60000"),
+            (json!({ "topics": [DRIVER_LOCATION], "kind": "postgresql" }), "cannot get"),
             (json!({ "kind": "kafka" }), "kafka:// or kafkas://"),
             (json!({ "kind": "postgresql" }), "postgresql://"),
             (

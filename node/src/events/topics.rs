@@ -2,12 +2,13 @@
 //! that describes them.
 
 use crate::http::openapi::formats;
+use connectors::events::DRIVER_LOCATION;
 use serde_json::{Map, Value, json};
 use utoipa::{Modify, OpenApi};
 
 /// Each topic, the type of its content, and what has happened. The type is `None` if its messages have
 /// no more than all others.
-const TOPICS: [(&str, Option<&str>, &str); 26] = [
+const TOPICS: [(&str, Option<&str>, &str); 27] = [
     ("booking.created", Some("BookingCreated"), "A booking was made."),
     ("booking.cancelled", Some("BookingCancelled"), "A booking was cancelled."),
     ("booking.opened", None, "The search of a booking for later has begun."),
@@ -33,6 +34,7 @@ const TOPICS: [(&str, Option<&str>, &str); 26] = [
     ("payment.refunded", Some("PaymentStepped"), "A payment was refunded, wholly or in part."),
     ("payment.corrected", Some("PaymentStepped"), "The payment service reports other sums."),
     ("person.erased", Some("PersonErased"), "The data of a rider or driver was erased."),
+    (DRIVER_LOCATION, Some("DriverLocated"), "A driver on duty has a new position."),
     ("supply.snapshot", Some("SurgeTable"), "Every fifth minute: a city's riders and cars."),
 ];
 
@@ -50,6 +52,7 @@ const TOPICS: [(&str, Option<&str>, &str); 26] = [
     api::PaymentStepped,
     api::PersonErased,
     api::LocationUpdated,
+    api::DriverLocated,
     api::SurgeTable,
 )))]
 pub(crate) struct EventTypes;
@@ -103,7 +106,7 @@ pub(crate) fn event_schema(topic: &str) -> Option<Value> {
     required.extend(content["required"].as_array().cloned().unwrap_or_default());
     if topic == "supply.snapshot" {
         required.push("city_id".into());
-    } else if !topic.starts_with("person.") && !topic.starts_with("payment.") {
+    } else if !["driver.", "person.", "payment."].iter().any(|start| topic.starts_with(start)) {
         required.extend(["booking_id".into(), "city_id".into()]);
     }
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
@@ -156,7 +159,7 @@ mod tests {
         assert_eq!(document["webhooks"].as_object().unwrap().len(), TOPICS.len());
         let mut targets = BTreeSet::new();
         references(&document["webhooks"], &mut targets);
-        assert_eq!(targets.len(), 12);
+        assert_eq!(targets.len(), 13);
         for target in targets {
             assert!(document.pointer(&target[1..]).is_some(), "{target}");
         }

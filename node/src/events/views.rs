@@ -335,7 +335,7 @@ impl Source<'_> {
 }
 
 /// Returns the members of a JSON object.
-fn json_fields(content: &impl Serialize) -> BTreeMap<String, Value> {
+pub(super) fn json_fields(content: &impl Serialize) -> BTreeMap<String, Value> {
     match serde_json::to_value(content) {
         Ok(Value::Object(members)) => members.into_iter().collect(),
         Ok(_) | Err(_) => BTreeMap::new(),

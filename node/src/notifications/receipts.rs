@@ -53,6 +53,7 @@ impl Receipts {
             topics: TOPICS.map(str::to_owned).into(),
             start: Start::Now,
             tenant: None,
+            locations: None,
             sink: Arc::new(Self { notifier, waiting: Mutex::default() }),
         }
     }

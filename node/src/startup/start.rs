@@ -7,7 +7,7 @@ use crate::admin::console::Site;
 use crate::auth::{KeyReader, Verifier};
 use crate::config::Config;
 use crate::documents::Documents;
-use crate::events::Outbox;
+use crate::events::{LocationPublisher, Outbox};
 use crate::http::rate_limits::RateLimits;
 use crate::http::server::ClientListener;
 use crate::http::tenant_limits::TenantLimits;
@@ -408,6 +408,15 @@ impl NodeParts {
         }
         if files.reloadable.sinks.is_used() || self.config.settings.may_have_table("sinks") {
             spawn_restarting(tasks, "events for sinks", &self.outbox, Outbox::run);
+            let publisher = LocationPublisher {
+                sinks: Arc::clone(&files.reloadable.sinks),
+                runtime: Arc::clone(&self.runtime),
+                partitions: self.ledger.partitions(),
+                tenants: Arc::clone(&self.documents.current().tenants),
+                clock: Arc::clone(&self.clock),
+                metrics: Arc::clone(&self.metrics),
+            };
+            spawn_restarting(tasks, "positions for sinks", &publisher, LocationPublisher::run);
         }
         if let Some(reader) = &files.key_reader {
             spawn_restarting(tasks, "token keys", reader, KeyReader::run);

@@ -126,7 +126,7 @@ pub struct SinkLabel {
 pub struct SinkLabels {
     /// The name in the table `sinks`.
     pub sink: String,
-    /// `acknowledged`, `failed`, `dead_letter` or `lost`.
+    /// `acknowledged`, `failed`, `dead_letter` or `lost`. For positions, `published` or `dropped`.
     pub outcome: &'static str,
 }
 
@@ -256,6 +256,8 @@ pub struct Metrics {
     pub sink_lag_seconds: Family<SinkLabel, Gauge<f64, AtomicU64>>,
     /// Messages to sinks by result. `failed` counts deliveries, and `lost` counts gaps.
     pub sink_messages: Family<SinkLabels, Counter>,
+    /// Messages of the topic `driver.location` by result.
+    pub sink_positions: Family<SinkLabels, Counter>,
     /// Events that a partition keeps longer than a day, because a sink lacks them.
     pub events_held_bytes: Gauge,
     /// Actors by kind.
@@ -410,6 +412,7 @@ impl Default for Metrics {
                 "Age of the oldest event that a sink lacks",
             ),
             sink_messages: new(r, "sink_messages", "Messages to sinks by result"),
+            sink_positions: new(r, "sink_positions", "Positions for sinks, published or dropped"),
             events_held_bytes: new(r, "events_held_bytes", "Events kept over a day for a sink"),
             queued_drivers: new(r, "queued_drivers", "Drivers in the queues kept here"),
             lag_seconds: new(r, "lag_seconds", "Mean time that ready work waits"),

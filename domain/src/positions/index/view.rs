@@ -1,10 +1,12 @@
-//! The cars of a [`Supply`] for the live map. A caller that holds a lock reads a few thousand slots
-//! at a time.
+//! The cars of a [`Supply`] for the live map and for sinks. A caller that holds a lock reads a few
+//! thousand slots at a time.
 
 use super::{Entry, NO_BUCKET, Supply, index};
 use proto::MonoMs;
 use proto::record::admin::map::{CarState, MapBox, MapCar};
 use proto::record::rides::driver::{DriverStatus, NextStop};
+use proto::rpc::LastPosition;
+use std::ops::Range;
 
 impl Supply {
     /// Returns the number of slots, with and without a driver.
@@ -12,11 +14,26 @@ impl Supply {
         self.entries.len()
     }
 
+    /// Returns the positions of the drivers on duty in these slots whose last ping arrived in a period.
+    /// Drivers of unknown availability are left out.
+    pub fn heard_in(
+        &self,
+        slots: Range<usize>,
+        period: Range<MonoMs>,
+    ) -> impl Iterator<Item = LastPosition> {
+        self.entries.iter().take(slots.end).skip(slots.start).filter_map(move |entry| {
+            let Entry { driver, point, at, seen, known, quality, bucket, .. } = *entry;
+            let is_on_duty = bucket != NO_BUCKET && known?.status != DriverStatus::Offline;
+            let position = LastPosition { driver, point, at, accuracy_m: quality.accuracy_m() };
+            (is_on_duty && period.contains(&seen)).then_some(position)
+        })
+    }
+
     /// Returns the drivers on duty in these slots that have sent a ping within `fresh_ms` and are
     /// in the box, if there is one. Drivers of unknown availability are left out.
     pub fn on_duty<'a>(
         &'a self,
-        slots: std::ops::Range<usize>,
+        slots: Range<usize>,
         within: Option<&'a MapBox>,
         now: MonoMs,
         fresh_ms: u64,

@@ -43,6 +43,7 @@ fn filled() -> Metrics {
     drop(metrics.sink_lag_seconds.get_or_create(&SinkLabel { sink: sink() }));
     let labels = SinkLabels { sink: sink(), outcome: "acknowledged" };
     drop(metrics.sink_messages.get_or_create(&labels));
+    drop(metrics.sink_positions.get_or_create(&labels));
     metrics
 }
 

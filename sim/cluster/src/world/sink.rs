@@ -60,6 +60,7 @@ impl SimulatedSink {
             start: Start::Oldest,
             tenant: None,
             sink: self,
+            locations: None,
         }
     }
 
