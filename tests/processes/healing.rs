@@ -70,6 +70,22 @@ impl Cluster {
         bookings
     }
 
+    /// Starts node 1 with `--single`.
+    async fn start_single() -> Self {
+        let mut cluster = Self::unstarted(1, FLAGS);
+        cluster.set_own_flags(1, &["--single", "--bootstrap-wait-ms=0"]);
+        cluster.restart(1).await;
+        cluster
+    }
+
+    async fn wait_for_last_members(&self, node: u64, count: usize) {
+        eventually(&format!("node {node} has stored {count} addresses"), async || {
+            let text = fs::read_to_string(self.data(node).join("last-members")).ok()?;
+            (text.lines().count() == count).then_some(())
+        })
+        .await;
+    }
+
     async fn has_rider(&self, rider: &str) {
         self.get(self.any(), &format!("/v1/riders/{rider}")).await.expect(200);
     }
@@ -152,8 +168,7 @@ async fn a_node_heals_although_all_its_seeds_are_gone() {
     let mut cluster = Cluster::start(3, FLAGS).await;
     // No other node has this one as a seed, so none calls it.
     let node = cluster.join().await;
-    let members = cluster.data(node).join("last-members");
-    eventually("the node has stored an address", async || members.exists().then_some(())).await;
+    cluster.wait_for_last_members(node, 3).await;
     cluster.stop(node).await;
     fs::remove_dir_all(cluster.data(node).join("log/pages")).unwrap();
     cluster.set_own_flags(node, &[&format!("--seeds={}", free_address())]);
@@ -162,4 +177,77 @@ async fn a_node_heals_although_all_its_seeds_are_gone() {
     let (_, log) = cluster.wait_for_exit(node).await;
     assert!(log.contains("Its files were moved"), "{log}");
     cluster.start_as_new(node).await;
+}
+
+#[tokio::test]
+async fn a_single_node_that_others_have_joined_heals_and_bootstraps_no_second_cluster() {
+    let mut cluster = Cluster::start_single().await;
+    let rider = cluster.rider_at(1, "ada").await;
+    cluster.join().await;
+    cluster.join().await;
+    eventually("each partition has three voters", async || {
+        let view = cluster.get(3, "/v1/cluster/partitions").await.expect(200).json;
+        let mut partitions = view["partitions"].as_array()?.iter();
+        partitions.all(|it| it["voters"].as_array().map(Vec::len) == Some(3)).then_some(())
+    })
+    .await;
+    cluster.wait_until_balanced().await;
+    cluster.wait_for_equal_replicas().await;
+    cluster.wait_for_last_members(1, 2).await;
+    cluster.stop(1).await;
+    fs::remove_dir_all(cluster.data(1).join("log/pages")).unwrap();
+    cluster.spawn(1);
+    let (_, log) = cluster.wait_for_exit(1).await;
+    assert!(log.contains("Its files were moved"), "{log}");
+
+    // The node is empty now, and no member calls it.
+    cluster.kill(2);
+    cluster.kill(3);
+    cluster.spawn(1);
+    eventually("the node waits for its cluster", async || {
+        let ready = cluster.request(1, "GET /readyz").try_send().await?;
+        assert_eq!(ready.status, 503);
+        ready.text.contains("will only join it").then_some(())
+    })
+    .await;
+    cluster.kill(1);
+
+    cluster.spawn(2);
+    cluster.spawn(3);
+    let new = cluster.start_as_new(1).await;
+    cluster.get(new, &format!("/v1/riders/{rider}")).await.expect(200);
+}
+
+#[tokio::test]
+async fn a_single_node_that_is_left_alone_keeps_its_only_copy() {
+    let mut cluster = Cluster::start_single().await;
+    cluster.join().await;
+    cluster.wait_for_last_members(1, 1).await;
+    let mut drain = hansom();
+    drain.args(["node", "drain", "n2", "--node", &format!("http://{}", cluster.http(1))]);
+    let (status, out, stderr) = run(drain).await;
+    assert!(status == 0, "{out}{stderr}");
+    cluster.kill(2);
+    eventually("the second node is removed", async || {
+        let removed = cluster.request(1, "DELETE /v1/cluster/nodes/n2").try_send().await?;
+        (removed.status == 200).then_some(())
+    })
+    .await;
+    cluster.wait_for_last_members(1, 0).await;
+    cluster.stop(1).await;
+
+    // The address of the former member now has another cluster, with the same name and key.
+    cluster.wipe(2);
+    cluster.set_own_flags(2, &["--single", "--bootstrap-wait-ms=0"]);
+    cluster.spawn(2);
+    eventually("the other cluster is ready", async || {
+        (cluster.request(2, "GET /readyz").try_send().await?.status == 200).then_some(())
+    })
+    .await;
+
+    fs::remove_dir_all(cluster.data(1).join("log/pages")).unwrap();
+    cluster.spawn(1);
+    let (status, log) = cluster.wait_for_exit(1).await;
+    assert!(status == 1 && log.contains("Nothing was changed"), "{log}");
+    assert!(cluster.data(1).join("snapshots").exists());
 }

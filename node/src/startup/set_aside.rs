@@ -5,6 +5,9 @@
 //!
 //! The files may hold the last copy of something. So this needs the word of another node that every partition
 //! has a quorum without them, and they are deleted only after the cluster has been whole for two days.
+//!
+//! While the folder exists, the node never bootstraps a cluster, even with `--single`. The folder is durable before
+//! the first file moves, so that also holds after a crash.
 
 use super::last_members;
 use crate::config::Config;
@@ -84,7 +87,7 @@ pub(super) async fn set_aside_if_safe(config: &Config, seeds: &Discovery, now: W
 
 async fn is_redundant(config: &Config, seeds: &Discovery) -> bool {
     let members = last_members::read(&config.data_dir);
-    for _ in (0..PROBE_ATTEMPTS_MAX).filter(|_| !config.seeds.is_empty()) {
+    for _ in 0..PROBE_ATTEMPTS_MAX {
         if seeds.strength(&members).await >= Redundancy::Quorum {
             return true;
         }

@@ -399,7 +399,8 @@ impl NodeParts {
         if let Some(dir) = &self.data_dir {
             let deleting = set_aside::delete_when_replicated(dir.clone(), self.ledger.clone());
             tasks.spawn(monitor.must_not_panic("directories that were set aside", deleting));
-            let storing = last_members::store(dir.clone(), self.membership.clone());
+            let storing =
+                last_members::store(dir.clone(), self.membership.clone(), self.ledger.clone());
             tasks.spawn(monitor.must_not_panic("addresses of the members", storing));
         }
         spawn_restarting(tasks, "explanations", &self.explanations, ExplanationStore::run);
