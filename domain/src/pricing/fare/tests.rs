@@ -209,20 +209,21 @@ fn completed_trip(quote: Quote, ending: Ending, waited_ms: Option<u32>) -> Trip 
 
 #[test]
 fn positions_that_are_rejected_as_jumps_count_as_missing() {
-    // A car drives 111 m every 10 s. From some time on, its positions jump by a degree.
+    // A car drives 111 m every 10 s. For some time, its positions jump by a degree.
     // That time in seconds, top speed => billed metres, their source, doubt
     let rows = [
-        ((10, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
-        ((10, 0), (13_000, Measure::Quote, None)),
-        ((500, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
-        ((1_110, 150), (12_231, Measure::Trail, None)),
+        ((10..1_200, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
+        ((10..1_200, 0), (13_000, Measure::Quote, None)),
+        ((100..1_100, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
+        ((500..1_200, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
+        ((1_110..1_200, 150), (12_231, Measure::Trail, None)),
     ];
-    for ((jumps_from_s, top_speed_kmh), expected) in rows {
+    for ((jumps_s, top_speed_kmh), expected) in rows {
         let honest =
             completed_trip(quote(tariff(), ONE_BP, 13_000, 1_200), Ending::default(), None);
         let mut trip = Trip { meter: Meter::default(), top_speed_kmh, ..honest };
         for s in (0..1_200_u32).step_by(10) {
-            let lng = if s < jumps_from_s { 0.0 } else { f64::from(s / 10) };
+            let lng = if jumps_s.contains(&s) { f64::from(s / 10) } else { 0.0 };
             let point = Point::from_degrees(f64::from(s) * 1e-4, lng).unwrap();
             let recorded_at = WallMs(u64::from(s) * 1_000 + 1);
             let position = TrailPoint { point, recorded_at, accuracy_m: 5 };
@@ -231,7 +232,7 @@ fn positions_that_are_rejected_as_jumps_count_as_missing() {
         let Some(Bill::Ride { distance_m, measure, doubt, .. }) = bill(&trip) else {
             panic!("{trip:?}")
         };
-        assert_eq!((distance_m, measure, doubt), expected, "{jumps_from_s} s");
+        assert_eq!((distance_m, measure, doubt), expected, "{jumps_s:?} s");
     }
 }
 
