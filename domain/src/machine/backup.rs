@@ -79,6 +79,7 @@ impl Machine {
             }
             return self.join_trip(at, trip, effects);
         }
+        self.forget_transferred(booking.id, effects);
         let stamp = Stamp { at, region };
         if self.was_erased_after(Party::Rider(rider.id), booking.created_at) {
             erasure::anonymise_booking(&mut booking);

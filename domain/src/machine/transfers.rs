@@ -1,13 +1,14 @@
 //! Commands that move a booking for later between regions, by the rules of [`transfer`].
 
 use super::{Effects, Machine};
-use crate::rides::booking::transfer;
+use crate::rides::booking::{schedule, transfer};
 use crate::rides::rider;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::EventKind;
 use proto::record::people::party::Party;
-use proto::record::{Booking, Key};
+use proto::record::{Booking, BookingState, Key};
 use proto::{BookingId, Code, RegionId, WallMs};
+use std::mem::take;
 
 impl Machine {
     /// Refuses a client's change of a booking that is leaving, because the other region may have it already. The
@@ -15,7 +16,8 @@ impl Machine {
     pub(super) fn check_not_leaving(&self, command: &Command) -> Result<(), Code> {
         let (Command::CancelBooking { booking, .. }
         | Command::ChangeBooking { booking, .. }
-        | Command::ReplaceBooking { booking, .. }) = command
+        | Command::ReplaceBooking { booking, .. }
+        | Command::RevokeLinks { booking }) = command
         else {
             return Ok(());
         };
@@ -66,7 +68,9 @@ impl Machine {
         transfer::adopt(&mut booking, rider);
         if is_known {
             self.update_booking(at, id, effects, |known, events| {
-                *known = booking;
+                // Sinks may not have read the events of these offers yet.
+                let (offers, attempts) = (take(&mut known.offers), take(&mut known.attempts));
+                *known = Booking { attempt: known.attempt, offers, attempts, ..booking };
                 events.push(EventKind::BookingCreated);
                 Ok(())
             })?;
@@ -75,6 +79,22 @@ impl Machine {
         }
         self.list_with_rider(id, effects);
         Ok(Entity::Nothing)
+    }
+
+    /// Removes the record of a booking that another region has served meanwhile, because a phone brings back its trip.
+    pub(super) fn forget_transferred(&mut self, id: BookingId, effects: &mut Effects) {
+        let Some(known) = self.bookings.get(&id).filter(|known| known.transfer.is_some()) else {
+            return;
+        };
+        if known.state == BookingState::Scheduled || transfer::left_to(known).is_some() {
+            self.ended.remove(&(known.updated_at, id));
+            if let Some(due_at) = schedule::due(known) {
+                self.due.remove(&(due_at, id));
+            }
+            self.riders.get_mut(&known.rider).into_iter().for_each(|it| rider::finish(it, id));
+            effects.changed(Key::Rider(known.rider), Vec::new());
+            self.bookings.remove(&id);
+        }
     }
 
     /// Puts a scheduled booking into its rider's record. If it was their active ride, the next one takes its place.

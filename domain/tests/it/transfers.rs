@@ -4,7 +4,8 @@ use domain::machine::{Machine, system};
 use domain::rides::booking::transfer;
 use proptest::prelude::*;
 use proto::machine::{Level, StateMachine};
-use proto::record::command::{Command, Outcome};
+use proto::record::backup::RideCopy;
+use proto::record::command::{Command, Entity, Outcome};
 use proto::record::payments::{Method, PaymentTerms};
 use proto::record::rides::booking::{Schedule, Terms};
 use proto::record::{Booking, BookingState, Initiator, Key, Rider};
@@ -124,6 +125,7 @@ fn a_booking_that_is_leaving_neither_opens_nor_changes_until_its_transfer_is_giv
     one.open();
     assert_eq!(one.cancel(), Err(Code::Retry));
     assert_eq!(one.booking().unwrap().state, BookingState::Scheduled);
+    assert_eq!(one.apply(Command::RevokeLinks { booking: sent.id }), Err(Code::Retry));
     one.end(&sent, false);
     assert!(one.cancel().is_ok() && one.owned().is_some());
 }
@@ -137,4 +139,25 @@ fn a_wallet_ride_is_paid_otherwise_where_the_wallet_is_empty() {
     two.open();
     let booking = two.booking().unwrap();
     assert_eq!((booking.state, booking.method), (BookingState::Open, Method::Cash));
+}
+
+#[test]
+fn a_ride_that_began_in_the_new_region_goes_on_in_the_old_one_when_the_new_one_is_lost() {
+    for is_acknowledged in [true, false] {
+        let (mut one, mut two) = (Region::with_booking(samples::terms()), Region::new());
+        let sent = one.begin(2).unwrap();
+        two.adopt(&sent);
+        if is_acknowledged {
+            one.end(&sent, true);
+        }
+        two.open();
+        let offer = samples::nth_offer(1);
+        two.apply(samples::start_offer(&offer)).unwrap();
+        let assigned = two.apply(samples::assign(&offer, samples::trip_id(NOW.0)));
+        let Ok(Entity::Trip(trip)) = assigned else { panic!("{assigned:?}") };
+        let (rider, booking) = (samples::rider(ada(), "ada"), two.booking().unwrap());
+        let copy = Box::new(RideCopy { rider, booking, trip: *trip });
+        one.apply(Command::Restore { copy, region: RegionId::FIRST }).unwrap();
+        assert!(matches!(one.owned().unwrap().state, BookingState::Assigned { .. }));
+    }
 }

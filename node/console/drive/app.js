@@ -38,7 +38,6 @@ import { continueHail, followHail, hailButton, isOwnOffer } from './hail.js';
 import { jobScreen } from './job.js';
 import {
     applied,
-    backUp,
     currentJob,
     isOnDuty,
     offer,
@@ -306,8 +305,6 @@ await startCommands({
     refused(command, refusal) {
         answered(command);
         complain(refusal);
-        // Somebody else may have changed the trip while the step was under way.
-        if (command.name === 'step') backUp();
         readShift();
     },
 });

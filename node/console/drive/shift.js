@@ -37,6 +37,8 @@ const APP = `hansom-web/${new URL(import.meta.url).pathname.split('/')[2]}`;
 /** The pause after a failed exchange, in milliseconds: at first, and after a minute. */
 const EXCHANGE_AGAIN_MS = 5_000;
 const EXCHANGE_LATER_MS = 30_000;
+/** How long an exchange waits for the response to a step, which would make it unnecessary, in milliseconds. */
+const RESPONSE_MS = 1_000;
 
 /**
  * `chosen` is a trip that the driver serves out of the planned order, and `route` the way of the current one.
@@ -55,6 +57,8 @@ export const stream = { isLive: false };
 const copies = new Table('copies');
 /** The trips whose end the phone had a copy of after the last exchange. @type {Set<string>} */
 let finished = new Set();
+/** The last copy that came with the response to a step. */
+let lastCopy = { trip_id: '', steps: 0 };
 /** True from a move to another region until it has all that the phone has. */
 let isNewRegion = false;
 /** @type {Promise<void> | null} */
@@ -118,7 +122,7 @@ export function setOffer(next) {
 }
 
 /** Takes the state of a trip, unless a newer one is known. @param {Trip} trip */
-function take(trip, isCopied = false) {
+function take(trip) {
     trip.rider.name ||= t('Passenger');
     const known = jobOf(trip.trip_id);
     const steps = trip.transitions.length - (known?.trip.transitions.length ?? 0);
@@ -128,9 +132,14 @@ function take(trip, isCopied = false) {
     if (!known && !isOver(trip))
         for (const old of shift.jobs) if (isOver(old.trip) && !isCashDue(old.trip)) void dismiss(old);
     if (steps >= 0) job.trip = trip;
-    // The response to the driver's own step brings its copy.
-    if (steps > 0 && !isPending('step') && !isCopied) backUp();
+    // The socket can be faster than the response to the driver's own step, which brings the copy.
+    if (steps > 0) setTimeout(backUpUnlessCopied, isPending('step', 'accept') ? RESPONSE_MS : 0, trip);
     return job;
+}
+
+/** @param {Trip} trip */
+function backUpUnlessCopied({ trip_id, transitions }) {
+    if (lastCopy.trip_id !== trip_id || lastCopy.steps < transitions.length) backUp();
 }
 
 /** Takes the response to a command: a trip, or the driver. @param {Command} command @param {any} response */
@@ -143,7 +152,7 @@ export async function applied(command, response) {
         // The socket may have brought this step already, and a newer note with it.
         const known = command.name !== 'cash' && jobOf(response.trip_id);
         const job =
-            known && known.trip.transitions.length >= response.transitions.length ? known : take(response, true);
+            known && known.trip.transitions.length >= response.transitions.length ? known : take(response);
         if (command.name === 'step') job.steps.push({ ...command, sequence: response.transitions.length });
         if (command.name === 'cash') job.cash = command;
         if (response.status !== 'DRIVER_ARRIVED' && response.status !== 'PAUSED') shift.chosen = null;
@@ -309,6 +318,7 @@ async function keepCopy(trip) {
     if (!orders) return backUp();
     try {
         await applyOrders(copies, orders);
+        lastCopy = { trip_id: trip.trip_id, steps: trip.transitions.length };
         if (isOver(trip)) await tidy();
     } catch {
         backUp();

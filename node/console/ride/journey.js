@@ -131,7 +131,8 @@ async function listen(own, signal) {
         } catch (error) {
             // A banned rider may not follow a ride that has ended.
             if (signal.aborted || codeOf(error) === 'FORBIDDEN') break;
-            if (error instanceof Refusal && codeOf(error) === 'WRONG_REGION') region = error.problem.region ?? undefined;
+            if (error instanceof Refusal && codeOf(error) === 'WRONG_REGION')
+                region = error.problem.region ?? undefined;
             // The next address gets a try. Only if that fails too, a request finds out why.
             if (failures > 0 || error instanceof Refusal) readJourney();
             else setSilent(true);

@@ -198,6 +198,14 @@ async function listen(shown) {
     }
 }
 
+/** Opens this link in the region to which its booking has moved. @param {number} region */
+async function moveTo(region) {
+    const { phones, nodes } = (await get(url`/v1/regions`)).regions[region];
+    const address = phones[0] ?? nodes[0];
+    const origin = address.includes('://') ? address : `http://${address}`;
+    location.replace(new URL(location.pathname + location.hash, origin));
+}
+
 async function follow() {
     show(sheet, lead(t('Follow the ride'), t('Loading…')));
     for (;;) {
@@ -210,6 +218,7 @@ async function follow() {
         } catch (error) {
             if (!(error instanceof Refusal)) throw error;
             if (error.problem.status === 404) break;
+            if (error.problem.region) await moveTo(error.problem.region).catch(() => {});
             const note = h(
                 'p',
                 { class: 'note bad', role: 'alert' },

@@ -220,7 +220,7 @@ endpoints! {
     RemoveLogins: RiderNotFound DriverNotFound TooManyRevocations;
     Revoke: TooManyRevocations;
     RevokeLinks: BookingNotFound BookingEnded WrongRegion;
-    Track: NoSuchPath;
+    Track: NoSuchPath WrongRegion;
     ReadIncident: IncidentNotFound;
     CloseIncident: IncidentNotFound IncidentRaisedAgain;
     Events: ;

@@ -5,6 +5,7 @@ use super::sealed::{
     BOOKINGS_PER_REQUEST_MAX, Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _,
     PEOPLE_PER_REQUEST_MAX,
 };
+use super::transfers::rider_of;
 use crate::telemetry::metrics::regions::COPIES_PATH;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
@@ -77,17 +78,19 @@ impl RegionService {
     }
 
     /// Returns the bookings that are stored here now. One that is refused does not hold up the others.
-    async fn adopt_all(&self, bookings: Vec<Booking>) -> Result<Vec<BookingId>, Refusal> {
+    async fn adopt_all(
+        &self,
+        bookings: Vec<(Option<String>, Booking)>,
+    ) -> Result<Vec<BookingId>, Refusal> {
         if bookings.len() > BOOKINGS_PER_REQUEST_MAX {
             return Err(bad_request("has too many bookings"));
         }
         let count = u32::try_from(bookings.len()).unwrap_or(u32::MAX);
         let _places = self.merge_permits.try_acquire_many(count).map_err(|_| Code::Overloaded)?;
-        Ok(join_all(bookings.into_iter().map(|it| self.adopt(it)))
-            .await
-            .into_iter()
-            .flatten()
-            .collect())
+        let own =
+            bookings.into_iter().filter(|(tenant, it)| *tenant == self.tenant_of(rider_of(it)));
+        let adopted = join_all(own.map(|(_, booking)| self.adopt(booking))).await;
+        Ok(adopted.into_iter().flatten().collect())
     }
 
     /// Returns the sums of all wallets, by currency.

@@ -62,7 +62,7 @@ pub(super) enum ReplicationError {
     DisconnectedTooLong,
     #[error("its document {0} is refused here: {1}")]
     Document(String, Refusal),
-    #[error("it has not stored some bookings for later; it may lack their riders")]
+    #[error("it has not stored some bookings for later; it may lack their riders, or their tenant")]
     BookingsRefused,
     #[error(
         "`copies_to` keeps the riders of some bookings for later from it, so these will expire"

@@ -120,8 +120,9 @@ pub(super) enum Copies {
     People(Vec<ExportedPerson>),
     /// The documents that the sender has. It wants the newer ones.
     Documents(VersionStamps),
-    /// Bookings for later that are leaving the sender, at most [`BOOKINGS_PER_REQUEST_MAX`].
-    Bookings(Vec<Booking>),
+    /// Bookings for later that are leaving the sender, at most [`BOOKINGS_PER_REQUEST_MAX`]. Each has the name of its
+    /// tenant, as a person has.
+    Bookings(Vec<(Option<String>, Booking)>),
     /// The sender wants the sums of the wallets.
     Wallets,
 }
@@ -251,7 +252,10 @@ mod tests {
         let copies = vec![
             Copies::People(vec![ExportedPerson { tenant: Some("blue".into()), copy }]),
             Copies::Documents([("policy".into(), VersionStamp { at, body: 8 })].into()),
-            Copies::Bookings(vec![samples::booking(proto::record::BookingState::Scheduled)]),
+            Copies::Bookings(vec![(
+                None,
+                samples::booking(proto::record::BookingState::Scheduled),
+            )]),
             Copies::Wallets,
         ];
         let request = |(name, copies)| (name, CopiesRequest { number, at, from, to, copies });

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The pause between two scans for bookings, after a move or while some wait.
+/// The pause between two scans for bookings, after a move, and in the first minute in which some wait.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// The same at other times, in milliseconds. A region may hear of a move days later, and a new file can move a city too.
 const IDLE_SCAN_INTERVAL_MS: u64 = 30_000;
@@ -46,6 +46,10 @@ struct Delay {
     fault: Option<String>,
 }
 
+pub(super) const fn rider_of(booking: &Booking) -> Person {
+    Person::Party(Party::Rider(booking.rider))
+}
+
 impl RegionService {
     /// Transfers bookings as long as the node runs.
     pub(crate) async fn transfer_bookings(self: Arc<Self>) {
@@ -56,7 +60,8 @@ impl RegionService {
             let (table, now) = (self.store.table(), self.clock.mono());
             let is_due = now.since(scanned_at) >= IDLE_SCAN_INTERVAL_MS && table.is_set()
                 || self.clock.wall().since(table.last_move()) < AFTER_MOVE_MS;
-            if !is_due && delays.is_empty() {
+            let is_new = |delay: &Delay| now.since(delay.since) < GIVE_UP_AFTER_MS;
+            if !is_due && !delays.values().any(is_new) {
                 continue;
             }
             scanned_at = now;
@@ -95,11 +100,12 @@ impl RegionService {
                 let serving = table.other_serving_region(self.region, booking.need.city);
                 let serving = serving.filter(|_| transfer::can_leave(&booking, now));
                 let Some(to) = transfer::leaving_to(&booking).or(serving) else { continue };
-                let stamps =
-                    live.get(&Key::Stamps(Person::Party(Party::Rider(booking.rider))).to_bytes());
+                let stamps = live.get(&Key::Stamps(rider_of(&booking)).to_bytes());
                 let home = stamps.and_then(|it| codec::decode::<Stamps>(it).ok()?.home);
                 let backlog = backlogs.entry(to).or_default();
-                match self.may_store(to, home.unwrap_or(self.region)) {
+                // One that is leaving may be there already, so its transfer must come to an end.
+                let is_leaving = transfer::leaving_to(&booking).is_some();
+                match is_leaving || self.may_store(to, home.unwrap_or(self.region)) {
                     true => backlog.bookings.push(booking),
                     false => backlog.withheld += 1,
                 }
@@ -121,7 +127,8 @@ impl RegionService {
         for some in backlog.bookings.chunks(BOOKINGS_PER_REQUEST_MAX) {
             let begun = join_all(some.iter().map(|it| self.begin_transfer(table, to, it))).await;
             let leaving: Vec<Booking> = begun.into_iter().flatten().map(transfer::export).collect();
-            let adopted = self.exchange(to, Copies::Bookings(leaving.clone())).await?.adopted;
+            let sent = leaving.iter().map(|it| (self.tenant_of(rider_of(it)), it.clone()));
+            let adopted = self.exchange(to, Copies::Bookings(sent.collect())).await?.adopted;
             let delivered = leaving.iter().filter(|booking| adopted.contains(&booking.id));
             let ended = join_all(delivered.map(|booking| self.end_transfer(booking, true))).await;
             refused += leaving.len() - ended.len();

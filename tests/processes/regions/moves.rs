@@ -102,6 +102,8 @@ async fn a_ride_for_later_follows_its_city_there_and_back_and_its_wallet_stays()
     one.with_key("1").post(&format!("/v1/riders/{ada}/wallet"), &credit).await.expect(201);
     let booking = one.book_with(&ada, &opening_in(3_600_000, "WALLET")).await;
     let path = format!("/v1/bookings/{booking}");
+    let link = one.as_rider(&ada).post(&format!("{path}/link"), &json!({})).await.text("url");
+    let (_, link) = link.split_once('#').unwrap();
 
     let (status, out, stderr) = regions.run(&regions.two, &["take", "1"]).await;
     assert!(status == 0 && out.contains("50.00 EUR in wallets of region 1"), "{out}{stderr}");
@@ -114,6 +116,8 @@ async fn a_ride_for_later_follows_its_city_there_and_back_and_its_wallet_stays()
     assert_redirected(&by_ada.get(&format!("{path}/stream")).await, 2);
     assert_redirected(&by_ada.get(&format!("/v1/cars?lat={}&lng={}", SQUARE.0, SQUARE.1)).await, 2);
     assert_eq!(by_ada.read(&format!("/v1/riders/{ada}/bookings")).await["bookings"], json!([]));
+    assert_redirected(&one.with_token(link).get("/v1/track").await, 2);
+    assert_eq!(two.with_token(link).read("/v1/track").await["status"], "SCHEDULED");
     two.as_rider(&ada).patch(&path, &note).await.expect(200);
 
     regions.tool(&regions.one, &["take", "1"]).await;

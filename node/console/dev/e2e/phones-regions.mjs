@@ -228,6 +228,9 @@ await scenario({ secondRegion: true, settings }, async (stage) => {
             const { body } = await second.request('GET', path);
             return body.status === status && body;
         });
-        assert(trip.transitions.every(({ region }) => region === 1), 'no step was repeated');
+        assert(
+            trip.transitions.every(({ region }) => region === 1),
+            'no step was repeated',
+        );
     }
 });
