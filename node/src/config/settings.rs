@@ -96,11 +96,12 @@ impl Settings {
     /// Returns a table, with the contents of the files that it refers to. `None` if it is missing.
     pub fn table<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, ConfigError> {
         let Some(mut value) = self.values.get(name).cloned() else { return Ok(None) };
-        self.expand(name, &mut value)?;
+        self.expand(name, &mut value, false)?;
         self.parse(name, value).map(Some)
     }
 
-    fn expand(&self, path: &str, value: &mut Value) -> Result<(), ConfigError> {
+    /// Replaces references with the content of their files. A JSON file may refer to texts, but to no further JSON.
+    fn expand(&self, path: &str, value: &mut Value, is_in_json: bool) -> Result<(), ConfigError> {
         if let Some((kind, file)) = file_reference(value) {
             let unusable = |why: String| self.error(path, format_args!("{file}: {why}"));
             let text = secret_file(file).map_err(unusable)?.secret.0;
@@ -108,20 +109,23 @@ impl Settings {
                 *value = text.into();
                 return Ok(());
             }
+            if is_in_json {
+                return Err(unusable("a json_file cannot name another one".to_owned()));
+            }
             // An error of the syntax has only its place.
             let mut json: Value =
                 serde_json::from_str(&text).map_err(|error| unusable(error.to_string()))?;
             resolve_paths(&mut json, settings_folder(Path::new(file)));
             *value = json;
-            return Ok(());
+            return self.expand(path, value, true);
         }
         match value {
-            Value::Object(table) => table
-                .iter_mut()
-                .try_for_each(|(key, inner)| self.expand(&format!("{path}.{key}"), inner)),
-            Value::Array(list) => (0..)
-                .zip(list)
-                .try_for_each(|(index, inner)| self.expand(&format!("{path}[{index}]"), inner)),
+            Value::Object(table) => table.iter_mut().try_for_each(|(key, inner)| {
+                self.expand(&format!("{path}.{key}"), inner, is_in_json)
+            }),
+            Value::Array(list) => (0..).zip(list).try_for_each(|(index, inner)| {
+                self.expand(&format!("{path}[{index}]"), inner, is_in_json)
+            }),
             Value::String(text) if text == REDACTED => {
                 Err(self.error(path, "--print-config has hidden this value; write it here again"))
             }

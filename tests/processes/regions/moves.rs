@@ -88,7 +88,7 @@ async fn each_ride_for_later_is_served_once_although_a_node_of_each_region_dies_
         assert_redirected(&eventually("the old region names the new one", moved).await, 2);
     }
     for region in [&old, new] {
-        assert_eq!(region.events("topics=booking.cancelled").await, [] as [Value; 0]);
+        assert_eq!(region.events("&topic=booking.cancelled").await, [] as [Value; 0]);
     }
 }
 
@@ -181,7 +181,8 @@ async fn a_step_that_a_phone_saw_confirmed_survives_its_region_without_any_excha
     wait_for_takeover(&regions.two, 2).await;
     for (driver, confirmed, mut phone, status) in rides {
         phone.back_up(&regions.two, &driver).await;
-        let found = regions.two.get(1, &format!("/v1/trips/{}", text(&confirmed["trip_id"]))).await;
+        let path = format!("/v1/trips/{}", text(&confirmed["trip_id"]));
+        let found = regions.two.at(1).as_driver(&driver).get(&path).await;
         match status {
             Some(status) => {
                 assert_eq!(found.json["status"], status, "{}", found.text);
