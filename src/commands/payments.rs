@@ -266,7 +266,9 @@ fn check_charge(line: &StatementLine, known: &Payment) -> Option<String> {
     if (known.total_minor, &known.currency) != (line.minor, &line.currency) {
         let StatementLine { minor, currency, .. } = line;
         let Payment { total_minor, currency: own, .. } = known;
-        return Some(format!("{minor} {currency} were charged, not {total_minor} {own}"));
+        return Some(format!(
+            "{minor} {currency} were charged, not {total_minor} {own} (in minor units)"
+        ));
     }
     let is_paid = known.status == PaymentStatus::Paid;
     (!is_paid)

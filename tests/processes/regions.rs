@@ -10,6 +10,7 @@ use crate::support::nodes::{Cluster, hansom};
 use crate::support::people::Caller;
 use crate::support::tokens::{Issuer, authorization};
 use proto::{BookingId, PaymentId, RegionId, RiderId, TripId, WallMs};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -224,6 +225,14 @@ impl Copies {
 }
 
 impl Regions {
+    /// Lets a phone bring its trip to region 2, while region 1 responds to nobody.
+    async fn fail_over(&self, phone: &mut Copies, driver: &str) {
+        self.one.signal(1, Signal::STOP);
+        phone.back_up(&self.two, driver).await;
+        self.one.signal(1, Signal::CONT);
+        self.one.at(1).ready().await;
+    }
+
     /// Starts a drill in region 1, in which the phone has exchanges. Returns the result.
     async fn drill(&self, phone: &mut Copies, driver: &str, load: bool) -> Value {
         let request =
@@ -364,10 +373,14 @@ async fn a_driver_who_keeps_the_copy_of_an_ended_ride_is_not_paid_by_a_second_re
     let Ride { driver, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
-    one.step(&driver, &trip, &["start", "end"]).await;
-
     regions.tool(two, &["take", "1"]).await;
     wait_for_takeover(two, 2).await;
+    // While the ride goes on in region 1, region 2 does not take it.
+    let keys: Vec<&String> = phone.0.keys().collect();
+    let body = json!({ "app": "test/1", "keys": keys, "values": { &trip: phone.0 } });
+    assert_redirected(&two.at(1).post(&format!("/v1/drivers/{driver}/backup"), &body).await, 1);
+
+    one.step(&driver, &trip, &["start", "end"]).await;
     phone.back_up(two, &driver).await;
     assert!(phone.0.is_empty(), "{:?}", phone.0.keys());
     let again =
@@ -386,7 +399,7 @@ async fn a_region_that_missed_the_end_of_a_ride_does_not_take_the_next_one_from_
     // The driver loses contact with region 1. The ride ends in region 2, and the next one begins.
     regions.tool(two, &["take", "1"]).await;
     wait_for_takeover(one, 2).await;
-    phone.back_up(two, &driver).await;
+    regions.fail_over(&mut phone, &driver).await;
     two.step(&driver, &first, &["start", "end"]).await;
     two.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
     phone.back_up(two, &driver).await;
@@ -427,7 +440,7 @@ async fn riders_are_free_after_a_city_has_moved_back_although_their_drivers_do_n
     phone.back_up(one, &driver).await;
     regions.tool(two, &["take", "1"]).await;
     wait_for_takeover(one, 2).await;
-    phone.back_up(two, &driver).await;
+    regions.fail_over(&mut phone, &driver).await;
 
     let before = trip_bytes(one, "received").await;
     regions.tool(one, &["take", "1"]).await;
@@ -456,7 +469,7 @@ async fn operators_learn_of_a_ride_that_two_regions_have_moved_on_in_different_w
     one.step(&driver, &trip, &["arrive"]).await;
     regions.tool(two, &["take", "1"]).await;
     wait_for_takeover(one, 2).await;
-    phone.back_up(two, &driver).await;
+    regions.fail_over(&mut phone, &driver).await;
     two.step(&driver, &trip, &["start"]).await;
     phone.back_up(two, &driver).await;
 

@@ -361,7 +361,7 @@ async function restore() {
         /** @type {Trip | null} */
         let trip = await call('GET', url`/v1/trips/${trip_id}`).catch(unlessRetryable);
         if (!trip) {
-            if (!isOver(job.trip))
+            if (!isOver(job.trip) || isCashDue(job.trip))
                 say(t('A ride was lost in a failure of our system. Please call the office.'));
             shift.jobs = shift.jobs.filter((other) => other !== job);
             continue;

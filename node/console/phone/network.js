@@ -29,6 +29,8 @@ let turn = 0;
 /** @type {number | null} */
 let silentSince = null;
 let probeAt = 0;
+/** The region that this page has left because it was silent. @type {number | null} */
+let lost = null;
 
 /** Returns the origin of an address, which may be `host:port`. @param {string} address */
 export const originOf = (address) => new URL(address.includes('://') ? address : `http://${address}`).origin;
@@ -109,9 +111,26 @@ async function lookAround() {
     const left = region;
     for (const other of Object.keys(known.regions).map(Number)) {
         if (other === left || !(await responds(other))) continue;
-        if (!(await responds(left)) && region === left) move(other);
+        if (!(await responds(left)) && region === left) {
+            lost = left;
+            move(other);
+        }
         return;
     }
+}
+
+/**
+ * Throws the failure of a request that the current region has referred to another one. If that one is lost, the ride is
+ * not found, so that nothing waits for it. A change of a booking stays retryable: a driver's phone may yet bring it here.
+ * @param {unknown} error
+ * @param {number} named
+ * @param {string} method
+ * @param {Url} path
+ */
+function unlessLost(error, named, method, path) {
+    const isBooking = String(path).includes('/bkg_');
+    if (named !== lost || !isNoResponse(error) || (isBooking && method !== 'GET')) throw error;
+    throw new Refusal({ status: 404, code: isBooking ? 'BOOKING_NOT_FOUND' : 'TRIP_NOT_FOUND' });
 }
 
 /**
@@ -136,7 +155,8 @@ export async function call(method, path, options) {
         void lookAround();
         const named = error.problem.code === 'WRONG_REGION' ? error.problem.region : null;
         if (!named || !origin(named)) throw error;
-        if (OF_ONE_RIDE.test(String(path))) return send(named);
+        if (OF_ONE_RIDE.test(String(path)))
+            return send(named).catch((next) => unlessLost(next, named, method, path));
         if (asked === region) move(named);
         throw new Refusal({ ...error.problem, retryable: true });
     }

@@ -129,8 +129,19 @@ impl Settings {
             Value::String(text) if text == REDACTED => {
                 Err(self.error(path, "--print-config has hidden this value; write it here again"))
             }
+            Value::String(text) if self.is_path_for_secret(path, text) => Err(self.error(
+                path,
+                "this is the name of a file, and no secret; write { file = \"PATH\" }",
+            )),
             Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
         }
+    }
+
+    /// Returns true if the value of a secret's key names a file. As a secret, it would be wrong and easy to guess.
+    fn is_path_for_secret(&self, path: &str, text: &str) -> bool {
+        let key = path.rsplit('.').next().and_then(|last| last.split('[').next());
+        let folder = self.file.as_deref().map_or(Path::new(""), settings_folder);
+        key.is_some_and(|key| SECRET_KEYS.contains(&key)) && folder.join(text).is_file()
     }
 
     /// Converts the value of a table to its type.

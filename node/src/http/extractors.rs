@@ -191,7 +191,10 @@ impl FromRequestParts<App> for RequestContext {
             method: parts.method.clone(),
             path: parts.uri.path().to_owned(),
             key: idempotency_key(&parts.headers)?,
-            wants_backup: parts.headers.get("x-backup").is_some_and(|value| value == "true"),
+            wants_backup: parts
+                .headers
+                .get("x-backup")
+                .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"true")),
         })
     }
 }

@@ -25,7 +25,7 @@ use proto::{DriverId, RegionId, TripId, WallMs, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// How long another region has to say whether a trip is over. The exchange with a phone has a
 /// second.
@@ -368,22 +368,21 @@ impl RegionService {
         }
     }
 
-    /// Returns true if another region says that a trip has ended there. Each has only a moment: if
-    /// one is lost, thousands of phones wait for this to bring their trips back.
-    pub(super) async fn is_over_elsewhere(&self, driver: DriverId, trip: TripId) -> bool {
-        let table = self.store.table();
-        let named = [TripQuery { driver, trip, copy: None }];
-        let others = table.others(self.region).map(|(region, _)| region);
-        let requests = others.map(|region| {
-            tokio::time::timeout(TRIP_STATUS_TIMEOUT, self.request(&table, (region, false), &named))
+    /// Returns what the other regions say about a trip. Each has only a moment: if one is lost, thousands of phones
+    /// wait for this to bring their trips back.
+    pub(super) async fn results_elsewhere(
+        &self,
+        driver: DriverId,
+        trip: TripId,
+    ) -> Vec<(RegionId, TripResult)> {
+        let table = &self.store.table();
+        let named = &[TripQuery { driver, trip, copy: None }];
+        let requests = table.others(self.region).map(|(region, _)| async move {
+            let response =
+                timeout(TRIP_STATUS_TIMEOUT, self.request(table, (region, false), named));
+            Some((region, response.await.ok()?.ok()?.pop()?))
         });
-        let responses = futures_util::future::join_all(requests).await;
-        responses
-            .into_iter()
-            .flatten()
-            .flatten()
-            .flatten()
-            .any(|trip_result| matches!(trip_result, TripResult::Over { .. }))
+        join_all(requests).await.into_iter().flatten().collect()
     }
 
     /// Returns what another region says about some trips, in their order.

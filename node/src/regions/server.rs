@@ -5,6 +5,8 @@
 
 use super::RegionService;
 use super::phones::SentCopies;
+use super::sealed::TripResult;
+use crate::documents::regions::wrong_region;
 use crate::router::Service;
 use actors::deps::{Context, Vault as _};
 use futures_util::future::BoxFuture;
@@ -50,7 +52,7 @@ impl RegionServer {
         context: Context,
     ) -> Result<BackupOrders, Refusal> {
         let elsewhere = self.admit(&mut request, context).await?;
-        let ended = self.ended_elsewhere(&request, context).await;
+        let ended = self.ended_elsewhere(&request, context).await?;
         if !ended.is_empty() {
             return Ok(BackupOrders { delete: ended, ..BackupOrders::default() });
         }
@@ -130,7 +132,14 @@ impl RegionServer {
     /// Returns the keys of the trips that a phone wants to bring back, although another region has
     /// ended them. A changed app can keep an old copy, and would be paid for the ride again. A
     /// region that does not respond is taken as lost.
-    async fn ended_elsewhere(&self, request: &BackUp, context: Context) -> Vec<BackupKey> {
+    ///
+    /// # Errors
+    /// `WRONG_REGION` if another region still serves one of these trips. Otherwise it could be ended, and paid, in both.
+    async fn ended_elsewhere(
+        &self,
+        request: &BackUp,
+        context: Context,
+    ) -> Result<Vec<BackupKey>, Refusal> {
         let mut ended = Vec::new();
         for (trip, values) in request.values.iter().filter(|_| self.service.store.table().is_set())
         {
@@ -139,14 +148,21 @@ impl RegionServer {
             let opens = |(key, value): &(BackupKey, Vec<u8>)| {
                 self.service.seal_keys.open(request.driver, key, value).is_some()
             };
-            if under_way().any(opens)
-                && !self.may_have_trip(*trip, context).await
-                && self.service.is_over_elsewhere(request.driver, *trip).await
-            {
+            if !under_way().any(opens) || self.may_have_trip(*trip, context).await {
+                continue;
+            }
+            let results = self.service.results_elsewhere(request.driver, *trip).await;
+            if results.iter().any(|(_, result)| matches!(result, TripResult::Over { .. })) {
                 ended.extend(under_way().map(|(key, _)| key.clone()));
+            } else if let Some((region, _)) =
+                results.iter().find(|(_, it)| *it == TripResult::UnderWay)
+            {
+                let detail =
+                    format!("region {region} still serves {trip}; nothing was changed here");
+                return Err(wrong_region(*region, detail));
             }
         }
-        ended
+        Ok(ended)
     }
 
     /// Returns false if this region does not know a trip.

@@ -159,6 +159,19 @@ fn a_secret_in_the_file_is_not_printed_and_its_placeholder_is_not_used() {
 }
 
 #[test]
+fn the_name_of_a_file_is_not_taken_for_the_secret_in_it() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("bus.creds"), "s3cret").unwrap();
+    let sinks = |credentials: &str| {
+        let text = format!("single = true\n[[sinks]]\ncredentials = {credentials}");
+        from_file(folder.path(), &text, "").unwrap().settings.table::<Value>("sinks")
+    };
+    assert_eq!(sinks("{ file = 'bus.creds' }").unwrap().unwrap()[0]["credentials"], "s3cret");
+    let error = sinks("'bus.creds'").unwrap_err().to_string();
+    assert!(error.contains("line 3") && error.contains("write { file ="), "{error}");
+}
+
+#[test]
 fn some_settings_follow_from_others() {
     for (flags, sos) in [
         ("--single", "127.0.0.1:9001"),
