@@ -249,13 +249,26 @@ impl City {
         }
     }
 
+    /// Returns when the search of the newest booking must have ended.
+    fn end_of_last_search(&self) -> Duration {
+        let is_booked =
+            |seen: &&Observation| matches!(seen.operation, Operation::BookingAcked { .. });
+        let booked_ms = self.history.read().iter().rfind(is_booked).map_or(0, |seen| seen.at_ms);
+        let age = Duration::from_millis(self.history.now_ms().saturating_sub(booked_ms));
+        (libc_overrides::now() + converged::SEARCH).saturating_sub(age)
+    }
+
     /// Waits until all riders have finished. Those who wait for too long are recorded and stopped.
     async fn wait_for(&self, riders: Vec<JoinHandle<()>>) -> turmoil::Result {
         let ride =
             if self.workload == Workload::Quiet { Duration::ZERO } else { converged::RIDE_GRACE };
+        let mut searches_end = None;
         while !riders.iter().all(JoinHandle::is_finished) {
             let has_moved = self.lines.traffic().have_moved;
-            let deadline = self.deadline()
+            if libc_overrides::now() >= self.deadline() {
+                searches_end.get_or_insert_with(|| self.end_of_last_search());
+            }
+            let deadline = self.deadline().max(searches_end.unwrap_or_default())
                 + converged::MISSED_RIDE * u32::from(has_moved)
                 + converged::LONG_SEARCH_EXTRA_TIME * u32::from(self.plan.is_patient);
             let late = |more, riders: u64| libc_overrides::now() >= deadline + more && riders > 0;
