@@ -3,6 +3,7 @@
 
 use super::{Effects, Machine};
 use crate::payments::daybook;
+use crate::rides::booking::transfer;
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::{Entity, Outcome};
 use proto::record::daybook::Row;
@@ -22,7 +23,8 @@ impl Effects {
 impl Machine {
     /// Returns a booking with its last trip, if its row [is final](daybook::is_final).
     pub(super) fn final_ride(&self, id: BookingId) -> Option<(&Booking, Option<&Trip>)> {
-        let booking = self.bookings.get(&id)?;
+        // A booking that has left gets its row in the other region.
+        let booking = self.bookings.get(&id).filter(|it| transfer::left_to(it).is_none())?;
         let trip = booking.trip.and_then(|id| self.trips.get(&id));
         daybook::is_final(booking, trip).then_some((booking, trip))
     }

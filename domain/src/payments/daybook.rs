@@ -3,7 +3,6 @@
 
 use crate::payments::accounts::signed;
 use crate::pricing::fare;
-use crate::rides::booking::transfer;
 use proto::record::daybook::{Amounts, DaybookRows, Filter, Row, RowKind};
 use proto::record::payments::{Method, Ride};
 use proto::record::pricing::fare::Bill;
@@ -20,10 +19,7 @@ pub const READ_MAX: u16 = 4_096;
 /// Unlike `rides::history::has_ended`, this ignores earlier trips, which have no
 /// bill. So it stays true if a phone brings back one of them, and no second row is written.
 pub fn is_final(booking: &Booking, trip: Option<&Trip>) -> bool {
-    // A booking that has left gets its row in the other region.
-    booking.state.is_over()
-        && transfer::left_to(booking).is_none()
-        && trip.is_none_or(|trip| !trip.release_due)
+    booking.state.is_over() && trip.is_none_or(|trip| !trip.release_due)
 }
 
 /// Returns the row of a booking that has ended.
