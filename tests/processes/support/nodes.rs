@@ -6,7 +6,9 @@ use crate::support::replicas::{Partition, compare_at_end};
 use crate::support::test_lock::ClusterPermit;
 use proto::RiderId;
 use reqwest::header::HeaderMap;
-use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
+use rustix::process::{
+    Pid, Resource, Rlimit, Signal, WaitId, WaitIdOptions, getrlimit, setrlimit, waitid,
+};
 use serde_json::Value;
 use sim_harness::nodes::process::{ClusterSpec, KillOnDrop, Node, NodeResources, seed_flag};
 use std::cell::Cell;
@@ -292,6 +294,11 @@ impl Cluster {
 
     pub(crate) fn signal(&self, id: u64, signal: Signal) {
         assert!(self.child(id).signal(signal), "node {id} did not get {signal:?}");
+        if signal == Signal::STOP {
+            // Its threads go on until one of them has run to take the signal. On a busy machine they can serve a request.
+            let changed = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(Pid::from_child(self.child(id))), changed).unwrap();
+        }
     }
 
     /// Deletes the disk of a node that is down.
