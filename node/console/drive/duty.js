@@ -62,6 +62,7 @@ export function startDuty() {
     document.addEventListener('visibilitychange', () => {
         // Offers are pushed only to a driver without a socket. A hidden page may get no further tick.
         if (document.hidden) return hangUp();
+        if (isOnDuty() && !socket) connect();
         void checkGap();
         readShift();
     });

@@ -29,7 +29,7 @@ let turn = 0;
 /** @type {number | null} */
 let silentSince = null;
 let probeAt = 0;
-/** The region that this page has left because it was silent. @type {number | null} */
+/** The region that this page has left because it was silent, until it returns there. @type {number | null} */
 let lost = null;
 
 /** Returns the origin of an address, which may be `host:port`. @param {string} address */
@@ -88,6 +88,7 @@ export function setSilent(silent) {
 /** @param {number} number */
 function move(number) {
     region = number;
+    if (lost === number) lost = null;
     setSilent(false);
     network.dispatchEvent(new Event('move'));
 }

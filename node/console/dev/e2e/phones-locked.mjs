@@ -17,13 +17,17 @@ const service = createServer((_, response) => response.writeHead(201).end(() => 
 await once(service.listen(0, '127.0.0.1').unref(), 'listening');
 const settings = () => ({ channels: { web_push: { ...WEB_PUSH, hosts: ['127.0.0.1'] } } });
 
-/** Headless Chromium has no screen to lock. */
-const setHidden = (page, hidden) =>
-    page.run(
+const SHIFT = `import(new URL('shift.js', document.querySelector('script[src]').src))`;
+
+/** Headless Chromium has no screen to lock. The cluster knows a visible page by its socket, so this waits for that. */
+async function setHidden(page, hidden) {
+    await page.run(
         `Object.defineProperty(document, 'hidden', { value: arguments[0], configurable: true });
         document.dispatchEvent(new Event('visibilitychange'));`,
         hidden,
     );
+    if (!hidden) await page.until(`${SHIFT}.then(({ stream }) => stream.isLive)`);
+}
 const hrefOf = (page, start) => page.until(`document.querySelector('a[href^="${start}"]')?.href`);
 
 /** Returns places along a line, at equal distances, and its end. */
