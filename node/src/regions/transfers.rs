@@ -43,7 +43,29 @@ struct Backlog {
 #[derive(Debug)]
 struct Delay {
     since: MonoMs,
+    /// When the region last took all that it was sent. Bookings may wait for reasons on this side.
+    accepted_at: MonoMs,
     fault: Option<String>,
+}
+
+impl Delay {
+    const fn new(now: MonoMs) -> Self {
+        Self { since: now, accepted_at: now, fault: None }
+    }
+
+    const fn record(&mut self, sent: &Result<(), ReplicationError>, now: MonoMs) {
+        match sent {
+            Ok(()) => (self.since, self.accepted_at) = (now, now),
+            Err(ReplicationError::BookingsWithheld | ReplicationError::Local(_)) => {
+                self.accepted_at = now;
+            }
+            Err(_) => {}
+        }
+    }
+
+    fn is_region_lost(&self, now: MonoMs) -> bool {
+        now.since(self.accepted_at) >= GIVE_UP_AFTER_MS
+    }
 }
 
 pub(super) const fn rider_of(booking: &Booking) -> Person {
@@ -72,15 +94,11 @@ impl RegionService {
             let sending =
                 backlogs.iter().map(|(to, backlog)| self.send_backlog(&table, *to, backlog));
             for ((to, backlog), sent) in backlogs.iter().zip(join_all(sending).await) {
-                let delay = delays.entry(*to).or_insert(Delay { since: now, fault: None });
-                if sent.is_ok() {
-                    delay.since = now;
-                }
-                let waited_ms = now.since(delay.since);
-                self.metrics.regions.set_lag(*to, "bookings", waited_ms);
-                let takes_all = matches!(sent, Ok(()) | Err(ReplicationError::BookingsWithheld));
+                let delay = delays.entry(*to).or_insert_with(|| Delay::new(now));
+                delay.record(&sent, now);
+                self.metrics.regions.set_lag(*to, "bookings", now.since(delay.since));
                 log_transition(&mut delay.fault, *to, "bookings", sent.err());
-                if !takes_all && waited_ms >= GIVE_UP_AFTER_MS {
+                if delay.is_region_lost(now) {
                     self.give_up(*to, &backlog.bookings).await;
                 }
             }
@@ -123,10 +141,16 @@ impl RegionService {
     ) -> Result<(), ReplicationError> {
         // A booking that is leaving cannot be cancelled. So none begins to leave for a region that is down.
         self.exchange(to, Copies::Bookings(Vec::new())).await?;
-        let mut refused = 0;
+        let (mut refused, mut not_begun) = (0, None);
         for some in backlog.bookings.chunks(BOOKINGS_PER_REQUEST_MAX) {
             let begun = join_all(some.iter().map(|it| self.begin_transfer(table, to, it))).await;
-            let leaving: Vec<Booking> = begun.into_iter().flatten().map(transfer::export).collect();
+            let mut leaving = Vec::new();
+            for result in begun {
+                match result {
+                    Ok(booking) => leaving.extend(booking.map(transfer::export)),
+                    Err(refusal) => not_begun = Some(refusal),
+                }
+            }
             let sent = leaving.iter().map(|it| (self.tenant_of(rider_of(it)), it.clone()));
             let adopted = self.exchange(to, Copies::Bookings(sent.collect())).await?.adopted;
             let delivered = leaving.iter().filter(|booking| adopted.contains(&booking.id));
@@ -136,27 +160,29 @@ impl RegionService {
                 tracing::info!(region = %to, bookings = ended.len(), "transferred bookings for later");
             }
         }
-        match (refused, backlog.withheld) {
-            (0, 0) => Ok(()),
-            (0, _) => Err(ReplicationError::BookingsWithheld),
+        match (refused, not_begun, backlog.withheld) {
+            (0, None, 0) => Ok(()),
+            (0, None, _) => Err(ReplicationError::BookingsWithheld),
+            (0, Some(refusal), _) => Err(ReplicationError::Local(refusal)),
             _ => Err(ReplicationError::BookingsRefused),
         }
     }
 
-    /// Returns a booking once it is stored as leaving. After a failure, the next scan tries again.
+    /// Returns a booking once it is stored as leaving, and `None` if it has been offered or cancelled since the scan.
+    /// After a failure, the next scan tries again.
     async fn begin_transfer(
         &self,
         table: &RegionTable,
         to: RegionId,
         booking: &Booking,
-    ) -> Option<Booking> {
+    ) -> Result<Option<Booking>, Refusal> {
         if transfer::leaving_to(booking).is_some() {
-            return Some(booking.clone());
+            return Ok(Some(booking.clone()));
         }
         let epoch = table.epoch(booking.need.city);
         let command = Command::BeginTransfer { booking: booking.id, to, epoch };
-        let begun = self.router.submit::<Booking>(command, None, self.context()).await.result;
-        begun.ok().filter(|booking| transfer::leaving_to(booking) == Some(to))
+        let begun = self.router.submit::<Booking>(command, None, self.context()).await.result?;
+        Ok(Some(begun).filter(|booking| transfer::leaving_to(booking) == Some(to)))
     }
 
     /// Stores the end of a transfer. After a failure, the next scan sends the booking again.
@@ -190,5 +216,21 @@ impl RegionService {
             Ok(_) | Err(_) => {}
         }
         self.submit(Command::AdoptBooking { booking: Box::new(booking) }).await.map(|()| id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_region_counts_as_lost_a_minute_after_it_last_accepted_bookings() {
+        let at = MonoMs;
+        let mut delay = Delay::new(at(0));
+        delay.record(&Err(ReplicationError::BookingsWithheld), at(100_000));
+        delay.record(&Err(ReplicationError::BookingsRefused), at(101_000));
+        assert_eq!(delay.since, at(0), "the lag includes bookings that are withheld");
+        assert!(!delay.is_region_lost(at(159_999)));
+        assert!(delay.is_region_lost(at(160_000)));
     }
 }
