@@ -61,6 +61,31 @@ async fn the_actors_of_a_lost_partition_stop_and_cells_stay() {
     assert_eq!(running.collect::<Vec<_>>(), [ActorKind::Supply]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_overloaded_node_refuses_the_padding_of_a_drill_and_serves_a_ride() {
+    let world = World::with_driver().await;
+    let padding = || {
+        let command = Command::Padding { slot: dee().slot(), bytes: vec![0; 1_000].into() };
+        world.request(Submit { command: Box::new(command), idempotency: None })
+    };
+    padding().await.unwrap();
+
+    // Tasks wait 40 ms before they run, and reads fill all the room that is left for them.
+    for _ in 0..8 {
+        world.runtime.handlers.shedder.overload().record_lag(world.fakes.clock.mono(), 40_000);
+    }
+    let mut reads = Vec::new();
+    for _ in 0..2_000 {
+        reads.extend(world.runtime.admit_read().await);
+    }
+    assert_eq!(padding().await.err(), Some(Code::Overloaded));
+    let trip = world.start_trip().await;
+    world.end_trip(&trip).await.unwrap();
+
+    drop(reads);
+    padding().await.unwrap();
+}
+
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<u8>>>);
 
