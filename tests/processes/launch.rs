@@ -40,7 +40,8 @@ impl Cluster {
 
 #[tokio::test]
 async fn apps_read_flags_texts_and_their_first_screen_at_any_node() {
-    let mut cluster = Cluster::start(3, &[]).await;
+    // With the longer timers of other tests, a search waits for a silent owner beyond the deadline of its part.
+    let mut cluster = Cluster::start_alone(3, &[]).await;
     // The rider's partition must go back to its node at the end of the test.
     cluster.wait_until_balanced().await;
     let rider = cluster.rider_at(3, "ada").await;
