@@ -32,8 +32,10 @@ const DOUBT_TIMEOUT_MS: u64 = 5 * 60 * 1_000;
 /// A start further from the stored time needs a confirmation, in milliseconds. An idle partition stores
 /// its time once an hour.
 const START_GAP_MS: i64 = 2 * 60 * 60 * 1_000;
-/// A smaller difference is not corrected, in milliseconds, so that the time does not jitter.
-const STEP_MIN_MS: u64 = 1_000;
+/// A smaller difference from the node's own machine is not corrected, in milliseconds, so that the time does not jitter.
+const OWN_STEP_MIN_MS: u64 = 20;
+/// The same for the time of another member, whose reading includes the delays of the network.
+const PEER_STEP_MIN_MS: u64 = 1_000;
 /// How often the machine's clock is read for one sample.
 const READS_PER_SAMPLE: usize = 3;
 
@@ -180,9 +182,9 @@ impl ClockState {
 
     /// Agrees on a time. If the machine's clock is close to it, the node uses that, because NTP is more precise.
     fn adopt_offset(&mut self, mut time: i64, now: MonoMs) {
-        let before = self.offset();
+        let (before, mut step_min_ms) = (self.offset(), PEER_STEP_MIN_MS);
         if offsets_agree(time, self.machine) {
-            (time, self.distrust) = (self.machine, None);
+            (time, step_min_ms, self.distrust) = (self.machine, OWN_STEP_MIN_MS, None);
         }
         if !offsets_agree(time, before) {
             let since = offset_to_wall(before, self.started_at);
@@ -196,7 +198,8 @@ impl ClockState {
                 self.previous = Some(tolerance_range(before, before));
             }
         }
-        self.agreed = Some(if time.abs_diff(before) < STEP_MIN_MS { before } else { time });
+        let kept = self.agreed.filter(|agreed| agreed.abs_diff(time) < step_min_ms);
+        self.agreed = kept.or(Some(time));
     }
 }
 
@@ -367,6 +370,23 @@ mod tests {
                 assert_eq!(ahead, [wrong, 0, 0]);
             }
         }
+    }
+
+    #[test]
+    fn a_node_does_not_stay_behind_by_a_short_downtime() {
+        let mut nodes = Nodes::start(3, &[0, 0]);
+        let mut restarted = ClockState { machine: -DAY, ..ClockState::default() };
+        restarted.resume(Some(-600), nodes.now);
+        nodes.states.push(restarted);
+        assert_eq!(nodes.after_s(2, &[0, 0, -DAY]), [RIGHT; 3]);
+    }
+
+    #[test]
+    fn a_node_returns_to_its_own_clock_when_that_is_right_again() {
+        let mut nodes = Nodes::start(3, &[300, 300, DAY]);
+        assert_eq!(nodes.after_s(2, &[800, 800, DAY])[2], (300, true), "it may be the network");
+        assert_eq!(nodes.after_s(2, &[0, 0, 0]), [RIGHT; 3]);
+        assert_eq!(nodes.after_s(2, &[1, -1, 0]), [RIGHT; 3], "the noise of a sample");
     }
 
     #[test]
