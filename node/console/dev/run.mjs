@@ -14,6 +14,8 @@ import { fileURLToPath } from 'node:url';
 const DEMOS = ['demo-kills', 'accessibility', 'demo-osm'];
 /** The longest of the others. They begin in this order, so that no core ends long after the rest. */
 const LONGEST = [
+    // With HANSOM_FULL=1 it takes eight minutes.
+    'phones-locked',
     'phones-kinds',
     'phones-card',
     'phones-regions',
