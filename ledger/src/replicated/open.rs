@@ -252,7 +252,7 @@ impl Replicated {
     }
 
     /// Starts a replica from its log and snapshot, and watches its role.
-    async fn start_replica(
+    pub(super) async fn start_replica(
         &self,
         group: GroupId,
         tail: StoredLog,

@@ -452,6 +452,26 @@ async fn three_nodes_found_a_cluster_and_agree() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn all_groups_start_whenever_an_initial_node_dies() {
+    let late = NodeId(3);
+    for after_ms in 0..25 {
+        let mut cluster = Cluster::of(3).await;
+        tokio::time::sleep(Duration::from_millis(after_ms)).await;
+        cluster.crash(late, 0).await;
+        cluster.until_led().await;
+        for group in groups() {
+            cluster.set(group, "a=1").await;
+        }
+        cluster.start(late).await.unwrap();
+        cluster.until_whole().await;
+        cluster.check_equal();
+        for node in [1, 2, 3] {
+            cluster.crash(NodeId(node), 0).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_dies_and_another_goes_on_with_everything_acknowledged() {
     let mut cluster = Cluster::of(3).await;
     cluster.until_whole().await;

@@ -28,7 +28,7 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use proto::machine::Level;
 use proto::{GroupId, NodeId, WallMs};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
@@ -197,6 +197,21 @@ impl StoredLog {
         }
     }
 
+    /// Adds the entry with which the Raft library bootstraps a group to an empty log. Returns the write that stores it.
+    pub(crate) fn insert_first_entry(
+        &mut self,
+        group: GroupId,
+        voters: &BTreeSet<NodeId>,
+    ) -> Batch {
+        let voters = voters.iter().map(|node| node.0).collect();
+        let members = Membership::new_with_defaults(vec![voters], []);
+        let entry = Entry::new_membership(LogId::new_term_index(0, 0), members);
+        let mut batch = Batch::default();
+        batch.put(entry_key(group, 0), format::encode(&entry));
+        self.entries.insert(0, entry);
+        batch
+    }
+
     /// Returns the writes that make `me` the only voter of the group, in a higher term than any in
     /// this log. The `commands` follow. Entries that only other nodes have are lost.
     pub(crate) fn single_voter_writes(
@@ -255,6 +270,11 @@ impl GroupLog {
     /// Returns the index of the last entry.
     pub(crate) fn last(&self) -> u64 {
         self.tail.lock().last().map_or(0, |id| id.index)
+    }
+
+    /// Returns true if the log has no entry, and none was purged.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.tail.lock().is_tombstone()
     }
 
     /// Returns the term and index of the last entry.

@@ -44,7 +44,13 @@ impl Replicated {
                 if ledger.is_removal_confirmed(here.replica.group).await
                     && ledger.seems_removed(&here)
                 {
-                    ledger.remove_replica(here, given).await;
+                    let _turn = ledger.0.replica_change_lock.lock().await;
+                    if let Some(forgotten) = ledger.remove_replica(&here, given).await {
+                        tracing::info!(
+                            group = %here.replica.group, forgotten,
+                            "removed local replica: its Raft group moved to other nodes"
+                        );
+                    }
                 }
             }
             drop(turn);
@@ -98,17 +104,21 @@ impl Replicated {
         Ok(members.voters.contains(&node) || members.learners.contains(&node))
     }
 
-    /// Removes a replica, unless it has received data since `given` was read.
-    async fn remove_replica(&self, here: Arc<LocalReplica>, given: u64) {
+    /// Removes a replica, and returns whether all its data is deleted. Returns `None` and keeps it, if it has received
+    /// data since `given` was read. The caller holds `replica_change_lock`.
+    pub(super) async fn remove_replica(
+        &self,
+        here: &Arc<LocalReplica>,
+        given: u64,
+    ) -> Option<bool> {
         let group = here.replica.group;
         let core = &self.0;
-        let _turn = core.replica_change_lock.lock().await;
         {
             let mut all = core.replicas.write();
             // Another pass may have removed the replica and started a new one in the meantime.
-            let same = all.get(&group).is_some_and(|now| Arc::ptr_eq(now, &here));
+            let same = all.get(&group).is_some_and(|now| Arc::ptr_eq(now, here));
             if !same || here.received_count.load(Ordering::Relaxed) != given {
-                return;
+                return None;
             }
             all.remove(&group);
         }
@@ -119,8 +129,7 @@ impl Replicated {
             here.log.delete_from_disk().await.map(|left| core.removed_logs().insert(group, left));
         let forgotten = left.is_ok();
         let forgotten = forgotten && core.deps.snapshots.delete_group(group).await.is_ok();
-        let forgotten = forgotten && core.deps.segments.delete_group(group).await.is_ok();
-        tracing::info!(%group, forgotten, "removed local replica: its Raft group moved to other nodes");
+        Some(forgotten && core.deps.segments.delete_group(group).await.is_ok())
     }
 
     /// Deletes what remains of the history of replicas that were removed before the last start. The
