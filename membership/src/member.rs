@@ -1,8 +1,8 @@
 //! A member, and the properties that it gossips about itself.
 
 use crate::address::Address;
-use proto::NodeId;
-use std::collections::BTreeSet;
+use proto::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 /// A live process of the cluster.
@@ -29,6 +29,8 @@ pub struct Member {
     pub split_version: u64,
     /// The members that fail its health checks; see [`crate::links`].
     pub unreachable: BTreeSet<NodeId>,
+    /// The Raft groups that it leads, each with its term. Empty while the cluster has no broken link.
+    pub leads: BTreeMap<GroupId, u64>,
 }
 
 impl Member {
@@ -45,6 +47,7 @@ impl Member {
             version: String::new(),
             split_version: 0,
             unreachable: BTreeSet::new(),
+            leads: BTreeMap::new(),
         }
     }
 }

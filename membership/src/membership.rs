@@ -13,8 +13,8 @@ use crate::view::{Parts, View};
 use arc_swap::ArcSwap;
 use chitchat::ChitchatHandle;
 use parking_lot::Mutex;
-use proto::NodeId;
 use proto::units::{Clock, MonoMs};
+use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -63,6 +63,7 @@ struct Shared {
     /// The weight on the ring that this member wants.
     weight: AtomicU32,
     unreachable: ArcSwap<BTreeSet<NodeId>>,
+    leads: ArcSwap<BTreeMap<GroupId, u64>>,
     /// The address for peers.
     peer: Arc<ArcSwap<SocketAddr>>,
     seeds: ArcSwap<BTreeSet<SocketAddr>>,
@@ -85,8 +86,8 @@ impl Shared {
         let weight = AtomicU32::new(view.member(view.me()).map_or(0, |me| me.weight));
         let peer = view.member(view.me()).map_or(([0; 4], 0).into(), |me| me.peer);
         let peer = Arc::new(ArcSwap::from_pointee(peer));
-        let (unreachable, seeds) = Default::default();
-        Arc::new(Self { current, splits, weight, unreachable, peer, seeds, changes })
+        let (unreachable, leads, seeds) = Default::default();
+        Arc::new(Self { current, splits, weight, unreachable, leads, peer, seeds, changes })
     }
 
     /// Publishes a view with the newest split table, if it differs from the last view. Returns both
@@ -182,6 +183,11 @@ impl Membership {
     /// Reports the members that fail this one's health checks. The others receive them with the next gossip.
     pub fn set_unreachable(&self, peers: BTreeSet<NodeId>) {
         self.shared.unreachable.store(Arc::new(peers));
+    }
+
+    /// Sets [`Member::leads`]. The others receive it with the next gossip.
+    pub fn set_leads(&self, terms: BTreeMap<GroupId, u64>) {
+        self.shared.leads.store(Arc::new(terms));
     }
 
     /// Changes the address under which the other members reach this one, after its host name has
@@ -284,6 +290,7 @@ impl GossipObserver {
                     self.announce_splits(shared, &gossip).await;
                     self.announce_weight(shared, &gossip).await;
                     self.announce_unreachable(shared, &gossip).await;
+                    self.announce_leads(shared, &gossip).await;
                     self.log_split_mismatches();
                     self.announce_peer(shared, &gossip).await;
                     self.contact_seeds(shared, &gossip);
@@ -359,6 +366,19 @@ impl GossipObserver {
             gossip
                 .with_chitchat(|chitchat| {
                     chitchat.self_node_state().set(properties::UNREACHABLE_KEY, &text)
+                })
+                .await;
+        }
+    }
+
+    /// Gossips the groups that this member leads if they have changed.
+    async fn announce_leads(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
+        let terms = shared.leads.load_full();
+        if self.roster.set_leads(&terms) {
+            let text = properties::term_list(&terms);
+            gossip
+                .with_chitchat(|chitchat| {
+                    chitchat.self_node_state().set(properties::LEADS_KEY, &text)
                 })
                 .await;
         }

@@ -3,8 +3,8 @@
 use crate::config::NAME_LEN_MAX;
 use crate::member::Member;
 use crate::ring::WEIGHT_MAX;
-use proto::NodeId;
-use std::collections::BTreeSet;
+use proto::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The address for peers. Sent again when the member's host name moves.
 pub(crate) const PEER_KEY: &str = "peer";
@@ -18,6 +18,8 @@ const VERSION_KEY: &str = "version";
 pub(crate) const SPLIT_KEY: &str = "split";
 /// The members that fail its health checks. Sent again when they change.
 pub(crate) const UNREACHABLE_KEY: &str = "unreachable";
+/// The Raft groups that the member leads. Sent again when they change. Older builds do not send it.
+pub(crate) const LEADS_KEY: &str = "leads";
 /// Present once a member has said goodbye.
 pub(crate) const LEFT_KEY: &str = "left";
 
@@ -43,6 +45,7 @@ pub(crate) fn initial_properties(me: &Member) -> Vec<(String, String)> {
         version,
         split_version,
         unreachable,
+        leads,
     } = me;
     vec![
         (PEER_KEY.to_owned(), peer.to_string()),
@@ -53,12 +56,18 @@ pub(crate) fn initial_properties(me: &Member) -> Vec<(String, String)> {
         (VERSION_KEY.to_owned(), version.clone()),
         (SPLIT_KEY.to_owned(), split_version.to_string()),
         (UNREACHABLE_KEY.to_owned(), id_list(unreachable)),
+        (LEADS_KEY.to_owned(), term_list(leads)),
     ]
 }
 
 /// Returns the numbers of some members, separated by spaces.
 pub(crate) fn id_list(ids: &BTreeSet<NodeId>) -> String {
     ids.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns groups with their terms, as in `2:7 5:1`.
+pub(crate) fn term_list(terms: &BTreeMap<GroupId, u64>) -> String {
+    terms.iter().map(|(group, term)| format!("{}:{term}", group.0)).collect::<Vec<_>>().join(" ")
 }
 
 /// Parses a member's properties. `None` while some are missing, or if one is invalid.
@@ -70,6 +79,10 @@ pub(crate) fn read<'a>(
     let name = |key| fact(key).filter(|text| text.len() <= NAME_LEN_MAX).map(str::to_owned);
     let unreachable =
         fact(UNREACHABLE_KEY)?.split_whitespace().map(|id| id.parse().ok().map(NodeId));
+    let leads = fact(LEADS_KEY).unwrap_or_default().split_whitespace().map(|pair| {
+        let (group, term) = pair.split_once(':')?;
+        Some((GroupId(group.parse().ok()?), term.parse().ok()?))
+    });
     let member = Member {
         id,
         generation,
@@ -81,6 +94,7 @@ pub(crate) fn read<'a>(
         version: name(VERSION_KEY)?,
         split_version: fact(SPLIT_KEY)?.parse().ok()?,
         unreachable: unreachable.collect::<Option<_>>()?,
+        leads: leads.collect::<Option<_>>()?,
     };
     Some(GossipedMember { member, left: fact(LEFT_KEY).is_some() })
 }
@@ -90,7 +104,6 @@ mod tests {
     use super::*;
     use fuzz::corrupted;
     use proptest::prelude::*;
-    use std::collections::BTreeMap;
 
     fn member() -> Member {
         Member {
@@ -104,6 +117,7 @@ mod tests {
             version: "0.1.0".to_owned(),
             split_version: 77,
             unreachable: [NodeId(1), NodeId(12)].into(),
+            leads: [(GroupId(2), 7), (GroupId(5), 1)].into(),
         }
     }
 

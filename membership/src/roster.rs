@@ -11,7 +11,7 @@
 use crate::member::Member;
 use crate::properties::GossipedMember;
 use crate::ready::NotReady;
-use proto::NodeId;
+use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -60,6 +60,11 @@ impl Roster {
     /// Sets the members that this one cannot reach. Returns false if they are unchanged.
     pub(crate) fn set_unreachable(&mut self, peers: &BTreeSet<NodeId>) -> bool {
         std::mem::replace(&mut self.me.unreachable, peers.clone()) != *peers
+    }
+
+    /// Sets the groups that this member leads. Returns false if they are unchanged.
+    pub(crate) fn set_leads(&mut self, terms: &BTreeMap<GroupId, u64>) -> bool {
+        std::mem::replace(&mut self.me.leads, terms.clone()) != *terms
     }
 
     /// Sets this member's address for peers. Returns false if it is unchanged.

@@ -1,8 +1,13 @@
 //! The probable leader of a group. This node's own replica comes first, then replies of other
 //! nodes, then the plan. A wrong hint costs one forwarded request. No hint, or the hint of a dead
 //! node, costs a failed request.
+//!
+//! Behind a broken link, all three can stay wrong: a replica that is cut off from its group never
+//! hears of the next leader, and cannot name it to others. So while a link is broken, leaders gossip
+//! their terms. That comes first, unless the local replica knows a later leader.
 
 use super::Replicated;
+use crate::contract::Term;
 use proto::{GroupId, NodeId};
 
 impl Replicated {
@@ -13,6 +18,15 @@ impl Replicated {
             return Some(me);
         }
         let heard = self.0.leader_hints().get(&group).copied().filter(|leader| *leader != me);
+        let gossiped = self.0.gossiped_leaders.lock().get(&group).copied();
+        if let Some((term, leader)) = gossiped
+            && leader != me
+            && (self.0.live_nodes)().contains(&leader)
+            && (heard.is_none()
+                || self.find_replica(group).is_none_or(|here| here.replica.role().term <= term))
+        {
+            return Some(leader);
+        }
         let known = self.0.cluster_info();
         if self.has_voters(group) {
             let wanted = known.plan.get(&group).is_some_and(|it| it.contains(&me));
@@ -25,6 +39,16 @@ impl Replicated {
         let living = (self.0.live_nodes)();
         let planned = known.plan.get(&group).into_iter().flatten().copied();
         heard.into_iter().chain(planned).find(|node| *node != me && living.contains(node))
+    }
+
+    /// Replaces the leaders that are known from gossip. Of two for one group, the higher term counts.
+    pub fn set_gossiped_leaders(&self, leaders: impl Iterator<Item = (GroupId, Term, NodeId)>) {
+        let mut newest = self.0.gossiped_leaders.lock();
+        newest.clear();
+        for (group, term, node) in leaders {
+            let known = newest.entry(group).or_insert((term, node));
+            *known = (term, node).max(*known);
+        }
     }
 
     /// Stores a leader that another node reported. Ignored if this node has a replica with known

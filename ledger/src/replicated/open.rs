@@ -186,6 +186,7 @@ impl Replicated {
             replica_change_lock: Arc::default(),
             leadership: Arc::new(watch::Sender::new(Leadership::new())),
             leader_hints: Mutex::default(),
+            gossiped_leaders: Mutex::default(),
             cluster: watch::Sender::new(Arc::default()),
             resigned: AtomicBool::new(false),
             broken: watch::Sender::new(None),

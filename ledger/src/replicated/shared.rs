@@ -97,6 +97,8 @@ pub(super) struct Shared {
     pub(super) leadership: Arc<watch::Sender<Leadership>>,
     /// The leader of each group, from the replicas on this node or from replies of other nodes.
     pub(super) leader_hints: Mutex<BTreeMap<GroupId, NodeId>>,
+    /// For each group, the node that gossips the highest term as its leader.
+    pub(super) gossiped_leaders: Mutex<BTreeMap<GroupId, (Term, NodeId)>>,
     /// The cluster, as this node last received it.
     pub(super) cluster: watch::Sender<Arc<ClusterInfo>>,
     /// True once the node is about to stop, and wants to lead nothing.

@@ -6,9 +6,9 @@
 
 use super::pool::{Lane, Pool};
 use futures_util::future::join_all;
-use ledger::Replicated;
+use ledger::{Ledger, Replicated, Term};
 use membership::links::LinkMonitor;
-use membership::{Member, Membership};
+use membership::{Member, Membership, View};
 use proto::Code;
 use proto::rpc::HealthCheck;
 use std::collections::BTreeSet;
@@ -41,6 +41,7 @@ impl HealthChecker {
             let view = self.membership.view();
             let count = |member: &Member| (member.id, view.broken_links().of(member.id).count());
             self.ledger.set_broken_links(view.members().iter().map(count).collect());
+            self.exchange_leaders(&view);
             let mut checks = Vec::new();
             for peer in view.members().iter().filter(|member| member.id != view.me()) {
                 checks.push(async { self.check(peer).await.is_err().then_some(peer.id) });
@@ -48,6 +49,17 @@ impl HealthChecker {
             let failed: BTreeSet<_> = join_all(checks).await.into_iter().flatten().collect();
             self.membership.set_unreachable(monitor.record(&failed).clone());
         }
+    }
+
+    /// Gossips which groups this node leads, and tells the ledger what the others lead. A detour needs that: its
+    /// sender may be cut off from a group, and its relay may have no replica. Without a broken link, Raft suffices.
+    fn exchange_leaders(&self, view: &View) {
+        let is_needed = view.members().iter().any(|member| !member.unreachable.is_empty());
+        let led = self.ledger.leadership().borrow().clone().into_iter().filter(|_| is_needed);
+        self.membership.set_leads(led.map(|(group, term)| (group, term.0)).collect());
+        self.ledger.set_gossiped_leaders(view.members().iter().flat_map(|member| {
+            member.leads.iter().map(|(group, term)| (*group, Term(*term), member.id))
+        }));
     }
 
     async fn check(&self, peer: &Member) -> Result<(), Code> {

@@ -148,6 +148,7 @@ async fn join_on_current_thread(
         version: env!("CARGO_PKG_VERSION").to_owned(),
         split_version: config.splits.version(),
         unreachable: BTreeSet::new(),
+        leads: BTreeMap::new(),
     };
     let cluster = config.qualified_name_with_id(member.cluster_id);
     let gossip =

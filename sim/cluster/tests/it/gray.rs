@@ -1,13 +1,13 @@
-//! With default settings, two healthy nodes serve all towns while the third is half broken, and
+//! With default settings, the healthy nodes serve all towns while a node or some links are broken, and
 //! their warnings say what is wrong. Each town has one car, and a ring key of its own.
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
-use sim_cluster::clients::{expect_success, live_map, now_ms, open, text};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, get_once};
+use sim_cluster::clients::{expect_success, live_map, now_ms, open, poll_until, text};
 use sim_cluster::plan::variant::{GRAY_DELAY_MS, GRAY_DURATION};
 use sim_cluster::random::SeededRng;
-use sim_cluster::run::visit_with;
+use sim_cluster::run::{quiet_plan, visit_plan, visit_with};
 use sim_cluster::world::libc_overrides::now;
 use std::rc::Rc;
 use std::time::Duration;
@@ -40,7 +40,7 @@ fn all_towns_ride(healthy: &'static [usize], named: &'static [&str], fault: fn(&
             Box::pin(async move {
                 open(&[0, 1, 2]).await;
                 let lines = ClientContext::to(healthy.to_vec(), LONGEST, RetryMode::UntilEndOfRun);
-                join_all((0..TOWNS).map(|town| serve(town, &lines))).await;
+                join_all((0..TOWNS).map(|town| serve(town, LATER_RIDES, &lines))).await;
                 let mut stream = live_map::open(2, "nodes").await?;
                 let mut warnings = Value::Null;
                 // The first event may come before the other nodes have reported.
@@ -59,7 +59,7 @@ fn all_towns_ride(healthy: &'static [usize], named: &'static [&str], fault: fn(&
     );
 }
 
-async fn serve(town: u8, lines: &Rc<ClientContext>) {
+async fn serve(town: u8, later_rides: u32, lines: &Rc<ClientContext>) {
     let phone = |party, name| Phone::new(party, SeededRng::of(town.into(), name), Rc::clone(lines));
     let place = move |lat: f64| json!({ "lat": lat, "lng": f64::from(town) });
     let mut office = phone(Party::Nobody, "office");
@@ -81,7 +81,7 @@ async fn serve(town: u8, lines: &Rc<ClientContext>) {
     let rider =
         expect_success("registering", office.post("/v1/riders", json!({ "name": "ada" })).await);
     let mut rider = phone(Party::Rider(text(&rider, "rider_id")), "rider");
-    for number in 0..=LATER_RIDES {
+    for number in 0..=later_rides {
         sleep((FAULT_AT + GRAY_DURATION * number / LATER_RIDES).saturating_sub(now())).await;
         let ride = async {
             let route = json!({ "pickup": place(10.0), "destination": place(10.003) });
@@ -147,4 +147,44 @@ fn all_towns_ride_while_a_node_is_240_ms_away_with_jitter() {
 #[test]
 fn all_towns_ride_at_all_nodes_while_one_link_is_cut() {
     all_towns_ride(&[0, 1, 2], &["n1", "n2"], |sim| sim.partition("n1", "n2"));
+}
+
+/// Some partitions have no replica on `n2`. Where their planned leader is cut off from the other two replicas, Raft
+/// tells neither it nor `n2` who leads now.
+#[test]
+fn all_towns_ride_while_two_pairs_reach_each_other_only_through_the_fifth_node() {
+    const NODES: [usize; 5] = [0, 1, 2, 3, 4];
+    let mut plan = quiet_plan(1, &[]);
+    plan.initial_nodes = NODES.len();
+    let mut links = Some([("n1", "n4"), ("n1", "n5"), ("n3", "n4"), ("n3", "n5")]);
+    visit_plan(
+        plan,
+        LONGEST,
+        move |sim, _| {
+            for (one, other) in links.take_if(|_| sim.elapsed() >= FAULT_AT).into_iter().flatten() {
+                sim.partition(one, other);
+            }
+        },
+        || {
+            Box::pin(async {
+                open(&NODES).await;
+                let lines = ClientContext::to(NODES.to_vec(), LONGEST, RetryMode::UntilEndOfRun);
+                join_all((0..TOWNS).map(|town| serve(town, 0, &lines))).await;
+                // The towns may miss a partition, and phones avoid a node that fails.
+                poll_until("all nodes name the same leaders", async || {
+                    let named = join_all(NODES.map(leaders)).await;
+                    named.iter().all(|it| it.is_some() && *it == named[0]).then_some(())
+                })
+                .await;
+                Ok(())
+            })
+        },
+    );
+}
+
+/// Returns the leaders of all partitions as a node knows them, or `None` if it lacks one.
+async fn leaders(node: usize) -> Option<Vec<Value>> {
+    let (_, view) = get_once(node, "/v1/cluster/partitions").await.ok()?;
+    let leader = |partition: &Value| Some(partition["leader"].clone()).filter(|it| !it.is_null());
+    view["partitions"].as_array()?.iter().map(leader).collect()
 }
