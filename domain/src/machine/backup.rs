@@ -53,7 +53,7 @@ impl Machine {
         // Nothing below refuses a new driver, because they have no offers.
         if !self.drivers.contains_key(&id) {
             self.drivers.insert(id, backup::driver_copy(copy));
-            effects.changed(Key::Driver(id), vec![EventKind::Registered]);
+            effects.emit(Key::Driver(id), [EventKind::Registered]);
         }
         self.update_driver(at, id, effects, |driver, events| {
             driver::readmit(driver, offer, trip, events)
@@ -94,8 +94,7 @@ impl Machine {
         }
         let is_refused = self.is_refused(at, &booking, &trip);
         if !self.riders.contains_key(&rider.id) {
-            effects.changed(Key::Rider(rider.id), vec![EventKind::Registered]);
-            self.riders.insert(rider.id, rider);
+            self.store_rider(rider, effects);
         }
         if is_refused {
             self.refuse(stamp, booking, trip, effects)
@@ -108,7 +107,7 @@ impl Machine {
     /// there.
     fn join_trip(&mut self, at: WallMs, theirs: Trip, effects: &mut Effects) -> Outcome {
         let seeded_bugs = self.seeded_bugs;
-        let ours = self.trips.get_mut(&theirs.id).ok_or(Code::TripNotFound)?;
+        let ours = self.trips.edit(&theirs.id).ok_or(Code::TripNotFound)?;
         let from = ours.state;
         let seeded = seeded_bugs.has(SeededBug::PhoneWins)
             || (seeded_bugs.has(SeededBug::RestoreRevives) && from.is_over());
@@ -126,7 +125,7 @@ impl Machine {
         }
         let trip = ours.clone();
         let moved = EventKind::TripMoved { from: Some(from), to, by };
-        effects.changed(Key::Trip(trip.id), (from != to).then_some(moved).into_iter().collect());
+        effects.emit(Key::Trip(trip.id), (from != to).then_some(moved));
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
         if is_rerouted || self.bookings.get(&trip.booking).is_some_and(has_pending) {
             self.update_booking(at, trip.booking, effects, |booking, events| {
@@ -205,9 +204,8 @@ impl Machine {
             booking::touch(&mut copy, stamp.at);
             self.add_booking(copy.clone(), effects);
         }
-        if let Some(rider) = self.riders.get_mut(&trip.rider) {
+        if let Some(rider) = self.riders.edit(&trip.rider) {
             rider::add_unchecked(rider, &copy);
-            effects.changed(Key::Rider(trip.rider), Vec::new());
         }
         self.add_trip(trip.clone(), effects);
         Ok(Entity::Trip(Box::new(trip)))
@@ -215,7 +213,7 @@ impl Machine {
 
     fn add_trip(&mut self, trip: Trip, effects: &mut Effects) {
         let moved = EventKind::TripMoved { from: None, to: trip.state, by: Initiator::System };
-        effects.changed(Key::Trip(trip.id), vec![moved]);
+        effects.emit(Key::Trip(trip.id), [moved]);
         self.trips.insert(trip.id, trip);
     }
 
@@ -232,10 +230,10 @@ impl Machine {
             former = restore::take_over(booking, copy, trip, events)?;
             Ok(())
         })?;
-        if let Some(former) = former.and_then(|id| self.trips.get_mut(&id)) {
+        if let Some(former) = former.and_then(|id| self.trips.edit(&id)) {
             let mut events = Vec::new();
             trip::leave(former, stamp, &mut events);
-            effects.changed(Key::Trip(former.id), events);
+            effects.emit(Key::Trip(former.id), events);
         }
         Ok(())
     }
@@ -249,10 +247,10 @@ impl Machine {
         effects: &mut Effects,
     ) -> Result<(), Code> {
         let trip = self.bookings.get(&id).and_then(|booking| booking.trip);
-        if let Some(trip) = trip.and_then(|id| self.trips.get_mut(&id)) {
+        if let Some(trip) = trip.and_then(|id| self.trips.edit(&id)) {
             let mut events = Vec::new();
             trip::close(trip, TripState::Cancelled, reason, stamp, &mut events);
-            effects.changed(Key::Trip(trip.id), events);
+            effects.emit(Key::Trip(trip.id), events);
         }
         self.update_booking(stamp.at, id, effects, |booking, events| match trip {
             Some(_) => {
@@ -273,7 +271,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let Ended { trip: id, state, .. } = ended;
-        let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
+        let trip = self.trips.edit(&id).ok_or(Code::TripNotFound)?;
         if !state.is_over() {
             return Err(Code::BadRequest);
         }
@@ -282,7 +280,7 @@ impl Machine {
         }
         let mut events = Vec::new();
         trip::close(trip, state, trip::SETTLED, Stamp { at, region }, &mut events);
-        effects.changed(Key::Trip(id), events);
+        effects.emit(Key::Trip(id), events);
         let trip = trip.clone();
         self.update_booking(at, trip.booking, effects, |booking, events| {
             booking::follow(booking, state, Initiator::System, trip::SETTLED, events);

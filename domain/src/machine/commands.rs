@@ -32,7 +32,7 @@ impl Machine {
                 let mut events = Vec::new();
                 let rider = rider::register(self.riders.get(&id).as_deref(), new, &mut events)?;
                 self.riders.insert(id, rider.clone());
-                effects.changed(Key::Rider(id), events);
+                effects.emit(Key::Rider(id), events);
                 Ok(Entity::Rider(Box::new(rider)))
             }
             Command::CreateBooking { .. } => self.create_booking(at, command, effects),
@@ -94,7 +94,7 @@ impl Machine {
                 let mut events = Vec::new();
                 let driver = driver::register(self.drivers.get(&id), new, &mut events)?;
                 self.drivers.insert(id, driver.clone());
-                effects.changed(Key::Driver(id), events);
+                effects.emit(Key::Driver(id), events);
                 Ok(Entity::Driver(Box::new(driver)))
             }
             Command::SetDuty { driver, online } => {
@@ -133,8 +133,8 @@ impl Machine {
                 self.release(at, driver, offer, ended, with_strike, effects)
             }
             Command::TrailBatch { pieces } => self.trail_batch(at, pieces, effects),
-            Command::Sighted { seen } => self.add_live_position(at, seen, effects),
-            Command::BanRider { rider, ban } => self.update_rider(rider, effects, |rider| {
+            Command::Sighted { seen } => self.add_live_position(at, seen),
+            Command::BanRider { rider, ban } => self.update_rider(rider, |rider| {
                 rider.ban = ban;
                 Ok(())
             }),
@@ -172,20 +172,15 @@ impl Machine {
                 if !queue.places.is_empty() {
                     self.queues.insert(zone, queue.clone());
                 }
-                effects.changed(Key::Queue(zone), Vec::new());
                 Ok(Entity::Queue(Box::new(queue)))
             }
             Command::SetSurge { surge_table } => self.set_surge(surge_table, effects),
-            Command::LearnTravelTimes { id, samples } => {
-                self.learn_travel_times(id, samples, effects)
-            }
-            Command::ForgetTravelTimes { id } => self.forget_travel_times(id, effects),
+            Command::LearnTravelTimes { id, samples } => self.learn_travel_times(id, samples),
+            Command::ForgetTravelTimes { id } => self.forget_travel_times(id),
             Command::Rate { rider, trip, by_driver, stars } => {
-                self.update_rider(rider, effects, |rider| {
-                    rating::rate(rider, trip, by_driver, stars)
-                })
+                self.update_rider(rider, |rider| rating::rate(rider, trip, by_driver, stars))
             }
-            Command::RatingSent { rider, trip } => self.update_rider(rider, effects, |rider| {
+            Command::RatingSent { rider, trip } => self.update_rider(rider, |rider| {
                 rating::mark_rating_sent(rider, trip);
                 Ok(())
             }),
@@ -204,7 +199,7 @@ impl Machine {
                     strikes::end_silent_duty(driver, at, events)
                 })
             }
-            Command::SetCard { rider, card } => self.update_rider(rider, effects, |rider| {
+            Command::SetCard { rider, card } => self.update_rider(rider, |rider| {
                 rider.card = card;
                 Ok(())
             }),
@@ -255,7 +250,7 @@ impl Machine {
                 self.change_balance(at, driver, change, Some(signature), effects)
             }
             Command::Collected { driver, trip } => self.collected(at, driver, trip, effects),
-            Command::CollectedSent { rider, trip } => self.update_rider(rider, effects, |rider| {
+            Command::CollectedSent { rider, trip } => self.update_rider(rider, |rider| {
                 rider.collected.retain(|(paid, _)| *paid != trip);
                 Ok(())
             }),
@@ -264,9 +259,7 @@ impl Machine {
                     wallet::fund(rider, (change, currency), key, signature)
                 })
             }
-            Command::SplitFare { payment, friends } => {
-                self.split_fare(at, &payment, &friends, effects)
-            }
+            Command::SplitFare { payment, friends } => self.split_fare(at, &payment, &friends),
             Command::PayShare { share } => self.pay_share(at, share, effects),
             Command::CreditShare { share } => {
                 self.update_wallet(at, share.booker, effects, |booker| split::credit(booker, share))
@@ -276,15 +269,13 @@ impl Machine {
                     Ok(split::mark_share_sent(friend, share, is_credited))
                 })
             }
-            Command::ChangeContacts { party, change } => {
-                self.change_contacts(party, *change, effects)
-            }
+            Command::ChangeContacts { party, change } => self.change_contacts(party, *change),
             Command::ChangeLogins { person, change, min_generation } => {
                 self.change_logins(at, person, change, min_generation, effects)
             }
-            Command::RevokeLinks { booking } => self.revoke_links(booking, effects),
-            Command::MoveCursors { slot, moves } => self.move_cursors(slot, moves, effects),
-            Command::RemoveCursor { slot, sink } => self.remove_cursor(slot, &sink, effects),
+            Command::RevokeLinks { booking } => self.revoke_links(booking),
+            Command::MoveCursors { slot, moves } => self.move_cursors(slot, moves),
+            Command::RemoveCursor { slot, sink } => self.remove_cursor(slot, &sink),
             Command::Readmit { driver, offer, trip, after } => {
                 self.readmit(at, *driver, &offer, (trip, after), effects)
             }
@@ -304,7 +295,7 @@ impl Machine {
             Command::Erase { party, repeats } => self.erase(at, party, repeats, effects),
             Command::MergePerson { copy } => self.merge_person(at, *copy, effects),
             Command::SetCopyCursor { slot, region, cursor } => {
-                Ok(self.set_copy_cursor(slot, region, cursor, effects))
+                Ok(self.set_copy_cursor(slot, region, cursor))
             }
             Command::AskRider { trip, sign } => self.ask_rider(trip, sign, effects),
         }

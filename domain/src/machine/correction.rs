@@ -3,35 +3,27 @@
 //!
 //! What has ended keeps its dates. So do times that a person has chosen, such as that of a pickup.
 
-use super::{Effects, Machine};
+use super::Machine;
+use proto::record::Trip;
 use proto::record::rides::trail::Meter;
-use proto::record::{Key, Trip};
 use proto::units::Correction;
 
 impl Machine {
-    pub(super) fn correct_times(&mut self, correction: Correction, effects: &mut Effects) {
-        let changed = &mut effects.changed;
-        for trip in self.trips.values_mut().filter(|trip| !trip.state.is_over()) {
+    pub(super) fn correct_times(&mut self, correction: Correction) {
+        for trip in self.trips.edit_where(|trip| !trip.state.is_over()) {
             correct_trip(trip, correction);
-            changed.insert(Key::Trip(trip.id));
         }
-        for booking in self.bookings.values_mut().filter(|booking| !booking.state.is_over()) {
-            if correction.apply(&mut booking.created_at) | correction.apply(&mut booking.opened_at)
-            {
-                changed.insert(Key::Booking(booking.id));
-            }
+        for booking in self.bookings.edit_where(|booking| !booking.state.is_over()) {
+            correction.apply(&mut booking.created_at);
+            correction.apply(&mut booking.opened_at);
         }
-        for driver in self.drivers.values_mut() {
-            if correction.apply(&mut driver.idle_since) {
-                changed.insert(Key::Driver(driver.id));
-            }
+        for driver in self.drivers.edit_where(|_| true) {
+            correction.apply(&mut driver.idle_since);
         }
-        for (id, payment) in &mut self.payments {
-            if correction.apply(&mut payment.tried_at) {
-                changed.insert(Key::Payment(*id));
-            }
+        for payment in self.payments.edit_where(|_| true) {
+            correction.apply(&mut payment.tried_at);
         }
-        changed.extend(self.responses.correct_times(correction));
+        self.responses.correct_times(correction);
     }
 }
 

@@ -43,10 +43,9 @@ impl Machine {
     pub(super) fn released(&mut self, at: WallMs, id: TripId, effects: &mut Effects) -> Outcome {
         let booking = self.trips.get(&id).ok_or(Code::TripNotFound)?.booking;
         let was_final = self.final_ride(booking).is_some();
-        let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
+        let trip = self.trips.edit(&id).ok_or(Code::TripNotFound)?;
         trip.release_due = false;
         let trip = trip.clone();
-        effects.changed(Key::Trip(id), Vec::new());
         if !was_final {
             self.append_ride_row(at, booking, effects);
         }

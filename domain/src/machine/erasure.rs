@@ -19,16 +19,9 @@ use proto::{BookingId, Code, DriverId, RiderId, WallMs};
 impl Machine {
     /// Gives a new person their secret, and the ban that they had before an erasure. One who was
     /// copied from another region has got that ban there, and it may have been lifted since.
-    pub(super) fn init_person(
-        &mut self,
-        at: WallMs,
-        party: Party,
-        secret: Option<Secret>,
-        effects: &mut Effects,
-    ) {
+    pub(super) fn init_person(&mut self, at: WallMs, party: Party, secret: Option<Secret>) {
         if let Some(secret) = secret {
             self.secrets.insert(party, secret);
-            effects.changed.insert(Key::Secret(party));
         }
         let tombstone = self.tombstones.get(&party).filter(|_| !self.has_stamps(party));
         let ban = tombstone.and_then(|tombstone| erasure::ban(*tombstone, at));
@@ -39,8 +32,8 @@ impl Machine {
 
     fn ban_of(&mut self, party: Party) -> Option<&mut Option<Ban>> {
         match party {
-            Party::Rider(id) => self.riders.get_mut(&id).map(|rider| &mut rider.ban),
-            Party::Driver(id) => self.drivers.get_mut(&id).map(|driver| &mut driver.ban),
+            Party::Rider(id) => self.riders.edit(&id).map(|rider| &mut rider.ban),
+            Party::Driver(id) => self.drivers.edit(&id).map(|driver| &mut driver.ban),
         }
     }
 
@@ -90,11 +83,9 @@ impl Machine {
         }
         self.secrets.remove(&party);
         self.contacts.remove(&party);
-        let person = Person::Party(party);
-        effects.changed.extend(self.logins.remove(&person).map(|_| Key::Logins(person)));
-        effects.changed.extend(self.responses.forget(party));
-        effects.changed.extend([Key::Secret(party), Key::Contacts(party), Key::Tombstone(party)]);
-        effects.changed(Key::of_party(party), vec![EventKind::Erased]);
+        self.logins.remove(&Person::Party(party));
+        self.responses.forget(party);
+        effects.emit(Key::of_party(party), [EventKind::Erased]);
         Ok(Entity::Nothing)
     }
 
@@ -134,7 +125,7 @@ impl Machine {
     ) -> Result<(), Code> {
         let rider = match party {
             Party::Driver(id) => {
-                self.write_off_balances(id, effects);
+                self.write_off_balances(id);
                 return Ok(());
             }
             Party::Rider(id) => self.riders.cloned(&id),
@@ -143,7 +134,7 @@ impl Machine {
         for id in rider.bookings() {
             self.end_booking(Stamp { at, region: id.region() }, id, erasure::ERASED, effects)?;
         }
-        self.write_off_wallet(&rider, effects);
+        self.write_off_wallet(&rider);
         for unpaid in rider.unpaid {
             self.update_payment(unpaid.payment, effects, |payment, _| {
                 payment::write_off(payment, payment.intent.clone().as_deref(), at)
@@ -152,15 +143,15 @@ impl Machine {
         Ok(())
     }
 
-    fn write_off_balances(&mut self, id: DriverId, effects: &mut Effects) {
+    fn write_off_balances(&mut self, id: DriverId) {
         let Some(driver) = self.drivers.get(&id).cloned() else { return };
         for (currency, minor) in driver.balances {
             let posting = Posting::signed(Account::Drivers, Account::Losses, minor);
-            self.post(id.slot(), currency, posting, effects);
+            self.post(id.slot(), currency, posting);
         }
         for hold in driver.holds {
             let posting = Posting::new(Account::Held, Account::Losses, hold.minor);
-            self.post(id.slot(), hold.currency, posting, effects);
+            self.post(id.slot(), hold.currency, posting);
         }
     }
 
@@ -170,22 +161,19 @@ impl Machine {
         let own: Vec<(BookingId, bool)> =
             self.bookings_of(rider).map(|booking| (booking.id, self.has_ended(booking))).collect();
         for (id, has_ended) in own {
-            let Some(booking) = self.bookings.get_mut(&id) else { continue };
+            let Some(booking) = self.bookings.edit(&id) else { continue };
             erasure::anonymise_booking(booking);
-            effects.changed.extend([Key::Booking(id), Key::RiderBooking(rider, id)]);
-            for trip in reassign::trips(booking) {
-                effects.changed.insert(Key::Trip(trip));
-                effects
-                    .changed
-                    .extend(self.trails.remove(&trip).map(|it| Key::TripTrail(trip, it.0)));
+            for trip in reassign::trips(booking).collect::<Vec<_>>() {
+                if let Some(since) = self.trail_since(trip) {
+                    self.trails.remove(&(trip, since));
+                }
                 if has_ended {
                     self.trips.remove(&trip);
                 }
-                self.trips.get_mut(&trip).into_iter().for_each(erasure::anonymise_trip);
+                self.trips.edit(&trip).into_iter().for_each(erasure::anonymise_trip);
             }
             if has_ended {
-                self.ended.remove(&(booking.updated_at, id));
-                self.bookings.remove(&id);
+                self.remove_booking(id, effects);
             }
         }
     }

@@ -10,6 +10,7 @@
 //! of a command searches it first. The proposal says up to which position it has searched. If a later
 //! response has left the table since, the command is refused with `RETRY`.
 
+use super::tracked::{ChangeSet, Tracked};
 use proto::record::Key;
 use proto::record::command::{Idempotency, Outcome, StoredResponse, is_driver_key};
 use proto::record::people::party::Party;
@@ -53,7 +54,7 @@ impl ResponseKeys for Party {
 /// The responses of all parties of a partition.
 #[derive(Debug, Default)]
 pub struct IdempotencyTable {
-    by_key: BTreeMap<(Party, u64), EncodedResponse>,
+    by_key: Tracked<(Party, u64), EncodedResponse>,
     /// Each party's keys, oldest first. Keys of drivers in a rider's partition have their own list.
     order: BTreeMap<(Party, bool), VecDeque<u64>>,
     /// All keys, by their position in the log.
@@ -96,8 +97,6 @@ pub fn replay_response(
 #[derive(Debug, PartialEq, Eq)]
 pub struct Evicted {
     pub party: Party,
-    /// Its key in the table.
-    pub key: Key,
     /// Its key and value in the archive. `None` if it is too old to keep.
     pub archived: Option<(Key, Vec<u8>)>,
 }
@@ -110,19 +109,18 @@ impl IdempotencyTable {
 
     /// Returns true if a response from after this position may have moved to the archive.
     pub fn has_evicted_after(&self, position: u64) -> bool {
-        self.by_key.len() >= RESPONSES_MAX
+        self.by_age.len() >= RESPONSES_MAX
             && self.by_age.first().is_some_and(|(first, ..)| *first > position)
     }
 
-    /// Stores a first response, and drops the party's oldest if it has too many. Returns the changed
-    /// keys.
+    /// Stores a first response, and drops the party's oldest if it has too many.
     pub fn keep(
         &mut self,
         party: Party,
         idempotency: Idempotency,
         LogTime { position, at, .. }: LogTime,
         outcome: &Outcome,
-    ) -> Vec<Key> {
+    ) {
         let Idempotency { key, body } = idempotency;
         self.remove(party, key); // it may be used again after its retention time
         self.by_age.insert((position, party, key));
@@ -136,7 +134,6 @@ impl IdempotencyTable {
         if let Some(oldest) = surplus {
             self.remove(party, oldest);
         }
-        [key].into_iter().chain(surplus).map(|key| party.key(key)).collect()
     }
 
     fn remove(&mut self, party: Party, key: u64) -> Option<EncodedResponse> {
@@ -155,33 +152,34 @@ impl IdempotencyTable {
     pub fn evict(&mut self, now: WallMs) -> Option<Evicted> {
         let (_, party, key) = self.by_age.first().copied()?;
         let counts = now.since(self.by_key.get(&(party, key))?.at) <= RETENTION_MS;
-        if counts && self.by_key.len() <= RESPONSES_MAX {
+        if counts && self.by_age.len() <= RESPONSES_MAX {
             return None;
         }
         let response = self.remove(party, key)?;
         let archived = counts.then(|| (party.old_key(key), response.bytes.into_vec()));
-        Some(Evicted { party, key: party.key(key), archived })
+        Some(Evicted { party, archived })
     }
 
-    /// Removes all responses to a party, and returns their keys.
-    pub fn forget(&mut self, party: Party) -> Vec<Key> {
-        let own = self.by_key.range((party, 0)..=(party, u64::MAX));
-        let keys: Vec<u64> = own.map(|((_, key), _)| *key).collect();
-        keys.iter().for_each(|key| drop(self.remove(party, *key)));
-        keys.into_iter().map(|key| party.key(key)).collect()
+    /// Removes all responses to a party.
+    pub fn forget(&mut self, party: Party) {
+        for (_, key) in self.by_key.keys_in((party, 0)..=(party, u64::MAX)).collect::<Vec<_>>() {
+            self.remove(party, key);
+        }
     }
 
-    /// Lets all responses keep their age when a clock is corrected. Returns the changed keys.
-    pub fn correct_times(&mut self, correction: Correction) -> Vec<Key> {
-        let mut changed = Vec::new();
-        for ((party, key), response) in &mut self.by_key {
+    /// Lets all responses keep their age when a clock is corrected.
+    pub fn correct_times(&mut self, correction: Correction) {
+        for response in self.by_key.edit_where(|_| true) {
             if correction.apply(&mut response.at) {
                 *response =
                     EncodedResponse::new(&StoredResponse { at: response.at, ..response.decode() });
-                changed.push(party.key(*key));
             }
         }
-        changed
+    }
+
+    /// Moves the keys that have changed since the last call into `changes`.
+    pub(super) fn drain_into(&mut self, changes: &mut ChangeSet) {
+        self.by_key.drain_into(changes, |(party, key)| party.key(key));
     }
 
     /// Returns an encoded [`StoredResponse`].
@@ -275,10 +273,14 @@ mod tests {
             responses.keep(PARTY, idempotency(key, 1), WallMs(key).into(), &Err(Code::RiderBusy));
         }
         assert_eq!(responses.evict(WallMs(RETENTION_MS)), None);
-        let mut gone = |now| std::iter::from_fn(|| responses.evict(now)).collect::<Vec<_>>();
-        let deleted = |key| Evicted { party: PARTY, key: PARTY.key(key), archived: None };
-        assert_eq!(gone(WallMs(RETENTION_MS + 3)), [0, 1, 2].map(deleted));
-        assert_eq!(gone(WallMs(2 * RETENTION_MS)), [3, 4].map(deleted));
+        let mut left_at = |now| {
+            while let Some(evicted) = responses.evict(WallMs(now)) {
+                assert_eq!(evicted, Evicted { party: PARTY, archived: None });
+            }
+            responses.keys().collect::<Vec<_>>()
+        };
+        assert_eq!(left_at(RETENTION_MS + 3), [3, 4].map(|key| PARTY.key(key)));
+        assert_eq!(left_at(2 * RETENTION_MS), []);
         assert!(responses.order.is_empty() && responses.keys().next().is_none());
     }
 
@@ -295,10 +297,7 @@ mod tests {
         let first =
             StoredResponse { body: 1, at: WallMs(1), position: 1, outcome: Err(Code::RiderBusy) };
         let archived = Some((PARTY.old_key(7), codec::encode(&first)));
-        assert_eq!(
-            responses.evict(now),
-            Some(Evicted { party: PARTY, key: PARTY.key(7), archived })
-        );
+        assert_eq!(responses.evict(now), Some(Evicted { party: PARTY, archived }));
         assert_eq!(responses.evict(now), None);
         assert_eq!([0, 2].map(|position| responses.has_evicted_after(position)), [true, false]);
     }

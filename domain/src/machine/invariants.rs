@@ -2,7 +2,7 @@
 
 use super::Machine;
 use crate::rides::booking::{self, reassign, schedule};
-use crate::rides::{history, itinerary};
+use crate::rides::itinerary;
 use crate::seeded_bugs::SeededBug;
 use proto::record::payments::{Account, UNPAID_MAX};
 use proto::record::pricing::fare::Currency;
@@ -58,7 +58,7 @@ impl Machine {
         }
         self.drivers.values().for_each(|driver| self.check_jobs(driver));
         let due = self.bookings.values().filter_map(|it| Some((schedule::due(it)?, it.id)));
-        assert_eq!(self.due, due.collect(), "`due` is wrong");
+        assert_eq!(BTreeSet::from_iter(self.due.iter()), due.collect(), "`due` is wrong");
         for queue in self.queues.values() {
             crate::matching::queue::check_invariants(queue);
         }
@@ -69,12 +69,9 @@ impl Machine {
         for key in self.keys() {
             assert_eq!(self.open.contains(&key), self.is_open(key), "`open` is wrong for {key:?}");
         }
-        for (at, id) in &self.ended {
-            let booking = &self.bookings[id];
-            assert_eq!(*at, booking.updated_at, "`ended` has an old time for {booking:?}");
-            let ended = history::has_ended(booking, |id| self.trips.get(&id));
-            assert!(ended, "`ended` contains {booking:?}, which has not ended");
-        }
+        let ended = self.bookings.values().filter(|booking| self.has_ended(booking));
+        let ended = ended.map(|booking| (booking.updated_at, booking.id));
+        assert_eq!(BTreeSet::from_iter(self.ended.iter()), ended.collect(), "`ended` is wrong");
     }
 
     /// The jobs of a driver fit together, and each has both its stops once, the pickup first.
@@ -95,7 +92,7 @@ impl Machine {
     /// money aside.
     fn check_wallets(&self) {
         let mut unexplained: BTreeMap<(Slot, Currency), i64> = BTreeMap::new();
-        for (slot, accounts) in &self.accounts {
+        for (slot, accounts) in self.accounts.iter() {
             let own = accounts.sums.iter().filter(|((account, _), _)| *account == Account::Wallets);
             unexplained.extend(own.map(|((_, currency), sum)| ((*slot, *currency), *sum)));
         }
@@ -119,7 +116,7 @@ impl Machine {
             *owed.entry((payment.id.slot(), payment.currency)).or_default() += minor;
         }
         let mut receivable = BTreeMap::new();
-        for (slot, accounts) in &self.accounts {
+        for (slot, accounts) in self.accounts.iter() {
             let mut totals: BTreeMap<Currency, i64> = BTreeMap::new();
             for ((account, currency), sum) in &accounts.sums {
                 *totals.entry(*currency).or_default() += sum;

@@ -6,7 +6,7 @@ use proto::record::command::{BookingChanges, Entity, Outcome};
 use proto::record::logins::{Generation, Login, Logins, LoginsChange, Person};
 use proto::record::notifications::ContactsChange;
 use proto::record::people::party::Party;
-use proto::record::{Booking, Key, Rider};
+use proto::record::{Booking, Rider};
 use proto::{BookingId, Code, WallMs};
 
 impl Machine {
@@ -35,17 +35,16 @@ impl Machine {
             && changed.generation > before
         {
             self.remove_passenger_phones(party, effects);
-            self.revoke_all_links(party, effects);
+            self.revoke_all_links(party);
             // A stolen phone must not get the pushes about its owner's rides either.
             let devices = self.contacts.get(&party).map(|it| it.devices.clone());
             for device in devices.unwrap_or_default() {
                 let gone = ContactsChange::RemoveDevice { id: device.id, token: None };
-                self.change_contacts(party, gone, effects)?;
+                self.change_contacts(party, gone)?;
             }
         }
         if changed != Logins::default() {
             self.logins.insert(person, changed);
-            effects.changed.insert(Key::Logins(person));
         }
         Ok(Entity::Nothing)
     }
@@ -62,12 +61,11 @@ impl Machine {
         let before = logins.generation;
         logins::raise_generation(logins, generation);
         logins.devices = devices.to_vec();
-        effects.changed.insert(Key::Logins(person));
         if let Person::Party(party) = person
             && logins.generation > before
         {
             self.remove_passenger_phones(party, effects);
-            self.revoke_all_links(party, effects);
+            self.revoke_all_links(party);
         }
     }
 
@@ -83,18 +81,18 @@ impl Machine {
         if self.logins.get(&person).as_deref().is_some_and(logins::was_invited) {
             return self.change_logins(at, person, LoginsChange::LockOut, None, effects);
         }
-        self.revoke_all_links(party, effects);
+        self.revoke_all_links(party);
         Ok(Entity::Nothing)
     }
 
     /// Ends all tracking links of a rider's open bookings, and not only their own: a stolen phone also has those
     /// that came in messages.
-    fn revoke_all_links(&mut self, party: Party, effects: &mut Effects) {
+    fn revoke_all_links(&mut self, party: Party) {
         let Party::Rider(id) = party else { return };
         let open: Vec<_> =
             self.riders.get(&id).as_deref().into_iter().flat_map(Rider::bookings).collect();
         for booking in open {
-            let _has_ended = self.revoke_links(booking, effects);
+            let _has_ended = self.revoke_links(booking);
         }
     }
 
@@ -118,17 +116,16 @@ impl Machine {
 
     /// Ends the open invitation of a person whose phone number another region has changed. That region does not
     /// know of the invitation.
-    pub(super) fn end_invitation(&mut self, party: Party, effects: &mut Effects) {
-        let person = Person::Party(party);
-        if self.logins.get_mut(&person).and_then(|logins| logins.code.take()).is_some() {
-            effects.changed.insert(Key::Logins(person));
+    pub(super) fn end_invitation(&mut self, party: Party) {
+        if let Some(logins) = self.logins.edit(&Person::Party(party)) {
+            logins.code = None;
         }
     }
 
     /// Ends all tracking links that were made so far. An ended booking may be in the archive, where
     /// nothing changes, so it is refused. Its links show nothing but its end.
-    pub(super) fn revoke_links(&mut self, id: BookingId, effects: &mut Effects) -> Outcome {
-        let booking = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
+    pub(super) fn revoke_links(&mut self, id: BookingId) -> Outcome {
+        let booking = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
         if booking.replaced_by.is_some() {
             return Err(Code::Retry); // the next try finds the replacement
         }
@@ -136,7 +133,6 @@ impl Machine {
             return Err(Code::BookingEnded);
         }
         booking.link_generation = Some(booking.link_generation.unwrap_or(0).saturating_add(1));
-        effects.changed.insert(Key::Booking(id));
         Ok(Entity::Nothing)
     }
 }

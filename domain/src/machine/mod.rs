@@ -1,14 +1,13 @@
 //! The replicated state of a partition: its riders, drivers, bookings and trips.
 //!
 //! This module is the one place where a command becomes a change. Each core evaluates its own
-//! guards. This module only finds the entities, keeps related ones consistent, and returns the
-//! changed keys to the ledger.
+//! guards. This module only finds the entities, and keeps related ones consistent. The maps that hold
+//! the entities track which keys have changed, and storage, indexes and streams follow from those keys.
 //!
 //! A refused command changes nothing, and only its outcome shows the refusal. The one exception is
 //! a wrong start code, which uses up one try.
 
 mod backup;
-mod boxed_map;
 mod commands;
 mod correction;
 mod daybook;
@@ -26,13 +25,16 @@ mod rides;
 mod stored;
 mod table;
 mod tenants;
+mod time_index;
+mod tracked;
 mod transfers;
 mod travel_times;
 mod wallets;
 
-use crate::machine::boxed_map::BoxedMap;
 use crate::machine::idempotency::IdempotencyTable;
 use crate::machine::table::Table;
+use crate::machine::time_index::TimeIndex;
+use crate::machine::tracked::{ChangeSet, Tracked};
 use crate::payments::{payment, split};
 use crate::people::erasure::has_expired;
 use crate::people::{rating, strikes};
@@ -60,58 +62,58 @@ use proto::time::LogTime;
 use proto::{
     BookingId, Code, DriverId, PaymentId, RiderId, Slot, Tenancy, TripId, WallMs, ZoneId, codec,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::iter;
 
 /// The state machine of one partition's log.
 #[derive(Debug, Default)]
 pub struct Machine {
     riders: Table<Rider>,
-    drivers: BoxedMap<DriverId, Driver>,
-    bookings: BoxedMap<BookingId, Booking>,
-    trips: BoxedMap<TripId, Trip>,
+    drivers: Tracked<DriverId, Driver>,
+    bookings: Tracked<BookingId, Booking>,
+    trips: Tracked<TripId, Trip>,
     /// The queues that contain at least one driver.
-    queues: BTreeMap<ZoneId, Queue>,
+    queues: Tracked<ZoneId, Queue>,
     /// The last two surge tables of each city, by minute.
-    surge_tables: BTreeMap<(CityId, u64), SurgeTable>,
-    travel_times: BTreeMap<TravelTimesId, TravelTimes>,
+    surge_tables: Tracked<(CityId, u64), SurgeTable>,
+    travel_times: Tracked<TravelTimesId, TravelTimes>,
     /// The payments that are neither paid nor written off.
-    payments: BTreeMap<PaymentId, Payment>,
-    refunds: BTreeMap<PaymentId, Refunds>,
+    payments: Tracked<PaymentId, Payment>,
+    refunds: Tracked<PaymentId, Refunds>,
     /// The accounts of each slot in use.
-    accounts: BTreeMap<Slot, Accounts>,
+    accounts: Tracked<Slot, Accounts>,
     /// The parties that can be reached by mail or push, or have named people for an emergency.
     contacts: Table<Contacts>,
     /// The people who were ever invited.
     logins: Table<Logins>,
     /// The cursors of sinks, under the first slot of the partition.
-    cursors: BTreeMap<Slot, Cursors>,
+    cursors: Tracked<Slot, Cursors>,
     /// The newest points of each trail, with the arrival of the first one. They move to the archive
     /// when they are many, or with their trip.
-    trails: BTreeMap<TripId, (WallMs, TrailPiece)>,
+    trails: Tracked<(TripId, WallMs), TrailPiece>,
     /// The secret of each person, which seals their archived records.
     secrets: Table<Secret>,
-    tombstones: BTreeMap<Party, Tombstone>,
+    tombstones: Tracked<Party, Tombstone>,
     /// When the parts of each person were changed. Those who were erased are here with their tombstone.
     stamps: Table<Stamps>,
     /// The change feed: the people of `stamps`, in the order of their last changes.
     changes: BTreeSet<(u64, Person)>,
     /// Copies from other regions that cannot be merged before a ride has ended.
-    waiting: BTreeMap<Person, PersonCopy>,
+    waiting: Tracked<Person, PersonCopy>,
     /// How far other regions have the feed, under the first slot of the partition.
-    copy_cursors: BTreeMap<Slot, CopyCursors>,
+    copy_cursors: Tracked<Slot, CopyCursors>,
     responses: IdempotencyTable,
     /// Entities that need an action of the leader. The set follows from the other fields. It is
     /// kept so that a takeover need not scan all entities.
     open: BTreeSet<Key>,
     /// Ended bookings in the order in which they move to the archive. This follows from the other
     /// fields too.
-    ended: BTreeSet<(WallMs, BookingId)>,
+    ended: TimeIndex<BookingId>,
     /// Bookings for later, in the order in which the leader must attend to them. This too follows from
     /// the other fields.
-    due: BTreeSet<(WallMs, BookingId)>,
+    due: TimeIndex<BookingId>,
     /// The payments with refunds in the order in which these move to the archive.
-    refunds_by_age: BTreeSet<(WallMs, PaymentId)>,
+    refunds_by_age: TimeIndex<PaymentId>,
     tenancy: Tenancy,
     seeded_bugs: SeededBugs,
 }
@@ -121,10 +123,7 @@ pub struct Machine {
 struct Effects {
     /// The time of the command.
     time: LogTime,
-    /// These records are stored, and their streams send them again.
-    changed: BTreeSet<Key>,
-    /// These records are only stored.
-    changed_silently: BTreeSet<Key>,
+    changes: ChangeSet,
     events: Vec<Event>,
     archived: Vec<Archived>,
 }
@@ -145,14 +144,12 @@ impl Effects {
         self.archived.push(Archived { owner: owner.into(), key, value, anonymous: None });
     }
 
-    /// Notes a change that concerns neither streams nor indexes. It is for the meters of a trip,
-    /// which change every few seconds.
-    fn changed_silently(&mut self, key: Key) {
-        self.changed_silently.insert(key);
+    /// Notes a change of a derived key, such as `RiderBooking`. It has no record, so no map tracks it.
+    fn touch_derived(&mut self, key: Key) {
+        self.changes.edited_quietly.insert(key);
     }
 
-    fn changed(&mut self, subject: Key, events: Vec<EventKind>) {
-        self.changed.insert(subject);
+    fn emit(&mut self, subject: Key, events: impl IntoIterator<Item = EventKind>) {
         self.events.extend(events.into_iter().map(|what| Event { subject, what }));
     }
 }
@@ -185,7 +182,7 @@ impl Machine {
         let before = self.before(&command);
         let outcome = self.command(at, command, effects);
         if let Some(party) = newcomer.filter(|party| self.exists(*party)) {
-            self.init_person(at, party, secret, effects);
+            self.init_person(at, party, secret);
         }
         if let Some(before) = before {
             self.stamp(at, before, effects);
@@ -200,17 +197,68 @@ impl Machine {
         let is_final = !stranger && !is_temporary;
         let keeps = |party: Party| self.exists(party) && is_final;
         if let Some((keyed, party)) = keyed.filter(|(_, party)| keeps(*party)) {
-            effects.changed.extend(self.responses.keep(party, keyed, time, &outcome));
+            self.responses.keep(party, keyed, time, &outcome);
         }
-        self.settle(trusted, history::ARCHIVE_BATCH_MAX, effects);
+        self.archive_expired(trusted, history::ARCHIVE_BATCH_MAX, effects);
         outcome
     }
 
-    /// Updates what follows from the changed entities, and archives at most `max` old ones of each kind.
-    fn settle(&mut self, at: WallMs, max: usize, effects: &mut Effects) {
-        let changed: Vec<Key> = effects.changed.iter().copied().collect();
-        changed.into_iter().for_each(|key| self.update_indexes(key));
-        self.archive_expired(at, max, effects);
+    /// Adds the keys that have changed since the last call to `all`, and updates the indexes for them.
+    fn collect_changes(&mut self, all: &mut ChangeSet) {
+        // The pattern has no `..`, so a new field does not compile until it is handled here.
+        let Self {
+            riders,
+            drivers,
+            bookings,
+            trips,
+            queues,
+            surge_tables,
+            travel_times,
+            payments,
+            refunds,
+            accounts,
+            contacts,
+            logins,
+            cursors,
+            trails,
+            secrets,
+            tombstones,
+            stamps,
+            waiting,
+            copy_cursors,
+            responses,
+            changes: _,
+            open: _,
+            ended: _,
+            due: _,
+            refunds_by_age: _,
+            tenancy: _,
+            seeded_bugs: _,
+        } = self;
+        let mut new = ChangeSet::default();
+        riders.drain_into(&mut new);
+        contacts.drain_into(&mut new);
+        logins.drain_into(&mut new);
+        secrets.drain_into(&mut new);
+        stamps.drain_into(&mut new);
+        responses.drain_into(&mut new);
+        drivers.drain_into(&mut new, Key::Driver);
+        bookings.drain_into(&mut new, Key::Booking);
+        trips.drain_into(&mut new, Key::Trip);
+        queues.drain_into(&mut new, Key::Queue);
+        surge_tables.drain_into(&mut new, |(city, minute)| Key::SurgeTable(city, minute));
+        travel_times.drain_into(&mut new, Key::TravelTimes);
+        payments.drain_into(&mut new, Key::Payment);
+        refunds.drain_into(&mut new, Key::Refunds);
+        accounts.drain_into(&mut new, Key::Accounts);
+        cursors.drain_into(&mut new, Key::Cursors);
+        trails.drain_into(&mut new, |(trip, since)| Key::TripTrail(trip, since));
+        tombstones.drain_into(&mut new, Key::Tombstone);
+        waiting.drain_into(&mut new, Key::DeferredPersonCopy);
+        copy_cursors.drain_into(&mut new, Key::CopyCursors);
+        new.edited.iter().for_each(|key| self.update_indexes(*key));
+        all.edited.append(&mut new.edited);
+        all.edited_quietly.append(&mut new.edited_quietly);
     }
 
     /// Does what depends on time alone, also in a partition without commands: cancels abandoned trips,
@@ -222,15 +270,14 @@ impl Machine {
             let stamp = Stamp { at, region: id.region() };
             let _has_ended = self.end_booking(stamp, id, trip::ABANDONED, effects);
         }
-        let expired =
-            self.tombstones.extract_if(.., |_, tombstone| has_expired(*tombstone, trusted));
-        for (party, _) in expired.collect::<Vec<_>>() {
-            effects.changed.insert(Key::Tombstone(party));
+        let expired = self.tombstones.iter().filter(|(_, it)| has_expired(**it, trusted));
+        for party in expired.map(|(party, _)| *party).collect::<Vec<_>>() {
+            self.tombstones.remove(&party);
             if !self.exists(party) {
                 self.forget_stamps(Person::Party(party), effects);
             }
         }
-        self.settle(trusted, usize::MAX, effects);
+        self.archive_expired(trusted, usize::MAX, effects);
     }
 
     /// Returns the party whose table stores the response. `None` if the command's entity does not
@@ -258,12 +305,10 @@ impl Machine {
     fn update_rider(
         &mut self,
         id: RiderId,
-        effects: &mut Effects,
         change: impl FnOnce(&mut Rider) -> Result<(), Code>,
     ) -> Outcome {
-        let rider = self.riders.get_mut(&id).ok_or(Code::RiderNotFound)?;
+        let rider = self.riders.edit(&id).ok_or(Code::RiderNotFound)?;
         change(rider)?;
-        effects.changed(Key::Rider(id), Vec::new());
         Ok(Entity::Rider(Box::new(rider.clone())))
     }
 
@@ -275,12 +320,12 @@ impl Machine {
         effects: &mut Effects,
         change: impl FnOnce(&mut Driver, &mut Vec<EventKind>) -> Result<(), Code>,
     ) -> Outcome {
-        let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
+        let driver = self.drivers.edit(&id).ok_or(Code::DriverNotFound)?;
         let mut events = Vec::new();
         let refused = driver.refused;
         driver::with_idle_tracking(driver, at, |driver| change(driver, &mut events))?;
         strikes::count_refusal(driver, refused, at);
-        effects.changed(Key::Driver(id), events);
+        effects.emit(Key::Driver(id), events);
         Ok(Entity::Driver(Box::new(driver.clone())))
     }
 
@@ -293,30 +338,23 @@ impl Machine {
         change: impl FnOnce(&mut Booking, &mut Vec<EventKind>) -> Result<(), Code>,
     ) -> Outcome {
         let was_final = self.final_ride(id).is_some();
-        let booking = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
+        let booking = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
         let mut events = Vec::new();
-        let was_due = schedule::due(booking);
         change(booking, &mut events)?;
-        let before = booking.updated_at;
-        if let Some(due_at) = was_due {
-            self.due.remove(&(due_at, id));
-        }
         booking::touch(booking, at);
         let booking = booking.clone();
-        // The booking may have ended long ago. `ended` is ordered by the time of the last change.
-        self.ended.remove(&(before, id));
-        effects.changed(Key::Booking(id), events);
-        self.release_rider(&booking, effects);
+        effects.emit(Key::Booking(id), events);
+        self.release_rider(&booking);
         if !was_final {
             self.append_ride_row(at, id, effects);
         }
         Ok(Entity::Booking(Box::new(booking)))
     }
 
-    fn release_rider(&mut self, booking: &Booking, effects: &mut Effects) {
+    fn release_rider(&mut self, booking: &Booking) {
         let trip = booking.trip.and_then(|id| self.trips.get(&id));
-        if let Some(rider) = self.riders.get_mut(&booking.rider)
-            && booking.state.is_over()
+        if booking.state.is_over()
+            && let Some(rider) = self.riders.edit(&booking.rider)
             && rider.bookings().any(|id| id == booking.id)
         {
             rider::finish(rider, booking.id);
@@ -330,7 +368,6 @@ impl Machine {
             if let Some(trip) = trip.filter(|trip| trip.handover.is_none()) {
                 rating::open(rider, trip);
             }
-            effects.changed(Key::Rider(rider.id), Vec::new());
         }
     }
 
@@ -374,28 +411,29 @@ impl Machine {
 
     /// Updates what follows from an entity: `open`, `refunds_by_age`, and `due` and `ended` for its
     /// booking.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "only bookings and trips end")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other records are in no time index")]
     fn update_indexes(&mut self, key: Key) {
         match self.is_open(key) {
             true => self.open.insert(key),
             false => self.open.remove(&key),
         };
-        if let Key::Refunds(id) = key
-            && let Some(refunds) = self.refunds.get(&id)
-        {
-            self.refunds_by_age.insert((refunds.paid_at, id));
+        match key {
+            Key::Refunds(id) => {
+                self.refunds_by_age.set(id, self.refunds.get(&id).map(|refunds| refunds.paid_at));
+            }
+            Key::Booking(id) => self.index_booking(id),
+            Key::Trip(id) if self.trips.contains_key(&id) => {
+                self.index_booking(self.trips[&id].booking)
+            }
+            _ => {}
         }
-        let booking = match key {
-            Key::Booking(id) => self.bookings.get(&id),
-            Key::Trip(id) => self.trips.get(&id).and_then(|trip| self.bookings.get(&trip.booking)),
-            _ => None,
-        };
-        self.due.extend(booking.and_then(|booking| Some((schedule::due(booking)?, booking.id))));
-        if let Some(booking) = booking
-            && history::has_ended(booking, |id| self.trips.get(&id))
-        {
-            self.ended.insert((booking.updated_at, booking.id));
-        }
+    }
+
+    fn index_booking(&mut self, id: BookingId) {
+        let booking = self.bookings.get(&id);
+        let ended_at = booking.filter(|it| self.has_ended(it)).map(|it| it.updated_at);
+        self.due.set(id, booking.and_then(schedule::due));
+        self.ended.set(id, ended_at);
     }
 
     /// Moves to the archive the bookings that ended long ago or are too many, with their trips, and
@@ -403,25 +441,21 @@ impl Machine {
     ///
     /// At most `max` of each leave, so that no command takes long.
     fn archive_expired(&mut self, now: WallMs, max: usize, effects: &mut Effects) {
-        for _ in 0..max {
-            let Some((at, id)) = self.ended.first().copied() else { break };
-            if self.ended.len() <= history::ENDED_BOOKINGS_MAX
-                && now.since(at) < history::ARCHIVE_AFTER_MS
-            {
-                break;
-            }
-            self.ended.pop_first();
-            let Some(booking) = self.bookings.remove(&id) else { continue };
+        self.collect_changes(&mut effects.changes); // brings the indexes up to date
+        let surplus = self.ended.iter().len().saturating_sub(history::ENDED_BOOKINGS_MAX);
+        let expired = self.ended.iter().take(max).enumerate().map_while(|(rank, (at, id))| {
+            (rank < surplus || now.since(at) >= history::ARCHIVE_AFTER_MS).then_some(id)
+        });
+        for id in expired.collect::<Vec<_>>() {
+            let Some(booking) = self.remove_booking(id, effects) else { continue };
             let trips = reassign::trips(&booking).filter_map(|id| self.trips.remove(&id));
             for (key, value) in history::records(&booking, &trips.collect::<Vec<_>>()) {
-                effects.changed.insert(key);
                 effects.archive(Party::Rider(booking.rider), (key, value));
             }
             reassign::trips(&booking).for_each(|id| self.archive_trail(id, booking.rider, effects));
         }
         self.archive_refunds(now, max, effects);
         for evicted in iter::from_fn(|| self.responses.evict(now)).take(max) {
-            effects.changed.insert(evicted.key);
             evicted.archived.into_iter().for_each(|record| effects.archive(evicted.party, record));
         }
     }

@@ -12,8 +12,8 @@ use proto::record::command::{Entity, Outcome};
 use proto::record::daybook::RowKind;
 use proto::record::events::event::EventKind;
 use proto::record::payments::{
-    Account, BalanceChange, HOLDS_MAX, Method, PastAdjustment, PaymentState, RefundState, Returned,
-    Ride, Signature,
+    Account, BalanceChange, HOLDS_MAX, Method, PastAdjustment, PaymentState, Returned, Ride,
+    Signature,
 };
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Currency;
@@ -45,15 +45,15 @@ impl Machine {
         if trip.method == Method::Wallet && is_paid {
             self.debit_wallet(at, &payment, effects);
         } else if !matches!(payer, Account::Transfers | Account::Terminals) {
-            self.note_debt(&payment, effects);
+            self.note_debt(&payment);
         }
         for posting in trip.bill.iter().flat_map(|bill| accounts::bill_postings(bill, payer)) {
-            self.post(payment.id.slot(), payment.currency, posting, effects);
+            self.post(payment.id.slot(), payment.currency, posting);
         }
         let changed = EventKind::PaymentChanged { state: payment.state };
-        effects.changed(Key::Payment(payment.id), vec![changed]);
+        effects.emit(Key::Payment(payment.id), [changed]);
         if is_paid {
-            self.mark_paid(trip.id, effects);
+            self.mark_paid(trip.id);
             effects.archived.push(to_archived_payment(&payment));
             return;
         }
@@ -67,7 +67,7 @@ impl Machine {
     }
 
     fn debit_wallet(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {
-        let Some(rider) = self.riders.get_mut(&payment.payer) else { return };
+        let Some(rider) = self.riders.edit(&payment.payer) else { return };
         let movement = wallet::bill(&mut rider.wallet, payment);
         self.move_money(at, movement, effects);
     }
@@ -79,16 +79,16 @@ impl Machine {
         effects: &mut Effects,
         change: impl FnOnce(&mut Payment, Option<&Rider>) -> Result<(), Code>,
     ) -> Outcome {
-        let payment = self.payments.get_mut(&id).ok_or(Code::PaymentNotFound)?;
+        let payment = self.payments.edit(&id).ok_or(Code::PaymentNotFound)?;
         let before = payment.state;
         let rider = self.riders.get(&payment.payer);
         change(payment, rider.as_deref())?;
         let payment = payment.clone();
         let state = payment.state;
         let what = (state != before).then_some(EventKind::PaymentChanged { state });
-        effects.changed(Key::Payment(id), what.into_iter().collect());
+        effects.emit(Key::Payment(id), what);
         if state != before {
-            self.note_debt(&payment, effects);
+            self.note_debt(&payment);
         }
         if let Some(at) = payment.settled_at {
             let paid_from =
@@ -97,14 +97,14 @@ impl Machine {
                 let lost_minor = -accounts::signed(payment.total_minor);
                 let row = daybook::correction_row(payment.ride(), RowKind::WriteOff, lost_minor);
                 effects.append_daybook_row(at, &row);
-                self.post(id.slot(), payment.currency, paid_from(Account::Losses), effects);
+                self.post(id.slot(), payment.currency, paid_from(Account::Losses));
             } else {
-                self.mark_paid(id.trip(), effects);
+                self.mark_paid(id.trip());
                 let is_cash = payment.method == Method::CashPaid;
                 let collector = if is_cash { Account::Payouts } else { Account::Provider };
                 match payment.method == Method::Wallet {
                     true => self.debit_wallet(at, &payment, effects),
-                    false => self.post(id.slot(), payment.currency, paid_from(collector), effects),
+                    false => self.post(id.slot(), payment.currency, paid_from(collector)),
                 }
             }
             self.payments.remove(&id);
@@ -114,11 +114,10 @@ impl Machine {
     }
 
     /// Marks the completed booking of a trip as paid, for lists. One in the archive stays as it is.
-    fn mark_paid(&mut self, trip: TripId, effects: &mut Effects) {
-        let booking = self.trips.get(&trip).and_then(|trip| self.bookings.get_mut(&trip.booking));
+    fn mark_paid(&mut self, trip: TripId) {
+        let booking = self.trips.get(&trip).and_then(|trip| self.bookings.edit(&trip.booking));
         if let Some(booking) = booking.filter(|booking| booking.state == BookingState::Completed) {
             booking.state = BookingState::Paid;
-            effects.changed(Key::Booking(booking.id), Vec::new());
         }
     }
 
@@ -141,7 +140,7 @@ impl Machine {
         let refunds = payment::start_refund(self.refunds.get(&id), payment, minor, at)?;
         self.refunds.insert(id, refunds);
         if payment.method == Method::Wallet
-            && let Some(payer) = self.riders.get_mut(&payment.payer)
+            && let Some(payer) = self.riders.edit(&payment.payer)
         {
             // The refund may end the debt that this trip caused. That pays no driver, so staff decide about the hold.
             payer.wallet.overdrawn.retain(|(trip, ..)| *trip != id.trip());
@@ -149,7 +148,6 @@ impl Machine {
         if payment.card.is_none() {
             return self.settle_refund(at, id, refunds.number, true, effects);
         }
-        effects.changed(Key::Refunds(id), Vec::new());
         Ok(Entity::Refunds(Box::new(refunds)))
     }
 
@@ -161,16 +159,16 @@ impl Machine {
         refunded: bool,
         effects: &mut Effects,
     ) -> Outcome {
-        let refunds = self.refunds.get_mut(&id).ok_or(Code::PaymentNotFound)?;
+        let refunds = self.refunds.edit(&id).ok_or(Code::PaymentNotFound)?;
         let is_new = payment::settle_refund(refunds, number, refunded);
         let refunds = *refunds;
         let Refunds { minor, refunded_minor, ride, .. } = refunds;
         let confirmed = EventKind::PaymentRefunded { number, minor, refunded_minor };
-        effects.changed(Key::Refunds(id), is_new.then_some(confirmed).into_iter().collect());
+        effects.emit(Key::Refunds(id), is_new.then_some(confirmed));
         if is_new {
             let Ride { rider, currency, method, .. } = ride;
             if let Some(posting) = accounts::refund_posting(method, minor) {
-                self.post(id.slot(), currency, posting, effects);
+                self.post(id.slot(), currency, posting);
             } else {
                 let (cause, change_minor) = (Cause::Refund(id.trip()), accounts::signed(minor));
                 self.move_money(at, Movement { rider, cause, change_minor, currency }, effects);
@@ -208,7 +206,7 @@ impl Machine {
                     disputed_minor,
                 ),
             ] {
-                self.post(id.slot(), currency, posting, effects);
+                self.post(id.slot(), currency, posting);
             }
             let gone =
                 |it: Refunds| accounts::signed(it.refunded_minor.saturating_add(it.disputed_minor));
@@ -219,7 +217,7 @@ impl Machine {
             );
             self.refunds.insert(id, after);
             let corrected = EventKind::PaymentCorrected { refunded_minor, disputed_minor };
-            effects.changed(Key::Refunds(id), vec![corrected]);
+            effects.emit(Key::Refunds(id), [corrected]);
         }
         Ok(Entity::Refunds(Box::new(after)))
     }
@@ -233,7 +231,7 @@ impl Machine {
         (trip, earned): (TripId, Earned),
         effects: &mut Effects,
     ) {
-        let Some(driver) = self.drivers.get_mut(&id) else { return };
+        let Some(driver) = self.drivers.edit(&id) else { return };
         let Some(posting) = earnings::earn(driver, trip, earned, at) else { return };
         if driver.holds.iter().filter(|hold| !hold.is_cash()).count() >= HOLDS_MAX {
             let ban = Ban {
@@ -242,9 +240,9 @@ impl Machine {
             };
             let mut events = Vec::new();
             driver::ban(driver, Some(ban), at, &mut events);
-            effects.changed(Key::Driver(id), events);
+            effects.emit(Key::Driver(id), events);
         }
-        self.post(id.slot(), earned.currency, posting, effects);
+        self.post(id.slot(), earned.currency, posting);
         if self.seeded_bugs.has(SeededBug::EarningsNotHeld) {
             let _no_hold = self.change_balance(at, id, BalanceChange::Release(trip), None, effects);
         }
@@ -258,7 +256,7 @@ impl Machine {
         trip: TripId,
         effects: &mut Effects,
     ) -> Outcome {
-        let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
+        let driver = self.drivers.edit(&id).ok_or(Code::DriverNotFound)?;
         if earnings::note_collected(driver, trip) {
             return self.change_balance(at, id, BalanceChange::Release(trip), None, effects);
         }
@@ -275,7 +273,7 @@ impl Machine {
         signature: Option<Signature>,
         effects: &mut Effects,
     ) -> Outcome {
-        let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
+        let driver = self.drivers.edit(&id).ok_or(Code::DriverNotFound)?;
         let (adjustment, posting) = earnings::adjust(driver, change)?;
         if let Some(signature) = signature {
             driver.adjustments = driver.adjustments.saturating_add(1);
@@ -291,43 +289,30 @@ impl Machine {
                 (Key::Adjustment(id, at, effects.time.position), codec::encode(&past)),
             );
         }
-        self.post(id.slot(), adjustment.currency, posting, effects);
+        self.post(id.slot(), adjustment.currency, posting);
         self.update_driver(at, id, effects, |_, _| Ok(()))
     }
 
     /// Moves refunds to the archive whose payments are too old for another one.
     pub(super) fn archive_refunds(&mut self, now: WallMs, max: usize, effects: &mut Effects) {
-        for _ in 0..max {
-            let Some((paid_at, id)) = self.refunds_by_age.first().copied() else { return };
-            let known = self.refunds.get(&id);
-            let is_open = known.is_some_and(|refunds| refunds.state == RefundState::Processing);
-            if now.since(paid_at) <= payment::REFUNDABLE_MS || is_open {
-                return;
-            }
-            self.refunds_by_age.pop_first();
+        let expired = self.refunds_by_age.iter().take(max).take_while(|(paid_at, id)| {
+            now.since(*paid_at) > payment::REFUNDABLE_MS && !self.is_open(Key::Refunds(*id))
+        });
+        for (_, id) in expired.collect::<Vec<_>>() {
             if let Some(refunds) = self.refunds.remove(&id) {
-                effects.changed.insert(Key::Refunds(id));
                 effects.archive(None, (Key::Refunds(id), codec::encode(&refunds)));
             }
         }
     }
 
-    fn note_debt(&mut self, payment: &Payment, effects: &mut Effects) {
-        if let Some(rider) = self.riders.get_mut(&payment.payer) {
+    fn note_debt(&mut self, payment: &Payment) {
+        if let Some(rider) = self.riders.edit(&payment.payer) {
             payment::note_debt(rider, payment, self.trips.get(&payment.id.trip()));
-            effects.changed(Key::Rider(payment.payer), Vec::new());
         }
     }
 
-    pub(super) fn post(
-        &mut self,
-        slot: Slot,
-        currency: Currency,
-        posting: Posting,
-        effects: &mut Effects,
-    ) {
-        accounts::post(self.accounts.entry(slot).or_default(), currency, posting);
-        effects.changed(Key::Accounts(slot), Vec::new());
+    pub(super) fn post(&mut self, slot: Slot, currency: Currency, posting: Posting) {
+        accounts::post(self.accounts.edit_or_default(slot), currency, posting);
     }
 }
 

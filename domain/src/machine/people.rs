@@ -22,7 +22,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let seeded_bugs = self.seeded_bugs;
-        let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
+        let driver = self.drivers.edit(&id).ok_or(Code::DriverNotFound)?;
         // A repeated command finds the driver without the offer.
         if with_strike && driver.job(offer).is_some() {
             strikes::add(&mut driver.strikes);
@@ -40,7 +40,7 @@ impl Machine {
         if left.is_some() && state == Some(TripState::Completed) && !is_street {
             strikes::remove_strike(&mut driver.strikes);
         }
-        effects.changed(Key::Driver(id), events);
+        effects.emit(Key::Driver(id), events);
         if let Some(Ended { trip, earned: Some(earned), .. }) = ended.filter(|_| earns) {
             self.earn(at, id, (trip, earned), effects);
         }
@@ -60,7 +60,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         match party {
-            Party::Rider(id) => self.update_rider(id, effects, |rider| {
+            Party::Rider(id) => self.update_rider(id, |rider| {
                 strikes::penalise_rider(rider, penalty);
                 Ok(())
             }),

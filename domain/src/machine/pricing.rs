@@ -19,7 +19,8 @@ impl Machine {
         if self.surge_tables.contains_key(&(city, minute)) {
             return Ok(Entity::Nothing);
         }
-        let known = self.surge_tables.range((city, 0)..=(city, u64::MAX)).map(|(key, _)| key.1);
+        let known =
+            self.surge_tables.keys_in((city, 0)..=(city, u64::MAX)).map(|(_, minute)| minute);
         let mut old: Vec<u64> = known.collect();
         if let Some(before) = old.iter().rposition(|known| *known < minute) {
             old.remove(before);
@@ -30,13 +31,12 @@ impl Machine {
             if let Some(left) = left.filter(|_| minute.is_multiple_of(ARCHIVE_INTERVAL_MINUTES)) {
                 effects.archive(None, (key, codec::encode(&left)));
             }
-            effects.changed(key, Vec::new());
         }
         self.surge_tables.insert((city, minute), surge_table);
         // A message is made from its table, maybe hours later. Only these tables are still there.
         let counted =
             minute.is_multiple_of(ARCHIVE_INTERVAL_MINUTES).then_some(EventKind::SupplyCounted);
-        effects.changed(Key::SurgeTable(city, minute), counted.into_iter().collect());
+        effects.emit(Key::SurgeTable(city, minute), counted);
         Ok(Entity::Nothing)
     }
 }

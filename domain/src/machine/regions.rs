@@ -123,7 +123,6 @@ impl Machine {
         self.append_to_feed(person, stamps, effects);
         if self.waiting.get(&person).is_some_and(|waiting| waiting.erasure < erasure) {
             self.waiting.remove(&person);
-            effects.changed.insert(Key::DeferredPersonCopy(person));
         }
     }
 
@@ -133,7 +132,7 @@ impl Machine {
         (stamps.changed_at, stamps.position) = (effects.time.at, effects.time.position.max(end));
         self.forget_stamps(person, effects);
         self.changes.insert((stamps.position, person));
-        effects.changed.extend([Key::Stamps(person), Key::Change(stamps.position, person)]);
+        effects.touch_derived(Key::Change(stamps.position, person));
         self.stamps.insert(person, stamps);
     }
 
@@ -141,7 +140,7 @@ impl Machine {
     pub(super) fn forget_stamps(&mut self, person: Person, effects: &mut Effects) {
         if let Some(Stamps { position, .. }) = self.stamps.remove(&person) {
             self.changes.remove(&(position, person));
-            effects.changed.extend([Key::Stamps(person), Key::Change(position, person)]);
+            effects.touch_derived(Key::Change(position, person));
         }
     }
 
@@ -164,7 +163,6 @@ impl Machine {
         }
         let person = theirs.person;
         let waiting = self.waiting.remove(&person);
-        effects.changed.extend(waiting.as_ref().map(|_| Key::DeferredPersonCopy(person)));
         let ours = self.copy_of(person).filter(|ours| !is_forgotten(ours, at));
         let theirs = Some(theirs).filter(|theirs| !is_forgotten(theirs, at));
         let mut erased = None;
@@ -183,7 +181,6 @@ impl Machine {
             }
             if regions::has_updates(self.copy_of(person).as_ref(), &goal, at) {
                 self.waiting.insert(person, goal);
-                effects.changed.insert(Key::DeferredPersonCopy(person));
             }
         }
         let Person::Party(Party::Driver(id)) = person else { return Ok(Entity::Nothing) };
@@ -284,7 +281,7 @@ impl Machine {
             }
             _ => return,
         }
-        effects.changed(Key::of_party(party), vec![EventKind::Registered]);
+        effects.emit(Key::of_party(party), [EventKind::Registered]);
     }
 
     /// Sets a part as a local change would. Returns false for the vehicle of a driver who has a job.
@@ -303,16 +300,15 @@ impl Machine {
             if contacts != Contacts::default() {
                 self.contacts.insert(party, contacts);
             }
-            effects.changed.insert(Key::Contacts(party));
             return true;
         }
         if let Part::Details { phone, .. } = &part
             && !matches!(self.parts(person).first(), Some(Part::Details { phone: old, .. }) if old == phone)
         {
-            self.end_invitation(party, effects);
+            self.end_invitation(party);
         }
         let set = match party {
-            Party::Rider(id) => self.update_rider(id, effects, |rider| {
+            Party::Rider(id) => self.update_rider(id, |rider| {
                 regions::set_in_rider(rider, part);
                 Ok(())
             }),
@@ -328,10 +324,8 @@ impl Machine {
         slot: Slot,
         region: RegionId,
         cursor: CopyCursor,
-        effects: &mut Effects,
     ) -> Entity {
-        self.copy_cursors.entry(slot).or_default().insert(region, cursor);
-        effects.changed.insert(Key::CopyCursors(slot));
+        self.copy_cursors.edit_or_default(slot).insert(region, cursor);
         Entity::Nothing
     }
 

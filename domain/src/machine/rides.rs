@@ -13,11 +13,10 @@ use proto::record::command::{
 };
 use proto::record::events::event::EventKind;
 use proto::record::people::party::Party;
-use proto::record::rides::booking::BookingDetails;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::RiderCard;
 use proto::record::sos::safety::Sign;
-use proto::record::{Attempt, Booking, BookingState, Initiator, Key, Profile, TripState};
+use proto::record::{Attempt, Booking, BookingState, Initiator, Key, Profile, Rider, TripState};
 use proto::{BookingId, Code, DriverId, RiderId, TripId, WallMs, codec};
 use std::cmp::Reverse;
 
@@ -36,18 +35,15 @@ impl Machine {
             // The same command again, maybe long after. An ended booking must not start again.
             return Ok(Entity::Booking(Box::new(booking.clone())));
         }
-        if rider_id.is_street() {
-            terms.as_ref().map_err(|code| *code)?;
-            self.prepare_street_rider(rider_id, &details, effects)?;
-        }
-        let rider = self.riders.get_mut(&rider_id).ok_or(Code::RiderNotFound)?;
+        let mut rider = self.rider_or_street(rider_id)?;
         let terms = terms?;
         let (payment, confirm_rides) = (terms.payment, details.confirm_rides);
         let mut booking =
             Booking { card: rider.card.clone(), ..Booking::new(id, rider_id, details, terms, at) };
         schedule::wait_or_open(&mut booking, at);
-        rider::begin(rider, &booking, payment, at)?;
-        effects.changed(Key::Rider(rider_id), Vec::new());
+        street::check_hail(&booking, rider.bookings().filter_map(|id| self.bookings.get(&id)))?;
+        rider::begin(&mut rider, &booking, payment, at)?;
+        self.store_rider(rider, effects);
         self.add_booking(booking.clone(), effects);
         if booking.is_by_dispatcher() && booking.schedule.is_some() {
             self.confirm(&booking, confirm_rides, effects);
@@ -66,18 +62,18 @@ impl Machine {
         let Command::ReplaceBooking { booking: id, replacement, details, terms } = command else {
             return Err(Code::BadRequest);
         };
-        let old = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
+        let old = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
         if old.state.is_over() {
             return Err(Code::BookingEnded);
         }
         if old.is_hail() {
             return Err(Code::BookingAssigned);
         }
-        let trip = old.trip.and_then(|id| self.trips.get_mut(&id));
+        let trip = old.trip.and_then(|id| self.trips.edit(&id));
         if let Some(trip) = &trip {
             trip::next(trip.state, &TripStep::Cancel { reason: String::new() })?;
         }
-        let rider = self.riders.get_mut(&old.rider).ok_or(Code::RiderNotFound)?;
+        let rider = self.riders.edit(&old.rider).ok_or(Code::RiderNotFound)?;
         let (terms, confirm_rides) = (terms?, details.confirm_rides);
         let grace_ms = terms.payment.grace_ms;
         let mut next = Booking::new(replacement, rider.id, *details, terms, at);
@@ -94,8 +90,8 @@ impl Machine {
             trip.replaced_by = Some(replacement);
         }
         self.end_booking(Stamp { at, region: replacement.region() }, id, desk::EDITED, effects)?;
-        effects.changed(Key::Booking(id), vec![EventKind::BookingReplaced { by: replacement }]);
-        self.update_rider(next.rider, effects, |rider| {
+        effects.emit(Key::Booking(id), [EventKind::BookingReplaced { by: replacement }]);
+        self.update_rider(next.rider, |rider| {
             rider::add_unchecked(rider, &next);
             Ok(())
         })?;
@@ -118,32 +114,21 @@ impl Machine {
         let count = u8::try_from(alike.len()).ok().filter(|count| *count > 1);
         let series = count.zip(alike.iter().filter_map(|it| it.pickup_at()).min());
         let confirmed = EventKind::BookingConfirmed { booking: booking.id, series };
-        effects.changed(Key::Rider(rider.id), vec![confirmed]);
+        effects.emit(Key::Rider(rider.id), [confirmed]);
     }
 
-    /// Creates a street rider for their first booking. Refuses a hail whose driver has another one open.
-    fn prepare_street_rider(
-        &mut self,
-        id: RiderId,
-        details: &BookingDetails,
-        effects: &mut Effects,
-    ) -> Result<(), Code> {
-        self.add_street_rider(id, effects);
-        let hail = details.desk.as_ref().filter(|desk| desk.hailed == Some(true));
-        let rider = self.riders.get(&id).ok_or(Code::RiderNotFound)?;
-        let mut hailed =
-            rider.bookings().filter_map(|id| street::hailed_driver(self.bookings.get(&id)?));
-        let is_busy = hail.is_some_and(|hail| hailed.any(|driver| hail.driver == Some(driver)));
-        if is_busy { Err(Code::DriverBusy) } else { Ok(()) }
+    /// Returns a copy of a rider's record. A street rider has no record before their first booking, and gets a new one.
+    pub(super) fn rider_or_street(&self, id: RiderId) -> Result<Rider, Code> {
+        let new = || rider::new_rider(id, None, street::NAME.into(), Profile::default());
+        self.riders.cloned(&id).or_else(|| id.is_street().then(new)).ok_or(Code::RiderNotFound)
     }
 
-    /// Creates a rider who is a street rider and does not exist yet.
-    pub(super) fn add_street_rider(&mut self, id: RiderId, effects: &mut Effects) {
-        if id.is_street() && !self.riders.contains_key(&id) {
-            self.riders
-                .insert(id, rider::new_rider(id, None, street::NAME.into(), Profile::default()));
-            effects.changed(Key::Rider(id), vec![EventKind::Registered]);
+    /// Replaces a rider's record, or registers them.
+    pub(super) fn store_rider(&mut self, rider: Rider, effects: &mut Effects) {
+        if !self.riders.contains_key(&rider.id) {
+            effects.emit(Key::Rider(rider.id), [EventKind::Registered]);
         }
+        self.riders.insert(rider.id, rider);
     }
 
     /// Returns a rider's active ride, unless a dispatcher has booked it.
@@ -181,18 +166,27 @@ impl Machine {
         })?;
         if let Some(booking) =
             self.bookings.get(&id).filter(|it| was_scheduled && it.state.is_searching())
-            && let Some(rider) = self.riders.get_mut(&booking.rider)
+            && let Some(rider) = self.riders.edit(&booking.rider)
         {
             rider::add_unchecked(rider, booking);
-            effects.changed(Key::Rider(rider.id), Vec::new());
         }
         Ok(outcome)
     }
 
     pub(super) fn add_booking(&mut self, booking: Booking, effects: &mut Effects) {
-        effects.changed(Key::Booking(booking.id), vec![EventKind::BookingCreated]);
-        effects.changed(Key::RiderBooking(booking.rider, booking.id), Vec::new());
+        effects.emit(Key::Booking(booking.id), [EventKind::BookingCreated]);
+        effects.touch_derived(Key::RiderBooking(booking.rider, booking.id));
         self.bookings.insert(booking.id, booking);
+    }
+
+    pub(super) fn remove_booking(
+        &mut self,
+        id: BookingId,
+        effects: &mut Effects,
+    ) -> Option<Booking> {
+        let booking = self.bookings.remove(&id)?;
+        effects.touch_derived(Key::RiderBooking(booking.rider, id));
+        Some(booking)
     }
 
     /// Assigns the driver to the booking and creates the trip, in one entry. If the booking had
@@ -212,9 +206,8 @@ impl Machine {
         if seeded_bugs.has(SeededBug::NoTopSpeed) {
             rules.top_speed_kmh = 0;
         }
-        let booking = self.bookings.get_mut(&id).ok_or(Code::BookingNotFound)?;
+        let booking = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
         let mut events = Vec::new();
-        let was_due = schedule::due(booking);
         match booking::assign(booking, offer, driver, new_id, &mut events)? {
             booking::Decision::AlreadyAssigned(_)
                 if seeded_bugs.has(SeededBug::AssignAgainRefused) =>
@@ -227,17 +220,14 @@ impl Machine {
             }
             booking::Decision::Created(trip_id, left) => {
                 booking::touch(booking, at);
-                if let Some(due_at) = was_due {
-                    self.due.remove(&(due_at, id));
-                }
                 if seeded_bugs.has(SeededBug::HashOrder) {
                     in_hash_order(booking);
                 }
-                effects.changed(Key::Booking(id), events);
-                if let Some(trip) = left.and_then(|id| self.trips.get_mut(&id)) {
+                effects.emit(Key::Booking(id), events);
+                if let Some(trip) = left.and_then(|id| self.trips.edit(&id)) {
                     let mut events = Vec::new();
                     trip::leave(trip, Stamp { at, region: trip_id.region() }, &mut events);
-                    effects.changed(Key::Trip(trip.id), events);
+                    effects.emit(Key::Trip(trip.id), events);
                 }
                 let mut events = Vec::new();
                 let rider = self.riders.get(&booking.rider);
@@ -251,7 +241,7 @@ impl Machine {
                 let trip = trip::create(booking, trip_id, parties, at, &mut events)
                     .ok_or(Code::OfferNotFound)?;
                 self.trips.insert(trip_id, trip.clone());
-                effects.changed(Key::Trip(trip_id), events);
+                effects.emit(Key::Trip(trip_id), events);
                 Ok(Entity::Trip(Box::new(trip)))
             }
         }
@@ -270,7 +260,7 @@ impl Machine {
         else {
             return Err(Code::BadRequest);
         };
-        let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
+        let trip = self.trips.edit(&id).ok_or(Code::TripNotFound)?;
         let mut events = Vec::new();
         let is_rerouted = matches!(step, TripStep::Reroute(_));
         // A new way has a new price, which staff can't accept in the rider's name.
@@ -279,11 +269,7 @@ impl Machine {
         let report = car.report.filter(|_| !self.seeded_bugs.has(SeededBug::StepAgeIgnored));
         let mover =
             trip::StepInitiator { by, driver, rider, car: CarLocation { is_clear, report, ..car } };
-        let stepped = trip::step(trip, &step, mover, Stamp { at, region }, &mut events);
-        if stepped == Err(Code::InvalidOtp) {
-            effects.changed(Key::Trip(id), Vec::new()); // uses up one try
-        }
-        stepped?;
+        trip::step(trip, &step, mover, Stamp { at, region }, &mut events)?;
         if let Some(made) = trip.transitions.last_mut().filter(|_| !events.is_empty()) {
             made.staff = staff;
         }
@@ -300,7 +286,7 @@ impl Machine {
                 trip.approved_minor = Some(u64::MAX);
             }
         }
-        effects.changed(Key::Trip(id), events);
+        effects.emit(Key::Trip(id), events);
         let trip = trip.clone();
         if is_billed {
             self.open_payment(at, &trip, effects);
@@ -320,13 +306,12 @@ impl Machine {
             Ok(())
         })?;
         let Some(next) = next else { return Ok(Entity::Trip(Box::new(trip))) };
-        if let Some(rider) = self.riders.get_mut(&next.rider) {
+        if let Some(rider) = self.riders.edit(&next.rider) {
             rider::add_unchecked(rider, &next);
-            effects.changed(Key::Rider(next.rider), Vec::new());
         }
         let replaced_by = Some(next.id);
         self.add_booking(next, effects);
-        let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
+        let trip = self.trips.edit(&id).ok_or(Code::TripNotFound)?;
         trip.replaced_by = replaced_by;
         Ok(Entity::Trip(Box::new(trip.clone())))
     }
@@ -347,19 +332,15 @@ impl Machine {
         {
             self.revoke_old_phone(at, Party::Rider(id), effects)?;
         }
-        let changed = self.update_rider(id, effects, |rider| {
+        let changed = self.update_rider(id, |rider| {
             profile::change_rider(rider, changes);
             Ok(())
         })?;
         let Some(rider) = self.riders.get(&id) else { return Ok(changed) };
         for booking in rider.bookings().filter_map(|id| self.bookings.get(&id)) {
-            let Some(trip) = booking.trip.and_then(|id| self.trips.get_mut(&id)) else { continue };
+            let Some(trip) = booking.trip.and_then(|id| self.trips.edit(&id)) else { continue };
             let name = trip.rider_card.name.clone();
-            let card = RiderCard { name, ..desk::card(booking, Some(&rider)) };
-            if trip.rider_card != card {
-                trip.rider_card = card;
-                effects.changed(Key::Trip(trip.id), Vec::new());
-            }
+            trip.rider_card = RiderCard { name, ..desk::card(booking, Some(&rider)) };
         }
         Ok(changed)
     }
@@ -378,11 +359,10 @@ impl Machine {
             Some(_) | None => desk::change(booking, changes),
         })?;
         if let Some(booking) = self.bookings.get(&id)
-            && let Some(trip) = booking.trip.and_then(|id| self.trips.get_mut(&id))
+            && let Some(trip) = booking.trip.and_then(|id| self.trips.edit(&id))
         {
             trip.rider_card = desk::card(booking, self.riders.get(&booking.rider).as_deref());
             trip.quote = booking.quote;
-            effects.changed(Key::Trip(trip.id), Vec::new());
         }
         Ok(changed)
     }
@@ -400,7 +380,7 @@ impl Machine {
         let mut events = Vec::new();
         let next = desk::search_again(&mut old, replacement, attempts, at, &mut events)?;
         // A booking in the archive comes here without its rider.
-        let rider = self.riders.get_mut(&next.rider).ok_or(Code::BookingEnded)?;
+        let rider = self.riders.edit(&next.rider).ok_or(Code::BookingEnded)?;
         if has_expired {
             // The rider may have booked the same ride again, or have been banned.
             if rider.active.is_some() && rider::is_exclusive(rider, &old) {
@@ -411,7 +391,6 @@ impl Machine {
             rider::finish(rider, id);
             rider::add_unchecked(rider, &next);
         }
-        effects.changed(Key::Rider(next.rider), Vec::new());
         self.update_booking(at, id, effects, |booking, emitted| {
             (*booking, *emitted) = (old, events);
             Ok(())
@@ -424,7 +403,7 @@ impl Machine {
     pub(super) fn ask_rider(&self, id: TripId, sign: Sign, effects: &mut Effects) -> Outcome {
         let trip = self.trips.get(&id).ok_or(Code::TripNotFound)?;
         if !trip.state.is_over() {
-            effects.changed(Key::Trip(id), vec![EventKind::SafetyCheck { sign }]);
+            effects.emit(Key::Trip(id), [EventKind::SafetyCheck { sign }]);
         }
         Ok(Entity::Trip(Box::new(trip.clone())))
     }
@@ -438,21 +417,18 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         for (id, driver, piece) in pieces {
-            let Some(trip) = self.trips.get_mut(&id) else { continue };
-            let (before, rider) = (trip.meter.clone(), trip.rider);
-            let new = trip::trail(trip, driver, &piece, at);
-            if trip.meter != before {
-                effects.changed_silently(Key::Trip(id));
-            }
+            let Some(trip) = self.trips.edit_quietly(&id) else { continue };
+            let (rider, new) = (trip.rider, trip::trail(trip, driver, &piece, at));
             if !new.is_empty() {
-                let (since, newest) = self.trails.entry(id).or_insert((at, TrailPiece::default()));
+                let since = self.trail_since(id).unwrap_or(at);
+                let newest = self.trails.edit_or_default((id, since));
                 let [skip, count] =
                     [newest.len(), new.len()].map(|len| u32::try_from(len).unwrap_or(u32::MAX));
                 *newest = TrailPiece::pack(&[newest.points(), new].concat());
                 let extended = EventKind::TrailExtended { skip, count };
-                effects.changed(Key::TripTrail(id, *since), vec![extended]);
+                effects.emit(Key::TripTrail(id, since), [extended]);
                 // A second piece of this trip in the batch would get the same key.
-                if *since != at && newest.len() >= history::TRAIL_POINTS {
+                if since != at && newest.len() >= history::TRAIL_POINTS {
                     self.archive_trail(id, rider, effects);
                 }
             }
@@ -460,11 +436,18 @@ impl Machine {
         Ok(Entity::Nothing)
     }
 
+    /// Returns when the first of a trail's newest points arrived. That time is part of their key.
+    pub(super) fn trail_since(&self, trip: TripId) -> Option<WallMs> {
+        let mut keys = self.trails.keys_in((trip, WallMs(0))..=(trip, WallMs(u64::MAX)));
+        keys.next().map(|(_, since)| since)
+    }
+
     /// Moves the newest points of a trail to the archive.
     pub(super) fn archive_trail(&mut self, trip: TripId, rider: RiderId, effects: &mut Effects) {
-        if let Some((since, piece)) = self.trails.remove(&trip) {
+        if let Some(since) = self.trail_since(trip)
+            && let Some(piece) = self.trails.remove(&(trip, since))
+        {
             let key = Key::TripTrail(trip, since);
-            effects.changed.insert(key);
             effects.archive(Party::Rider(rider), (key, codec::encode(&piece)));
         }
     }
@@ -473,12 +456,10 @@ impl Machine {
         &mut self,
         at: WallMs,
         seen: Vec<(TripId, TrailPoint)>,
-        effects: &mut Effects,
     ) -> Outcome {
         for (id, point) in seen {
-            if self.trips.get_mut(&id).is_some_and(|trip| trip::add_live_position(trip, point, at))
-            {
-                effects.changed_silently(Key::Trip(id));
+            if let Some(trip) = self.trips.edit_quietly(&id) {
+                trip::add_live_position(trip, point, at);
             }
         }
         Ok(Entity::Nothing)

@@ -1,6 +1,7 @@
 //! The machine's interface to the ledger: encoded commands and outcomes, and the value stored under
 //! each key.
 
+use super::tracked::ChangeSet;
 use super::{Effects, Machine};
 use crate::events;
 use crate::people::erasure;
@@ -12,6 +13,7 @@ use proto::record::people::party::Party;
 use proto::time::LogTime;
 use proto::units::Correction;
 use proto::{Code, WallMs};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How many bookings for later are among the open work: the first ones, however many there are. The
@@ -42,19 +44,19 @@ impl Machine {
         let others = others.chain(self.tombstones.keys().map(|party| Key::Tombstone(*party)));
         let others = others.chain(self.travel_times.keys().map(|id| Key::TravelTimes(*id)));
         let others = others.chain(self.copy_keys());
-        let trails = self.trails.iter().map(|(trip, (since, _))| Key::TripTrail(*trip, *since));
+        let trails = self.trails.keys().map(|(trip, since)| Key::TripTrail(*trip, *since));
         entities.chain(self.responses.keys()).chain(of_riders).chain(trails).chain(others)
     }
 
-    fn applied(&self, outcome: Vec<u8>, effects: Effects) -> Applied {
+    fn applied(&mut self, outcome: Vec<u8>, mut effects: Effects) -> Applied {
+        self.collect_changes(&mut effects.changes);
+        let ChangeSet { edited, edited_quietly } = &effects.changes;
+        let subjects = effects.events.iter().map(|event| &event.subject);
+        let woken: BTreeSet<&Key> = edited.iter().chain(subjects).collect();
         Applied {
             outcome,
-            topics: effects.changed.iter().filter_map(|key| key.topic()).collect(),
-            changed: effects
-                .changed
-                .union(&effects.changed_silently)
-                .map(|key| key.to_bytes())
-                .collect(),
+            topics: woken.into_iter().filter_map(|key| key.topic()).collect(),
+            changed: edited.union(edited_quietly).map(|key| key.to_bytes()).collect(),
             events: effects.events.iter().map(codec::encode).collect(),
             archived: effects.archived.into_iter().filter_map(|it| self.sealed(it)).collect(),
         }
@@ -76,9 +78,8 @@ impl StateMachine for Machine {
     }
 
     fn correct(&mut self, correction: Correction) -> Vec<Vec<u8>> {
-        let mut effects = Effects::default();
-        self.correct_times(correction, &mut effects);
-        self.applied(Vec::new(), effects).changed
+        self.correct_times(correction);
+        self.applied(Vec::new(), Effects::default()).changed
     }
 
     fn read(&self, key: &[u8]) -> Option<Vec<u8>> {
@@ -104,10 +105,7 @@ impl StateMachine for Machine {
                 let own = self.bookings.get(&id).is_some_and(|booking| booking.rider == rider);
                 own.then(Vec::new)
             }
-            Key::TripTrail(trip, at) => {
-                let newest = self.trails.get(&trip).filter(|(since, _)| *since == at);
-                newest.map(|(_, piece)| codec::encode(piece))
-            }
+            Key::TripTrail(trip, at) => self.trails.get(&(trip, at)).map(codec::encode),
             Key::Stamps(person) => self.stamps.encoded(&person),
             Key::Change(position, person) => {
                 self.changes.contains(&(position, person)).then(Vec::new)
@@ -133,20 +131,18 @@ impl StateMachine for Machine {
             Key::Driver(id) => self.drivers.insert(id, codec::decode(value)?),
             Key::Booking(id) => self.bookings.insert(id, codec::decode(value)?),
             Key::Trip(id) => self.trips.insert(id, codec::decode(value)?),
-            Key::Queue(id) => _ = self.queues.insert(id, codec::decode(value)?),
+            Key::Queue(id) => self.queues.insert(id, codec::decode(value)?),
             Key::SurgeTable(city, minute) => {
                 self.surge_tables.insert((city, minute), codec::decode(value)?);
             }
-            Key::TravelTimes(id) => _ = self.travel_times.insert(id, codec::decode(value)?),
-            Key::Payment(id) => _ = self.payments.insert(id, codec::decode(value)?),
-            Key::Refunds(id) => _ = self.refunds.insert(id, codec::decode(value)?),
-            Key::Accounts(slot) => _ = self.accounts.insert(slot, codec::decode(value)?),
+            Key::TravelTimes(id) => self.travel_times.insert(id, codec::decode(value)?),
+            Key::Payment(id) => self.payments.insert(id, codec::decode(value)?),
+            Key::Refunds(id) => self.refunds.insert(id, codec::decode(value)?),
+            Key::Accounts(slot) => self.accounts.insert(slot, codec::decode(value)?),
             Key::Contacts(party) => _ = self.contacts.insert(party, codec::decode(value)?),
             Key::Logins(person) => _ = self.logins.insert(person, codec::decode(value)?),
-            Key::Cursors(slot) => _ = self.cursors.insert(slot, codec::decode(value)?),
-            Key::TripTrail(trip, at) => {
-                self.trails.insert(trip, (at, codec::decode(value)?));
-            }
+            Key::Cursors(slot) => self.cursors.insert(slot, codec::decode(value)?),
+            Key::TripTrail(trip, at) => self.trails.insert((trip, at), codec::decode(value)?),
             Key::Stamps(person) => _ = self.stamps.insert(person, codec::decode(value)?),
             Key::Change(position, person) => _ = self.changes.replace((position, person)),
             Key::DeferredPersonCopy(person) => {
@@ -156,7 +152,7 @@ impl StateMachine for Machine {
                 self.copy_cursors.insert(slot, codec::decode(value)?);
             }
             Key::Secret(party) => _ = self.secrets.insert(party, codec::decode(value)?),
-            Key::Tombstone(party) => _ = self.tombstones.insert(party, codec::decode(value)?),
+            Key::Tombstone(party) => self.tombstones.insert(party, codec::decode(value)?),
             Key::RiderResponse(id, key) => {
                 let response: StoredResponse = codec::decode(value)?;
                 self.responses.restore(Party::Rider(id), key, &response);
@@ -175,7 +171,8 @@ impl StateMachine for Machine {
             | Key::OldDriverResponse(..)
             | Key::Due(..) => {}
         }
-        self.update_indexes(key);
+        // A restored record is indexed, but it is no change of the next command.
+        self.collect_changes(&mut ChangeSet::default());
         Ok(())
     }
 
@@ -196,7 +193,7 @@ impl StateMachine for Machine {
     }
 
     fn open_work(&self) -> Vec<Vec<u8>> {
-        let due = self.due.iter().take(DUE_MAX).map(|(at, id)| Key::Due(*at, *id));
+        let due = self.due.iter().take(DUE_MAX).map(|(at, id)| Key::Due(at, id));
         self.open.iter().copied().chain(due).map(Key::to_bytes).collect()
     }
 

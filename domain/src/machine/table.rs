@@ -4,6 +4,7 @@
 //! is a write-back cache over it: it holds only the records that have changed since, and decodes the others
 //! when they are read. A rider takes about 70 bytes encoded, and ten times as much decoded.
 
+use super::tracked::ChangeSet;
 use proto::cipher::Secret;
 use proto::machine::StoredValues;
 use proto::record::logins::{Logins, Person};
@@ -17,6 +18,7 @@ use serde::de::DeserializeOwned;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::mem::take;
 use std::sync::Arc;
 
 /// A record with its variant of [`Key`].
@@ -42,17 +44,19 @@ macro_rules! records {
 
 records!(Rider: RiderId, Secret: Party, Stamps: Person, Logins: Person, Contacts: Party);
 
-/// The records of one kind. It behaves like a map, whenever the ledger writes back.
+/// The records of one kind. It behaves like a [`Tracked`](super::tracked::Tracked) map, whenever the ledger writes back.
 #[derive(Debug)]
 pub(super) struct Table<R: Record> {
     /// What may differ from `stored`. `None` is a removed record.
     dirty: BTreeMap<R::Id, Option<Box<R>>>,
     stored: Option<Arc<dyn StoredValues>>,
+    /// What the current command has changed. Unlike `dirty`, this is the same on all replicas.
+    touched: BTreeSet<R::Id>,
 }
 
 impl<R: Record> Default for Table<R> {
     fn default() -> Self {
-        Self { dirty: BTreeMap::new(), stored: None }
+        Self { dirty: BTreeMap::new(), stored: None, touched: BTreeSet::new() }
     }
 }
 
@@ -88,21 +92,29 @@ impl<R: Record> Table<R> {
         }
     }
 
-    pub(super) fn get_mut(&mut self, id: &R::Id) -> Option<&mut R> {
+    pub(super) fn edit(&mut self, id: &R::Id) -> Option<&mut R> {
         if !self.dirty.contains_key(id) {
             return Some(self.insert(*id, self.decode(id)?));
         }
-        self.dirty.get_mut(id)?.as_deref_mut()
+        let record = self.dirty.get_mut(id)?.as_deref_mut()?;
+        self.touched.insert(*id);
+        Some(record)
     }
 
     /// Adds or replaces a record, and returns the new one.
     pub(super) fn insert(&mut self, id: R::Id, record: R) -> &mut R {
+        self.touched.insert(id);
         self.dirty.entry(id).or_default().insert(Box::new(record))
     }
 
     pub(super) fn remove(&mut self, id: &R::Id) -> Option<R> {
-        self.get_mut(id)?;
+        self.edit(id)?;
         self.dirty.insert(*id, None)?.map(|record| *record)
+    }
+
+    /// Moves the keys that have changed since the last call into `changes`.
+    pub(super) fn drain_into(&mut self, changes: &mut ChangeSet) {
+        changes.edited.extend(take(&mut self.touched).into_iter().map(R::key));
     }
 
     /// Returns all ids in order. This reads every key of the partition, so no command may use it.
@@ -118,8 +130,7 @@ impl<R: Record> Table<R> {
         self.ids().filter_map(|id| self.get(&id))
     }
 
-    /// Drops the records that the ledger now has. Each is compared first: replicas write back at different
-    /// moments, and must not diverge even if a command has failed to report a change.
+    /// Drops the records that the ledger now has. A record that differs from the ledger's copy stays.
     pub(super) fn evict_stored(&mut self, stored: &Arc<dyn StoredValues>) {
         self.dirty.retain(|id, record| {
             record.as_deref().map(codec::encode).as_deref() != stored.value(&R::key(*id).to_bytes())
@@ -143,8 +154,8 @@ mod tests {
         table.evict_stored(&stored);
         assert!(table.dirty.is_empty());
 
-        table.get_mut(&kept).unwrap();
-        table.get_mut(&changed).unwrap().0 = [2; 32];
+        table.edit(&kept).unwrap();
+        table.edit(&changed).unwrap().0 = [2; 32];
         assert_eq!(table.remove(&removed), Some(Secret([1; 32])));
         table.evict_stored(&stored);
         assert_eq!(table.dirty.len(), 2);

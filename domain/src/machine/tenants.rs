@@ -65,7 +65,7 @@ mod tests {
             assert_eq!(Machine::default().check_same_tenant(&across), Ok(()), "without tenants");
             let mut effects = Effects::default();
             assert_eq!(machine.command(WallMs(1), across, &mut effects), Err(Code::DriverNotFound));
-            assert!(effects.changed.is_empty());
+            assert_eq!(machine.keys().count(), 0);
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Commands that move a booking for later between regions, by the rules of [`transfer`].
 
 use super::{Effects, Machine};
-use crate::rides::booking::{schedule, transfer};
+use crate::rides::booking::transfer;
 use crate::rides::rider;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::EventKind;
 use proto::record::people::party::Party;
-use proto::record::{Booking, BookingState, Key};
+use proto::record::{Booking, BookingState};
 use proto::{BookingId, Code, RegionId, WallMs};
 use std::mem::take;
 
@@ -39,7 +39,7 @@ impl Machine {
             Ok(())
         })?;
         if self.bookings.get(&id).and_then(transfer::leaving_to).is_some() {
-            self.list_with_rider(id, effects);
+            self.list_with_rider(id);
         }
         Ok(outcome)
     }
@@ -62,10 +62,10 @@ impl Machine {
             return Ok(Entity::Nothing);
         }
         let is_known = known.is_some();
-        self.add_street_rider(booking.rider, effects);
-        let rider = self.riders.get_mut(&booking.rider).ok_or(Code::RiderNotFound)?;
-        rider::finish(rider, id);
-        transfer::adopt(&mut booking, rider);
+        let mut rider = self.rider_or_street(booking.rider)?;
+        rider::finish(&mut rider, id);
+        transfer::adopt(&mut booking, &rider);
+        self.store_rider(rider, effects);
         if is_known {
             self.update_booking(at, id, effects, |known, events| {
                 // Sinks may not have read the events of these offers yet.
@@ -77,7 +77,7 @@ impl Machine {
         } else {
             self.add_booking(booking, effects);
         }
-        self.list_with_rider(id, effects);
+        self.list_with_rider(id);
         Ok(Entity::Nothing)
     }
 
@@ -87,24 +87,18 @@ impl Machine {
             return;
         };
         if known.state == BookingState::Scheduled || transfer::left_to(known).is_some() {
-            self.ended.remove(&(known.updated_at, id));
-            if let Some(due_at) = schedule::due(known) {
-                self.due.remove(&(due_at, id));
-            }
-            self.riders.get_mut(&known.rider).into_iter().for_each(|it| rider::finish(it, id));
-            effects.changed(Key::Rider(known.rider), Vec::new());
-            self.bookings.remove(&id);
+            self.riders.edit(&known.rider).into_iter().for_each(|it| rider::finish(it, id));
+            self.remove_booking(id, effects);
         }
     }
 
     /// Puts a scheduled booking into its rider's record. If it was their active ride, the next one takes its place.
-    fn list_with_rider(&mut self, id: BookingId, effects: &mut Effects) {
+    fn list_with_rider(&mut self, id: BookingId) {
         if let Some(booking) = self.bookings.get(&id)
-            && let Some(rider) = self.riders.get_mut(&booking.rider)
+            && let Some(rider) = self.riders.edit(&booking.rider)
         {
             rider::add_unchecked(rider, booking);
             rider::promote(rider, |id| self.bookings.get(id));
-            effects.changed(Key::Rider(rider.id), Vec::new());
         }
     }
 }

@@ -1,8 +1,7 @@
 //! The learned travel times of the cities in a partition.
 
-use super::{Effects, Machine};
+use super::Machine;
 use crate::matching::travel_times::learn;
-use proto::record::Key;
 use proto::record::command::{Entity, Outcome};
 use proto::record::matching::travel_times::{Sample, TravelTimesId};
 
@@ -11,21 +10,14 @@ impl Machine {
         &mut self,
         id: TravelTimesId,
         samples: Vec<Sample>,
-        effects: &mut Effects,
     ) -> Outcome {
-        let table = self.travel_times.entry(id).or_default();
+        let table = self.travel_times.edit_or_default(id);
         samples.into_iter().for_each(|sample| learn(table, sample));
-        effects.changed(Key::TravelTimes(id), Vec::new());
         Ok(Entity::Nothing)
     }
 
-    pub(super) fn forget_travel_times(
-        &mut self,
-        id: TravelTimesId,
-        effects: &mut Effects,
-    ) -> Outcome {
+    pub(super) fn forget_travel_times(&mut self, id: TravelTimesId) -> Outcome {
         self.travel_times.remove(&id);
-        effects.changed(Key::TravelTimes(id), Vec::new());
         Ok(Entity::Nothing)
     }
 }

@@ -22,25 +22,24 @@ impl Machine {
         effects: &mut Effects,
         decide: impl FnOnce(&mut Rider) -> Result<Option<Movement>, Code>,
     ) -> Outcome {
-        let rider = self.riders.get_mut(&id).ok_or(Code::RiderNotFound)?;
+        let rider = self.riders.edit(&id).ok_or(Code::RiderNotFound)?;
         if let Some(movement) = decide(rider)? {
             self.move_money(at, movement, effects);
         }
-        self.update_rider(id, effects, |_| Ok(()))
+        self.update_rider(id, |_| Ok(()))
     }
 
     /// Changes a balance. A command calls this at most once, because its time and position are the key in the statement.
     pub(super) fn move_money(&mut self, at: WallMs, movement: Movement, effects: &mut Effects) {
         let other = movement.account();
         let Movement { rider: id, cause, change_minor, currency } = movement;
-        let Some(rider) = self.riders.get_mut(&id) else { return };
+        let Some(rider) = self.riders.edit(&id) else { return };
         let balance_minor = wallet::apply(rider, currency, change_minor);
         if matches!(cause, Cause::WriteOff(_)) {
             rider.wallet.written_off_at = Some(at);
         }
-        effects.changed(Key::Rider(id), Vec::new());
         let posting = Posting::signed(other, Account::Wallets, change_minor);
-        self.post(id.slot(), currency, posting, effects);
+        self.post(id.slot(), currency, posting);
         let entry = WalletEntry { at, cause, change_minor, currency, balance_minor };
         effects.archive(
             Party::Rider(id),
@@ -53,10 +52,9 @@ impl Machine {
         at: WallMs,
         payment: &Payment,
         friends: &[RiderId],
-        effects: &mut Effects,
     ) -> Outcome {
         let refunds = self.refunds.get(&payment.id).copied();
-        self.update_rider(payment.payer, effects, |rider| {
+        self.update_rider(payment.payer, |rider| {
             split::open(&mut rider.wallet, (payment, refunds.as_ref()), friends, at)
         })
     }
@@ -72,10 +70,10 @@ impl Machine {
     }
 
     /// Posts the balances of a rider who is erased to the losses.
-    pub(super) fn write_off_wallet(&mut self, rider: &Rider, effects: &mut Effects) {
+    pub(super) fn write_off_wallet(&mut self, rider: &Rider) {
         for (currency, minor) in &rider.wallet.balances {
             let posting = Posting::signed(Account::Wallets, Account::Losses, *minor);
-            self.post(rider.id.slot(), *currency, posting, effects);
+            self.post(rider.id.slot(), *currency, posting);
         }
     }
 }

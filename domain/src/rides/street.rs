@@ -34,6 +34,13 @@ pub fn admit(booking: &Booking, open: usize) -> Result<(), Code> {
     if open < BOOKINGS_MAX { Ok(()) } else { Err(Code::TooManyBookings) }
 }
 
+/// Refuses a hail whose driver already has one among the street rider's `open` bookings.
+pub fn check_hail<'a>(new: &Booking, open: impl Iterator<Item = &'a Booking>) -> Result<(), Code> {
+    let mut hailed = open.filter_map(hailed_driver);
+    let is_busy = hailed_driver(new).is_some_and(|driver| hailed.any(|other| other == driver));
+    if is_busy { Err(Code::DriverBusy) } else { Ok(()) }
+}
+
 /// Returns the driver who made a booking, if it is a hail.
 pub fn hailed_driver(booking: &Booking) -> Option<DriverId> {
     booking.promised_driver().filter(|_| booking.is_hail())

@@ -438,17 +438,16 @@ fn check_start(trip: &mut Trip, first: &TrailPoint, since_ms: u64) {
     trip.was_away |= !fare::is_at_pickup(trip, first.point, slack_mm);
 }
 
-/// Adds a live position of the driver to a trip's distance. Returns true if that changed the trip.
+/// Adds a live position of the driver to a trip's distance.
 /// Positions from before the start do not count, nor do those for a trip that is over.
-pub fn add_live_position(trip: &mut Trip, point: TrailPoint, at: WallMs) -> bool {
-    let Some(started_at) = fare::started_at(trip) else { return false };
+pub fn add_live_position(trip: &mut Trip, point: TrailPoint, at: WallMs) {
+    let Some(started_at) = fare::started_at(trip) else { return };
     let is_added = !trip.state.is_over()
         && meter::is_within_trip(&point, started_at, at)
         && meter::add_live(&mut trip.live, point, trip.top_speed_kmh);
     if is_added && trip.live.taken == 1 {
         check_start(trip, &point, at.since(started_at));
     }
-    is_added
 }
 
 /// Returns what it would cost the rider to cancel a trip now, in minor units. Fails as the

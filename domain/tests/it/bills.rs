@@ -1,13 +1,14 @@
 //! No card or wallet pays more than the bound of `docs/guides/office/fraud.md` without a release by staff, whatever
 //! rider, driver and dispatcher do. The bound is computed here from their steps, without the code that makes bills.
 
+use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};
 use domain::payments::wallet;
 use domain::pricing::fare;
 use domain::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
 use proptest::sample::select;
-use proto::machine::{Level, StateMachine};
+use proto::machine::StateMachine;
 use proto::record::command::{BookingChanges, Command, NewRoute, Outcome, TripStep};
 use proto::record::payments::{Method, PaymentState, Signature};
 use proto::record::pricing::fare::{Extra, Quote, Tariff};
@@ -215,7 +216,7 @@ impl World {
     /// Returns true if the command was accepted.
     fn apply(&mut self, command: Command) -> bool {
         self.now_ms += 1;
-        let applied = self.machine.apply(WallMs(self.now_ms), Level::KNOWN, &system(command));
+        let applied = apply_checked(&mut self.machine, WallMs(self.now_ms), &system(command));
         self.machine.check_invariants();
         codec::decode::<Outcome>(&applied.outcome).unwrap().is_ok()
     }

@@ -1,13 +1,14 @@
 //! The daybook of one partition: each ended booking has one row, rows never change, and they agree with
 //! the accounts. A driver's history ends at their balance.
 
+use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};
 use domain::payments::daybook::Sums;
 use domain::payments::{accounts, earnings};
 use domain::rides::trip::earned_amounts;
 use domain::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
-use proto::machine::{Level, StateMachine};
+use proto::machine::StateMachine;
 use proto::record::command::{Command, Outcome, TripStep};
 use proto::record::daybook::{Row, RowKind};
 use proto::record::payments::{
@@ -70,7 +71,7 @@ impl Partition {
 
     fn apply(&mut self, command: Command) -> Outcome {
         self.now += 1_000;
-        let applied = self.machine.apply(WallMs(self.now), Level::KNOWN, &system(command));
+        let applied = apply_checked(&mut self.machine, WallMs(self.now), &system(command));
         for (key, value) in applied.archived {
             let key = Key::from_bytes(&key).unwrap();
             assert!(self.archive.insert(key, value).is_none(), "{key:?} was written twice");

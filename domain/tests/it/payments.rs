@@ -3,12 +3,13 @@
 //! `check_invariants` asserts both. At the end, the accounts must match what the commands did, and
 //! the driver must have what their past trips earned.
 
+use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};
 use domain::payments::accounts::{merge, release_posting};
 use domain::payments::payment::awaits_cash;
 use domain::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
-use proto::machine::{Level, StateMachine};
+use proto::machine::StateMachine;
 use proto::record::command::{Command, Entity, Outcome, TripStep};
 use proto::record::payments::{
     Account, Accounts, Card, Charge, Failure, Method, Payment, PaymentState, RefundState,
@@ -61,7 +62,7 @@ impl Model {
 
     fn does(&mut self, command: Command) -> Outcome {
         self.now += 1;
-        let applied = self.machine.apply(WallMs(self.now), Level::KNOWN, &system(command));
+        let applied = apply_checked(&mut self.machine, WallMs(self.now), &system(command));
         self.machine.check_invariants();
         for (key, value) in applied.archived {
             if let Ok(Key::Payment(id)) = Key::from_bytes(&key) {

@@ -1,12 +1,13 @@
 //! One partition in each of three regions. Whatever changes they make, and in whatever order their copies
 //! arrive, they end with the same people.
 
+use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};
 use domain::people::erasure::TOMBSTONE_TTL_MS;
 use domain::regions::has_updates;
 use proptest::prelude::*;
 use proptest::sample::Index;
-use proto::machine::{Level, StateMachine};
+use proto::machine::StateMachine;
 use proto::record::command::{Command, DriverChanges, Outcome, RiderChanges};
 use proto::record::logins::{Digest, Logins, LoginsChange, Person};
 use proto::record::notifications::{
@@ -43,7 +44,7 @@ impl Region {
 
     fn apply(&mut self, command: Command) -> Outcome {
         self.now += 1;
-        let applied = self.machine.apply(WallMs(self.now), Level::KNOWN, &system(command));
+        let applied = apply_checked(&mut self.machine, WallMs(self.now), &system(command));
         for key in applied.changed {
             match self.machine.read(&key) {
                 Some(value) => self.stored.insert(key, value),

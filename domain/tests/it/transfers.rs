@@ -1,5 +1,6 @@
 //! A booking for later follows its city between two regions, over a link that repeats, delays and loses messages.
 
+use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};
 use domain::rides::booking::transfer;
 use proptest::prelude::*;
@@ -34,7 +35,7 @@ impl Region {
     }
 
     fn apply(&mut self, command: Command) -> Outcome {
-        let applied = self.0.apply(NOW, Level::KNOWN, &system(command));
+        let applied = apply_checked(&mut self.0, NOW, &system(command));
         self.0.check_invariants();
         codec::decode(&applied.outcome).unwrap()
     }

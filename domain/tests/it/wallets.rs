@@ -1,11 +1,12 @@
 //! Wallets and split fares in one machine that plays all partitions. It checks after each command that the
 //! accounts sum to 0, and that `wallets` equals the riders' balances.
 
+use crate::script::stored::apply_checked;
 use domain::backup::ride_copy;
 use domain::machine::{Machine, system};
 use domain::payments::{accounts, split, wallet};
 use proptest::prelude::*;
-use proto::machine::{Level, StateMachine};
+use proto::machine::StateMachine;
 use proto::record::command::{Command, Outcome};
 use proto::record::payments::{Account, Accounts, Method, Signature};
 use proto::record::people::party::{Party, Tombstone};
@@ -60,7 +61,7 @@ impl World {
 
     fn apply(&mut self, command: Command) -> Outcome {
         self.now += 1;
-        let applied = self.machine.apply(WallMs(self.now), Level::KNOWN, &system(command));
+        let applied = apply_checked(&mut self.machine, WallMs(self.now), &system(command));
         for (key, value) in applied.archived {
             let key = Key::from_bytes(&key).unwrap();
             assert!(self.archive.insert(key, value).is_none(), "{key:?} was written twice");

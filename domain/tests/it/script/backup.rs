@@ -4,10 +4,11 @@
 use super::machine::{apply, say};
 use super::names::{ended, shorten, trip};
 use super::stored::Stored;
+use crate::script::stored::apply_checked;
 use domain::backup::{driver_copy, ride_copy};
 use domain::machine::{Machine, system};
 use domain::notifications::{Draft, Records, Source, notifications, sources};
-use proto::machine::{Applied, Level, StateMachine};
+use proto::machine::{Applied, StateMachine};
 use proto::record::backup::{BackupKey, RideCopy};
 use proto::record::command::Command;
 use proto::record::events::event::Event;
@@ -79,7 +80,7 @@ impl Stage {
             }
             _ => return apply(&mut self.machine, &mut self.offers, line),
         };
-        let applied = self.machine.apply(at, Level::KNOWN, &system(command));
+        let applied = apply_checked(&mut self.machine, at, &system(command));
         self.machine.check_invariants();
         Ok(applied)
     }

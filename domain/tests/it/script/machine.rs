@@ -3,8 +3,9 @@
 
 use super::names::{self, booking, driver, offer, offer_id, rider, shorten, trip};
 use super::stored::Stored;
+use crate::script::stored::apply_checked;
 use domain::machine::Machine;
-use proto::machine::{Applied, Level, StateMachine};
+use proto::machine::{Applied, StateMachine};
 use proto::record::command::{CarLocation, TripRules};
 use proto::record::command::{
     CodeRule, Command, Entity, Idempotency, OfferEndCause, Outcome, Proposal, RiderChanges,
@@ -81,8 +82,7 @@ pub(super) fn apply(
         ))]);
     }
     let command = parse(words, idempotency, offers);
-    let applied =
-        machine.apply(at, Level::KNOWN, &codec::encode(&Proposal::new(idempotency, command)));
+    let applied = apply_checked(machine, at, &codec::encode(&Proposal::new(idempotency, command)));
     machine.check_invariants();
     Ok(applied)
 }

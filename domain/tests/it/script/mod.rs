@@ -8,5 +8,5 @@ pub(crate) mod names;
 pub(crate) mod notification;
 pub(crate) mod payment;
 pub(crate) mod safety;
-mod stored;
+pub(crate) mod stored;
 pub(crate) mod table;

@@ -4,9 +4,10 @@
 use super::machine::{apply, say};
 use super::names::{booking, driver, quote, rider, shorten, trip};
 use super::stored::Stored;
+use crate::script::stored::apply_checked;
 use domain::machine::Machine;
 use domain::payments::accounts::merge;
-use proto::machine::{Applied, Level, StateMachine};
+use proto::machine::{Applied, StateMachine};
 use proto::record::command::{Command, Idempotency, Proposal, TripStep};
 use proto::record::payments::{
     Accounts, Adjustment, AdjustmentKind, BalanceChange, Card, Charge, Failure, Method, Payment,
@@ -61,7 +62,7 @@ impl Stage {
                     return apply(&mut self.machine, &mut self.offers, line);
                 };
                 let proposal = codec::encode(&Proposal::new(idempotency, command));
-                let applied = self.machine.apply(at, Level::KNOWN, &proposal);
+                let applied = apply_checked(&mut self.machine, at, &proposal);
                 self.machine.check_invariants();
                 for (key, value) in &applied.archived {
                     if let Ok(Key::Payment(id)) = Key::from_bytes(key) {

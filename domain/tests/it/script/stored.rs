@@ -3,11 +3,41 @@
 
 use super::names::rider;
 use domain::machine::{Machine, system};
-use proto::WallMs;
 use proto::machine::{Applied, Level, StateMachine};
-use proto::record::Key;
+use proto::record::command::Outcome;
+use proto::record::{Key, Trip};
+use proto::{Code, WallMs, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Applies a command. Fails if it is refused and has changed a record, apart from the count of wrong codes.
+pub(crate) fn apply_checked(machine: &mut Machine, at: WallMs, proposal: &[u8]) -> Applied {
+    let mut before = BTreeMap::from_iter(machine.scan(None, usize::MAX));
+    let applied = machine.apply(at, Level::KNOWN, proposal);
+    let Err(code) = codec::decode::<Outcome>(&applied.outcome).unwrap() else { return applied };
+    assert!(applied.events.is_empty(), "a refusal with {code} has events");
+    for bytes in &applied.changed {
+        let (old, new) = (before.remove(bytes), machine.read(bytes));
+        // Any command may move old records to the archive.
+        let has_expired = new.is_none() && applied.archived.iter().any(|(key, _)| key == bytes);
+        match Key::from_bytes(bytes).unwrap() {
+            _ if has_expired => {}
+            Key::RiderResponse(..) | Key::DriverResponse(..) => {}
+            Key::Trip(_) if code == Code::InvalidOtp => {
+                assert_eq!(without_wrong_codes(old), without_wrong_codes(new));
+            }
+            key => assert!(old == new, "a refusal with {code} has changed {key:?}"),
+        }
+    }
+    applied
+}
+
+fn without_wrong_codes(trip: Option<Vec<u8>>) -> Trip {
+    let mut trip: Trip = codec::decode(&trip.unwrap()).unwrap();
+    trip.code.iter_mut().for_each(|code| code.wrong = 0);
+    trip.handover.iter_mut().for_each(|handover| handover.wrong = 0);
+    trip
+}
 
 /// The stored records, by key.
 #[derive(Default)]
@@ -45,6 +75,14 @@ impl Stored {
         assert!(records(&again) == records(machine), "a restart changes the records");
         assert_eq!(again.open_work(), machine.open_work(), "a restart changes the open work");
     }
+}
+
+#[test]
+fn a_refused_first_booking_creates_no_street_rider() {
+    let street = proto::RiderId::street(proto::Scope::All, 1);
+    let by_app = samples::create_booking(samples::booking_id(1), street, samples::terms());
+    let applied = apply_checked(&mut Machine::default(), WallMs(1), &system(by_app));
+    assert_eq!(codec::decode::<Outcome>(&applied.outcome).unwrap(), Err(Code::Forbidden));
 }
 
 #[test]
