@@ -125,8 +125,8 @@ pub struct BookingCreated {
     pub rider_id: RiderId,
     /// The pickup. Its address is left out, because riders write names and door codes there.
     pub pickup: LatLng,
-    /// The destination, without its address.
-    pub destination: LatLng,
+    /// The destination, without its address. Null for a ride that has none.
+    pub destination: Option<LatLng>,
     /// The requested vehicle type.
     #[serde(with = "text")]
     pub vehicle_type: VehicleType,
@@ -137,7 +137,7 @@ pub struct BookingCreated {
     pub capabilities: Vec<String>,
     /// How the rider pays.
     pub payment_method: String,
-    /// The quoted price, tax included.
+    /// The quoted price, tax included. Without a destination, it is the lowest possible fare.
     pub estimated_fare_minor: u64,
     /// The currency (ISO 4217).
     pub currency: String,

@@ -8,7 +8,7 @@
 //! |---|---|---|---|
 //! | this version | nothing | finish | get |
 //! | older versions only | store | finish | get |
-//! | a version with a step that is unknown here | get | finish | get |
+//! | a version with a step or edit that is unknown here | get | finish | get |
 //! | no key | get | nothing | get |
 //!
 //! After `get`, the phone sends all values of the trip:
@@ -16,7 +16,7 @@
 //! | among the values is | region: under way | region: unknown |
 //! |---|---|---|
 //! | the end of the trip | settle | give up |
-//! | a version with a step that is unknown here | restore | restore |
+//! | a version with a step or edit that is unknown here | restore | restore |
 //! | neither | store | give up |
 //!
 //! An unknown trip that is too old to come back is given up at once. So a leftover copy, which may
@@ -27,6 +27,9 @@
 //! [`join`] is the maximum of a total order, so neither order nor repetition changes its result.
 //! Each step makes a trip longer, so a version loses against all that follow from it. A region
 //! never returns to fewer steps. So a region and the number of its step name one step for ever.
+//!
+//! An *edit* changes a ride without a step, as a new price or note does. It ranks below all steps. So if two regions
+//! have the same trip, and one takes a step while the other makes an edit, the edit is lost.
 
 use crate::rides::trip::ended;
 use proto::record::backup::{Backup, BackupKey, RideCopy, Version};
@@ -111,7 +114,7 @@ pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &RegionTrip, now: WallMs)
     };
     let latest = |wanted: &dyn Fn(&BackupKey) -> bool| {
         let found = sent.iter().copied().filter(|key| wanted(key));
-        found.max_by_key(|key| key.version.last()).cloned()
+        found.max_by_key(|key| (key.version.last(), key.version.last_edit)).cloned()
     };
     match known {
         RegionTrip::Over(_) if live.is_empty() => Step::Nothing,
@@ -155,10 +158,26 @@ pub enum Winner {
 }
 
 /// Returns which version of a trip under way wins: the one with more steps, then the one with the
-/// later state, then the one whose steps have the greater encoding.
+/// later state, then the one whose steps have the greater encoding, and then the one with the later edit.
 pub fn join(ours: &Trip, theirs: &Trip) -> Winner {
-    let rank = |trip: &Trip| (trip.transitions.len(), trip.state, codec::encode(&trip.transitions));
+    let rank = |trip: &Trip| {
+        (trip.transitions.len(), trip.state, codec::encode(&trip.transitions), trip.last_edit)
+    };
     if rank(theirs) > rank(ours) { Winner::Theirs } else { Winner::Ours }
+}
+
+/// Replaces a trip with the version that has won a join. What only this region knows stays: its meters, the wrong
+/// codes that it has counted, and who collects the fare here.
+pub fn adopt(ours: &mut Trip, theirs: Trip) {
+    let old = std::mem::replace(ours, theirs);
+    (ours.meter, ours.live, ours.collection) = (old.meter, old.live, old.collection);
+    ours.was_away |= old.was_away;
+    if let Some((code, old)) = ours.code.as_mut().zip(old.code) {
+        code.wrong = code.wrong.max(old.wrong);
+    }
+    if let Some((handover, old)) = ours.handover.as_mut().zip(old.handover) {
+        handover.wrong = handover.wrong.max(old.wrong);
+    }
 }
 
 /// Returns true if a rider can't go on with a trip that a phone brings back. It is too old, or one
@@ -171,7 +190,7 @@ pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: 
 }
 
 /// Returns what a phone stores of a trip's rider, booking and trip. Money and ratings belong to
-/// the region, and the phone has the trail itself.
+/// the region, and the phone has the trail itself. A copy is the same whichever region makes it.
 pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
     let rider = Rider {
         active: None,
@@ -184,7 +203,8 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
         ..rider
     };
     booking.offers.retain(|(_, state)| *state == OfferState::Accepted);
-    let trip = Trip { meter: Meter::default(), live: Meter::default(), ..trip };
+    let trip =
+        Trip { region: trip.id.region(), meter: Meter::default(), live: Meter::default(), ..trip };
     RideCopy { rider, booking, trip }
 }
 
@@ -282,6 +302,14 @@ mod tests {
         // The region has joined both versions.
         assert_eq!(step("1.1-2.3", Some(""), "1.1-2.3"), Step::Nothing);
         assert_eq!(step("1.1-2.3", Some(""), "1.4"), store("1.1-2.3"));
+    }
+
+    #[test]
+    fn an_edit_is_news_until_the_next_step() {
+        assert_eq!(step("1.3", None, "1.3~7.1"), store("1.3"));
+        assert_eq!(step("1.3~7.1", None, "1.3"), Step::Get);
+        assert_eq!(step("1.3~7.1 1.3~10.1", Some("1.3~10.1 1.3~7.1"), "1.3"), restore("1.3~10.1"));
+        assert_eq!(step("1.3~7.1", None, "1.4"), store("1.3~7.1"));
     }
 
     #[test]

@@ -24,9 +24,9 @@ pub fn was_invited(logins: &Logins) -> bool {
 /// Moves a person to a generation. A higher one ends their devices and their invitation. The times of the
 /// invitations stay, or a lock-out would lift the daily limit.
 pub fn raise_generation(logins: &mut Logins, generation: Generation) {
-    if generation > logins.generation.unwrap_or_default() {
+    if generation > logins.generation {
         let invited_at = std::mem::take(&mut logins.invited_at);
-        *logins = Logins { generation: Some(generation), invited_at, ..Logins::default() };
+        *logins = Logins { generation, invited_at, ..Logins::default() };
     }
 }
 
@@ -78,7 +78,7 @@ pub fn change(
         LoginsChange::SignOut { secret } => logins.devices.retain(|it| it.secret != secret),
         LoginsChange::LockOut => {
             let min = min_generation.unwrap_or(Generation::at(at));
-            raise_generation(logins, logins.generation.unwrap_or_default().next(min));
+            raise_generation(logins, logins.generation.next(min));
         }
     }
     Ok(())
@@ -121,7 +121,7 @@ mod tests {
         let mut logins = Logins::default();
         for (at, generation) in [(900, 900), (900, 901), (5, 902), (2_000, 2_000)] {
             change(&mut logins, LoginsChange::LockOut, None, WallMs(at)).unwrap();
-            assert_eq!(logins.generation, Some(Generation(generation)));
+            assert_eq!(logins.generation, Generation(generation));
         }
     }
 
@@ -132,7 +132,7 @@ mod tests {
         redeem(&mut logins, "old", "stolen", 1).unwrap();
         let new = LoginsChange::Invite { code: Digest::of("new"), by: None };
         change(&mut logins, new, Some(Generation(2)), WallMs(3)).unwrap();
-        assert_eq!((logins.generation, logins.devices.len()), (Some(Generation(2)), 0));
+        assert_eq!((logins.generation, logins.devices.len()), (Generation(2), 0));
         assert_eq!(redeem(&mut logins, "new", "phone", 4), Ok(()));
     }
 

@@ -54,27 +54,25 @@ pub fn contact_parts(contacts: Option<&Contacts>) -> [Part; 2] {
 /// Returns the last part of each person, and the only one of a member of staff.
 pub fn login_part(logins: Option<&Logins>) -> Part {
     let devices = logins.map(|logins| logins.devices.clone()).unwrap_or_default();
-    match logins.and_then(|logins| logins.generation) {
-        Some(generation) => Part::LoginsSince(generation, devices),
-        None => Part::Logins(devices),
-    }
+    let generation = logins.map(|logins| logins.generation).unwrap_or_default();
+    Part::Logins { generation, devices }
 }
 
 /// Returns the generation of a part with logins, and 0 for all other parts.
-pub(crate) const fn generation_of(part: &Part) -> Generation {
-    if let Part::LoginsSince(generation, _) = part { *generation } else { Generation(0) }
+const fn generation_of(part: &Part) -> Generation {
+    if let Part::Logins { generation, .. } = part { *generation } else { Generation(0) }
 }
 
 /// Returns true if a copy has the parts of its kind of person, in their order.
 pub fn is_complete(copy: &PersonCopy) -> bool {
-    use Part::{Ban, Card, Contact, Details, Devices, Kyc, Logins, LoginsSince, Standing, Vehicle};
+    use Part::{Ban, Card, Contact, Details, Devices, Kyc, Logins, Standing, Vehicle};
     let parts: Vec<&Part> = copy.parts.iter().map(|(_, part)| part).collect();
     match (copy.person, &parts[..]) {
-        (Person::Staff(_), [Logins(_) | LoginsSince(..)]) => copy.erasure.is_none(),
+        (Person::Staff(_), [Logins { .. }]) => copy.erasure.is_none(),
         (Person::Party(_), []) => copy.erasure.is_some(),
         (
             Person::Party(party),
-            [Details { .. }, a, b, Ban(_), Contact(_), Devices(_), Logins(_) | LoginsSince(..)],
+            [Details { .. }, a, b, Ban(_), Contact(_), Devices(_), Logins { .. }],
         ) => {
             matches!(
                 (party, a, b),
@@ -129,8 +127,7 @@ pub fn set_in_rider(rider: &mut Rider, part: Part) {
         | Part::Kyc(_)
         | Part::Contact(_)
         | Part::Devices(_)
-        | Part::Logins(_)
-        | Part::LoginsSince(..) => {}
+        | Part::Logins { .. } => {}
     }
 }
 
@@ -160,8 +157,7 @@ pub fn set_in_driver(
         | Part::Card(_)
         | Part::Contact(_)
         | Part::Devices(_)
-        | Part::Logins(_)
-        | Part::LoginsSince(..) => {}
+        | Part::Logins { .. } => {}
     }
     Ok(())
 }

@@ -4,22 +4,18 @@ use crate::App;
 use crate::http::access::access;
 use crate::http::endpoint::routes;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
-use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::http::{Routes, openapi};
 use crate::input::place;
 use crate::map::places::address_of;
 use crate::rides::bookings;
-use crate::rides::validate::ValidBooking;
 use api::{Hail, NewHail};
 use axum::extract::State;
 use axum::http::StatusCode;
-use domain::rides::driver::can_accept;
-use proto::code::{Code, Refusal};
-use proto::record::rides::booking::{BookingDetails, DeskDetails, Need, Terms};
-use proto::record::{Driver, Place};
-use proto::rpc::{CreateBooking, GetDriver};
-use proto::{DriverId, Point, RiderId};
+use domain::rides::terms::{self, BookingRequest};
+use proto::record::Place;
+use proto::rpc::GetDriver;
+use proto::{DriverId, RiderId};
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
@@ -58,66 +54,15 @@ pub(crate) async fn hail(
     let scope = app.tenancy.scope_of(id.slot());
     let rider = RiderId::street(scope, driver.city.0);
     let car = app.streams.last_position(id).await.map(|car| car.point);
-    let address = car.and_then(|point| address_of(&app, scope, point)).unwrap_or_default();
-    // Without a position the hail is refused below, so any place will do.
-    let pickup =
-        Place { point: car.map_or_else(|| place::point("pickup", 1.0, 1.0), Ok)?, address };
-    let mut booking = booking_of(&driver, pickup, destination);
-
+    let car = car
+        .map(|point| Place { point, address: address_of(&app, scope, point).unwrap_or_default() });
     // A refusal goes to the partition too. The driver may be busy with the very ride that this request repeats.
-    let own = terms(&app, (&driver, car), rider, &mut booking).await;
-    let terms = own.as_ref().cloned().map_err(|problem| problem.refusal.code);
-    let request =
-        CreateBooking { rider, details: booking.details, terms, idempotency, replaces: None };
-    let served = app.router.book(request, call.context()).await;
+    let draft = async {
+        let now = app.clock.wall();
+        let request = BookingRequest::hail(rider, &driver, car, destination, now)?;
+        let plan = terms::plan(request, app.documents.current(), now)?;
+        terms::decide(&plan, &bookings::look_up(&app, &plan, None).await?)
+    };
+    let served = bookings::send(&app, &call, (rider, None), draft.await, idempotency).await;
     call.respond(StatusCode::CREATED, served, |_, booking| Ok(Hail { booking_id: booking.id }))
-        .map_err(|problem| {
-            own.err().filter(|own| own.refusal.code == problem.refusal.code).unwrap_or(problem)
-        })
-}
-
-fn booking_of(driver: &Driver, pickup: Place, destination: Option<Place>) -> ValidBooking {
-    let desk =
-        DeskDetails { driver: Some(driver.id), hailed: Some(true), ..DeskDetails::default() };
-    ValidBooking {
-        has_destination: destination.is_some(),
-        details: BookingDetails {
-            destination: destination
-                .unwrap_or(Place { point: pickup.point, address: String::new() }),
-            pickup,
-            payment_method: String::new(),
-            stops: Vec::new(),
-            delivery: None,
-            desk: Some(Box::new(desk)),
-            confirm_rides: None,
-        },
-        need: Need::seat(driver.vehicle.kind),
-        has_class: true,
-        quote: None,
-        pickup_at: None,
-        agreed_minor: None,
-        tip_minor: None,
-    }
-}
-
-/// Returns the terms of a hail, or why the driver cannot take one now.
-async fn terms(
-    app: &App,
-    (driver, car): (&Driver, Option<Point>),
-    rider: RiderId,
-    booking: &mut ValidBooking,
-) -> Result<Terms, Problem> {
-    can_accept(driver, app.clock.wall()).map_err(Refusal::from)?;
-    if car.is_none() {
-        let detail = "the car has no current position; send one, and try again with a new key";
-        return Err(Refusal::new(Code::NotAtPlace, detail).into());
-    }
-    let (mut terms, _) = bookings::terms(app, rider, 0, booking).await?;
-    if terms.need.city != driver.city {
-        return Err(
-            Refusal::new(Code::NotServed, "a driver takes hails only in their own city").into()
-        );
-    }
-    terms.quote.accepted_minor = Some(0); // The driver can't accept a price for the passenger.
-    Ok(terms)
 }

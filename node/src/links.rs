@@ -55,7 +55,7 @@ pub(crate) enum TrackingTarget {
 impl TrackingTarget {
     /// `by` is `None` for a link that the cluster sends by itself.
     pub(crate) fn booking(booking: &Booking, by: Option<Grant>) -> Self {
-        let (id, generation) = (booking.id, booking.link_generation.unwrap_or(0));
+        let (id, generation) = (booking.id, booking.link_generation);
         by.map_or(Self::Booking(id, generation), |by| Self::GrantedBooking(id, generation, by))
     }
 }

@@ -80,7 +80,7 @@ codes! {
     // 4xxx: bookings and offers.
     /// No booking has this id.
     BookingNotFound = 4001, "BOOKING_NOT_FOUND", final;
-    /// The booking has a driver; cancel the trip instead.
+    /// The booking already has a driver.
     BookingAssigned = 4002, "BOOKING_ALREADY_ASSIGNED", final;
     /// The booking has ended.
     BookingEnded = 4003, "BOOKING_ENDED", final;
@@ -266,6 +266,11 @@ impl Refusal {
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
         let retry_after_ms = code.retryable().then_some(RETRY_AFTER_MS);
         Self { code, detail: detail.into(), owner: None, region: None, retry_after_ms }
+    }
+
+    /// Refuses a malformed request. `field` names the wrong part.
+    pub fn bad_request(field: &str, what: impl fmt::Display) -> Self {
+        Self::new(Code::BadRequest, format!("{field}: {what}"))
     }
 
     /// Returns the refusal for a caller whose request has had a part of its effect. `OVERLOADED`

@@ -13,7 +13,6 @@ const HINTS: &[(Code, &str)] = &[
         Code::RiderBusy,
         "hansom client rider RIDER shows it; hansom client cancel --rider RIDER cancels it",
     ),
-    (Code::BookingAssigned, "hansom client cancel --rider RIDER cancels the trip"),
     (Code::OfferNotFound, "hansom client offers DRIVER shows the pending offer"),
     (Code::OfferExpired, "hansom client offers DRIVER --wait waits for the next"),
     (Code::OfferTaken, "hansom client offers DRIVER --wait waits for the next"),

@@ -378,7 +378,10 @@ async fn the_cluster_key_rotates_under_load_and_the_old_one_is_refused_afterward
     cluster.free_driver_at(3, "eve", SQUARE).await;
     for node in 1..=3 {
         let log = cluster.read_log(node);
-        assert!(!log.contains("reason Key") && !log.contains("key was removed"), "{log}");
+        assert!(
+            !log.contains("different cluster keys") && !log.contains("key was removed"),
+            "{log}"
+        );
     }
 
     let late = cluster.add(&[]);

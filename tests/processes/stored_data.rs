@@ -178,6 +178,27 @@ async fn assert_serves(cluster: &Cluster, expected: &Expected) {
 }
 
 #[tokio::test]
+async fn the_directory_of_a_build_before_the_first_release_is_refused_and_left_untouched() {
+    let mut cluster = Cluster::start(1, &[]).await;
+    cluster.kill(1);
+    let data = cluster.data(1);
+    for identity in files(&data).iter().filter(|file| file.ends_with("identity")) {
+        let line = fs::read_to_string(identity).unwrap();
+        fs::write(identity, line.replace("format 8", "format 7")).unwrap();
+    }
+    let contents = || {
+        BTreeMap::from_iter(
+            files(&data).into_iter().map(|file| (file.clone(), fs::read(file).unwrap())),
+        )
+    };
+    let before = contents();
+    cluster.spawn(1);
+    let (status, log) = cluster.wait_for_exit(1).await;
+    assert!(status == 2 && log.contains("start the build that wrote it"), "{log}");
+    assert!(contents() == before, "the node has changed its directory");
+}
+
+#[tokio::test]
 async fn the_data_and_the_backup_of_every_release_are_served() {
     // The nodes first call the ports on which they last met, which another test could use now.
     let _permit = ClusterPermit::acquire_exclusive();

@@ -6,39 +6,58 @@
 
 use super::{Dispatcher, Message, RELEASE_TIMEOUT};
 use crate::penalties::penalise_rider;
-use proto::BookingId;
+use crate::retry::RETRY_DELAY;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
-use proto::record::{Attempt, Booking, BookingState, Initiator};
+use proto::record::{Attempt, Booking, BookingState, Initiator, Key, Trip, TripState};
 use proto::rpc::{CancelBooking, SearchAgain};
+use proto::{BookingId, Point};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Timeout for a booking's actor to return its attempts. The actor may be committing a command, and
 /// a cancel does not wait long for that.
 const ATTEMPTS_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl Dispatcher {
-    /// Cancels a booking for its rider or an operator. If the booking has a driver, the trip must
-    /// be cancelled instead.
+    /// Cancels a booking for its rider or an operator, with its trip if it has one.
     pub(crate) async fn cancel(&self, request: CancelBooking) -> Result<Booking, Refusal> {
-        let CancelBooking { booking: id, rider, reason, idempotency } = request;
+        let CancelBooking { booking: id, rider, reason, staff, idempotency } = request;
         let booking = self.store.booking(id).await?;
         if rider.is_some_and(|rider| rider != booking.rider) {
             return Err(Code::Unauthorized.into());
         }
-        let by = if rider.is_some() { Initiator::Rider } else { Initiator::System };
         let attempts = match booking.state.is_searching() {
             true => self.current_attempts(id).await,
             false => Vec::new(),
         };
-        let command = Command::CancelBooking { booking: id, by, reason, attempts };
-        let cancelled = self.store.propose::<Booking>(idempotency, command).await?;
-        self.stop_search(id);
-        if by == Initiator::Rider {
+        let (car, region) = (self.locate_waiting_car(&booking).await, self.env.region);
+        let by = if rider.is_some() { Initiator::Rider } else { Initiator::System };
+        let command =
+            Command::CancelBooking { booking: id, by, reason, attempts, car, region, staff };
+        let outcome = self.store.propose::<Booking>(idempotency, command).await;
+        if let Some(trip) = booking.trip
+            && outcome.as_ref().is_err_and(|refusal| refusal.code.retryable())
+        {
+            // The command may be committed all the same.
+            let recover_trip = Arc::clone(&self.recover_trip);
+            self.env.spawn("recover cancelled trip", async move {
+                sleep(RETRY_DELAY).await;
+                recover_trip(trip);
+            });
+        }
+        let cancelled = outcome?;
+        if rider.is_some() {
             penalise_rider(&self.env, &self.store, id);
         }
+        if let Some(trip) = cancelled.trip {
+            // The search ended with the assignment. The trip's actor releases the driver, and collects the fee.
+            (self.recover_trip)(trip);
+            return Ok(cancelled);
+        }
+        self.stop_search(id);
         match timeout(RELEASE_TIMEOUT, self.offers.release_all(&cancelled)).await {
             Ok(()) => Ok(cancelled),
             Err(_) => {
@@ -46,6 +65,13 @@ impl Dispatcher {
                 Err(Refusal::new(Code::Retry, detail))
             }
         }
+    }
+
+    /// Returns where the car of a booking is, if its driver says that they wait at the pickup.
+    async fn locate_waiting_car(&self, booking: &Booking) -> Option<Point> {
+        let trip = self.store.applied::<Trip>(Key::Trip(booking.trip?));
+        let driver = trip.filter(|trip| trip.state == TripState::Arrived)?.driver;
+        Some(self.offers.peers.last_position(driver).await?.point)
     }
 
     /// Replaces a booking that has found no driver, and returns the new one.

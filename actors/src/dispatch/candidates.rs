@@ -118,7 +118,7 @@ impl Matcher {
         &self,
         policy: &Policy,
         need: Need,
-        (pickup, dropoff): (Point, Point),
+        (pickup, dropoff): (Point, Option<Point>),
     ) -> Option<u32> {
         let scope = self.env.policy.load().cities().scope(need.city);
         let wait_max_ms = cost::within_ms(policy, 0).min(policy.pickup_cap_ms.into());

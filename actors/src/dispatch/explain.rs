@@ -29,7 +29,6 @@ impl DispatchActor {
             node: self.env.node,
             term: running.term,
             status: AttemptStatus::Searching,
-            error: None,
         };
         running.dispatch.steps().iter().map(row).collect()
     }

@@ -121,7 +121,7 @@ impl Offers {
         let eta_ms = eta.of(booking.need.city).to_one(&policy.load(), &[point], pickup)[0];
         Ok(RankedCandidate {
             driver,
-            rank: 0,
+            rank: None,
             distance_m: distance_m(point, pickup),
             eta_s: u32::try_from(eta_ms.div_ceil(1_000)).unwrap_or(u32::MAX),
             cost_ms: i64::try_from(eta_ms).unwrap_or(i64::MAX),

@@ -227,7 +227,7 @@ impl DispatchActor {
         let usual = self.env.policy.load().of(&booking);
         let start = Start {
             age_ms,
-            ride_ms: u64::from(booking.quote.duration_s) * 1_000,
+            ride_ms: booking.quote.estimate.map_or(0, |it| u64::from(it.duration_s) * 1_000),
             attempt: booking.attempt,
             asked: AskedDrivers::of(&booking),
             pending: booking::pending(&booking).cloned().collect(),
@@ -367,7 +367,7 @@ impl DispatchActor {
             ctx.send(Event::Deferred);
             return;
         }
-        let dropoff = running.booking.destination.point;
+        let dropoff = running.booking.destination_point();
         let wait_max_ms = running.dispatch.wait_max_ms(now);
         let early_ms = running.booking.pickup_at().map_or(0, |at| at.since(self.env.clock.wall()));
         let post_m = running.dispatch.radius_m();
@@ -545,13 +545,10 @@ impl Dispatcher {
         received_us: u64,
     ) -> Result<Booking, Refusal> {
         let id = self.env.booking_id(rpc.rider.slot());
-        let CreateBooking { rider, details, terms, idempotency, replaces } = rpc;
+        let CreateBooking { rider, draft, idempotency, replaces } = rpc;
         let command = match replaces {
-            Some(booking) => {
-                let details = Box::new(details);
-                Command::ReplaceBooking { booking, replacement: id, details, terms }
-            }
-            None => Command::CreateBooking { booking: id, rider, details, terms },
+            Some(booking) => Command::ReplaceBooking { booking, replacement: id, draft },
+            None => Command::CreateBooking { booking: id, rider, draft },
         };
         let booking: Booking = self.store.propose(idempotency, command).await?;
         if let Some(old) = replaces {

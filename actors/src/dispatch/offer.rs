@@ -64,7 +64,7 @@ fn job_spec(policy: &Policy, booking: &Booking, need: Need, eta_s: u32, now: Wal
             Limits::of(policy, cost::within_ms(&schedule::policy_of(policy, booking), age_ms))
         }
     };
-    let direct_ms = u64::from(booking.quote.duration_s) * 1_000;
+    let direct_ms = booking.quote.estimate.map_or(0, |it| u64::from(it.duration_s) * 1_000);
     let (pickup_by, dropoff_by) = insertion::deadlines(now, wait_ms, direct_ms, limits);
     JobSpec { company: need.company, load: need.seats, pickup_by, dropoff_by }
 }
@@ -170,7 +170,7 @@ impl Offers {
             eta_s: candidate.eta_s,
             cost_ms: candidate.cost_ms,
             pickup: booking.pickup.point,
-            destination: booking.destination.point,
+            destination: booking.destination_point(),
             created_at,
             ttl_ms: policy.offer_ttl_ms.saturating_add(extra_ms),
             shown_ms: policy.offer_shown_ms + extra_ms,

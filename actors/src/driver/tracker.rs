@@ -229,7 +229,7 @@ impl DriverTracker {
         let pending = |(known, state): &(Offer, OfferState)| {
             known.id == offer.id || *state == OfferState::Pending
         };
-        let is_first = offer.rank > 0 && booking.offers.iter().all(pending);
+        let is_first = offer.rank.is_some() && booking.offers.iter().all(pending);
         is_first.then(|| booking.opened_at.max(free_since))
     }
 

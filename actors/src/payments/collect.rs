@@ -458,7 +458,7 @@ impl Processor {
             self.cancel_intent(state, &payment).await?;
             let command = Command::RecordCash { payment: self.id, intent: payment.intent };
             payment = self.store.propose_payment(self.id, idempotency, command).await?;
-        } else if payment.method.cash_paid() != Some(true) {
+        } else if payment.collection.cash_paid() != Some(true) {
             return Err(Code::PaymentSettled.into());
         }
         self.outbox.flush(payment.payer);

@@ -452,7 +452,7 @@ mod tests {
             booking: samples::booking_id(1),
             city: samples::terms().need.city,
             class: samples::terms().need.kind,
-            method: proto::record::payments::Method::Card,
+            collection: proto::record::payments::Collection::Card,
         });
         assert_eq!(payments.open_ms(next_day.plus_ms(2_000)), 2_000);
     }

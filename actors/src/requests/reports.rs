@@ -79,7 +79,8 @@ impl Reports {
             rider_name: rider.name,
             passenger: booking.passenger().map(|passenger| passenger.name.clone()),
             reference: booking.reference().map(str::to_owned),
-            addresses: [booking.pickup.address, booking.destination.address],
+            pickup_address: booking.pickup.address,
+            destination_address: booking.destination.map(|place| place.address),
         });
         let payment = payment.flatten().map(|payment| payment.state);
         Ok(Line { details: details.map(Box::new), payment, ..line })

@@ -182,8 +182,7 @@ impl World {
         let terms = samples::terms_paid_by(Method::Card, 0);
         let request = CreateBooking {
             rider: ada(),
-            details: samples::details(),
-            terms: Ok(terms),
+            draft: Ok(samples::draft(samples::details(), terms)),
             idempotency: None,
             replaces: None,
         };

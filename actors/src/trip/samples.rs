@@ -51,7 +51,8 @@ impl Samples {
         let Some((took_ms, began)) = driving_ms(trip).zip(started_at(trip)) else { return };
         let Some(booking) = store.applied::<Booking>(Key::Booking(trip.booking)) else { return };
         let Env { eta, policy, clock, .. } = &*store.env;
-        let (city, from, to) = (booking.need.city, trip.pickup.point, trip.destination.point);
+        let Some(to) = trip.destination_point() else { return };
+        let (city, from) = (booking.need.city, trip.pickup.point);
         let plain_ms = eta.plain.drive(&policy.load(), from, to).ms;
         let sample = sample(eta.hour_of_week(city, began), [from, to], plain_ms, took_ms);
         self.0.lock().add(clock.wall(), eta.id(city), trip.driver, sample);

@@ -44,7 +44,7 @@ pub struct LiveCars {
     /// One letter for each car: `F` free, `O` has an offer, `P` on the way to a pickup, `R` with a
     /// rider.
     pub state: String,
-    /// Where each car is going. `null` for cars that are free or have an offer.
+    /// Where each car is going. `null` for cars that are free, have an offer, or drive without a destination.
     #[schema(value_type = Vec<Option<Vec<i32>>>)]
     pub to: Vec<Option<BoxPoint>>,
 }

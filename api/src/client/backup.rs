@@ -116,7 +116,9 @@ impl Exchange {
         let mut stored = store.list()?;
         // The region takes a limited number of keys, and the newest ones matter most. A phone has
         // more only if it could not delete the others. They follow after the next order.
-        stored.sort_by_key(|key| Reverse((key.trip.created_at(), key.over, key.version.last())));
+        stored.sort_by_key(|key| {
+            Reverse((key.trip.created_at(), key.over, key.version.last(), key.version.last_edit))
+        });
         // The phone may have stopped between storing the end of a trip and deleting its older
         // copies. With these, a region that has not learned of the end would let the trip go on.
         let ended: BTreeSet<TripId> =

@@ -52,7 +52,7 @@ impl Client {
         let path = url_path!("/v1/riders/{}/bookings", rider);
         self.call(Request::read(path.query("cursor", cursor)).of(rider.slot()))
     }
-    /// Cancels a booking that has no driver yet. If it has one, cancel the trip instead. Operators
+    /// Cancels a booking. If it has a driver, this cancels its trip, which may cost a fee. Operators
     /// name no rider.
     pub fn cancel_booking(
         &self,

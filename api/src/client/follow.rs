@@ -237,7 +237,7 @@ mod tests {
                 | RideEventData::End(event) => {
                     format!("{:?}", event.what.unwrap())
                 }
-                RideEventData::Position(position) => format!("{} s", position.eta_sec),
+                RideEventData::Position(position) => format!("{} s", position.eta_sec.unwrap()),
                 RideEventData::Replaced(_) => panic!("the booking is not replaced"),
                 RideEventData::Unknown => "?".to_owned(),
             });

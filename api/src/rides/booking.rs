@@ -224,7 +224,7 @@ pub struct PromisedBooking {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BookingCancellation {
-    /// The reason.
+    /// The reason, in your words. One that spells a reason of the cluster, such as `NO_SHOW`, is shown in lower case.
     pub reason: Option<Line>,
 }
 

@@ -326,8 +326,8 @@ pub struct DriverPosition {
     /// When the position was measured, in milliseconds since 1970.
     pub seen_at_ms: u64,
     /// Estimated driving time to the next place of this trip, in seconds, without the stops of other riders.
-    /// `GET /v1/trips/{id}` has the time with them.
-    pub eta_sec: u32,
+    /// `GET /v1/trips/{id}` has the time with them. Null during a ride without a destination.
+    pub eta_sec: Option<u32>,
     /// Why the rider may need help. The app asks them whether they are safe, and shows the
     /// emergency button. It asks once for each trip, also if the event `SAFETY_CHECK` follows.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -117,6 +117,7 @@ pub struct TrackedPosition {
     pub position: LatLng,
     /// How old that position is, in seconds.
     pub position_age_sec: u64,
-    /// Estimated driving time to the next stop, in seconds, without the stops of other riders.
-    pub eta_sec: u32,
+    /// Estimated driving time to the next stop, in seconds, without the stops of other riders. Null during a ride
+    /// without a destination.
+    pub eta_sec: Option<u32>,
 }

@@ -121,7 +121,7 @@ pub struct TripCash {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TripCancellation {
-    /// The reason.
+    /// The reason, in your words. One that spells a reason of the cluster, such as `NO_SHOW`, is shown in lower case.
     pub reason: Option<Line>,
     /// The party that cancels. It must agree with the headers.
     pub cancelled_by: Option<Initiator>,
@@ -292,6 +292,10 @@ pub struct Trip {
     /// delays it beyond that, but traffic may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropoff_by_ms: Option<u64>,
+    /// When the ride was last edited since its last transition, for example with a new price or note, in milliseconds
+    /// since 1970. When this changes, a driver's app exchanges its backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub edited_at_ms: Option<u64>,
     /// The stops between pickup and destination. The first has the number 1.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stops: Vec<TripStop>,
@@ -553,8 +557,8 @@ pub struct PastTrip {
     pub status: TripStatus,
     /// The pickup.
     pub pickup: LatLng,
-    /// The destination.
-    pub destination: LatLng,
+    /// The destination. Null for a ride that had none.
+    pub destination: Option<LatLng>,
     /// The address of the pickup. Present for a day after the trip, if the booking had one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pickup_address: Option<String>,

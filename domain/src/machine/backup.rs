@@ -24,10 +24,11 @@ use crate::rides::booking::{self, restore};
 use crate::rides::trip::{self, Stamp};
 use crate::rides::{driver, rider};
 use crate::seeded_bugs::SeededBug;
+use proto::record::Reason;
 use proto::record::backup::RideCopy;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::EventKind;
-use proto::record::payments::Method;
+use proto::record::payments::{Collection, Method};
 use proto::record::people::party::Party;
 use proto::record::rides::trip::Ended;
 use proto::record::{Booking, Driver, Initiator, Key, Offer, Trip, TripState};
@@ -73,11 +74,12 @@ impl Machine {
             return Err(Code::BadRequest);
         }
         let RideCopy { rider, mut booking, mut trip } = copy;
+        trip.region = region;
         if let Some(known) = self.trips.get(&trip.id) {
             if known.state.is_over() && !self.seeded_bugs.has(SeededBug::RestoreRevives) {
                 return Ok(Entity::Trip(Box::new(known.clone())));
             }
-            return self.join_trip(at, trip, effects);
+            return self.join_trip(at, booking, trip, effects);
         }
         self.forget_transferred(booking.id, effects);
         let stamp = Stamp { at, region };
@@ -87,10 +89,9 @@ impl Machine {
             return self.refuse(stamp, booking, trip, effects);
         }
         let has_wallet = trip.id.region() == region && self.riders.contains_key(&rider.id);
-        if trip.method == Method::Wallet && !has_wallet {
+        if trip.collection == Collection::Wallet && !has_wallet {
             // The balance that covered the ride is not here.
-            (trip.method, booking.method) = (Method::Card, Method::Card);
-            Method::Card.name().clone_into(&mut booking.payment_method);
+            (trip.collection, booking.method) = (Collection::Card, Method::Card);
         }
         let is_refused = self.is_refused(at, &booking, &trip);
         if !self.riders.contains_key(&rider.id) {
@@ -103,9 +104,14 @@ impl Machine {
         }
     }
 
-    /// Joins a trip under way with the version of a phone. Only its steps and their effects can be newer
-    /// there.
-    fn join_trip(&mut self, at: WallMs, theirs: Trip, effects: &mut Effects) -> Outcome {
+    /// Joins a trip under way with the version of a phone. `copy` is the booking that came with it.
+    fn join_trip(
+        &mut self,
+        at: WallMs,
+        copy: Booking,
+        theirs: Trip,
+        effects: &mut Effects,
+    ) -> Outcome {
         let seeded_bugs = self.seeded_bugs;
         let ours = self.trips.edit(&theirs.id).ok_or(Code::TripNotFound)?;
         let from = ours.state;
@@ -116,24 +122,18 @@ impl Machine {
         }
         let to = theirs.state;
         let by = theirs.transitions.last().map_or(Initiator::System, |last| last.by);
-        let is_rerouted = ours.route.changes != theirs.route.changes;
-        (ours.state, ours.transitions) = (to, theirs.transitions);
-        (ours.route, ours.destination, ours.quote) =
-            (theirs.route, theirs.destination, theirs.quote);
-        if let Some((ours, theirs)) = ours.handover.as_mut().zip(theirs.handover) {
-            ours.is_returned = theirs.is_returned;
-        }
+        backup::adopt(ours, theirs);
         let trip = ours.clone();
         let moved = EventKind::TripMoved { from: Some(from), to, by };
         effects.emit(Key::Trip(trip.id), (from != to).then_some(moved));
-        let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
-        if is_rerouted || self.bookings.get(&trip.booking).is_some_and(has_pending) {
-            self.update_booking(at, trip.booking, effects, |booking, events| {
-                booking::follow(booking, to, by, "", events);
-                booking::follow_route(booking, &trip);
-                Ok(())
-            })?;
-        }
+        self.update_booking(at, trip.booking, effects, |booking, events| {
+            booking::follow(booking, &trip, events);
+            booking::follow_route(booking, &trip);
+            booking.desk = copy.desk;
+            // A link that either region has revoked stays revoked.
+            booking.link_generation = booking.link_generation.max(copy.link_generation);
+            Ok(())
+        })?;
         Ok(Entity::Trip(Box::new(trip)))
     }
 
@@ -164,7 +164,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         // The event is that of a trip which was not known before.
-        trip::close(&mut trip, TripState::Cancelled, trip::OUTDATED, stamp, &mut Vec::new());
+        trip::close(&mut trip, TripState::Cancelled, Reason::Outdated, stamp, &mut Vec::new());
         if self.seeded_bugs.has(SeededBug::RefusalNotStored) {
             return Ok(Entity::Trip(Box::new(trip)));
         }
@@ -175,7 +175,7 @@ impl Machine {
         self.add_trip(trip.clone(), effects);
         self.update_booking(stamp.at, copy.id, effects, |booking, events| {
             if is_new {
-                booking::follow(booking, trip.state, Initiator::System, trip::OUTDATED, events);
+                booking::follow(booking, &trip, events);
             } else {
                 restore::add_former(booking, &copy, trip.id);
             }
@@ -199,7 +199,7 @@ impl Machine {
             self.change_driver(stamp, &copy, &trip, effects)?;
         } else {
             if let Some(other) = active {
-                self.end_booking(stamp, other, trip::RESTORED, effects)?;
+                self.end_booking(stamp, other, Reason::Restored, effects)?;
             }
             booking::touch(&mut copy, stamp.at);
             self.add_booking(copy.clone(), effects);
@@ -243,23 +243,23 @@ impl Machine {
         &mut self,
         stamp: Stamp,
         id: BookingId,
-        reason: &str,
+        reason: Reason,
         effects: &mut Effects,
-    ) -> Result<(), Code> {
+    ) -> Outcome {
         let trip = self.bookings.get(&id).and_then(|booking| booking.trip);
-        if let Some(trip) = trip.and_then(|id| self.trips.edit(&id)) {
-            let mut events = Vec::new();
-            trip::close(trip, TripState::Cancelled, reason, stamp, &mut events);
-            effects.emit(Key::Trip(trip.id), events);
-        }
-        self.update_booking(stamp.at, id, effects, |booking, events| match trip {
-            Some(_) => {
-                booking::follow(booking, TripState::Cancelled, Initiator::System, reason, events);
-                Ok(())
-            }
-            None => booking::cancel(booking, Initiator::System, reason, &[], events),
-        })?;
-        Ok(())
+        let Some(trip) = trip.and_then(|id| self.trips.edit(&id)) else {
+            return self.update_booking(stamp.at, id, effects, |booking, events| {
+                booking::cancel(booking, Initiator::System, Some(reason), &[], events)
+            });
+        };
+        let mut events = Vec::new();
+        trip::close(trip, TripState::Cancelled, reason, stamp, &mut events);
+        effects.emit(Key::Trip(trip.id), events);
+        let trip = trip.clone();
+        self.update_booking(stamp.at, id, effects, |booking, events| {
+            booking::follow(booking, &trip, events);
+            Ok(())
+        })
     }
 
     /// Ends a trip as another region has ended it. That region has charged it.
@@ -279,11 +279,11 @@ impl Machine {
             return Ok(Entity::Trip(Box::new(trip.clone())));
         }
         let mut events = Vec::new();
-        trip::close(trip, state, trip::SETTLED, Stamp { at, region }, &mut events);
+        trip::close(trip, state, Reason::Settled, Stamp { at, region }, &mut events);
         effects.emit(Key::Trip(id), events);
         let trip = trip.clone();
         self.update_booking(at, trip.booking, effects, |booking, events| {
-            booking::follow(booking, state, Initiator::System, trip::SETTLED, events);
+            booking::follow(booking, &trip, events);
             Ok(())
         })?;
         Ok(Entity::Trip(Box::new(trip)))

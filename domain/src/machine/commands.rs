@@ -53,11 +53,7 @@ impl Machine {
                     Ok(())
                 })
             }
-            Command::CancelBooking { booking, by, reason, attempts } => {
-                self.update_booking(at, booking, effects, |booking, events| {
-                    booking::cancel(booking, by, &reason, &attempts, events)
-                })
-            }
+            Command::CancelBooking { .. } => self.cancel_booking(at, command, effects),
             Command::ChangeBooking { booking, rider, changes } => {
                 self.change_booking(at, booking, rider, *changes, effects)
             }

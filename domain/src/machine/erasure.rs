@@ -8,6 +8,7 @@ use crate::rides::booking::reassign;
 use crate::rides::history;
 use crate::rides::trip::Stamp;
 use proto::cipher::Secret;
+use proto::record::Reason;
 use proto::record::command::{Entity, Outcome};
 use proto::record::events::event::EventKind;
 use proto::record::logins::Person;
@@ -132,7 +133,7 @@ impl Machine {
         };
         let Some(rider) = rider else { return Ok(()) };
         for id in rider.bookings() {
-            self.end_booking(Stamp { at, region: id.region() }, id, erasure::ERASED, effects)?;
+            self.end_booking(Stamp { at, region: id.region() }, id, Reason::Erased, effects)?;
         }
         self.write_off_wallet(&rider);
         for unpaid in rider.unpaid {

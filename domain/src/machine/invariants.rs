@@ -100,8 +100,8 @@ impl Machine {
             for (currency, minor) in &rider.wallet.balances {
                 *unexplained.entry((rider.id.slot(), *currency)).or_default() += minor;
             }
-            for (id, ..) in &rider.wallet.reserved {
-                assert!(rider.bookings().any(|open| open == *id), "{id} has ended: {rider:?}");
+            for id in rider.wallet.reserved.iter().map(|reservation| reservation.booking) {
+                assert!(rider.bookings().any(|open| open == id), "{id} has ended: {rider:?}");
             }
         }
         assert!(unexplained.values().all(|minor| *minor == 0), "wallets differ: {unexplained:?}");

@@ -132,7 +132,7 @@ impl Machine {
         if booking.state.is_over() {
             return Err(Code::BookingEnded);
         }
-        booking.link_generation = Some(booking.link_generation.unwrap_or(0).saturating_add(1));
+        booking.link_generation = booking.link_generation.saturating_add(1);
         Ok(Entity::Nothing)
     }
 }

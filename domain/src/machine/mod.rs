@@ -11,6 +11,7 @@ mod backup;
 mod commands;
 mod correction;
 mod daybook;
+mod edits;
 mod erasure;
 mod events;
 pub mod idempotency;
@@ -44,6 +45,7 @@ use crate::rides::trip::{self, Stamp};
 use crate::rides::{driver, history, rider};
 use crate::seeded_bugs::{SeededBug, SeededBugs};
 use proto::cipher::Secret;
+use proto::record::Reason;
 use proto::record::command::{Command, Entity, Outcome, Proposal};
 use proto::record::events::event::{Event, EventKind};
 use proto::record::events::sink::Cursors;
@@ -180,7 +182,9 @@ impl Machine {
         let newcomer = self.party(&command).filter(|_| command.may_add_person());
         let newcomer = newcomer.filter(|party| !self.exists(*party));
         let before = self.before(&command);
+        let rides = self.rides_before(&command);
         let outcome = self.command(at, command, effects);
+        self.mark_edited_rides(at, rides);
         if let Some(party) = newcomer.filter(|party| self.exists(*party)) {
             self.init_person(at, party, secret);
         }
@@ -268,7 +272,7 @@ impl Machine {
         let abandoned = self.trips.values().filter(|trip| trip::is_abandoned(trip, trusted));
         for id in abandoned.map(|trip| trip.booking).collect::<Vec<_>>() {
             let stamp = Stamp { at, region: id.region() };
-            let _has_ended = self.end_booking(stamp, id, trip::ABANDONED, effects);
+            let _has_ended = self.end_booking(stamp, id, Reason::Abandoned, effects);
         }
         let expired = self.tombstones.iter().filter(|(_, it)| has_expired(**it, trusted));
         for party in expired.map(|(party, _)| *party).collect::<Vec<_>>() {

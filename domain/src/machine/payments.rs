@@ -8,11 +8,12 @@ use crate::payments::{daybook, earnings, payment};
 use crate::people::erasure::anonymous_payment;
 use crate::rides::driver;
 use crate::seeded_bugs::SeededBug;
+use proto::record::BanReason;
 use proto::record::command::{Entity, Outcome};
 use proto::record::daybook::RowKind;
 use proto::record::events::event::EventKind;
 use proto::record::payments::{
-    Account, BalanceChange, HOLDS_MAX, Method, PastAdjustment, PaymentState, Returned, Ride,
+    Account, BalanceChange, Collection, HOLDS_MAX, PastAdjustment, PaymentState, Returned, Ride,
     Signature,
 };
 use proto::record::people::party::Party;
@@ -32,17 +33,17 @@ impl Machine {
         let card = booking.card.as_ref().or_else(|| rider.as_ref()?.card.as_ref());
         let Some(payment) = payment::open(trip, booking, card, at) else { return };
         let is_paid = payment.state.is_settled();
-        let payer = match trip.method {
-            Method::Account => Account::Invoiced,
-            Method::CashPaid => Account::Transfers,
-            Method::Terminal => Account::Terminals,
-            Method::External
-            | Method::Card
-            | Method::Cash
-            | Method::CashNotPaid
-            | Method::Wallet => Account::Receivable,
+        let payer = match trip.collection {
+            Collection::Account => Account::Invoiced,
+            Collection::CASH_PAID => Account::Transfers,
+            Collection::TERMINAL => Account::Terminals,
+            Collection::External
+            | Collection::Card
+            | Collection::CASH_DUE
+            | Collection::NOT_PAID
+            | Collection::Wallet => Account::Receivable,
         };
-        if trip.method == Method::Wallet && is_paid {
+        if trip.collection == Collection::Wallet && is_paid {
             self.debit_wallet(at, &payment, effects);
         } else if !matches!(payer, Account::Transfers | Account::Terminals) {
             self.note_debt(&payment);
@@ -100,9 +101,9 @@ impl Machine {
                 self.post(id.slot(), payment.currency, paid_from(Account::Losses));
             } else {
                 self.mark_paid(id.trip());
-                let is_cash = payment.method == Method::CashPaid;
+                let is_cash = payment.collection == Collection::CASH_PAID;
                 let collector = if is_cash { Account::Payouts } else { Account::Provider };
-                match payment.method == Method::Wallet {
+                match payment.collection == Collection::Wallet {
                     true => self.debit_wallet(at, &payment, effects),
                     false => self.post(id.slot(), payment.currency, paid_from(collector)),
                 }
@@ -131,7 +132,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let id = payment.id;
-        if payment.method == Method::Wallet {
+        if payment.collection == Collection::Wallet {
             let payer = self.riders.get(&payment.payer).ok_or(Code::RiderNotFound)?;
             if payer.wallet.written_off_at.is_some_and(|then| payment.opened_at <= then) {
                 return Err(Code::RefundTooLate);
@@ -139,11 +140,11 @@ impl Machine {
         }
         let refunds = payment::start_refund(self.refunds.get(&id), payment, minor, at)?;
         self.refunds.insert(id, refunds);
-        if payment.method == Method::Wallet
+        if payment.collection == Collection::Wallet
             && let Some(payer) = self.riders.edit(&payment.payer)
         {
             // The refund may end the debt that this trip caused. That pays no driver, so staff decide about the hold.
-            payer.wallet.overdrawn.retain(|(trip, ..)| *trip != id.trip());
+            payer.wallet.overdrawn.retain(|overdraft| overdraft.trip != id.trip());
         }
         if payment.card.is_none() {
             return self.settle_refund(at, id, refunds.number, true, effects);
@@ -166,8 +167,8 @@ impl Machine {
         let confirmed = EventKind::PaymentRefunded { number, minor, refunded_minor };
         effects.emit(Key::Refunds(id), is_new.then_some(confirmed));
         if is_new {
-            let Ride { rider, currency, method, .. } = ride;
-            if let Some(posting) = accounts::refund_posting(method, minor) {
+            let Ride { rider, currency, collection, .. } = ride;
+            if let Some(posting) = accounts::refund_posting(collection, minor) {
                 self.post(id.slot(), currency, posting);
             } else {
                 let (cause, change_minor) = (Cause::Refund(id.trip()), accounts::signed(minor));
@@ -234,10 +235,7 @@ impl Machine {
         let Some(driver) = self.drivers.edit(&id) else { return };
         let Some(posting) = earnings::earn(driver, trip, earned, at) else { return };
         if driver.holds.iter().filter(|hold| !hold.is_cash()).count() >= HOLDS_MAX {
-            let ban = Ban {
-                until: at.plus_ms(Kyc::DEFAULT_VALIDITY_MS),
-                reason: earnings::BAN_REASON.into(),
-            };
+            let ban = Ban { until: at.plus_ms(Kyc::DEFAULT_VALIDITY_MS), reason: BanReason::Holds };
             let mut events = Vec::new();
             driver::ban(driver, Some(ban), at, &mut events);
             effects.emit(Key::Driver(id), events);

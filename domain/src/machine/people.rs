@@ -36,7 +36,7 @@ impl Machine {
         // A repeated release finds the driver without the offer, so nothing is posted twice.
         let earns = left.is_some() || seeded_bugs.has(SeededBug::ReleasePostsAgain);
         // A driver can invent a hail, so it makes up for nothing.
-        let is_street = ended.is_some_and(|ended| ended.is_street.is_some());
+        let is_street = ended.is_some_and(|ended| ended.is_street);
         if left.is_some() && state == Some(TripState::Completed) && !is_street {
             strikes::remove_strike(&mut driver.strikes);
         }

@@ -76,17 +76,7 @@ impl Machine {
             Key::Logins(person) => person,
             _ => return None,
         };
-        let is_requested = matches!(
-            command,
-            Command::ChangeRider { .. }
-                | Command::ChangeDriver { .. }
-                | Command::BanRider { .. }
-                | Command::BanDriver { .. }
-                | Command::SetKyc { .. }
-                | Command::SetCard { .. }
-                | Command::ChangeContacts { .. }
-                | Command::ChangeLogins { .. }
-        );
+        let is_requested = command.is_edit();
         Some(PersonBefore { person, parts: self.parts(person), is_requested })
     }
 
@@ -287,8 +277,8 @@ impl Machine {
     /// Sets a part as a local change would. Returns false for the vehicle of a driver who has a job.
     fn set_part(&mut self, at: WallMs, person: Person, part: Part, effects: &mut Effects) -> bool {
         let party = match (person, &part) {
-            (_, Part::Logins(devices) | Part::LoginsSince(_, devices)) => {
-                self.merge_logins(person, regions::generation_of(&part), devices, effects);
+            (_, Part::Logins { generation, devices }) => {
+                self.merge_logins(person, *generation, devices, effects);
                 return true;
             }
             (Person::Staff(_), _) => return false,

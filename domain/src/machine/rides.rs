@@ -8,11 +8,13 @@ use crate::rides::booking::{self, desk, schedule, transfer};
 use crate::rides::trip::{self, Stamp};
 use crate::rides::{history, rider, street};
 use crate::seeded_bugs::SeededBug;
+use proto::record::Reason;
 use proto::record::command::{
     BookingChanges, CarLocation, Command, Entity, Outcome, RiderChanges, TripStep,
 };
 use proto::record::events::event::EventKind;
 use proto::record::people::party::Party;
+use proto::record::rides::booking::BookingDraft;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::RiderCard;
 use proto::record::sos::safety::Sign;
@@ -27,8 +29,7 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::CreateBooking { booking: id, rider: rider_id, details, terms } = command
-        else {
+        let Command::CreateBooking { booking: id, rider: rider_id, draft } = command else {
             return Err(Code::BadRequest);
         };
         if let Some(booking) = self.bookings.get(&id) {
@@ -36,7 +37,7 @@ impl Machine {
             return Ok(Entity::Booking(Box::new(booking.clone())));
         }
         let mut rider = self.rider_or_street(rider_id)?;
-        let terms = terms?;
+        let BookingDraft { details, terms } = *draft?;
         let (payment, confirm_rides) = (terms.payment, details.confirm_rides);
         let mut booking =
             Booking { card: rider.card.clone(), ..Booking::new(id, rider_id, details, terms, at) };
@@ -59,7 +60,7 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::ReplaceBooking { booking: id, replacement, details, terms } = command else {
+        let Command::ReplaceBooking { booking: id, replacement, draft } = command else {
             return Err(Code::BadRequest);
         };
         let old = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
@@ -71,12 +72,12 @@ impl Machine {
         }
         let trip = old.trip.and_then(|id| self.trips.edit(&id));
         if let Some(trip) = &trip {
-            trip::next(trip.state, &TripStep::Cancel { reason: String::new() })?;
+            trip::next(trip.state, &TripStep::Cancel { reason: None })?;
         }
         let rider = self.riders.edit(&old.rider).ok_or(Code::RiderNotFound)?;
-        let (terms, confirm_rides) = (terms?, details.confirm_rides);
-        let grace_ms = terms.payment.grace_ms;
-        let mut next = Booking::new(replacement, rider.id, *details, terms, at);
+        let BookingDraft { details, terms } = *draft?;
+        let (grace_ms, confirm_rides) = (terms.payment.grace_ms, details.confirm_rides);
+        let mut next = Booking::new(replacement, rider.id, details, terms, at);
         next.card.clone_from(&rider.card);
         desk::inherit(&mut next, old);
         schedule::wait_or_open(&mut next, at);
@@ -89,7 +90,7 @@ impl Machine {
         if let Some(trip) = trip {
             trip.replaced_by = Some(replacement);
         }
-        self.end_booking(Stamp { at, region: replacement.region() }, id, desk::EDITED, effects)?;
+        self.end_booking(Stamp { at, region: replacement.region() }, id, Reason::Edited, effects)?;
         effects.emit(Key::Booking(id), [EventKind::BookingReplaced { by: replacement }]);
         self.update_rider(next.rider, |rider| {
             rider::add_unchecked(rider, &next);
@@ -100,9 +101,35 @@ impl Machine {
         Ok(Entity::Booking(Box::new(next)))
     }
 
+    /// Cancels a booking. If it has a driver, this is a step of its trip, which may cost a fee.
+    pub(super) fn cancel_booking(
+        &mut self,
+        at: WallMs,
+        command: Command,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let Command::CancelBooking { booking: id, by, reason, attempts, car, region, staff } =
+            command
+        else {
+            return Err(Code::BadRequest);
+        };
+        let booking = self.bookings.get(&id).ok_or(Code::BookingNotFound)?;
+        let BookingState::Assigned { trip, .. } = booking.state else {
+            return self.update_booking(at, id, effects, |booking, events| {
+                booking::cancel(booking, by, reason, &attempts, events)
+            });
+        };
+        let rider = (by == Initiator::Rider).then_some(booking.rider);
+        let (step, driver, rebook) = (TripStep::Cancel { reason }, None, None);
+        let car = CarLocation { at: car, ..CarLocation::default() };
+        let step = Command::StepTrip { trip, step, by, driver, rider, rebook, car, region, staff };
+        self.step_trip(at, step, effects)?;
+        Ok(Entity::Booking(Box::new(self.bookings[&id].clone())))
+    }
+
     /// Emits the confirmation of a rider's newest `rides` bookings with the places of this one.
-    fn confirm(&self, booking: &Booking, rides: Option<u8>, effects: &mut Effects) {
-        let Some(rider) = self.riders.get(&booking.rider).filter(|_| rides != Some(0)) else {
+    fn confirm(&self, booking: &Booking, rides: u8, effects: &mut Effects) {
+        let Some(rider) = self.riders.get(&booking.rider).filter(|_| rides > 0) else {
             return;
         };
         let open = rider.bookings().filter_map(|id| self.bookings.get(&id));
@@ -110,7 +137,7 @@ impl Machine {
             .filter(|it| it.pickup == booking.pickup && it.destination == booking.destination)
             .collect();
         alike.sort_by_key(|it| Reverse(it.created_at));
-        alike.truncate(rides.unwrap_or(1).into());
+        alike.truncate(rides.into());
         let count = u8::try_from(alike.len()).ok().filter(|count| *count > 1);
         let series = count.zip(alike.iter().filter_map(|it| it.pickup_at()).min());
         let confirmed = EventKind::BookingConfirmed { booking: booking.id, series };
@@ -295,12 +322,11 @@ impl Machine {
         if !ended && !is_rerouted && !self.bookings.get(&trip.booking).is_some_and(has_pending) {
             return Ok(Entity::Trip(Box::new(trip)));
         }
-        let why = trip.transitions.last().map_or(String::new(), |last| last.reason.clone());
         let rebook =
             rebook.filter(|_| by != Initiator::Rider && trip.state == TripState::Cancelled);
         let mut next = None;
         self.update_booking(at, trip.booking, effects, |booking, events| {
-            booking::follow(booking, trip.state, by, &why, events);
+            booking::follow(booking, &trip, events);
             booking::follow_route(booking, &trip);
             next = rebook.and_then(|id| booking::replace(booking, id, trip.driver, at, events));
             Ok(())

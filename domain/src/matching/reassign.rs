@@ -35,7 +35,7 @@ pub fn is_protected(policy: &Policy, scope: Scope, booking: &Booking, offer: &Of
     let age_ms = offer.created_at.since(booking.opened_at);
     // A late booking also takes drivers from the queues of other places.
     let was_late = late_after_ms(policy, booking).is_some_and(|ms| age_ms >= ms.into());
-    offer.rank == 0
+    offer.rank.is_none()
         || zones.at(scope, offer.pickup).is_some()
         || was_late && !zones.near(scope, offer.pickup, offer.distance_m).is_empty()
 }

@@ -53,7 +53,7 @@ pub fn driving_ms(trip: &Trip) -> Option<u64> {
     let ended = trip.transitions.last()?;
     let is_direct = trip.spec.company == Company::Alone
         && trip.route == Route::default()
-        && trip.quote.has_destination();
+        && trip.quote.estimate.is_some();
     let has_arrived =
         ended.by == Initiator::Driver && !fare::has_ended_away(trip, ended.taken_at());
     (is_direct && has_arrived && moving_ms >= RIDE_MIN_MS).then_some(moving_ms)

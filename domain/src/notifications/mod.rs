@@ -22,11 +22,11 @@
 
 pub mod contact;
 
-use crate::rides::booking::desk;
 use crate::rides::trip;
+use proto::record::Reason;
 use proto::record::command::Command;
 use proto::record::events::event::{Event, EventKind};
-use proto::record::payments::{Card, Method, PaymentState};
+use proto::record::payments::{Card, Collection, PaymentState};
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::{Bill, Currency, Fare, money};
 use proto::record::rides::delivery::ProofRule;
@@ -231,12 +231,12 @@ impl Records {
     }
 
     /// Returns the pickup and the destination of the ride.
-    pub fn ends(&self) -> Option<(proto::Point, proto::Point)> {
+    pub fn ends(&self) -> Option<(proto::Point, Option<proto::Point>)> {
         match self {
             Self::Nothing => None,
-            Self::Booking(booking) => Some((booking.pickup.point, booking.destination.point)),
-            Self::Trip(trip) => Some((trip.pickup.point, trip.destination.point)),
-            Self::Payment(paid) => Some((paid.0.pickup.point, paid.0.destination.point)),
+            Self::Booking(booking) => Some((booking.pickup.point, booking.destination_point())),
+            Self::Trip(trip) => Some((trip.pickup.point, trip.destination_point())),
+            Self::Payment(paid) => Some((paid.0.pickup.point, paid.0.destination_point())),
         }
     }
 }
@@ -400,8 +400,9 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
         }
         (_, EventKind::BookingExpired, Records::Booking(booking)) => {
             let draft = about_search(booking, Message::Expired);
-            let is_expected =
-                booking.replaces.is_some() || booking.schedule.is_some() || booking.is_by_staff();
+            let is_expected = booking.replaces.is_some()
+                || booking.schedule.is_some()
+                || booking.origin.is_call();
             if is_expected { with_sms(draft) } else { vec![draft] }
         }
         (_, EventKind::BookingOpened, Records::Booking(booking)) => {
@@ -437,7 +438,7 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
         }
         (_, EventKind::PaymentChanged { .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;
-            bill(trip, payment.card.as_ref(), payment.method == Method::CashPaid)
+            bill(trip, payment.card.as_ref(), payment.collection == Collection::CASH_PAID)
                 .into_iter()
                 .collect()
         }
@@ -457,16 +458,23 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
     }
 }
 
+/// What a message shows for a value that a ride without a destination does not have.
+const UNKNOWN: &str = "?";
+
 /// Returns the push of an offer. Like the offer in the app, it has distances and no addresses.
 fn offer_push(offer: &Offer, booking: &Booking) -> Draft {
     let quote = &booking.quote;
     let valid_ms = offer.shown_ms.into();
     let draft = Draft::new(Party::Driver(offer.driver), Medium::Push, Message::Offer, valid_ms);
-    let if_known = |estimate| if quote.has_destination() { estimate } else { "?".to_owned() };
+    let total = amount(quote.total_minor, quote.tariff.currency);
+    let [fare, km, ride_minutes] = match quote.estimate {
+        Some(estimate) => [total, km(estimate.distance_m), minutes(estimate.duration_s.into())],
+        None => [UNKNOWN; 3].map(str::to_owned),
+    };
     of_offer(draft, offer.id).with([
-        ("fare", if_known(amount(quote.total_minor, quote.tariff.currency))),
-        ("km", if_known(km(quote.distance_m))),
-        ("minutes", if_known(minutes(quote.duration_s.into()))),
+        ("fare", fare),
+        ("km", km),
+        ("minutes", ride_minutes),
         ("pickup_minutes", minutes(offer.eta_s.into())),
     ])
 }
@@ -506,7 +514,7 @@ pub fn is_sms_to_rider(draft: &Draft) -> bool {
 /// Returns false, and changes nothing, for all other drafts and bookings.
 pub fn to_passenger(draft: &mut Draft, booking: &Booking) -> bool {
     let phone = booking.passenger().and_then(|passenger| passenger.phone.clone());
-    let applies = is_sms_to_rider(draft) && (phone.is_some() || booking.is_by_staff());
+    let applies = is_sms_to_rider(draft) && (phone.is_some() || booking.origin.is_call());
     if applies {
         (draft.phone, draft.if_away) = (phone, false);
     }
@@ -538,9 +546,9 @@ fn confirmation(booking: &Booking, series: Option<(u8, WallMs)>) -> Draft {
 /// there, and have it sent to a stranger as the passenger.
 fn cancelled_later(booking: &Booking) -> Option<Draft> {
     let BookingState::Cancelled { reason, .. } = &booking.state else { return None };
-    let message = match reason.as_str() {
-        desk::REST_OF_SERIES => return None,
-        desk::SERIES_ENDED => Message::CancelledSeries,
+    let message = match reason {
+        Some(Reason::RestOfSeries) => return None,
+        Some(Reason::SeriesEnded) => Message::CancelledSeries,
         _ => Message::CancelledLater,
     };
     Some(Draft { valid_ms: DIARY_TTL_MS, ..about_search(booking, message) })
@@ -563,11 +571,11 @@ fn to_driver(trip: &Trip, message: Message) -> Draft {
 
 /// Returns the notifications after a change of a trip's state.
 fn on_trip_transition(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
-    if last_reason(trip) == trip::SETTLED {
+    if trip.last_reason() == Some(&Reason::Settled) {
         return Vec::new(); // The region that ended the trip has informed both parties.
     }
     // A payment comes first. The rider then gets a receipt.
-    let mail = || bill(trip, None, false).filter(|_| trip.method == Method::External);
+    let mail = || bill(trip, None, false).filter(|_| trip.collection == Collection::External);
     match to {
         TripState::Assigned | TripState::Paused => Vec::new(),
         TripState::Arrived => {
@@ -606,16 +614,16 @@ fn cancellation_notifications(trip: &Trip, by: Initiator) -> Vec<Draft> {
             };
             with_sms(to_rider(trip, message, END_TTL_MS).with([driver()]))
         }
-        Initiator::System => match last_reason(trip) {
-            trip::REASSIGNED => vec![to_driver(trip, Message::TakenOver).with(rider())],
-            trip::DRIVER_DELAYED if trip.replaced_by.is_some() => {
+        Initiator::System => match trip.last_reason() {
+            Some(Reason::Reassigned) => vec![to_driver(trip, Message::TakenOver).with(rider())],
+            Some(Reason::DriverDelayed) if trip.replaced_by.is_some() => {
                 let mut all =
                     with_sms(to_rider(trip, Message::DriverDelayed, END_TTL_MS).with([driver()]));
                 all.push(to_driver(trip, Message::TakenOver).with(rider()));
                 all
             }
             // The rider is on another trip, or gets the confirmation of the new booking.
-            trip::RESTORED | desk::EDITED => vec![to_driver(trip, Message::Cancelled)],
+            Some(Reason::Restored | Reason::Edited) => vec![to_driver(trip, Message::Cancelled)],
             _ => {
                 let both = Message::Cancelled;
                 let mut all = with_sms(to_rider(trip, both, END_TTL_MS));
@@ -624,10 +632,6 @@ fn cancellation_notifications(trip: &Trip, by: Initiator) -> Vec<Draft> {
             }
         },
     }
-}
-
-fn last_reason(trip: &Trip) -> &str {
-    trip.transitions.last().map_or("", |last| last.reason.as_str())
 }
 
 /// Returns the push about a payment that has failed. `None` after a further attempt: the rider has
@@ -664,8 +668,11 @@ fn bill(trip: &Trip, card: Option<&Card>, is_paid_in_cash: bool) -> Option<Draft
         None if is_paid_in_cash => mail(Message::CashReceipt),
         None => mail(Message::Bill),
     };
+    // Without a destination, the mail names the place where the driver ended the ride.
+    let dropoff = || Some(format!("{:?}", trip.ending.as_ref()?.dropoff?));
+    let destination = trip.destination.as_ref().map(address).or_else(dropoff);
     let mut mail = mail.with([
-        ("destination", address(&trip.destination)),
+        ("destination", destination.unwrap_or_else(|| UNKNOWN.to_owned())),
         ("driver", trip.driver_card.name.clone()),
         ("km", km(*distance_m)),
         ("minutes", minutes((moving_ms + paused_ms) / 1_000)),

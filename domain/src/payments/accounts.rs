@@ -32,7 +32,7 @@
 //! Each hash slot has accounts of its own. So a partition needs no record that all its riders and
 //! drivers share, and its slots can move to another partition.
 
-use proto::record::payments::{Account, Accounts, Adjustment, AdjustmentKind, Method};
+use proto::record::payments::{Account, Accounts, Adjustment, AdjustmentKind, Collection};
 use proto::record::pricing::fare::{Bill, Currency, Fare};
 use proto::record::rides::trip::Earned;
 
@@ -112,17 +112,17 @@ pub fn bill_postings(bill: &Bill, payer: Account) -> [Posting; 3] {
 /// card are held. A driver with cash owes what belongs to others. `None` if others collect the
 /// fare.
 pub fn release_posting(earned: &Earned) -> Option<(Posting, i64)> {
-    let Earned { total_minor, driver_minor, method, .. } = *earned;
-    match method {
-        Method::External | Method::Cash => None,
-        Method::Card
-        | Method::CashNotPaid
-        | Method::Account
-        | Method::Wallet
-        | Method::Terminal => {
+    let Earned { total_minor, driver_minor, collection, .. } = *earned;
+    match collection {
+        Collection::External | Collection::CASH_DUE => None,
+        Collection::Card
+        | Collection::NOT_PAID
+        | Collection::Account
+        | Collection::Wallet
+        | Collection::TERMINAL => {
             Some((Posting::new(Account::Transfers, Account::Held, driver_minor), 0))
         }
-        Method::CashPaid => {
+        Collection::CASH_PAID => {
             let owed_minor = total_minor.saturating_sub(driver_minor);
             let posting = Posting::new(Account::Drivers, Account::Transfers, owed_minor);
             Some((posting, -signed(owed_minor)))
@@ -154,13 +154,15 @@ pub fn adjustment_posting(adjustment: &Adjustment) -> (Posting, i64) {
 
 /// Returns the posting of a refund. The money goes back the way that it came. `None` for a wallet,
 /// whose movements are posted with its balance.
-pub const fn refund_posting(method: Method, minor: u64) -> Option<Posting> {
-    let source = match method {
-        Method::Wallet => return None,
-        Method::CashPaid => Account::Payouts,
-        Method::Account => Account::Invoiced,
-        Method::Terminal => Account::Terminals,
-        Method::External | Method::Card | Method::Cash | Method::CashNotPaid => Account::Provider,
+pub const fn refund_posting(collection: Collection, minor: u64) -> Option<Posting> {
+    let source = match collection {
+        Collection::Wallet => return None,
+        Collection::CASH_PAID => Account::Payouts,
+        Collection::Account => Account::Invoiced,
+        Collection::TERMINAL => Account::Terminals,
+        Collection::External | Collection::Card | Collection::CASH_DUE | Collection::NOT_PAID => {
+            Account::Provider
+        }
     };
     Some(Posting::new(Account::Corrections, source, minor))
 }
@@ -194,20 +196,23 @@ mod tests {
 
     #[test]
     fn a_driver_with_cash_owes_what_is_not_theirs() {
-        let change = |method| {
+        let change = |collection| {
             let currency = "EUR".parse().unwrap();
             let earned = Earned {
                 currency,
                 total_minor: 642,
                 driver_minor: 480,
-                method,
+                collection,
                 doubt: None,
                 approved_minor: None,
             };
             release_posting(&earned).map(|(_, change)| change)
         };
-        assert_eq!((change(Method::Card), change(Method::CashPaid)), (Some(0), Some(-162)));
-        assert_eq!((change(Method::CashNotPaid), change(Method::External)), (Some(0), None));
+        assert_eq!(
+            (change(Collection::Card), change(Collection::CASH_PAID)),
+            (Some(0), Some(-162))
+        );
+        assert_eq!((change(Collection::NOT_PAID), change(Collection::External)), (Some(0), None));
     }
 
     proptest! {

@@ -4,7 +4,7 @@
 use crate::payments::accounts::signed;
 use crate::pricing::fare;
 use proto::record::daybook::{Amounts, DaybookRows, Filter, Row, RowKind};
-use proto::record::payments::{Method, Ride};
+use proto::record::payments::{Collection, Ride};
 use proto::record::pricing::fare::Bill;
 use proto::record::{Booking, BookingState, Trip, TripState};
 use std::cmp::Reverse;
@@ -30,7 +30,7 @@ pub fn booking_row(booking: &Booking, trip: Option<&Trip>) -> Row {
         trip: trip.map(|trip| (trip.id, trip.driver)),
         city: booking.need.city,
         class: booking.need.kind,
-        method: trip.map_or(booking.method, |trip| trip.method),
+        collection: trip.map_or(booking.method.collection(), |trip| trip.collection),
         currency: booking.quote.tariff.currency,
     };
     let kind = match booking.state {
@@ -85,7 +85,7 @@ pub fn matches(filter: &Filter, Row { ride, kind, .. }: &Row) -> bool {
         && filter.driver.is_none_or(|wanted| ride.trip.is_some_and(|(_, it)| it == wanted))
         && filter.rider.is_none_or(|wanted| wanted == ride.rider)
         && filter.kind.is_none_or(|wanted| wanted == *kind)
-        && filter.method.as_ref().is_none_or(|wanted| wanted == ride.method.name())
+        && filter.collections.as_ref().is_none_or(|wanted| wanted.contains(&ride.collection))
 }
 
 /// Merges one page of each partition into a page of at most `max` lines (a k-way merge).
@@ -143,7 +143,7 @@ impl Sums {
                 return;
             }
         }
-        if row.ride.method == Method::CashPaid {
+        if row.ride.collection == Collection::CASH_PAID {
             add(&mut self.cash_minor, total_minor);
         }
         self.distance_m += u64::from(row.distance_m.unwrap_or(0));

@@ -15,14 +15,12 @@
 use crate::payments::accounts::{self, Posting};
 use proto::record::Driver;
 use proto::record::payments::{
-    Account, Adjustment, AdjustmentKind, BalanceChange, DoubtedBill, Hold, Method,
+    Account, Adjustment, AdjustmentKind, BalanceChange, Collection, DoubtedBill, Hold,
 };
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::Earned;
 use proto::{Code, TripId, WallMs};
 
-/// The reason of the ban of a driver with too many holds.
-pub const BAN_REASON: &str = "HOLDS";
 /// How many doubted rides in cash are listed for a driver. The oldest one makes room, because no money waits for
 /// it, and the daybook keeps its doubt.
 const CASH_RIDES_MAX: usize = 32;
@@ -31,17 +29,17 @@ const CASH_RIDES_MAX: usize = 32;
 /// collect the fare.
 pub fn earn(driver: &mut Driver, trip: TripId, earned: Earned, at: WallMs) -> Option<Posting> {
     let (posting, change) = accounts::release_posting(&earned)?;
-    let Earned { currency, total_minor, method, doubt, approved_minor, .. } = earned;
+    let Earned { currency, total_minor, collection, doubt, approved_minor, .. } = earned;
     change_balance(driver, currency, change);
     let is_held = posting.credit == Account::Held;
     let minor = if is_held { posting.minor } else { 0 };
     if minor > 0 || doubt.is_some() && total_minor > 0 {
-        let bill = doubt.map(|_| DoubtedBill { total_minor, method, approved_minor });
+        let bill = doubt.map(|_| DoubtedBill { total_minor, collection, approved_minor });
         driver.holds.push(Hold {
             trip,
             minor,
             currency,
-            is_collected: !is_held || method == Method::Terminal,
+            is_collected: !is_held || collection == Collection::TERMINAL,
             doubt,
             since: at,
             bill,
@@ -127,12 +125,12 @@ mod tests {
         let mut dee = samples::driver(samples::dee(), "dee");
         let (currency, doubt) = (samples::quote().tariff.currency, Some(Doubt::Unmeasured));
         for n in 0..100 {
-            let method = if n == 0 { Method::Card } else { Method::CashPaid };
+            let collection = if n == 0 { Collection::Card } else { Collection::CASH_PAID };
             let earned = Earned {
                 currency,
                 total_minor: 642,
                 driver_minor: 480,
-                method,
+                collection,
                 doubt,
                 approved_minor: None,
             };

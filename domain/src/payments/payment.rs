@@ -18,7 +18,7 @@
 use crate::payments::wallet;
 use crate::pricing::fare::{approval, rounding_step};
 use proto::record::payments::{
-    Card, Charge, Failure, Method, Payment, PaymentState, RefundState, Refunds, Returned,
+    Card, Charge, Collection, Failure, Payment, PaymentState, RefundState, Refunds, Returned,
     UNPAID_MAX, Unpaid,
 };
 use proto::record::pricing::fare::Bill;
@@ -38,17 +38,17 @@ fn total_minor(trip: &Trip) -> u64 {
 
 /// Returns true if the trip has a payment.
 pub fn is_charged(trip: &Trip) -> bool {
-    !matches!(trip.method, Method::External | Method::Cash) && total_minor(trip) > 0
+    !matches!(trip.collection, Collection::External | Collection::CASH_DUE) && total_minor(trip) > 0
 }
 
 /// Returns true if the payment of a trip begins in review.
 pub fn needs_review(trip: &Trip) -> bool {
-    trip.method.is_collected_by_cluster() && approval::exceeded_limit(trip).is_some()
+    trip.collection.is_by_cluster() && approval::exceeded_limit(trip).is_some()
 }
 
 /// Returns true if the driver must still report whether the rider has paid in cash.
 pub fn awaits_cash(trip: &Trip) -> bool {
-    trip.method == Method::Cash && total_minor(trip) > 0
+    trip.collection == Collection::CASH_DUE && total_minor(trip) > 0
 }
 
 /// Stores the driver's report about the cash. It is final.
@@ -56,14 +56,14 @@ pub fn report_cash(trip: &mut Trip, paid: bool) -> Result<(), Code> {
     if !awaits_cash(trip) {
         return Err(Code::CashNotDue);
     }
-    trip.method = if paid { Method::CashPaid } else { Method::CashNotPaid };
+    trip.collection = if paid { Collection::CASH_PAID } else { Collection::NOT_PAID };
     Ok(())
 }
 
 /// Stores the driver's report that the firm's card terminal has taken the fare in place of cash. It is final.
 pub fn report_terminal(trip: &mut Trip, slip: &str) -> Result<(), Code> {
     report_cash(trip, true)?;
-    (trip.method, trip.terminal_slip) = (Method::Terminal, Some(slip.to_owned()));
+    (trip.collection, trip.terminal_slip) = (Collection::TERMINAL, Some(slip.to_owned()));
     Ok(())
 }
 
@@ -74,9 +74,12 @@ pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> 
         return None;
     }
     // Nobody charges a card on the word of a driver. The rider starts that payment.
-    let card = card.filter(|_| trip.method == Method::Card);
-    let state =
-        if needs_review(trip) { PaymentState::InReview } else { initial_state(trip.method, card) };
+    let card = card.filter(|_| trip.collection == Collection::Card);
+    let state = if needs_review(trip) {
+        PaymentState::InReview
+    } else {
+        initial_state(trip.collection, card)
+    };
     Some(Payment {
         id: PaymentId::of(trip.id),
         payer: trip.rider,
@@ -93,19 +96,22 @@ pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> 
         booking: booking.id,
         city: booking.need.city,
         class: booking.need.kind,
-        method: trip.method,
+        collection: trip.collection,
     })
 }
 
 /// Returns the state in which the payment of an approved or released bill begins.
-const fn initial_state(method: Method, card: Option<&Card>) -> PaymentState {
-    match (method, card) {
-        (Method::CashPaid | Method::Terminal | Method::Account | Method::Wallet, _) => {
-            PaymentState::Paid
+const fn initial_state(collection: Collection, card: Option<&Card>) -> PaymentState {
+    match (collection, card) {
+        (
+            Collection::CASH_PAID | Collection::TERMINAL | Collection::Account | Collection::Wallet,
+            _,
+        ) => PaymentState::Paid,
+        (Collection::NOT_PAID, _) => PaymentState::Failed(Failure::CashNotPaid),
+        (Collection::External | Collection::Card | Collection::CASH_DUE, Some(_)) => {
+            PaymentState::Processing
         }
-        (Method::CashNotPaid, _) => PaymentState::Failed(Failure::CashNotPaid),
-        (Method::External | Method::Card | Method::Cash, Some(_)) => PaymentState::Processing,
-        (Method::External | Method::Card | Method::Cash, None) => {
+        (Collection::External | Collection::Card | Collection::CASH_DUE, None) => {
             PaymentState::Failed(Failure::CardMissing)
         }
     }
@@ -115,7 +121,7 @@ const fn initial_state(method: Method, card: Option<&Card>) -> PaymentState {
 pub fn review(payment: &mut Payment, is_released: bool, at: WallMs) {
     if payment.state == PaymentState::InReview {
         payment.state = match is_released {
-            true => initial_state(payment.method, payment.card.as_ref()),
+            true => initial_state(payment.collection, payment.card.as_ref()),
             false => PaymentState::WrittenOff,
         };
         (payment.tried_at, payment.settled_at) = (at, payment.state.is_settled().then_some(at));
@@ -194,7 +200,7 @@ pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> R
     if payment.intent.as_deref() != intent {
         return Err(Code::Retry);
     }
-    (payment.method, payment.card, payment.intent) = (Method::CashPaid, None, None);
+    (payment.collection, payment.card, payment.intent) = (Collection::CASH_PAID, None, None);
     (payment.state, payment.settled_at) = (PaymentState::Paid, Some(at));
     Ok(())
 }
@@ -204,7 +210,7 @@ pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> R
 /// for its driver. A wallet does that by itself, once its balance covers the bill.
 pub fn note_debt(rider: &mut Rider, payment: &Payment, trip: Option<&Trip>) {
     rider.unpaid.retain(|unpaid| unpaid.payment != payment.id);
-    if payment.state == PaymentState::Paid && payment.method != Method::Wallet {
+    if payment.state == PaymentState::Paid && payment.collection != Collection::Wallet {
         rider.collected.push((payment.id.trip(), payment.payee));
     }
     if !payment.state.is_settled() {
@@ -345,7 +351,7 @@ mod tests {
             booking: samples::booking_id(1),
             city: samples::terms().need.city,
             class: samples::terms().need.kind,
-            method: Method::Card,
+            collection: Collection::Card,
         };
         let refund = |minor| start_refund(None, &paid, Some(minor), WallMs(2)).map(|it| it.minor);
         assert_eq!([refund(125), refund(120)], [Err(Code::AmountNotRound), Ok(120)]);

@@ -14,6 +14,7 @@ use crate::payments::wallet::{self, Movement};
 use crate::pricing::fare::rounding_step;
 use proto::record::payments::PaymentState;
 use proto::record::wallet::{Cause, FRIENDS_MAX, SPLITS_MAX, Share, Split, Wallet};
+use proto::record::wallet::{Friend, PaidShare};
 use proto::record::{Payment, Refunds, Rider};
 use proto::{Code, RiderId, TripId, WallMs};
 use std::collections::BTreeSet;
@@ -61,7 +62,7 @@ pub fn open(
     {
         return Err(Code::SplitClosed);
     }
-    let friends = friends.iter().map(|friend| (*friend, false)).collect();
+    let friends = friends.iter().map(|rider| Friend { rider: *rider, has_paid: false }).collect();
     let until = now.plus_ms(PAYABLE_MS);
     wallet.splits.retain(is_kept);
     wallet.splits.push(Split { trip, total_minor, share_minor, currency, friends, until });
@@ -76,13 +77,13 @@ pub fn find(wallet: &Wallet, trip: TripId) -> Option<&Split> {
 /// Returns the share of a friend. `None` if the split does not name them.
 pub fn share_of(booker: RiderId, split: &Split, friend: RiderId) -> Option<Share> {
     let Split { trip, share_minor: minor, currency, until, .. } = *split;
-    let is_named = split.friends.iter().any(|(named, _)| *named == friend);
+    let is_named = split.friends.iter().any(|named| named.rider == friend);
     is_named.then_some(Share { trip, booker, friend, minor, currency, until })
 }
 
 /// Returns the paid shares to which the bookers' partitions have not responded yet.
 pub fn unsent(wallet: &Wallet) -> impl Iterator<Item = Share> {
-    wallet.shares.iter().filter(|(_, is_sent)| !is_sent).map(|(share, _)| *share)
+    wallet.shares.iter().filter(|paid| !paid.is_acknowledged).map(|paid| paid.share)
 }
 
 /// Puts a share into the friend's outbox. `None` if they have paid it before. A share is forgotten only
@@ -93,16 +94,16 @@ pub fn unsent(wallet: &Wallet) -> impl Iterator<Item = Share> {
 pub fn pay(friend: &mut Rider, share: Share, now: WallMs) -> Result<Option<Movement>, Code> {
     let Share { trip, minor, currency, until, .. } = share;
     let wallet = &mut friend.wallet;
-    if wallet.shares.iter().any(|(paid, _)| paid.trip == trip) {
+    if wallet.shares.iter().any(|paid| paid.share.trip == trip) {
         return Ok(None);
     }
-    let is_kept = |(paid, is_sent): &(Share, bool)| !is_sent || now <= paid.until;
+    let is_kept = |paid: &PaidShare| !paid.is_acknowledged || now <= paid.share.until;
     if now > until || wallet.shares.iter().filter(|paid| is_kept(paid)).count() >= SPLITS_MAX {
         return Err(Code::SplitClosed);
     }
     wallet::covers(wallet, currency, minor)?;
     wallet.shares.retain(is_kept);
-    wallet.shares.push((share, false));
+    wallet.shares.push(PaidShare { share, is_acknowledged: false });
     let change_minor = -signed(minor);
     Ok(Some(Movement { rider: friend.id, cause: Cause::SharePaid(trip), change_minor, currency }))
 }
@@ -113,16 +114,16 @@ pub fn pay(friend: &mut Rider, share: Share, now: WallMs) -> Result<Option<Movem
 /// `SPLIT_NOT_FOUND` if the booker has no such split, because they were erased and have registered again.
 pub fn credit(booker: &mut Rider, share: Share) -> Result<Option<Movement>, Code> {
     let split = booker.wallet.splits.iter_mut().find(|split| split.trip == share.trip);
-    let named = split.and_then(|it| it.friends.iter_mut().find(|(id, _)| *id == share.friend));
-    let (_, is_paid) = named.ok_or(Code::SplitNotFound)?;
-    let is_new = !std::mem::replace(is_paid, true);
+    let named = split.and_then(|it| it.friends.iter_mut().find(|it| it.rider == share.friend));
+    let friend = named.ok_or(Code::SplitNotFound)?;
+    let is_new = !std::mem::replace(&mut friend.has_paid, true);
     Ok(is_new.then(|| incoming(booker.id, Cause::ShareReceived(share.trip), share)))
 }
 
 /// Takes a share out of the friend's outbox. Returns its way back, if the booker did not get it.
 pub fn mark_share_sent(friend: &mut Rider, share: Share, is_credited: bool) -> Option<Movement> {
-    let (_, is_sent) = friend.wallet.shares.iter_mut().find(|paid| **paid == (share, false))?;
-    *is_sent = true;
+    let unsent = PaidShare { share, is_acknowledged: false };
+    friend.wallet.shares.iter_mut().find(|paid| **paid == unsent)?.is_acknowledged = true;
     (!is_credited).then(|| incoming(friend.id, Cause::ShareReturned(share.trip), share))
 }
 

@@ -8,6 +8,7 @@
 use crate::payments::accounts::signed;
 use proto::record::payments::{Account, Signature};
 use proto::record::pricing::fare::Currency;
+use proto::record::wallet::Overdraft;
 use proto::record::wallet::{Cause, Wallet, WalletChange};
 use proto::record::{Payment, Rider};
 use proto::{Code, RiderId};
@@ -51,7 +52,7 @@ pub fn balance(wallet: &Wallet, currency: Currency) -> i64 {
 
 /// Returns what is set aside for open bookings in a currency.
 pub fn reserved_amount(wallet: &Wallet, currency: Currency) -> u64 {
-    wallet.reserved.iter().filter(|(_, of, _)| *of == currency).map(|(.., minor)| minor).sum()
+    wallet.reserved.iter().filter(|it| it.currency == currency).map(|it| it.minor).sum()
 }
 
 /// Returns how much the wallet lacks for an amount; 0 if it can pay it.
@@ -93,7 +94,7 @@ pub fn fund(
         }
         WalletChange::WriteOff => {
             // These trips were never paid, so staff decide about their holds.
-            wallet.overdrawn.retain(|(.., of)| *of != currency);
+            wallet.overdrawn.retain(|overdraft| overdraft.currency != currency);
             (Cause::WriteOff(signature), balance(wallet, currency).min(0).saturating_neg())
         }
     };
@@ -108,7 +109,7 @@ pub fn fund(
 /// [`apply`] passes the trip on to the outbox at once.
 pub fn bill(wallet: &mut Wallet, payment: &Payment) -> Movement {
     let Payment { id, payer, payee, total_minor, currency, .. } = *payment;
-    wallet.overdrawn.push((id.trip(), payee, currency));
+    wallet.overdrawn.push(Overdraft { trip: id.trip(), driver: payee, currency });
     let change_minor = -signed(total_minor);
     Movement { rider: payer, cause: Cause::Bill(id.trip()), change_minor, currency }
 }
@@ -123,8 +124,8 @@ pub fn apply(rider: &mut Rider, currency: Currency, change_minor: i64) -> i64 {
         _ => wallet.balances.insert(currency, balance_minor),
     };
     if balance_minor >= 0 {
-        let paid = wallet.overdrawn.extract_if(.., |(.., of)| *of == currency);
-        rider.collected.extend(paid.map(|(trip, driver, _)| (trip, driver)));
+        let paid = wallet.overdrawn.extract_if(.., |overdraft| overdraft.currency == currency);
+        rider.collected.extend(paid.map(|Overdraft { trip, driver, .. }| (trip, driver)));
     }
     balance_minor
 }

@@ -5,17 +5,15 @@
 
 use crate::rides::history::coarsen;
 use proto::cipher::Secret;
+use proto::record::BanReason;
+use proto::record::Reason;
 use proto::record::people::party::{Party, SealedRecord, Tombstone};
 use proto::record::rides::trip::{RiderCard, Route};
 use proto::record::{Ban, Booking, BookingState, Driver, Duty, Payment, Place, Rider, Trip};
-use proto::{Point, WallMs, codec};
+use proto::{WallMs, codec};
 
 /// How long a tombstone stays, in milliseconds: 90 days, the longest life of a backup.
 pub const TOMBSTONE_TTL_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
-/// The reason of a ban that has outlived an erasure. The operator's own words may name the person.
-pub const BAN_REASON: &str = "BANNED_BEFORE_ERASURE";
-/// The reason of a booking or trip that an erasure has cancelled.
-pub const ERASED: &str = "ERASED";
 /// The first byte of a [`SealedRecord`]. All other values begin with [`codec::VERSION`], or are empty.
 const SEALED: u8 = 0xe2;
 
@@ -49,7 +47,7 @@ pub fn driver_obstacle(driver: &Driver) -> Option<String> {
 /// Returns the ban of a person who registers again after their erasure.
 pub fn ban(tombstone: Tombstone, now: WallMs) -> Option<Ban> {
     let until = tombstone.banned_until.filter(|until| now < *until)?;
-    Some(Ban { until, reason: BAN_REASON.to_owned() })
+    Some(Ban { until, reason: BanReason::BeforeErasure })
 }
 
 /// Returns true if a tombstone is no longer needed.
@@ -57,32 +55,34 @@ pub fn has_expired(tombstone: Tombstone, now: WallMs) -> bool {
     now.since(tombstone.erased_at) > TOMBSTONE_TTL_MS && ban(tombstone, now).is_none()
 }
 
-fn anonymous_place(point: Point) -> Place {
-    Place { point: coarsen(point), address: String::new() }
+fn anonymous_place(place: &Place) -> Place {
+    Place { point: coarsen(place.point), address: String::new() }
 }
 
 /// Removes the rider's data from a booking that must stay until its driver is released.
 pub fn anonymise_booking(booking: &mut Booking) {
-    booking.pickup = anonymous_place(booking.pickup.point);
-    booking.destination = anonymous_place(booking.destination.point);
+    booking.pickup = anonymous_place(&booking.pickup);
+    booking.destination = booking.destination.as_ref().map(anonymous_place);
     (booking.stops, booking.delivery, booking.card) = (Vec::new(), None, None);
     booking.desk = None;
     for (offer, _) in &mut booking.offers {
-        (offer.pickup, offer.destination) = (coarsen(offer.pickup), coarsen(offer.destination));
+        (offer.pickup, offer.destination) = (coarsen(offer.pickup), offer.destination.map(coarsen));
     }
     if let BookingState::Cancelled { reason, .. } = &mut booking.state {
-        ERASED.clone_into(reason);
+        *reason = Some(Reason::Erased);
     }
 }
 
 /// Removes the rider's data from a trip that must stay until its driver is released.
 pub fn anonymise_trip(trip: &mut Trip) {
-    trip.pickup = anonymous_place(trip.pickup.point);
-    trip.destination = anonymous_place(trip.destination.point);
+    trip.pickup = anonymous_place(&trip.pickup);
+    trip.destination = trip.destination.as_ref().map(anonymous_place);
     (trip.rider_card, trip.route) = (RiderCard::default(), Route::default());
     (trip.code, trip.ending, trip.handover) = (None, None, None);
     (trip.meter, trip.live, trip.terminal_slip) = Default::default();
-    trip.transitions.iter_mut().for_each(|transition| transition.reason.clear());
+    for transition in &mut trip.transitions {
+        transition.reason.take_if(|reason| matches!(reason, Reason::Remark { .. }));
+    }
 }
 
 /// Returns what the books keep of a payment after the erasure of its payer: all but the card.

@@ -11,15 +11,15 @@
 //! may a rider whose driver is late ([`was_driver_late`](crate::pricing::fare::was_driver_late)).
 //! A booking for later is cancelled without a strike until it has a driver.
 
-use crate::rides::{driver, trip};
+use crate::rides::driver;
+use proto::record::BanReason;
+use proto::record::Reason;
 use proto::record::Trip;
 use proto::record::events::event::EventKind;
 use proto::record::rides::trip::Transition;
 use proto::record::{Ban, BookingState, Driver, Duty, Initiator, Rider, TripState};
 use proto::{Code, WallMs};
 
-/// The reason of a ban for strikes.
-pub const REASON: &str = "STRIKES";
 /// How long a driver waits at the pickup until it is the rider's fault if they cancel, in
 /// milliseconds: five minutes.
 pub const WAIT_MS: u64 = 5 * 60 * 1_000;
@@ -54,7 +54,7 @@ pub const fn ban_s(strikes: u8, strikes_max: u8, ban_s: u32) -> Option<u32> {
 pub fn is_for_driver(steps: &[Transition], was_away: bool) -> bool {
     let Some(last) = steps.last() else { return false };
     let arrived = steps.iter().find(|step| step.to == TripState::Arrived);
-    let has_waited = last.reason == trip::NO_SHOW
+    let has_waited = last.reason == Some(Reason::NoShow)
         || arrived.is_some_and(|arrived| last.at.since(arrived.at) >= WAIT_MS);
     last.to == TripState::Cancelled && last.by == Initiator::Driver && (was_away || !has_waited)
 }
@@ -62,8 +62,9 @@ pub fn is_for_driver(steps: &[Transition], was_away: bool) -> bool {
 /// Returns true if a driver who ends a trip cannot have waited for its rider: their car was elsewhere, or they have
 /// cancelled a ride for later before the wait after its time was over.
 pub fn has_not_waited(trip: &Trip) -> bool {
-    let is_early =
-        |(at, last): (_, &Transition)| last.at.since(at) < WAIT_MS && last.reason != trip::NO_SHOW;
+    let is_early = |(at, last): (_, &Transition)| {
+        last.at.since(at) < WAIT_MS && last.reason != Some(Reason::NoShow)
+    };
     trip.was_away || trip.pickup_at.zip(trip.transitions.last()).is_some_and(is_early)
 }
 
@@ -82,9 +83,7 @@ pub fn count_booking(rider: &mut Rider, ended: &BookingState) {
     match ended {
         _ if rider.profile.account || rider.id.is_street() => {}
         BookingState::Cancelled { by: Initiator::Rider, .. } => add(&mut rider.strikes),
-        BookingState::Cancelled { reason, .. } if reason == trip::NO_SHOW => {
-            add(&mut rider.strikes)
-        }
+        BookingState::Cancelled { reason: Some(Reason::NoShow), .. } => add(&mut rider.strikes),
         BookingState::Completed | BookingState::Paid => remove_strike(&mut rider.strikes),
         BookingState::Cancelled { by: Initiator::Driver | Initiator::System, .. }
         | BookingState::Expired
@@ -144,7 +143,7 @@ fn ban_for(strikes: u8, present: Option<&Ban>, penalty: Penalty) -> Option<Ban> 
     let Penalty { strikes_max, until } = penalty;
     let longer = present.filter(|ban| ban.until > until).cloned();
     let due = strikes_max > 0 && strikes >= strikes_max;
-    due.then(|| longer.unwrap_or_else(|| Ban { until, reason: REASON.into() }))
+    due.then(|| longer.unwrap_or(Ban { until, reason: BanReason::Strikes }))
 }
 
 #[cfg(test)]
@@ -161,7 +160,7 @@ mod tests {
             from: None,
             to,
             by,
-            reason: String::new(),
+            reason: None,
             at: WallMs(at),
             region: RegionId::FIRST,
         };

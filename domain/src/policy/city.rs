@@ -413,8 +413,8 @@ impl Cities {
     }
 
     /// Returns the city of a ride that was booked: that of its pickup, or else that of its destination.
-    pub fn of_ride(&self, scope: Scope, from: Point, to: Point) -> Option<CityId> {
-        self.at(scope, from).or_else(|| self.at(scope, to))
+    pub fn of_ride(&self, scope: Scope, from: Point, to: Option<Point>) -> Option<CityId> {
+        self.at(scope, from).or_else(|| self.at(scope, to?))
     }
 
     /// Returns true if a city offers rides in a vehicle class.

@@ -14,7 +14,7 @@ use crate::geo::straight_drive;
 use crate::policy::zone::QueueZones;
 use crate::pricing::surge::Limits;
 use proto::Point;
-use proto::record::payments::{METHODS, Method, ON_ACCOUNT, PaymentTerms, WALLET};
+use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::vehicle::VehicleTypes;
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use serde::{Deserialize, Serialize};
@@ -237,7 +237,7 @@ pub struct Policy {
     /// The first one is the default. For `CARD`, the cluster charges the saved card. For `CASH`,
     /// the driver collects the fare and reports it. If the list is empty, a booking may name any
     /// method but `WALLET`, and the cluster keeps no accounts.
-    pub payment_methods: Vec<String>,
+    pub payment_methods: Vec<Method>,
     /// How long a rider may book although the result of an earlier payment is unknown, in
     /// milliseconds. Riders can thus book while the payment service is down.
     pub payment_grace_ms: u64,
@@ -407,31 +407,10 @@ impl Policy {
     pub fn changes_max(&self) -> u16 {
         self.reassign_max.max(u16::from(self.yield_ms > 0))
     }
-    /// Returns how a booking is paid that names this method. `None` if it is not allowed.
-    pub fn payment(&self, named: &str) -> Option<(String, PaymentTerms)> {
-        let grace_ms = self.payment_grace_ms;
-        let (name, method) = match self.payment_methods.first() {
-            _ if named == ON_ACCOUNT => (named, Method::Account),
-            None if named == WALLET => return None,
-            None if named.is_empty() => ("EXTERNAL", Method::External),
-            None => (named, Method::External),
-            Some(first) => {
-                let name: &str = if named.is_empty() { first } else { named };
-                self.payment_methods.iter().find(|allowed| *allowed == name)?;
-                let method = match name {
-                    "CARD" => Method::Card,
-                    "CASH" => Method::Cash,
-                    WALLET => Method::Wallet,
-                    _ => Method::External,
-                };
-                (name, method)
-            }
-        };
-        Some((name.to_owned(), PaymentTerms { method, grace_ms, reserve_minor: 0 }))
-    }
     /// Returns how a booking is paid that names no method.
     pub fn default_payment(&self) -> PaymentTerms {
-        self.payment("").map_or_else(PaymentTerms::default, |(_, terms)| terms)
+        let method = self.payment_methods.first().copied().unwrap_or(Method::External);
+        PaymentTerms { method, grace_ms: self.payment_grace_ms, reserve_minor: 0 }
     }
     /// Returns the quote for a ride in a straight line, without surge.
     pub fn quote(&self, from: Point, to: Point) -> Quote {
@@ -562,8 +541,7 @@ impl Policy {
             return refuse("app_versions_min", "must be up to 32 versions, as in rider-ios/4.2");
         }
         let methods = &self.payment_methods;
-        let known = |name: &String| METHODS.contains(&name.as_str());
-        if !methods.iter().all(known) || methods.len() > METHODS.len() {
+        if methods.contains(&Method::Account) || methods.len() >= Method::ALL.len() {
             return refuse("payment_methods", "must be a list of CASH, CARD, WALLET and EXTERNAL");
         }
         if (1..TOP_SPEED_MIN_KMH).contains(&self.top_speed_kmh) {
@@ -607,30 +585,11 @@ mod tests {
         }
         let next = Policy { next_within_ms: 180_000, ..Policy::default() };
         assert_eq!(next.check().map_err(|e| e.field), Err("next_patience_ms"));
-        let coins = Policy { payment_methods: vec!["COINS".into()], ..Policy::default() };
-        assert_eq!(coins.check().map_err(|e| e.field), Err("payment_methods"));
+        let invoiced = Policy { payment_methods: vec![Method::Account], ..Policy::default() };
+        assert_eq!(invoiced.check().map_err(|e| e.field), Err("payment_methods"));
         let hasty = Policy { safety_answer_ms: 999, ..Policy::default() };
         assert_eq!(hasty.check().map_err(|e| e.field), Err("safety_answer_ms"));
         let nobody = Policy { search_drivers: 0, ..Policy::default() };
         assert_eq!(nobody.check().map_err(|e| e.field), Err("search_drivers"));
-    }
-    #[test]
-    fn cards_are_charged_and_cash_is_booked_only_if_the_policy_names_them() {
-        let methods = |names: &[&str]| {
-            let payment_methods = names.iter().map(|name| (*name).to_owned()).collect();
-            Policy { payment_methods, ..Policy::default() }
-        };
-        let paid = |policy: &Policy, named| {
-            policy.payment(named).map(|(name, terms)| (name, terms.method))
-        };
-        let external = methods(&[]);
-        assert_eq!(paid(&external, ""), Some(("EXTERNAL".into(), Method::External)));
-        assert_eq!(paid(&external, "CASH"), Some(("CASH".into(), Method::External)));
-        let charged = methods(&["CARD", "CASH"]);
-        assert_eq!(paid(&charged, ""), Some(("CARD".into(), Method::Card)));
-        assert_eq!(paid(&charged, "CASH"), Some(("CASH".into(), Method::Cash)));
-        assert_eq!(paid(&charged, "EXTERNAL"), None);
-        assert_eq!(paid(&external, "WALLET"), None, "nothing would collect the fare");
-        assert_eq!(paid(&methods(&["WALLET"]), ""), Some(("WALLET".into(), Method::Wallet)));
     }
 }

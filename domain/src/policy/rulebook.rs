@@ -197,10 +197,9 @@ impl Rulebook {
 
     /// Returns the policy of a booking.
     pub fn of(&self, booking: &Booking) -> Arc<Policy> {
-        let Booking { need, pickup, destination, tier, opened_at, .. } = booking;
+        let Booking { need, pickup, tier, opened_at, .. } = booking;
         let known = self.subject(need, pickup.point, *tier, *opened_at);
-        let destination = booking.quote.has_destination().then_some(destination.point);
-        self.for_subject(&RuleInput { destination, ..known })
+        self.for_subject(&RuleInput { destination: booking.destination_point(), ..known })
     }
 
     /// Returns the policy of a whole city, for decisions without a booking. Rules with other

@@ -41,14 +41,14 @@ pub mod repricing;
 
 use crate::pricing::meter;
 use charges::Extent;
-use proto::record::pricing::fare::{Bill, Currency, Doubt, Fare, Measure, ONE_BP, Quote, Tariff};
+use proto::record::Reason;
+use proto::record::pricing::fare::{
+    Bill, Consent, Currency, Doubt, Estimate, Fare, Measure, ONE_BP, Quote, Tariff,
+};
 use proto::record::rides::itinerary::Company;
 use proto::record::rides::trip::{CODE_ATTEMPTS_MAX, Transition, Trip};
 use proto::record::{Booking, Initiator, TripState};
 use proto::{Point, WallMs};
-
-/// The cancel reason of a trip whose rider did not come.
-pub const NO_SHOW: &str = "NO_SHOW";
 
 /// A kilometre in millimetres.
 const KM_MM: u64 = 1_000_000;
@@ -99,11 +99,15 @@ impl BoundOverEstimate {
     }
 }
 
+/// Returns the distance and the time that a quote's total pays for. Without a destination, that is none.
+fn quoted(quote: &Quote) -> Estimate {
+    quote.estimate.unwrap_or_default()
+}
+
 /// Returns the distance and the time from which the bounds of a ride follow, in millimetres and milliseconds.
 /// Without a destination, they are too large to bound anything.
 fn bounding_estimates(quote: &Quote) -> [u64; 2] {
-    let estimates =
-        if quote.has_destination() { [quote.distance_m, quote.duration_s] } else { [u32::MAX; 2] };
+    let estimates = quote.estimate.map_or([u32::MAX; 2], |it| [it.distance_m, it.duration_s]);
     estimates.map(|it| u64::from(it) * 1_000)
 }
 
@@ -140,7 +144,7 @@ pub fn fare(
 /// Returns the fare of a ride that goes as its quote expects.
 pub fn quoted_fare(quote: &Quote) -> Fare {
     let (distance_mm, moving_ms) =
-        (u64::from(quote.distance_m) * 1_000, u64::from(quote.duration_s) * 1_000);
+        (u64::from(quoted(quote).distance_m) * 1_000, u64::from(quoted(quote).duration_s) * 1_000);
     match quote.set_price_minor() {
         Some(minor) => set_price(&quote.tariff, minor, moving_ms),
         None => fare_with_discount(
@@ -217,14 +221,12 @@ pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) ->
     with_total(Quote {
         tariff,
         surge_bp,
-        distance_m,
-        duration_s,
+        estimate: Some(Estimate { distance_m, duration_s }),
         total_minor: 0,
         discount_bp: 0,
         agreed_minor: None,
         tip_minor: None,
-        accepted_minor: None,
-        no_destination: None,
+        consent: Consent::ThisQuote,
     })
 }
 
@@ -239,7 +241,7 @@ pub fn bill(trip: &Trip) -> Option<Bill> {
     let ended = trip.transitions.last()?;
     match trip.state {
         TripState::Completed => Some(bill_ride(trip, ended.taken_at())),
-        TripState::Cancelled if ended.reason == NO_SHOW => {
+        TripState::Cancelled if is_no_show(trip) => {
             let fee_minor = trip.quote.tariff.cancel_fee_minor.into();
             (fee_minor > 0 && !is_locked(trip)).then_some(Bill::NoShow { fee_minor })
         }
@@ -256,7 +258,7 @@ pub fn bill(trip: &Trip) -> Option<Bill> {
 
 /// Returns true if a trip was cancelled because its rider did not come.
 pub fn is_no_show(trip: &Trip) -> bool {
-    trip.transitions.last().is_some_and(|last| last.reason == NO_SHOW)
+    trip.last_reason() == Some(&Reason::NoShow)
 }
 
 /// Returns true if the driver has entered too many wrong start codes. The rider then pays no fee.
@@ -266,7 +268,8 @@ fn is_locked(trip: &Trip) -> bool {
 
 /// Returns the bill of a completed ride.
 fn bill_ride(trip: &Trip, ended_at: WallMs) -> Bill {
-    let Quote { tariff, surge_bp, duration_s, discount_bp, .. } = &trip.quote;
+    let Quote { tariff, surge_bp, discount_bp, .. } = &trip.quote;
+    let duration_s = quoted(&trip.quote).duration_s;
     let started_at = started_at(trip).unwrap_or(ended_at);
     let [quoted_mm, quoted_ms] = bounding_estimates(&trip.quote);
     let seen_at = trip.meter.settled_at.max(trip.live.settled_at).max(started_at);
@@ -278,7 +281,7 @@ fn bill_ride(trip: &Trip, ended_at: WallMs) -> Bill {
     if is_silent {
         let (_, paused_ms) = moving_and_paused_ms(trip, seen_at);
         until =
-            until.min(seen_at.max(started_at.plus_ms(u64::from(*duration_s) * 1_000 + paused_ms)));
+            until.min(seen_at.max(started_at.plus_ms(u64::from(duration_s) * 1_000 + paused_ms)));
     }
     let (moving_ms, paused_ms) = moving_and_paused_ms(trip, until);
 
@@ -302,7 +305,7 @@ fn bill_ride(trip: &Trip, ended_at: WallMs) -> Bill {
     let is_private = trip.spec.company == Company::Alone;
     let is_metered = is_private && (trip.quote.set_price_minor().is_none() || overrun_mm.is_some());
     // A destination that is moved far away does not make the driven way too short.
-    let shortest_m = trip.route.shortest_m.unwrap_or(u32::MAX).min(trip.quote.distance_m);
+    let shortest_m = trip.route.shortest_m.unwrap_or(u32::MAX).min(quoted(&trip.quote).distance_m);
     let is_short = distance_mm < u64::from(shortest_m) * 1_000 / 100 * TOO_SHORT_PCT;
     let signs = [
         (trip.was_away, Doubt::StartedAway),
@@ -358,9 +361,9 @@ fn bill_ride(trip: &Trip, ended_at: WallMs) -> Bill {
 /// It then takes the place of the quoted distance. Otherwise a rider could name a place beside the pickup at the end
 /// of a long ride, while the driver's phone sends no positions.
 fn distance_beyond_quote_mm(trip: &Trip, dropoff: Point) -> Option<u64> {
-    let is_changed_by_rider = trip.route.changes > 0 && trip.quote.accepted_minor.is_none();
+    let is_changed_by_rider = trip.route.changes > 0 && trip.quote.consent == Consent::ThisQuote;
     let straight_mm = meter::distance_mm(trip.pickup.point, dropoff);
-    let longest_mm = u64::from(trip.quote.distance_m) * 1_000 + ARRIVAL_RADIUS_MM;
+    let longest_mm = u64::from(quoted(&trip.quote).distance_m) * 1_000 + ARRIVAL_RADIUS_MM;
     (is_changed_by_rider && straight_mm > longest_mm).then_some(straight_mm)
 }
 
@@ -369,7 +372,7 @@ fn distance_beyond_quote_mm(trip: &Trip, dropoff: Point) -> Option<u64> {
 fn missed_destination(trip: &Trip, ended_at: WallMs) -> Option<Doubt> {
     let ride_ms = ended_at.since(started_at(trip).unwrap_or(ended_at));
     let legs = 1 + u64::from(trip.is_returned());
-    if u64::from(trip.quote.distance_m) * 1_000 * legs
+    if u64::from(quoted(&trip.quote).distance_m) * 1_000 * legs
         > meter::reach_mm(trip.top_speed_kmh, ride_ms)
     {
         return Some(Doubt::TooFast);
@@ -380,7 +383,7 @@ fn missed_destination(trip: &Trip, ended_at: WallMs) -> Option<Doubt> {
 /// Returns true if the car was not at the drop-off at the end: by its driver's report, or because it cannot have got
 /// there since its last position.
 pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
-    let Some(goal) = trip.known_dropoff().map(|place| place.point) else { return false };
+    let Some(goal) = trip.dropoff().map(|place| place.point) else { return false };
     let known =
         [&trip.meter, &trip.live].map(|meter| meter.waiting.last().or(meter.anchor.as_ref()));
     // If the end arrived late, the car may have driven on. It can then only be so far from the drop-off again.
@@ -443,8 +446,8 @@ pub(crate) fn is_at_pickup(trip: &Trip, car: Point, slack_mm: u64) -> bool {
 /// Returns the part of the quoted distance up to the place where the rider got out, in millimetres. Without a
 /// destination, it is the straight line to that place, or else to the car's last position.
 fn estimated_distance_mm(trip: &Trip, quoted_mm: u64, dropoff: Option<Point>) -> u64 {
-    let (pickup, destination) = (trip.pickup.point, trip.destination.point);
-    if !trip.quote.has_destination() {
+    let pickup = trip.pickup.point;
+    let Some(destination) = trip.destination_point() else {
         let seen = [trip.meter.anchor, trip.live.anchor]
             .into_iter()
             .flatten()
@@ -452,7 +455,7 @@ fn estimated_distance_mm(trip: &Trip, quoted_mm: u64, dropoff: Option<Point>) ->
         return dropoff
             .or(seen.map(|it| it.point))
             .map_or(0, |end| meter::distance_mm(pickup, end));
-    }
+    };
     let Some(dropoff) = dropoff else { return quoted_mm };
     let whole_mm = meter::distance_mm(pickup, destination);
     let part_mm = meter::distance_mm(pickup, dropoff);

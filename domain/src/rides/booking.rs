@@ -22,6 +22,7 @@ pub mod schedule;
 pub mod transfer;
 
 use crate::rides::street;
+use proto::record::Reason;
 use proto::record::command::OfferEndCause;
 use proto::record::events::event::{EventKind, OfferCloseReason};
 use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
@@ -53,8 +54,9 @@ pub fn offer_start(
     if booking.offers.iter().any(|(known, _)| known.id == offer.id) {
         return Ok(());
     }
-    let forbids =
-        |state| state == OfferState::Pending || state == OfferState::Declined && offer.rank > 0;
+    let forbids = |state| {
+        state == OfferState::Pending || state == OfferState::Declined && offer.rank.is_some()
+    };
     if offer.attempt < booking.attempt
         || booking
             .offers
@@ -172,7 +174,7 @@ pub fn assign(
 pub fn cancel(
     booking: &mut Booking,
     by: Initiator,
-    reason: &str,
+    reason: Option<Reason>,
     attempts: &[Attempt],
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
@@ -193,7 +195,7 @@ pub fn cancel(
     end_offers(booking, OfferCloseReason::Cancelled, events);
     attempts::note(booking, attempts, events);
     attempts::mark_cancelled(booking);
-    booking.state = BookingState::Cancelled { by, reason: reason.into() };
+    booking.state = BookingState::Cancelled { by, reason };
     events.push(EventKind::BookingCancelled { by });
     Ok(())
 }
@@ -203,7 +205,7 @@ pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<Even
     if booking.is_hail() {
         // An expired booking would alert the desk, but this passenger waits for no car.
         let _is_settled =
-            cancel(booking, Initiator::System, street::HAIL_NOT_TAKEN, attempts, events);
+            cancel(booking, Initiator::System, Some(Reason::HailNotTaken), attempts, events);
     } else if booking.state.is_searching() {
         end_offers(booking, OfferCloseReason::Expired, events);
         attempts::note(booking, attempts, events);
@@ -215,14 +217,8 @@ pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<Even
 
 /// Updates a booking after a step of its trip. Pending offers to better drivers end, because a
 /// booking keeps its driver from the pickup on.
-pub fn follow(
-    booking: &mut Booking,
-    trip: TripState,
-    by: Initiator,
-    reason: &str,
-    events: &mut Vec<EventKind>,
-) {
-    let why = match trip {
+pub fn follow(booking: &mut Booking, trip: &Trip, events: &mut Vec<EventKind>) {
+    let why = match trip.state {
         TripState::Cancelled => OfferCloseReason::Cancelled,
         TripState::Assigned
         | TripState::Arrived
@@ -231,13 +227,15 @@ pub fn follow(
         | TripState::Completed => OfferCloseReason::Assigned,
     };
     end_offers(booking, why, events);
-    match trip {
+    match trip.state {
         TripState::Completed => {
             booking.state = BookingState::Completed;
             events.push(EventKind::BookingCompleted);
         }
         TripState::Cancelled => {
-            booking.state = BookingState::Cancelled { by, reason: reason.into() };
+            let by = trip.transitions.last().map_or(Initiator::System, |last| last.by);
+            let reason = trip.last_reason().cloned();
+            booking.state = BookingState::Cancelled { by, reason };
             events.push(EventKind::BookingCancelled { by });
         }
         TripState::Assigned | TripState::Arrived | TripState::InProgress | TripState::Paused => {}
@@ -267,7 +265,7 @@ pub fn replace(
     next.replacements += 1;
     next.passed_over.push(driver);
     if next.promised_driver() != Some(driver) {
-        promise::remove(&mut next);
+        next.promise = None; // The rider must not wait for the promised driver a second time.
     }
     Some(next)
 }

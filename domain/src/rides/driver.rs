@@ -28,6 +28,7 @@ use crate::seeded_bugs::{SeededBug, SeededBugs};
 use proto::record::events::event::EventKind;
 use proto::record::people::party::{Rating, is_banned};
 use proto::record::people::vehicle::Vehicle;
+use proto::record::rides::driver::DailyTrips;
 use proto::record::rides::driver::{Driver, Duty, Job, JobState, Kyc, OUTCOMES_MAX, OfferEnd};
 use proto::record::rides::itinerary::{Action, Company, Insertion, Placement};
 use proto::record::{Ban, CityId, Offer, Profile, TripState};
@@ -68,7 +69,7 @@ pub fn new_driver(details: Registration) -> Driver {
         version: 1,
         profile,
         ban: None,
-        driven: (0, 0),
+        driven: DailyTrips::default(),
         refused: 0,
         idle_since: WallMs(0),
         rating: Rating::default(),
@@ -169,7 +170,7 @@ pub fn can_accept(driver: &Driver, now: WallMs) -> Result<(), Code> {
 
 /// Returns the number of trips that the driver completed on the day of `now` (UTC).
 pub fn trips_today(driver: &Driver, now: WallMs) -> u32 {
-    let (day, trips) = driver.driven;
+    let DailyTrips { day, trips } = driver.driven;
     if day == day_of(now) { trips } else { 0 }
 }
 
@@ -376,7 +377,7 @@ pub fn release(
     let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
     end(driver, offer, how, events);
     if ended == Some(TripState::Completed) {
-        driver.driven = (day_of(now), trips_today(driver, now) + 1);
+        driver.driven = DailyTrips { day: day_of(now), trips: trips_today(driver, now) + 1 };
     }
     if ended.is_some() && idle::is_idle(driver) {
         driver.idle_since = now;

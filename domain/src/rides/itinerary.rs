@@ -46,24 +46,24 @@ pub fn room_beside(driver: &Driver) -> Option<(Company, u8)> {
 }
 
 /// Returns the pickups and drop-offs that are still ahead, in their order, with those of an open offer.
-/// A job without known progress has both.
+/// A job without known progress has both. The drop-off of a ride without a destination has no [`Stop`].
 pub fn remaining(
     driver: &Driver,
     progress: impl Fn(OfferId) -> Option<Progress>,
-) -> Vec<(&Job, Stop)> {
+) -> Vec<(&Job, Option<Stop>)> {
     let ahead = |(id, action): &(OfferId, Action)| {
         let job = driver.job(*id)?;
         let (offer, known) = (&job.offer, progress(*id));
         let (point, by) = match (action, known.unwrap_or(unknown(job))) {
             (Action::Pickup, Progress { stage: Stage::Fetching, .. }) => {
-                (offer.pickup, offer.spec.pickup_by)
+                (Some(offer.pickup), offer.spec.pickup_by)
             }
             (Action::Pickup, _) | (_, Progress { stage: Stage::Over, .. }) => return None,
             (Action::Dropoff, Progress { dropoff, .. }) => (dropoff, offer.spec.dropoff_by),
         };
-        Some((job, Stop { action: *action, point, by }))
+        Some((job, point.map(|point| Stop { action: *action, point, by })))
     };
-    let mut stops: Vec<(&Job, Stop)> = driver.order.iter().filter_map(ahead).collect();
+    let mut stops: Vec<(&Job, Option<Stop>)> = driver.order.iter().filter_map(ahead).collect();
     // Goods go back after the other stops, but before a trip that waits for theirs to end.
     let is_returning = |job: &Job| progress(job.offer.id).is_some_and(|it| it.is_returning);
     stops.sort_by_key(|(job, _)| (driver.is_next(job), is_returning(job)));
@@ -73,14 +73,7 @@ pub fn remaining(
 /// Returns the progress of a job that has not begun.
 const fn unknown(job: &Job) -> Progress {
     let dropoff = job.offer.destination;
-    Progress {
-        sequence: 0,
-        stage: Stage::Fetching,
-        via: None,
-        dropoff,
-        is_returning: false,
-        no_destination: None,
-    }
+    Progress { sequence: 0, stage: Stage::Fetching, via: None, dropoff, is_returning: false }
 }
 
 /// Returns what cells need of a driver, with what is known of the progress of their trips.
@@ -93,16 +86,13 @@ pub fn availability(
     let stops = remaining(driver, &progress);
     let next = stops.iter().find(|(job, _)| !job.is_offered());
     let job = next.map_or(first, |(job, _)| job);
-    let Progress { stage, via, dropoff, no_destination, .. } =
-        progress(job.offer.id).unwrap_or(unknown(job));
-    let counts = driver.jobs.len() == 1
-        && stage == Stage::Driving
-        && via.is_none()
-        && no_destination.is_none();
+    let Progress { stage, via, dropoff, .. } = progress(job.offer.id).unwrap_or(unknown(job));
+    let counts =
+        driver.jobs.len() == 1 && stage == Stage::Driving && via.is_none() && dropoff.is_some();
     availability.next_stop = Some(match stage {
         Stage::Fetching => NextStop::Pickup(job.offer.pickup),
         Stage::Driving | Stage::Paused | Stage::Over => {
-            NextStop::Dropoff { at: via.unwrap_or(dropoff), counts }
+            via.or(dropoff).map_or(NextStop::Unknown, |at| NextStop::Dropoff { at, counts })
         }
     });
     if counts {
@@ -113,7 +103,7 @@ pub fn availability(
     if let Some((company, room)) = room_beside(driver)
         && driver.jobs.iter().all(is_planned)
     {
-        let stops = stops.into_iter().map(|(_, stop)| stop).collect();
+        let stops = stops.into_iter().filter_map(|(_, stop)| stop).collect();
         availability.itinerary = Some(Box::new(Itinerary { stops, company, room }));
     }
     availability
@@ -132,7 +122,7 @@ mod tests {
         let offer = Offer {
             spec: JobSpec { company, load, ..JobSpec::default() },
             pickup: at(f64::from(n)),
-            destination: at(-f64::from(n)),
+            destination: Some(at(-f64::from(n))),
             ..samples::nth_offer(n.into())
         };
         let trip = Some(samples::trip_id(n.into()));
@@ -182,9 +172,16 @@ mod tests {
         let under_way = at_stage(&only, Stage::Driving);
         assert_eq!(
             (going(Some(under_way)).ends(), going(Some(under_way)).seats_free),
-            (Some(dropoff), 4)
+            (dropoff, 4)
         );
-        assert_eq!(going(Some(Progress { dropoff: pickup, ..under_way })).ends(), Some(pickup));
+        assert_eq!(
+            going(Some(Progress { dropoff: Some(pickup), ..under_way })).ends(),
+            Some(pickup)
+        );
+        assert_eq!(
+            going(Some(Progress { dropoff: None, ..under_way })).next_stop,
+            Some(NextStop::Unknown)
+        );
         assert_eq!(going(Some(Progress { via: Some(pickup), ..under_way })).ends(), None);
         assert_eq!(going(Some(at_stage(&only, Stage::Paused))).ends(), None);
         assert_eq!(going(Some(under_way)).itinerary, None, "the ride is private");
@@ -203,9 +200,9 @@ mod tests {
         let latitudes = Vec::from_iter(shown.stops.iter().map(|stop| stop.point.lat().round()));
         assert_eq!((shown.room, latitudes), (4, vec![2.0, -1.0, -2.0]));
 
-        let returns = Progress { is_returning: true, dropoff: one.offer.pickup, ..aboard };
+        let returns = Progress { is_returning: true, dropoff: Some(one.offer.pickup), ..aboard };
         let stops = remaining(&dee, of(returns, fetching));
-        assert_eq!(stops.last().map(|(_, stop)| stop.point), Some(one.offer.pickup));
+        assert_eq!(stops.last().map(|(_, stop)| stop.unwrap().point), Some(one.offer.pickup));
         assert_eq!(availability(&dee, of(returns, fetching)).itinerary, None);
     }
 }

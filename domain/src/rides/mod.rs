@@ -7,4 +7,5 @@ pub mod history;
 pub mod itinerary;
 pub mod rider;
 pub mod street;
+pub mod terms;
 pub mod trip;

@@ -12,7 +12,7 @@ use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::party::{Rating, is_banned};
 use proto::record::rides::booking::{DESK_SCHEDULED_MAX, SCHEDULED_MAX};
 use proto::record::rides::delivery::DELIVERIES_MAX;
-use proto::record::wallet::Wallet;
+use proto::record::wallet::{Reservation, Wallet};
 use proto::record::{Booking, BookingState, Profile, Rider};
 use proto::{BookingId, Code, RiderId, WallMs};
 
@@ -145,7 +145,11 @@ pub fn add_unchecked(rider: &mut Rider, booking: &Booking) {
     finish(rider, booking.id);
     if booking.method == Method::Wallet {
         let currency = booking.quote.tariff.currency;
-        rider.wallet.reserved.push((booking.id, currency, booking.reserve_minor));
+        rider.wallet.reserved.push(Reservation {
+            booking: booking.id,
+            currency,
+            minor: booking.reserve_minor,
+        });
     }
     if is_concurrent(rider, booking) {
         rider.beside.push(booking.id);
@@ -173,7 +177,7 @@ pub fn finish(rider: &mut Rider, booking: BookingId) {
     rider.active.take_if(|active| *active == booking);
     rider.scheduled.retain(|id| *id != booking);
     rider.beside.retain(|id| *id != booking);
-    rider.wallet.reserved.retain(|(id, ..)| *id != booking);
+    rider.wallet.reserved.retain(|reservation| reservation.booking != booking);
 }
 
 #[cfg(test)]

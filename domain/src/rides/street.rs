@@ -20,8 +20,6 @@ pub const NAME: &str = "Street customer";
 const BOOKINGS_MAX: usize = 2_048;
 /// How long a hail waits for its driver's accept, in milliseconds. That covers the election of a leader.
 pub const HAIL_TTL_MS: u32 = 15_000;
-/// The cancel reason of a hail that its driver has not accepted.
-pub const HAIL_NOT_TAKEN: &str = "HAIL_NOT_TAKEN";
 
 /// Checks a new booking of a street rider who has `open` others. Only the car can collect its fare.
 pub fn admit(booking: &Booking, open: usize) -> Result<(), Code> {

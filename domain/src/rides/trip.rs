@@ -26,23 +26,24 @@ pub mod backdating;
 pub mod route;
 pub mod waiting;
 
-pub use crate::pricing::fare::{NO_SHOW, is_no_show};
+pub use crate::pricing::fare::is_no_show;
 
 use crate::payments::payment;
 use crate::pricing::fare::approval;
 use crate::pricing::fare::charges::{self, Limit};
 use crate::pricing::{fare, meter};
 use proto::record::Initiator;
+use proto::record::Reason;
 use proto::record::command::{CarLocation, CodeRule, TripRules, TripStep};
 use proto::record::events::event::EventKind;
-use proto::record::payments::Method;
+use proto::record::payments::Collection;
 use proto::record::people::party::Pin;
 use proto::record::rides::booking::{Booking, Offer, OfferState};
 use proto::record::rides::delivery::{Handover, Proof, ProofRule};
 use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{
-    CODE_ATTEMPTS_MAX, DriverCard, Earned, Ended, Ending, RiderCard, Route, StartCode, StopState,
-    Transition, Trip, TripState,
+    CODE_ATTEMPTS_MAX, DriverCard, Earned, Edit, Ended, Ending, RiderCard, Route, StartCode,
+    StopState, Transition, Trip, TripState,
 };
 use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
 
@@ -50,39 +51,8 @@ use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
 /// Beyond it a pause is refused, so that the trip can still be ended.
 pub const TRANSITIONS_MAX: usize = 208;
 
-/// The cancel reason of a trip that ended because its booking changed to a better driver.
-pub const REASSIGNED: &str = "REASSIGNED";
-/// The cancel reason of what a rider had instead of a trip that a phone has brought back.
-pub const RESTORED: &str = "RESTORED";
-/// The cancel reason of a trip that a phone has brought back too late.
-pub const OUTDATED: &str = "OUTDATED";
-/// The cancel reason of a trip in which nothing has happened for a day.
-pub const ABANDONED: &str = "ABANDONED";
 /// The time without a transition after which a trip is abandoned, in milliseconds.
 const ABANDONED_AFTER_MS: u64 = 24 * 60 * 60 * 1_000;
-/// The reason of the end of a trip that another region has ended before.
-pub const SETTLED: &str = "SETTLED";
-/// The cancel reason of a next ride whose driver's earlier trip takes too long, or who may not go on.
-pub const DRIVER_DELAYED: &str = "DRIVER_DELAYED";
-/// The reason of a transition that changes the stops or the destination.
-pub const STOPS_CHANGED: &str = "STOPS_CHANGED";
-/// The reason of the transition after which goods go back to their sender.
-pub const UNDELIVERABLE: &str = "UNDELIVERABLE";
-/// The reason of the end of a delivery that staff have ended without its proof.
-pub const WITHOUT_PROOF: &str = "WITHOUT_PROOF";
-/// The reasons that only the cluster gives. They decide who is informed of the end of a trip.
-pub const RESERVED_REASONS: [&str; 10] = [
-    super::booking::transfer::MOVED,
-    super::booking::desk::EDITED,
-    super::booking::desk::SEARCH_AGAIN,
-    ABANDONED,
-    REASSIGNED,
-    RESTORED,
-    OUTDATED,
-    SETTLED,
-    NO_SHOW,
-    DRIVER_DELAYED,
-];
 
 /// Returns true if nobody will end a trip any more: the phones are lost, or the trip ended after the backup
 /// from which it was restored. It is then cancelled without a charge, so that its rider and driver are free.
@@ -139,7 +109,7 @@ pub fn create(
         live: Meter::default(),
         ending: None,
         bill: None,
-        method: booking.method,
+        collection: booking.method.collection(),
         replaced_by: None,
         top_speed_kmh: parties.rules.top_speed_kmh,
         was_away: false,
@@ -151,7 +121,9 @@ pub fn create(
         },
         pickup_at: booking.pickup_at(),
         no_show_ms: parties.rules.no_show_ms,
-        waited_ms: None,
+        waited_ms: 0,
+        region: id.region(),
+        last_edit: None,
         terminal_slip: None,
         approved_minor: None,
         handover: booking.delivery.clone().map(|delivery| {
@@ -163,7 +135,7 @@ pub fn create(
             })
         }),
     };
-    note(&mut trip, None, Initiator::Driver, "", Stamp { at, region: id.region() }, events);
+    note(&mut trip, None, Initiator::Driver, None, Stamp { at, region: id.region() }, events);
     Some(trip)
 }
 
@@ -270,8 +242,8 @@ pub fn step(
         backdating::finish_meter(trip);
         trip.bill = fare::bill(trip);
     }
-    if to == TripState::Cancelled && trip.method == Method::Cash {
-        trip.method = Method::Card; // the driver does not meet the rider to collect a fee
+    if to == TripState::Cancelled && trip.collection == Collection::CASH_DUE {
+        trip.collection = Collection::Card; // the driver does not meet the rider to collect a fee
     }
     Ok(())
 }
@@ -296,26 +268,26 @@ fn has_room(trip: &Trip) -> bool {
 
 /// Checks the conditions of a step that the state allows, and stores what it brings. Returns the reason
 /// of its transition.
-fn apply_step<'a>(
+fn apply_step(
     trip: &mut Trip,
-    step: &'a TripStep,
+    step: &TripStep,
     mover: StepInitiator,
     at: WallMs,
     age_ms: Option<u32>,
-) -> Result<&'a str, Code> {
+) -> Result<Option<Reason>, Code> {
     match step {
         TripStep::Start { pin } => {
             if mover.by == Initiator::Driver {
                 check_start_code(trip, *pin)?;
             }
             let taken_at = WallMs(at.0.saturating_sub(age_ms.map_or(0, u64::from)));
-            trip.waited_ms = waiting::charged_ms(trip, mover, taken_at);
+            trip.waited_ms = waiting::charged_ms(trip, mover, taken_at).unwrap_or(0);
             backdating::begin_meters(trip, mover.car.report.unwrap_or_default(), at);
         }
         TripStep::Cancel { reason } => {
             let is_there = mover.car.at.is_some_and(|car| fare::is_at_pickup(trip, car, 0));
             trip.was_away = trip.state == TripState::Arrived && trip.top_speed_kmh > 0 && !is_there;
-            return Ok(reason);
+            return Ok(reason.clone());
         }
         TripStep::End(ending) => {
             check_meter(trip, ending, mover.by)?;
@@ -331,25 +303,25 @@ fn apply_step<'a>(
             route::reach(trip, *stop, *version, mover, age_ms.is_some())?
         }
         TripStep::Reroute(new) => {
-            return route::change(trip, new, mover.by, at).map(|()| STOPS_CHANGED);
+            return route::change(trip, new, mover.by, at).map(|()| Some(Reason::StopsChanged));
         }
-        TripStep::NoShow => return waiting::check(trip, mover, at).map(|()| NO_SHOW),
+        TripStep::NoShow => return waiting::check(trip, mover, at).map(|()| Some(Reason::NoShow)),
         TripStep::Undeliverable => {
             if trip.handover.is_none() || trip.is_returned() {
                 return Err(Code::StopsFixed);
             }
             waiting::check(trip, mover, at)?;
             trip.handover.iter_mut().for_each(|handover| handover.is_returned = true);
-            return Ok(UNDELIVERABLE);
+            return Ok(Some(Reason::Undeliverable));
         }
-        TripStep::Replace => return Ok(DRIVER_DELAYED),
+        TripStep::Replace => return Ok(Some(Reason::DriverDelayed)),
         TripStep::Arrive
         | TripStep::Pause
         | TripStep::Resume
         | TripStep::Cash { .. }
         | TripStep::Terminal { .. } => {}
     }
-    Ok("")
+    Ok(None)
 }
 
 /// Refuses a reading of the taximeter above its limit.
@@ -360,38 +332,50 @@ fn check_meter(trip: &Trip, ending: &Ending, by: Initiator) -> Result<(), Code> 
 }
 
 /// Checks the proof that ends a delivery. Goods that went back need none. Returns the reason of the end.
-fn hand_over(trip: &mut Trip, proof: Option<&Proof>, by: Initiator) -> Result<&'static str, Code> {
-    let Some(handover) = trip.handover.as_mut().filter(|it| !it.is_returned) else { return Ok("") };
+fn hand_over(
+    trip: &mut Trip,
+    proof: Option<&Proof>,
+    by: Initiator,
+) -> Result<Option<Reason>, Code> {
+    let Some(handover) = trip.handover.as_mut().filter(|it| !it.is_returned) else {
+        return Ok(None);
+    };
     match (handover.delivery.proof, proof) {
         (ProofRule::None | ProofRule::Reference, Some(Proof::Reference(reference))) => {
             handover.reference = Some(reference.clone());
         }
         (ProofRule::None, _) => {}
-        (_, None) if by == Initiator::System => return Ok(WITHOUT_PROOF),
+        (_, None) if by == Initiator::System => return Ok(Some(Reason::WithoutProof)),
         (ProofRule::Code(pin), Some(Proof::Code(given))) => {
             try_code(pin, Some(*given), &mut handover.wrong)?
         }
         (ProofRule::Code(_) | ProofRule::Reference, _) => return Err(Code::BadRequest),
     }
-    Ok("")
+    Ok(None)
 }
 
 /// Ends a trip whose booking changed to a better driver. It has no bill.
 pub fn leave(trip: &mut Trip, stamp: Stamp, events: &mut Vec<EventKind>) {
-    close(trip, TripState::Cancelled, REASSIGNED, stamp, events);
+    close(trip, TripState::Cancelled, Reason::Reassigned, stamp, events);
 }
 
 /// Ends a trip without a step of its parties, in any state. It has no bill.
 pub fn close(
     trip: &mut Trip,
     to: TripState,
-    reason: &str,
+    reason: Reason,
     stamp: Stamp,
     events: &mut Vec<EventKind>,
 ) {
     let from = trip.state;
     (trip.state, trip.release_due) = (to, true);
-    note(trip, Some(from), Initiator::System, reason, stamp, events);
+    note(trip, Some(from), Initiator::System, Some(reason), stamp, events);
+}
+
+/// Gives a trip a new version after a change that is no transition, so that its driver's phone replaces its copy.
+pub fn mark_edited(trip: &mut Trip, now: WallMs) {
+    let at = trip.last_edit.map_or(now, |last| now.max(last.at.plus_ms(1)));
+    trip.last_edit = Some(Edit { at, region: trip.region });
 }
 
 /// Checks the code that starts the trip.
@@ -460,7 +444,7 @@ pub fn cancellation_fee(
 ) -> Result<u64, Code> {
     let car = CarLocation { at: car, ..CarLocation::default() };
     let mover = StepInitiator { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
-    let cancel = TripStep::Cancel { reason: String::new() };
+    let cancel = TripStep::Cancel { reason: None };
     step(&mut trip, &cancel, mover, stamp, &mut Vec::new())?;
     let bill = trip.bill.filter(|_| !fare::was_driver_late(&trip, booking));
     Ok(bill.map_or(0, |bill| bill.total_minor()))
@@ -468,7 +452,7 @@ pub fn cancellation_fee(
 
 /// Returns what the driver's partition needs to know about a trip that is over.
 pub fn ended(trip: &Trip) -> Ended {
-    let is_street = trip.rider.is_street().then_some(true);
+    let is_street = trip.rider.is_street();
     Ended { trip: trip.id, state: trip.state, earned: earned_amounts(trip), is_street }
 }
 
@@ -482,7 +466,7 @@ pub fn earned_amounts(trip: &Trip) -> Option<Earned> {
         currency,
         total_minor,
         driver_minor,
-        method: trip.method,
+        collection: trip.collection,
         doubt: approval::doubt(trip),
         approved_minor: approval::exceeded_limit(trip),
     })
@@ -492,13 +476,13 @@ fn note(
     trip: &mut Trip,
     from: Option<TripState>,
     by: Initiator,
-    reason: &str,
+    reason: Option<Reason>,
     Stamp { at, region }: Stamp,
     events: &mut Vec<EventKind>,
 ) {
     let to = trip.state;
     let sequence = u32::try_from(trip.transitions.len() + 1).unwrap_or(u32::MAX);
-    let reason = reason.into();
+    trip.last_edit = None;
     trip.transitions.push(Transition {
         sequence,
         from,

@@ -18,7 +18,7 @@
 use crate::geo;
 use crate::pricing::{fare, meter};
 use proto::record::Trip;
-use proto::record::pricing::fare::Quote;
+use proto::record::pricing::fare::Estimate;
 use proto::record::rides::itinerary::Company;
 use proto::record::rides::trip::TripState;
 pub use proto::record::sos::safety::Sign;
@@ -55,30 +55,30 @@ pub const fn is_accurate(car: &LastPosition) -> bool {
 /// Returns the sign of a trip whose car is at a place. `left_s` is the estimated time to where it
 /// is heading, and `at` is when the car was there.
 pub fn sign(trip: &Trip, car: Point, left_s: u32, at: WallMs) -> Option<Sign> {
-    let has_signs = trip.handover.is_none() && !trip.is_heading_unknown();
-    let away_m = geo::distance_m(car, trip.heading().filter(|_| has_signs)?);
+    let away_m = geo::distance_m(car, trip.heading().filter(|_| trip.handover.is_none())?);
     let takes_s = fare::moving_ms(trip, at) / 1_000 + u64::from(left_s);
-    compare(trip.state, away_m, takes_s, &expected_distance_and_time(trip))
+    compare(trip.state, away_m, takes_s, expected_distance_and_time(trip))
 }
 
 /// Returns the way and the time that are normal for a trip. A shared ride may take until its deadline.
-fn expected_distance_and_time(trip: &Trip) -> Quote {
+fn expected_distance_and_time(trip: &Trip) -> Estimate {
     // By default, the car may be this much earlier than the deadline of the pickup.
     const PICKUP_SLACK_MS: u64 = 120_000;
-    let Quote { distance_m, duration_s, .. } = trip.quote;
+    // A ride without an estimate heads only for its pickup, where no sign depends on one.
+    let quoted @ Estimate { distance_m, duration_s } = trip.quote.estimate.unwrap_or_default();
     if trip.spec.company == Company::Alone {
-        return trip.quote;
+        return quoted;
     }
     let allowed_s =
         trip.spec.dropoff_by.since(trip.spec.pickup_by).saturating_add(PICKUP_SLACK_MS) / 1_000;
     let detour_s = u32::try_from(allowed_s).unwrap_or(u32::MAX).saturating_sub(duration_s);
     let distance_m = distance_m.saturating_add(detour_s.saturating_mul(DETOUR_M_PER_S));
-    Quote { distance_m, duration_s: duration_s + detour_s, ..trip.quote }
+    Estimate { distance_m, duration_s: duration_s + detour_s }
 }
 
-fn compare(state: TripState, away_m: u32, takes_s: u64, quote: &Quote) -> Option<Sign> {
-    let far_m = quote.distance_m.saturating_add(DETOUR_M);
-    let long_s = 2 * u64::from(quote.duration_s) + LATE_S;
+fn compare(state: TripState, away_m: u32, takes_s: u64, expected: Estimate) -> Option<Sign> {
+    let far_m = expected.distance_m.saturating_add(DETOUR_M);
+    let long_s = 2 * u64::from(expected.duration_s) + LATE_S;
     match state {
         TripState::Arrived => (away_m > PARKING_RADIUS_M).then_some(Sign::NotStarted),
         TripState::InProgress if away_m > far_m => Some(Sign::Detour),
@@ -131,8 +131,9 @@ impl Check {
         wall: WallMs,
         response_ms: u32,
     ) -> Option<Due> {
-        let is_away =
-            |car: &Point| geo::distance_m(*car, trip.destination.point) > PARKING_RADIUS_M;
+        let is_away = |car: &Point| {
+            trip.destination_point().is_none_or(|end| geo::distance_m(*car, end) > PARKING_RADIUS_M)
+        };
         if trip.state.is_over() && car.is_some_and(|car| !is_away(&car)) {
             self.question = Question::Over; // The ride has ended as planned.
         }
@@ -199,7 +200,6 @@ impl Check {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::record::pricing::fare::Tariff;
 
     #[test]
     fn the_car_tells_where_the_rider_is_until_some_minutes_after_the_ride() {
@@ -212,21 +212,7 @@ mod tests {
 
     #[test]
     fn the_table_of_signs() {
-        let tariff = Tariff {
-            currency: "EUR".parse().unwrap(),
-            base_minor: 0,
-            per_km_minor: 0,
-            per_minute_minor: 0,
-            per_paused_minute_minor: 0,
-            minimum_minor: 0,
-            tax_bp: 0,
-            platform_bp: 0,
-            driver_minute_minor: 0,
-            cancel_free_ms: 0,
-            cancel_fee_minor: 0,
-            ..samples::quote().tariff
-        };
-        let quote = fare::quote(tariff, 0, 5_000, 900);
+        let expected = Estimate { distance_m: 5_000, duration_s: 900 };
         for (state, away_m, takes_s, sign) in [
             (TripState::Assigned, 9_000, 9_000, None),
             (TripState::Arrived, 500, 9_000, None),
@@ -237,7 +223,7 @@ mod tests {
             (TripState::Paused, 9_000, 9_000, None),
         ] {
             assert_eq!(
-                compare(state, away_m, takes_s, &quote),
+                compare(state, away_m, takes_s, expected),
                 sign,
                 "{state:?} {away_m} {takes_s}"
             );

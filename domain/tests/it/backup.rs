@@ -11,6 +11,7 @@
 //!
 //! A request that was lost does not arrive later, because nodes give it a few seconds.
 
+mod edits;
 mod exchange;
 mod join;
 mod region;
@@ -212,7 +213,7 @@ impl Model {
             2..5 => TripStep::Pause,
             5..8 => TripStep::Resume,
             8 => TripStep::End(Ending::default()),
-            _ => TripStep::Cancel { reason: String::new() },
+            _ => TripStep::Cancel { reason: None },
         };
         let step = samples::step_trip_with(trip, driver, step, None, self.regions[place].id);
         let _refused = self.commit(place, step)?;
@@ -263,13 +264,13 @@ impl Model {
         }
     }
 
-    /// Cancels a rider's search.
+    /// Cancels a rider's search. A booking that has a driver stays.
     fn cancel(&mut self, place: usize, rider: RiderId) -> Result<(), String> {
         let Some(booking) = self.active(place, rider) else { return Ok(()) };
-        let by = Initiator::Rider;
-        let attempts = Vec::new();
-        let cancel = Command::CancelBooking { booking, by, reason: String::new(), attempts };
-        let _refused = self.commit(place, cancel)?;
+        let record: Booking = self.regions[place].read(Key::Booking(booking)).unwrap();
+        if record.state.is_searching() {
+            self.commit(place, samples::cancel_booking(booking, Initiator::Rider, ""))?.unwrap();
+        }
         Ok(())
     }
 
@@ -279,7 +280,7 @@ impl Model {
         for trip in due.cloned().collect::<Vec<Trip>>() {
             let Trip { id, state, offer, driver, .. } = trip;
             let earned = domain::rides::trip::earned_amounts(&trip);
-            let ended = Some(Ended { trip: id, state, earned, is_street: None });
+            let ended = Some(Ended { trip: id, state, earned, is_street: false });
             let _free = self.commit(place, samples::release(driver, offer, ended))?;
             if self.one_in(4) {
                 return Ok(());

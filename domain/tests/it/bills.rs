@@ -11,6 +11,7 @@ use proptest::sample::select;
 use proto::machine::StateMachine;
 use proto::record::command::{BookingChanges, Command, NewRoute, Outcome, TripStep};
 use proto::record::payments::{Method, PaymentState, Signature};
+use proto::record::pricing::fare::{Consent, Estimate};
 use proto::record::pricing::fare::{Extra, Quote, Tariff};
 use proto::record::rides::itinerary::Company;
 use proto::record::rides::trail::TrailPoint;
@@ -89,7 +90,7 @@ fn cases() -> impl Strategy<Value = Case> {
     let sender = || select(vec![Party, Party, DispatcherAsParty, Dispatcher]);
     let north_m = || select(vec![300, 1_500, 4_000, 20_000]);
     let any_step = || {
-        let cancel = TripStep::Cancel { reason: String::new() };
+        let cancel = TripStep::Cancel { reason: None };
         let plain =
             vec![TripStep::Arrive, TripStep::Pause, TripStep::Resume, TripStep::NoShow, cancel];
         prop_oneof![
@@ -240,8 +241,10 @@ impl World {
 
     fn book(&mut self, case: &Case) {
         let Case { method, price, is_by_dispatcher, north_m, .. } = *case;
-        let mut quote =
-            Quote { distance_m: north_m, duration_s: north_m / SPEED, ..samples::quote() };
+        let mut quote = Quote {
+            estimate: Some(Estimate { distance_m: north_m, duration_s: north_m / SPEED }),
+            ..samples::quote()
+        };
         let (mut offer, mut factor) = (nth_offer(1), 1.0);
         match price {
             Price::Metered => {}
@@ -262,11 +265,11 @@ impl World {
         };
         self.model.booked_fixed = quote.tariff.fixed_minor;
         match is_by_dispatcher {
-            true => quote.accepted_minor = Some(0),
+            true => quote.consent = Consent::NotGiven,
             false => self.model.accept(quote.set_price_minor().unwrap_or(0)),
         }
         let (mut terms, mut details) = (samples::terms_paid_by(method, 0), samples::details());
-        (terms.quote, details.destination) = (fare::with_total(quote), north(north_m));
+        (terms.quote, details.destination) = (fare::with_total(quote), Some(north(north_m)));
         let mut assign = samples::assign(&offer, trip_id(1));
         if let Command::Assign { rules, .. } = &mut assign {
             rules.top_speed_kmh = 150;
@@ -282,7 +285,11 @@ impl World {
                 key: 1,
                 signature: Signature::default(),
             },
-            Command::CreateBooking { booking: booking_id(1), rider, details, terms: Ok(terms) },
+            Command::CreateBooking {
+                booking: booking_id(1),
+                rider,
+                draft: Ok(samples::draft(details, terms)),
+            },
             samples::start_offer(&offer),
             assign,
         ]) {
@@ -369,7 +376,8 @@ impl World {
             Step::Reroute { by, north_m, fixed_minor } => {
                 let distance_m = self.driven_m + north_m.abs_diff(self.car_m);
                 let tariff = Tariff { fixed_minor, minimum_minor: 600, ..quote.tariff };
-                let quote = Quote { tariff, distance_m, duration_s: distance_m / SPEED, ..quote };
+                let estimate = Some(Estimate { distance_m, duration_s: distance_m / SPEED });
+                let quote = Quote { tariff, estimate, ..quote };
                 let new = NewRoute {
                     version: route.version,
                     stops: Vec::new(),
@@ -473,7 +481,7 @@ fn a_dispatcher_charges_no_fee_and_no_estimate() {
     use Sender::{Dispatcher, DispatcherAsParty, Party};
     let (arrive, wait) = (Step::Trip(Party, TripStep::Arrive), Step::Wait { seconds: 900 });
     let end = Step::End { by: Dispatcher, meter_pct: None, toll_minor: 0 };
-    let cancel = Step::Trip(DispatcherAsParty, TripStep::Cancel { reason: String::new() });
+    let cancel = Step::Trip(DispatcherAsParty, TripStep::Cancel { reason: None });
     for (is_by_dispatcher, first, last) in [
         (false, arrive.clone(), cancel),
         (false, arrive.clone(), Step::Trip(Dispatcher, TripStep::NoShow)),

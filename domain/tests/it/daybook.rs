@@ -11,6 +11,7 @@ use proptest::prelude::*;
 use proto::machine::StateMachine;
 use proto::record::command::{Command, Outcome, TripStep};
 use proto::record::daybook::{Row, RowKind};
+use proto::record::payments::Collection;
 use proto::record::payments::{
     Account, Accounts, Adjustment, AdjustmentKind, BalanceChange, Charge, Method, PastAdjustment,
     Returned, Signature,
@@ -111,8 +112,7 @@ impl Partition {
         match story {
             Story::Expires => self.repeats(&Command::ExpireBooking { booking, attempts }),
             Story::IsCancelled => {
-                let (by, reason) = (Initiator::Rider, String::new());
-                self.repeats(&Command::CancelBooking { booking, by, reason, attempts });
+                self.repeats(&samples::cancel_booking(booking, Initiator::Rider, ""));
             }
             Story::PaidByCard
             | Story::PaidInCash
@@ -131,7 +131,7 @@ impl Partition {
         }
         let record: Trip = self.read(Key::Trip(trip));
         let ended =
-            Ended { trip, state: record.state, earned: earned_amounts(&record), is_street: None };
+            Ended { trip, state: record.state, earned: earned_amounts(&record), is_street: false };
         self.repeats(&samples::release(dee(), offer.id, Some(ended)));
         self.repeats(&Command::Released { trip });
         if method == Method::Card {
@@ -172,7 +172,7 @@ impl Partition {
         let mut sums = Sums::default();
         rides
             .iter()
-            .filter(|row| row.ride.method != Method::External)
+            .filter(|row| row.ride.collection != Collection::External)
             .for_each(|row| sums.add(row));
         let posted = [Account::Revenue, Account::Tax].map(|account| -self.account(account));
         rides.iter().map(|row| row.ride.booking).eq((1..=self.bookings).map(booking_id))

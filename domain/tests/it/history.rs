@@ -74,14 +74,7 @@ impl Partition {
     }
 
     fn cancel(&mut self, n: u64) {
-        let by = Initiator::Rider;
-        let reason = "changed my mind".into();
-        self.does(Command::CancelBooking {
-            booking: booking_id(n),
-            by,
-            reason,
-            attempts: Vec::new(),
-        });
+        self.does(samples::cancel_booking(booking_id(n), Initiator::Rider, "changed my mind"));
     }
 
     /// Runs a ride from the booking to the release of the driver. One command is sent twice.
@@ -182,9 +175,7 @@ fn a_key_gets_the_same_response_long_after_what_it_was_about_has_left() {
     partition.create(1);
     let idempotency = Some(Idempotency { key: 7, body: 1 });
     let booking = booking_id(1);
-    let by = Initiator::Rider;
-    let reason = String::new();
-    let command = Command::CancelBooking { booking, by, reason, attempts: Vec::new() };
+    let command = samples::cancel_booking(booking, Initiator::Rider, "");
     let proposal = codec::encode(&Proposal::new(idempotency, command));
     let first = partition.propose(&proposal);
     assert_eq!(partition.propose(&proposal), first);
@@ -258,12 +249,7 @@ fn nobody_can_tell_from_a_response_whether_a_booking_has_left() {
             samples::step_trip_with(trip, driver, step, Some(booking_id(9)), RegionId::FIRST)
         };
         vec![
-            Command::CancelBooking {
-                booking,
-                by: Initiator::Rider,
-                reason: "again".into(),
-                attempts: Vec::new(),
-            },
+            samples::cancel_booking(booking, Initiator::Rider, "again"),
             Command::ExpireBooking { booking, attempts: Vec::new() },
             samples::start_offer(&offer),
             Command::OfferEnd { booking, offer: offer.id, fate: OfferEndCause::Expired },
@@ -271,7 +257,7 @@ fn nobody_can_tell_from_a_response_whether_a_booking_has_left() {
             assign(&Offer { id: nth_offer(77).id, ..offer }, trip),
             step(TripStep::Arrive, driver),
             step(TripStep::End(Ending { odometer_m: Some(7), ..Ending::default() }), driver),
-            step(TripStep::Cancel { reason: String::new() }, driver),
+            step(TripStep::Cancel { reason: None }, driver),
             step(TripStep::End(Ending::default()), DriverId::of_name("another")),
             Command::Released { trip },
         ]

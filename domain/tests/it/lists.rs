@@ -56,13 +56,17 @@ impl Partition {
         self.does(n, samples::register_rider(samples::rider(rider, &name)));
         let need = Need { city: CityId(city), ..Need::seat(VehicleType::SEDAN) };
         let later = |pickup_at| Schedule { pickup_at, due_at: Some(pickup_at), grace_ms: 0 };
-        let terms = Ok(Terms { need, schedule: pickup_at.map(later), ..samples::terms() });
+        let terms = Terms { need, schedule: pickup_at.map(later), ..samples::terms() };
         let details = BookingDetails {
             pickup: place("here"),
-            destination: place("there"),
+            destination: Some(place("there")),
             ..samples::details()
         };
-        let create = Command::CreateBooking { booking: booking_id(n), rider, details, terms };
+        let create = Command::CreateBooking {
+            booking: booking_id(n),
+            rider,
+            draft: Ok(samples::draft(details, terms)),
+        };
         self.does(n, create);
     }
 

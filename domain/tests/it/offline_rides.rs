@@ -100,11 +100,12 @@ impl Ride {
         );
         let mut book =
             samples::create_booking(offer.booking, ada(), Terms { quote, ..samples::terms() });
-        if let Command::CreateBooking { details, .. } = &mut book {
+        if let Command::CreateBooking { draft: Ok(draft), .. } = &mut book {
+            let details = &mut draft.details;
             let stop = |second| Place { point: self.place(second), address: String::new() };
             details.stops.extend(self.stop_s.map(stop));
             details.pickup.point = self.place(START_S);
-            details.destination.point = self.place(START_S + self.duration_s());
+            details.destination = Some(stop(START_S + self.duration_s()));
         }
         let mut assign = samples::assign(&offer, trip_id(1));
         if let Command::Assign { rules, .. } = &mut assign {

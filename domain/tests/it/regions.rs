@@ -8,6 +8,7 @@ use domain::regions::has_updates;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proto::machine::StateMachine;
+use proto::record::BanReason;
 use proto::record::command::{Command, DriverChanges, Outcome, RiderChanges};
 use proto::record::logins::{Digest, Logins, LoginsChange, Person};
 use proto::record::notifications::{
@@ -90,7 +91,7 @@ impl Region {
 }
 
 fn ban(until: u64) -> Ban {
-    Ban { until: WallMs(until), reason: "fraud".to_owned() }
+    Ban { until: WallMs(until), reason: BanReason::Remark { text: "fraud".to_owned() } }
 }
 
 fn rename(name: &str) -> Command {

@@ -4,7 +4,8 @@ use domain::machine::{Machine, system};
 use proto::machine::{Level, StateMachine};
 use proto::record::command::Command;
 use proto::record::events::event::{Event, EventKind};
-use proto::record::rides::booking::{DeskDetails, SCHEDULED_MAX, Schedule, Terms};
+use proto::record::rides::booking::Origin;
+use proto::record::rides::booking::{SCHEDULED_MAX, Schedule, Terms};
 use proto::record::{Initiator, Key};
 use proto::{RiderId, WallMs, codec};
 use samples::{ada, booking_id, create_booking, register_rider};
@@ -38,14 +39,12 @@ fn a_booking_opens_once_however_many_leaders_propose_it() {
         );
     }
     let open = |n, is_served| Command::OpenBooking { booking: booking_id(n), is_served };
-    let (by, reason) = (Initiator::System, String::new());
-    let cancel =
-        Command::CancelBooking { booking: booking_id(4), by, reason, attempts: Vec::new() };
+    let cancel = samples::cancel_booking(booking_id(4), Initiator::System, "");
     for (minute, command, events) in [
         (49, open(1, true), vec![]),
         // The rider is on another ride.
         (50, open(1, true), vec![]),
-        (51, cancel, vec![EventKind::BookingCancelled { by }]),
+        (51, cancel, vec![EventKind::BookingCancelled { by: Initiator::System }]),
         (52, open(1, true), vec![EventKind::BookingOpened]),
         (53, open(1, true), vec![]),
         (60, open(1, true), vec![EventKind::BookingOverdue]),
@@ -72,18 +71,16 @@ fn in_any_order_only_a_dispatcher_adds_a_ride_to_those_under_way() {
             let step = steps / 5_u64.pow(n) % 5;
             if step < 3 {
                 let (booking, mut details) = (booking_id(n.into()), samples::details());
-                let (by_staff, by_sms) = (step > 0, (step == 1).then_some(true));
-                details.desk =
-                    Some(Box::new(DeskDetails { by_staff, by_sms, ..DeskDetails::default() }));
-                let terms = Ok(samples::terms());
-                let create = Command::CreateBooking { booking, rider: ada(), details, terms };
+                details.origin =
+                    [Origin::App, Origin::Sms, Origin::Desk][usize::try_from(step).unwrap()];
+                let draft = Ok(samples::draft(details, samples::terms()));
+                let create = Command::CreateBooking { booking, rider: ada(), draft };
                 let is_booked = !apply(machine, 0, create).is_empty();
                 assert_eq!(is_booked, step == 2 || open.is_empty(), "step {n} of {steps}");
                 open.extend(is_booked.then_some(booking));
             } else if let Some(booking) = if step == 3 { open.pop_front() } else { open.pop_back() }
             {
-                let (by, reason, attempts) = (Initiator::System, String::new(), Vec::new());
-                apply(machine, 0, Command::CancelBooking { booking, by, reason, attempts });
+                apply(machine, 0, samples::cancel_booking(booking, Initiator::System, ""));
             }
             machine.check_invariants();
         }

@@ -70,13 +70,7 @@ impl Region {
     }
 
     fn cancel(&mut self) -> Outcome {
-        let (booking, by) = (booking_id(1), Initiator::Rider);
-        self.apply(Command::CancelBooking {
-            booking,
-            by,
-            reason: String::new(),
-            attempts: Vec::new(),
-        })
+        self.apply(samples::cancel_booking(booking_id(1), Initiator::Rider, ""))
     }
 }
 

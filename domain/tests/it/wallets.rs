@@ -8,6 +8,7 @@ use domain::payments::{accounts, split, wallet};
 use proptest::prelude::*;
 use proto::machine::StateMachine;
 use proto::record::command::{Command, Outcome};
+use proto::record::payments::Collection;
 use proto::record::payments::{Account, Accounts, Method, Signature};
 use proto::record::people::party::{Party, Tombstone};
 use proto::record::pricing::fare::Currency;
@@ -245,7 +246,7 @@ fn a_phone_has_no_balance_and_another_region_charges_the_card() {
     other.does(Command::Restore { copy: Box::new(copy), region: RegionId::new(2).unwrap() });
     other.does(end);
     let payment: Payment = other.read(Key::Payment(PaymentId::of(trip_id(1))));
-    assert_eq!((payment.method, payment.card), (Method::Card, Some(samples::card())));
+    assert_eq!((payment.collection, payment.card), (Collection::Card, Some(samples::card())));
     assert_eq!(other.balance(ada()), 5_000);
 }
 

@@ -120,9 +120,7 @@ impl Replicated {
         parts: Parts<S>,
     ) -> Result<Self, OpenReplicatedError> {
         let Parts { log, snapshots: shelf, pages, simulated, clock, .. } = parts;
-        let peers = parts.peers;
-        let living = parts.live_nodes;
-        let new_machine = parts.new_machine;
+        let Parts { peers, live_nodes: living, new_machine, .. } = parts;
         let (found, journal, snapshot_journal) =
             read_stores(log, shelf, pages, simulated, &settings).await?;
         journal.set_pace(settings.pace.clone()).await.map_err(|_| OpenReplicatedError::Journal)?;

@@ -11,7 +11,7 @@ const KEYS_MAX = 16;
 /** How many copies of finished trips are kept, and for how many milliseconds. */
 const FINISHED_MAX = 512;
 const FINISHED_MS = 14 * 86_400_000;
-const KEY = /^trp_[0-9A-Z]{26}@\d+\.\d+(-\d+\.\d+)*(\+over)?$/;
+const KEY = /^trp_[0-9A-Z]{26}@\d+\.\d+(-\d+\.\d+)*(~\d+\.\d+)?(\+over)?$/;
 /** The digits of an id: Crockford's base 32. */
 const DIGITS = '0123456789ABCDEFGHJKMNPQRSTVWXYZ';
 
@@ -35,6 +35,9 @@ const keysOf = async (copies) =>
 
 /** Returns the trips whose end the phone has a copy of. @param {Copies} copies */
 export const finishedTrips = async (copies) => new Set((await keysOf(copies)).filter(isOver).map(tripOf));
+
+/** Returns true if the phone has a copy from after an edit of a ride. @param {Copies} copies */
+export const hasEditedCopy = async (copies) => (await keysOf(copies)).some((key) => key.includes('~'));
 
 /** Returns the trips that the phone has any copy of. @param {Copies} copies */
 export const copiedTrips = async (copies) => new Set((await keysOf(copies)).map(tripOf));

@@ -12,7 +12,7 @@ import { here } from '../phone/position.js';
 import { complain, render, say } from '../phone/shell.js';
 import { recall, remember, Table } from '../phone/store.js';
 import { advance, legOf, lengthM } from '../route.js';
-import { applyOrders, copiedTrips, exchange, finishedTrips, forgetOld } from './backup.js';
+import { applyOrders, copiedTrips, exchange, finishedTrips, forgetOld, hasEditedCopy } from './backup.js';
 import { afterSteps } from './offline.js';
 import { prune, upload, uploadAgain } from './trail.js';
 
@@ -131,6 +131,8 @@ function take(trip) {
     // The summary of the last ride must not hide the next pickup.
     if (!known && !isOver(trip))
         for (const old of shift.jobs) if (isOver(old.trip) && !isCashDue(old.trip)) void dismiss(old);
+    // An edit, such as a new price, changes the copy without a step.
+    if (steps >= 0 && (trip.edited_at_ms ?? 0) > (job.trip.edited_at_ms ?? 0)) backUp();
     if (steps >= 0) job.trip = trip;
     // The socket can be faster than the response to the driver's own step, which brings the copy.
     if (steps > 0) setTimeout(backUpUnlessCopied, isPending('step', 'accept') ? RESPONSE_MS : 0, trip);
@@ -320,6 +322,8 @@ async function keepCopy(trip) {
         await applyOrders(copies, orders);
         lastCopy = { trip_id: trip.trip_id, steps: trip.transitions.length };
         if (isOver(trip)) await tidy();
+        // The response to a step cannot name such a copy for deletion.
+        if (await hasEditedCopy(copies)) backUp();
     } catch {
         backUp();
     }

@@ -64,7 +64,7 @@ export async function open({ main, signal, id }) {
         show(main, top, outdated(failed), ...rest);
         map.update({
             pickup: pointOf(booking.pickup),
-            destination: pointOf(booking.destination),
+            destination: booking.destination.unknown ? undefined : pointOf(booking.destination),
             trail,
             car: trip && !over(trip) ? car : null,
             colour: trip?.status === 'IN_PROGRESS' || trip?.status === 'PAUSED' ? 'ride' : 'pickup',

@@ -110,7 +110,8 @@ function askTip({ booking_id, estimated_fare_minor, fixed_minor, tip_minor, curr
 /** @param {Trip} trip */
 function changeRoute(trip) {
     const { trip_id, stops_version = 0, pickup, destination } = trip;
-    editPlaces({ places: [pickup, ...stopsAhead(trip), destination], change: { trip_id, stops_version } });
+    const places = [pickup, ...stopsAhead(trip), destination.unknown ? null : destination];
+    editPlaces({ places, change: { trip_id, stops_version } });
 }
 
 /** @param {Journey} journey */
@@ -326,7 +327,8 @@ function failed(journey) {
         const load = goods
             ? { delivery: goods }
             : { seats, share, capabilities: capabilities.filter((name) => name !== 'shared') };
-        await setDraft({ step: 'prices', places: [pickup, ...stops, destination], vehicle_type, ...load });
+        const places = [pickup, ...stops, destination.unknown ? null : destination];
+        await setDraft({ step: destination.unknown ? 'places' : 'prices', places, vehicle_type, ...load });
     };
     const isNoShow = [booking.cancellation_reason, trip?.transitions.at(-1)?.reason].includes('NO_SHOW');
     const head = isLost(journey)

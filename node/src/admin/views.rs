@@ -4,6 +4,7 @@ use crate::admin::live::jobs::job;
 use crate::http::reader::{DataKind, Reader};
 use crate::payments::views::{doubt, payment};
 use crate::people::views::driver_status;
+use crate::rides::views::destination;
 use crate::rides::views::{booking_status, place, trip_status};
 use proto::code::Refusal;
 use proto::record::admin::list::{BookingRow, DriverRow, HoldsRow, ListRow, TripRow};
@@ -26,8 +27,8 @@ pub(crate) fn listed_bookings(
         rider_name: row.rider_name,
         driver_id: row.driver,
         trip_id: row.trip,
+        destination: destination(row.destination, &row.pickup),
         pickup: place(row.pickup),
-        destination: place(row.destination),
     };
     let of_kind = |row| if let ListRow::Booking(row) = row { Some(booking(row)) } else { None };
     Ok(rows.into_iter().filter_map(of_kind).collect())
@@ -48,8 +49,8 @@ pub(crate) fn listed_trips(
         rider_name: row.rider_name,
         driver_id: row.driver,
         driver_name: row.driver_name,
+        destination: destination(row.destination, &row.pickup),
         pickup: place(row.pickup),
-        destination: place(row.destination),
     };
     let of_kind = |row| if let ListRow::Trip(row) = row { Some(trip(row)) } else { None };
     Ok(rows.into_iter().filter_map(of_kind).collect())
@@ -93,9 +94,9 @@ pub(crate) fn listed_holds(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api
             approved_minor: hold.bill.and_then(|bill| bill.approved_minor),
             blocks_charge: hold.blocks_charge(),
             cash_paid: hold.is_cash(),
-            terminal: hold
-                .bill
-                .is_some_and(|bill| bill.method == proto::record::payments::Method::Terminal),
+            terminal: hold.bill.is_some_and(|bill| {
+                bill.collection == proto::record::payments::Collection::TERMINAL
+            }),
         })
     };
     let of_kind = |row| if let ListRow::Holds(row) = row { Some(holds(row)) } else { None };

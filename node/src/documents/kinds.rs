@@ -21,6 +21,7 @@ use domain::policy::rulebook::Rulebook;
 use domain::policy::rules::Rule;
 use domain::policy::tenants::Tenants;
 use domain::policy::zone::QueueZone;
+use domain::rides::terms::{Class, Settings};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::{RegionId, Scope, Tenancy, Tenant, WallMs};
@@ -232,6 +233,29 @@ impl CurrentDocuments {
     /// Returns true while an operator has this feature off, such as `surge`.
     pub fn is_off(&self, switch: &str) -> bool {
         self.disabled_features.load().contains(switch)
+    }
+}
+
+impl Settings for CurrentDocuments {
+    fn rulebook(&self) -> Arc<Rulebook> {
+        self.policy.load_full()
+    }
+
+    fn offered_classes(&self, city: CityId) -> Vec<Class> {
+        self.classes(city).iter().map(|it| Class { kind: it.name, seats: it.seats }).collect()
+    }
+
+    fn check_open(&self, city: CityId) -> Result<(), Refusal> {
+        self.check_serves_city(city)?;
+        if self.is_off(&format!("bookings.{}", city.0)) {
+            let detail = "the city takes no new bookings now; try later";
+            return Err(Refusal::new(Code::CityClosed, detail));
+        }
+        Ok(())
+    }
+
+    fn is_sharing_off(&self) -> bool {
+        self.is_off("sharing")
     }
 }
 

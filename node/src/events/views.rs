@@ -6,6 +6,7 @@ use crate::payments::views;
 use crate::people::views::{initiator, names};
 use crate::pricing::hotspots::table_view;
 use crate::pricing::views::fare_lines;
+use crate::rides::views::reason_text;
 use crate::rides::views::{dispatch, trail_point};
 use ledger::{LoggedEvent, Refused};
 use proto::codec::{self, CodecError};
@@ -215,7 +216,7 @@ impl Source<'_> {
         let trip: Option<Trip> = booking.trip.map(|id| self.find(Key::Trip(id))).transpose()?;
         Ok(api::BookingCancelled {
             cancelled_by: initiator(*by),
-            reason: reason.clone(),
+            reason: reason_text(reason.as_ref()),
             cancellation_fee_minor: trip
                 .and_then(|trip| trip.bill)
                 .map_or(0, |it| it.total_minor()),
@@ -269,7 +270,7 @@ impl Source<'_> {
                 }
             }
             (TripState::Cancelled, bill) => api::TripStepped {
-                reason: Some(made.reason.clone()),
+                reason: Some(reason_text(made.reason.as_ref())),
                 cancellation_fee_minor: Some(bill.map_or(0, |bill| bill.total_minor())),
                 currency: Some(currency.to_string()),
                 replaced_by: trip.replaced_by,
@@ -347,15 +348,15 @@ fn booking_created(booking: &Booking) -> api::BookingCreated {
     api::BookingCreated {
         rider_id: booking.rider,
         pickup: booking.pickup.point.into(),
-        destination: booking.destination.point.into(),
+        destination: booking.destination_point().map(Into::into),
         vehicle_type: booking.need.kind,
         seats: booking.need.seats,
         capabilities: names(booking.need.capabilities),
-        payment_method: booking.payment_method.clone(),
+        payment_method: booking.shown_method().name().to_owned(),
         estimated_fare_minor: quote.total_minor,
         currency: quote.tariff.currency.to_string(),
-        estimated_distance_m: quote.distance_m,
-        estimated_duration_sec: quote.duration_s,
+        estimated_distance_m: quote.estimate.map_or(0, |it| it.distance_m),
+        estimated_duration_sec: quote.estimate.map_or(0, |it| it.duration_s),
         surge_multiplier: f64::from(quote.surge_bp) / f64::from(ONE_BP),
         replaces: booking.replaces,
         variants: booking.variants.clone(),
@@ -382,7 +383,7 @@ fn created_offer(
         driver_id: offer.driver,
         distance_m: offer.distance_m,
         eta_sec: offer.eta_s,
-        rank: offer.rank,
+        rank: offer.rank.unwrap_or(0),
         score: offer.cost_ms,
         expires_at_ms: created_at.plus_ms(offer.ttl_ms.into()).0,
     })

@@ -1,7 +1,6 @@
 //! Refuses apps that are too old for a city. Only launching, booking and going online check this, so that
 //! an old app can finish its ride, and call for help.
 
-use super::problem::Problem;
 use crate::App;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -30,14 +29,14 @@ impl AppVersion {
     }
 
     /// Refuses a version below `app_versions_min`. A missing or unreadable one passes.
-    pub(crate) fn check(&self, app: &App, city: Option<CityId>) -> Result<(), Problem> {
+    pub(crate) fn check(&self, app: &App, city: Option<CityId>) -> Result<(), Refusal> {
         let Some(version) = self.0.as_ref().and_then(|it| it.to_str().ok()) else { return Ok(()) };
         let book = app.documents.current().policy.load();
         let of_city = city.map(|city| book.of_city(city));
         let lowest = of_city.as_ref().map_or(&book.app_versions_min, |it| &it.app_versions_min);
         find_unmet_minimum(lowest, version).map_or(Ok(()), |lowest| {
             let detail = format!("this app is too old; update it to {lowest} or later");
-            Err(Refusal::new(Code::UpdateRequired, detail).into())
+            Err(Refusal::new(Code::UpdateRequired, detail))
         })
     }
 }

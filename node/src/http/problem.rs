@@ -33,7 +33,7 @@ impl From<Refusal> for Problem {
 impl Problem {
     /// The request is malformed. `field` names the wrong part.
     pub(crate) fn bad_request(field: &str, what: impl std::fmt::Display) -> Self {
-        Refusal::new(Code::BadRequest, format!("{field}: {what}")).into()
+        Refusal::bad_request(field, what).into()
     }
     /// A coordinate is outside the valid range.
     pub(crate) fn coordinate_out_of_range(field: &str) -> Self {

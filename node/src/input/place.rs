@@ -176,7 +176,6 @@ impl NearbyParams {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rides::validate::payment_method;
 
     #[test]
     fn a_search_by_capabilities_or_seats_needs_a_vehicle_type() {
@@ -240,15 +239,5 @@ mod tests {
         let problem = CheckedPings::of(all().take(1)).map(|_| ()).unwrap_err();
         assert!(problem.refusal.detail.starts_with("position 0: accuracy_m"), "{problem:?}");
         assert_eq!(CheckedPings::of(all().take(0)).unwrap().pings, []);
-    }
-
-    #[test]
-    fn a_payment_method_is_a_known_word() {
-        for (given, known) in [("", ""), ("cash", "CASH"), ("Card", "CARD")] {
-            assert_eq!(payment_method(given).unwrap(), known);
-        }
-        assert!(payment_method("COINS").is_err(), "nothing would collect the fare");
-        let problem = payment_method("VISA 4111111111111111").unwrap_err();
-        assert!(!problem.refusal.detail.contains("4111"), "{problem:?}");
     }
 }

@@ -99,12 +99,11 @@ async fn publish_stored(
     let Some(verifier) = &app.verifier else { return Ok(()) };
     let holder = owner.token_holder(app);
     let oldest = app.clock.trusted().0.saturating_sub(verifier.token_lifetime_max_ms(holder));
-    match owner.logins(app, call.context()).await?.generation {
-        Some(stored) if stored > Generation::at(WallMs(oldest)) => {
-            publish(app, call, holder, stored).await
-        }
-        Some(_) | None => Ok(()),
+    let stored = owner.logins(app, call.context()).await?.generation;
+    if stored > Generation::at(WallMs(oldest)) {
+        publish(app, call, holder, stored).await?;
     }
+    Ok(())
 }
 
 /// Makes all nodes refuse the earlier generations of a holder. A cluster without keys has no tokens, and stores nothing.

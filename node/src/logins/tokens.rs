@@ -105,7 +105,7 @@ async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<Issu
         tracing::info!(person = holder.id, "device signed in");
     }
     // It was read together with the device, so a concurrent lock-out also ends this token.
-    let generation = logins.generation.unwrap_or_default();
+    let generation = logins.generation;
     let for_ms = if holder.is_staff() { STAFF_TOKEN_TTL_MS } else { PARTY_TOKEN_TTL_MS };
     let (token, until) = match &app.verifier {
         Some(verifier) => {

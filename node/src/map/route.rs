@@ -75,7 +75,7 @@ pub(crate) async fn route(
         Some(trip) => (visible_car(&app, call.reader(), &trip).await, remaining_stops(&trip)),
         None => {
             let places = [&booking.pickup].into_iter().chain(&booking.stops);
-            (None, places.chain([&booking.destination]).map(|place| place.point).collect())
+            (None, places.chain(&booking.destination).map(|place| place.point).collect())
         }
     };
     let shown = call.reader().view(|reader| {
@@ -87,7 +87,7 @@ pub(crate) async fn route(
 
 /// Returns where the car of a trip is, if that is known and the reader may see it.
 async fn visible_car(app: &App, reader: Reader, trip: &Trip) -> Option<Point> {
-    trip.heading().filter(|_| !trip.is_heading_unknown())?;
+    trip.heading()?;
     let car = Car::new(trip, app.streams.last_position(trip.driver).await?);
     let others = match car.may_be_hidden_from(reader) {
         true => other_stops(app, (trip.driver, trip.id)).await,
@@ -104,5 +104,5 @@ fn remaining_stops(trip: &Trip) -> Vec<Point> {
         Stage::Over => return Vec::new(),
     };
     let places = pickup.into_iter().chain(trip.route.stops_in_state(StopState::Ahead));
-    places.chain(trip.known_dropoff()).map(|place| place.point).collect()
+    places.chain(trip.dropoff()).map(|place| place.point).collect()
 }

@@ -143,7 +143,8 @@ pub(crate) fn split(reader: Reader, booker: RiderId, split: &Split) -> Result<ap
     let Split { trip, total_minor, share_minor, currency, until, .. } = *split;
     let share = |rider_id, amount_minor, paid| api::Share { rider_id, amount_minor, paid };
     let own = share(booker, total_minor - share_minor * split.friends.len() as u64, true);
-    let others = split.friends.iter().map(|(friend, paid)| share(*friend, share_minor, *paid));
+    let others =
+        split.friends.iter().map(|friend| share(friend.rider, share_minor, friend.has_paid));
     let sees_all = reader.is_rider(booker) || reader.is_office(DataKind::Accounts);
     let mut shares: Vec<_> = std::iter::once(own).chain(others).collect();
     shares.retain(|share| sees_all || reader.is_rider(share.rider_id));

@@ -69,17 +69,19 @@ pub enum Priority {
 }
 
 /// Why a peer was refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum HandshakeRefusal {
-    /// The peer belongs to another cluster.
+    #[error("the nodes belong to different clusters")]
     Cluster,
-    /// The peer uses another version of the envelope.
+    #[error(
+        "the builds of the nodes have different protocol versions; run the same release on both"
+    )]
     Version,
-    /// The peer uses a cluster key that this node does not have.
+    #[error("the nodes have different cluster keys")]
     Key,
-    /// The peer is not the node that is expected at this address.
+    #[error("another node than the expected one has this address")]
     Node,
-    /// The listener takes no calls yet, because it has not found its cluster.
+    #[error("the listener has not found its cluster yet")]
     Starting,
 }
 
@@ -97,10 +99,10 @@ pub enum HandshakeError {
     #[error("handshake failed: {0}")]
     Io(#[from] io::Error),
     /// This node refused the peer.
-    #[error("peer refused, reason {0:?}")]
+    #[error("peer refused: {0}")]
     Rejected(HandshakeRefusal),
     /// The peer refused this node.
-    #[error("refused by the peer, reason {0:?}")]
+    #[error("refused by the peer: {0}")]
     RejectedByPeer(HandshakeRefusal),
 }
 
@@ -377,6 +379,16 @@ pub(super) mod tests {
             matches!(accepted, Err(HandshakeError::Rejected(HandshakeRefusal::Key))),
             "{accepted:?}"
         );
+    }
+
+    #[tokio::test]
+    async fn a_build_before_the_first_release_is_turned_away() {
+        let hello =
+            Hello { cluster: "c".into(), node: NodeId(1), envelope: 1, priority: Priority::Normal };
+        let mut bytes = Vec::new();
+        send(&mut bytes, &Message::Hello(hello, Vec::new())).await.unwrap();
+        let refusal = replay(&bytes, 2).unwrap_err().to_string();
+        assert!(refusal.contains("run the same release on both"), "{refusal}");
     }
 
     #[tokio::test]

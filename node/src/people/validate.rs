@@ -8,6 +8,7 @@ use crate::input::ride::{self, capabilities, seats};
 use api::NewRating;
 use api::input::Check;
 use proto::WallMs;
+use proto::record::BanReason;
 use proto::record::command::{DriverChanges, RiderChanges};
 use proto::record::rides::driver::Kyc;
 use proto::record::{Ban, CityId, Profile, Vehicle};
@@ -138,7 +139,8 @@ pub(crate) fn ban(new: api::NewBan, now: WallMs) -> Result<Ban, Problem> {
         return Err(Problem::bad_request("for_s", format!("must be 1 to {BAN_MAX_S}")));
     }
     let until = now.plus_ms(u64::from(new.for_s) * 1_000);
-    Ok(Ban { until, reason: new.reason.unwrap_or_default().check("reason")? })
+    let text = new.reason.unwrap_or_default().check("reason")?;
+    Ok(Ban { until, reason: BanReason::Remark { text } })
 }
 
 /// Returns the stars of a rating.

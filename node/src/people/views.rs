@@ -177,7 +177,7 @@ pub(crate) fn eligibility(
         allowed: code.is_none(),
         code: code.map(|code| code.as_str().to_owned()),
         detail: code.map(|code| code.meaning().trim().to_owned()),
-        ban_reason: ban.map(|ban| ban.reason.clone()).filter(|reason| !reason.is_empty()),
+        ban_reason: ban.map(|ban| ban.reason.to_string()).filter(|reason| !reason.is_empty()),
     }
 }
 

@@ -62,7 +62,7 @@ pub(super) async fn create_key(
         let why = "must be that of a device on which the driver is signed in by an invitation";
         return Err(Problem::bad_request("secret", why));
     }
-    let generation = logins.generation.unwrap_or_default();
+    let generation = logins.generation;
     let device = login.map(|login| login.secret.prefix());
     let key = app.links.tracker_key(TrackerGrant { driver, generation, device });
     Ok((StatusCode::CREATED, Json(TrackerKey { key })).into_response())
@@ -140,7 +140,7 @@ async fn read_sign_in(app: &App, grant: TrackerGrant) -> Option<bool> {
     let logins =
         app.router.send(read, app.router.internal_context(READ_TIMEOUT_MS)).await.result.ok()?;
     let is_known = |device: u64| logins.devices.iter().any(|login| login.secret.prefix() == device);
-    Some(logins.generation <= Some(grant.generation) && grant.device.is_none_or(is_known))
+    Some(logins.generation <= grant.generation && grant.device.is_none_or(is_known))
 }
 
 /// The app may run on after a shift. The firm must not learn where the driver goes then.

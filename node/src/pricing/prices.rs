@@ -8,13 +8,13 @@ use crate::http::problem::Problem;
 use crate::http::reader::DataKind;
 use crate::http::response::{Json, Reply};
 use crate::input::ride::trip_state;
-use crate::pricing::quotes::tariff;
 use crate::pricing::views::fare_lines;
 use api::{CancellationFee, CancellationFeeReason, Fare, TripStatus};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::policy::rules::RuleInput;
 use domain::pricing::fare;
+use domain::rides::terms::tariff;
 use domain::rides::trip;
 use proto::record::command::TripStep;
 use proto::record::pricing::fare::{ONE_BP, Tariff};
@@ -127,7 +127,7 @@ pub(crate) async fn cancellation_fee(
         let needed = "needs trip_id, or status, cancelled_by and time_since_assigned";
         return Err(Problem::bad_request("query", needed));
     };
-    let cancel = TripStep::Cancel { reason: String::new() };
+    let cancel = TripStep::Cancel { reason: None };
     if let Err(code) = trip::next(trip_state(status), &cancel) {
         return Err(Problem::bad_request("status", code.meaning().trim()));
     }

@@ -9,8 +9,8 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use domain::rides::booking::transfer;
-use domain::rides::trip::SETTLED;
 use proto::code::{Code, Refusal};
+use proto::record::Reason;
 use proto::record::{Booking, CityId, Trip};
 use proto::rpc::{GetBooking, GetDriver};
 use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
@@ -95,7 +95,7 @@ pub(crate) async fn check_driver_region(
 pub(crate) fn check_receipt_region(app: &App, trip: &Trip) -> Result<(), Refusal> {
     let current = app.documents.current();
     let table = current.regions();
-    let last = trip.transitions.last().filter(|last| last.reason == SETTLED);
+    let last = trip.transitions.last().filter(|last| last.reason == Some(Reason::Settled));
     let ended_in = last.map(|last| last.region);
     let other = table.others(current.region()).find(|(other, _)| ended_in == Some(*other));
     other.map_or(Ok(()), |(region, _)| {

@@ -22,7 +22,7 @@ use jiff::tz::TimeZone;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::record::daybook::{DaybookRows, Filter, Line, Position};
-use proto::record::payments::Method;
+use proto::record::payments::Collection;
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Currency;
 use proto::rpc::{GetDriver, GetRider, ReadDaybook};
@@ -45,15 +45,6 @@ const PARTITION_TIMEOUT_MS: u32 = 10_000;
 const ROWS_PER_TOTAL_MAX: usize = 1_000_000;
 /// Maximum number of groups in one total: 3 MB of JSON.
 const GROUPS_MAX: usize = 10_000;
-/// The values of the filter `payment_method`.
-const PAYMENT_METHODS: [Method; 6] = [
-    Method::Cash,
-    Method::Card,
-    Method::Wallet,
-    Method::Account,
-    Method::External,
-    Method::Terminal,
-];
 
 /// The rows that a report is about.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -142,15 +133,23 @@ struct Report {
     slots: Vec<Slot>,
 }
 
+/// Reads the filter `payment_method`. `CASH` covers each report of the driver about the cash.
+fn collections_named(name: &str) -> Result<Vec<Collection>, Problem> {
+    let named = Vec::from_iter(Collection::ALL.into_iter().filter(|it| it.name() == name));
+    if named.is_empty() {
+        let mut names = Collection::ALL.map(Collection::name).to_vec();
+        names.dedup();
+        return Err(Problem::bad_request(
+            "payment_method",
+            format!("must be {}", names.join(", ")),
+        ));
+    }
+    Ok(named)
+}
+
 impl Report {
     fn new(app: &App, scope: Scope, wanted: FilterQuery) -> Result<Self, Problem> {
-        let names = PAYMENT_METHODS.map(Method::name);
-        if wanted.payment_method.as_deref().is_some_and(|method| !names.contains(&method)) {
-            return Err(Problem::bad_request(
-                "payment_method",
-                format!("must be {}", names.join(", ")),
-            ));
-        }
+        let collections = wanted.payment_method.as_deref().map(collections_named).transpose()?;
         let city = city(app, scope, wanted.city)?;
         // Another tenant's city is like one that does not exist.
         let cities = app.documents.current().cities();
@@ -166,7 +165,7 @@ impl Report {
             driver: parse_optional("driver_id", wanted.driver_id.as_deref())?,
             rider: parse_optional("rider_id", wanted.rider_id.as_deref())?,
             kind: wanted.outcome.map(views::kind),
-            method: wanted.payment_method,
+            collections,
         };
         let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
         let slots = match filter.rider {
@@ -303,9 +302,8 @@ impl<'a> GroupKey<'a> {
         match by {
             DaybookGrouping::Day => days.date(line.at).map(Self::Day),
             DaybookGrouping::Driver => driver(line).map(Self::Person),
-            DaybookGrouping::Account => {
-                (ride.method == Method::Account).then_some(Self::Person(Party::Rider(ride.rider)))
-            }
+            DaybookGrouping::Account => (ride.collection == Collection::Account)
+                .then_some(Self::Person(Party::Rider(ride.rider))),
         }
     }
 

@@ -62,8 +62,8 @@ pub(super) fn row(
         rider_id: ride.rider,
         driver_id: ride.trip.map(|(_, driver)| driver),
         vehicle_type: ride.class,
-        payment_method: ride.method.name().to_owned(),
-        cash_paid: ride.method.cash_paid(),
+        payment_method: ride.collection.name().to_owned(),
+        cash_paid: ride.collection.cash_paid(),
         wait_sec: wait_s,
         distance_m,
         currency: ride.currency.to_string(),
@@ -78,8 +78,8 @@ pub(super) fn row(
         rider: details.map(|it| it.rider_name.clone()),
         passenger: details.and_then(|it| it.passenger.clone()),
         reference: details.and_then(|it| it.reference.clone()),
-        pickup_address: details.and_then(|it| non_empty(&it.addresses[0])),
-        destination_address: details.and_then(|it| non_empty(&it.addresses[1])),
+        pickup_address: details.and_then(|it| non_empty(&it.pickup_address)),
+        destination_address: details.and_then(|it| non_empty(it.destination_address.as_ref()?)),
     })
 }
 
@@ -131,7 +131,7 @@ pub(super) fn ride_entry(past: &PastTrip) -> Option<api::StatementEntry> {
         at_ms: past.at.0,
         kind: StatementKind::Ride,
         trip_id: Some(past.trip),
-        payment_method: Some(earned.method.name().to_owned()),
+        payment_method: Some(earned.collection.name().to_owned()),
         total_minor: Some(earned.total_minor),
         driver_minor: Some(earned.driver_minor),
         reason: None,

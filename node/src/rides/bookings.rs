@@ -1,8 +1,6 @@
 //! Bookings: create, replace, read, cancel. [`super::desk`] changes them.
 
 use crate::App;
-use crate::documents::vehicles;
-use crate::http::Proof;
 use crate::http::access::access;
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
@@ -14,30 +12,23 @@ use crate::http::stale::{self, Freshness};
 use crate::input::place;
 use crate::payments::{charges, wallets};
 use crate::people::{eligibility, parties};
-use crate::pricing::quotes::{self, PlannedRide, new_quote, price};
-use crate::pricing::seal::{RidePlan, SealedQuote, agreed_price};
-use crate::rides::validate::{self, ValidBooking};
+use crate::pricing::quotes;
 use crate::rides::views::{self, BookingOrOffer};
-use crate::rides::{desk, fares, promises};
+use crate::rides::{fares, promises, validate};
+use crate::router::Served;
 use actors::deps::Context;
 use api::{Booking, BookingCancellation, NewBooking, NewOffer};
 use axum::extract::{FromRequestParts, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use domain::policy::Policy;
-use domain::pricing::fare::{self, charges::without_fixed_price};
-use domain::rides::booking::schedule::default_lead_ms;
+use domain::rides::terms::{self, Facts, NamedDriver, Plan, SealedQuote};
 use domain::seeded_bugs::SeededBug;
 use proto::code::Refusal;
-use proto::record::command::{Idempotency, TripStep};
-use proto::record::payments::{Method, PaymentTerms};
-use proto::record::pricing::fare::{ONE_BP, Quote};
-use proto::record::rides::booking::{Need, Schedule, Terms};
+use proto::record::command::Idempotency;
+use proto::record::rides::booking::{BookingDraft, Promise};
 use proto::record::{self, Key};
-use proto::rpc::{
-    CancelBooking, CreateBooking, GetBooking, GetDriver, OfferTo, OperatorStep, RiderStep,
-};
-use proto::{BookingId, Code, RiderId, WallMs};
+use proto::rpc::{CancelBooking, CreateBooking, GetBooking, GetDriver, OfferTo};
+use proto::{BookingId, Code, RiderId};
 use std::slice;
 
 /// A booking request that load shedding lets in. A refusal comes before the body is parsed.
@@ -99,7 +90,8 @@ fn street_rider(app: &App, call: &RequestContext, new: &NewBooking) -> Result<Ri
     let to = new
         .destination
         .as_ref()
-        .map_or(Ok(from), |it| place::point("destination", it.lat, it.lng))?;
+        .map(|it| place::point("destination", it.lat, it.lng))
+        .transpose()?;
     let city = app.documents.current().policy.load().cities().of_ride(scope, from, to);
     Ok(RiderId::street(scope, city.ok_or_else(|| Refusal::from(Code::NotServed))?.0))
 }
@@ -139,96 +131,107 @@ async fn book(
     call: RequestContext,
     version: AppVersion,
     (rider, replaces): (RiderId, Option<BookingId>),
-    sent: JsonBody<NewBooking>,
+    mut sent: JsonBody<NewBooking>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    let mut valid = validate::new_booking(sent.value, || app.rng.pin())?;
-    if let Proof::SmsWebhook(_) = call.proof() {
-        valid.details.desk.get_or_insert_default().by_sms = Some(true);
-    }
+    let held = sent.value.quote.take().and_then(|text| app.quotes.open(&text));
+    let mut request = validate::new_booking(sent.value, rider, &call, || app.rng.pin())?;
+
     app.documents.ready()?;
-    let tier = quotes::tier(&app, &call, Some(rider)).await?;
-    let agreed = terms(&app, rider, tier, &mut valid).await;
-    let agreed = agreed.and_then(|it| version.check(&app, Some(it.0.need.city)).map(|()| it));
-    let details = valid.details;
-    // The payer has accepted no price unless they book themselves. The sender of an SMS can be forged.
-    let is_by_desk =
-        details.desk.as_ref().is_some_and(|desk| desk.by_staff || desk.by_sms.is_some());
-    let accepted_minor = (is_by_desk || call.staff().is_some()).then_some(0);
-    // A refusal goes to the partition too, because only it knows whether an earlier try has made the
-    // booking. A redirect goes as `RETRY`, which is not stored: the city can come back to this region.
-    let terms = match &agreed {
-        Ok((terms, _)) => {
-            Ok(Terms { quote: Quote { accepted_minor, ..terms.quote }, ..terms.clone() })
-        }
-        Err(problem) if problem.refusal.code == Code::WrongRegion => Err(Code::Retry),
-        Err(problem) => Err(problem.refusal.code),
+    request.tier = quotes::tier(&app, &call, Some(rider)).await?;
+    let planned = async {
+        let plan = terms::plan(request, app.documents.current(), app.clock.wall())?;
+        version.check(&app, Some(plan.ride.city()))?;
+        look_up(&app, &plan, held).await.map(|facts| (plan, facts))
     };
-    let request = CreateBooking { rider, details, terms, idempotency, replaces };
-    let context = replaces.map_or(call.context(), |_| call.context().within_ms(CANCEL_TIMEOUT_MS));
-    let served = app.router.book(request, context).await;
+    let planned = planned.await;
+
+    let draft = planned
+        .as_ref()
+        .map_err(Refusal::clone)
+        .and_then(|(plan, facts)| terms::decide(plan, facts));
+
+    let served = send(&app, &call, (rider, replaces), draft, idempotency).await;
     let view = |reader, booking| Ok(views::with_time_zone(&app, views::booking(reader, booking)?));
-    let reserve = |terms: &Terms| (rider, terms.quote.tariff.currency, terms.payment.reserve_minor);
-    let reserve = agreed.as_ref().ok().map(|(terms, _)| reserve(terms));
-    let reply = call.respond(StatusCode::CREATED, served, view).map_err(|problem| match agreed {
-        // Clients must learn of the other region even if the partition is down, or lacks the rider.
-        Err(own)
-            if own.refusal.code == Code::WrongRegion
-                && matches!(problem.refusal.code, Code::Retry | Code::RiderNotFound) =>
-        {
-            own
-        }
-        Ok(_) if problem.refusal.code == Code::Unauthorized => {
-            Refusal::new(Code::Forbidden, "payment_method: this rider has no account").into()
-        }
-        Err(own) if own.refusal.code == problem.refusal.code => {
-            Problem { served: problem.served, ..own }
-        }
-        // A repeated request gets its first response, although surge has ended since.
-        Ok((terms, way)) if problem.refusal.code == Code::PriceChanged => {
-            let quote = Some(quotes::new_quote(&app, rider, &terms, &way));
-            Problem { quote, ..problem }
-        }
-        Ok(_) | Err(_) => problem,
-    });
-    let Some(reserve) = reserve else { return reply };
-    wallets::with_shortfall(&app, &call, reserve, reply).await
-}
-
-/// Returns how a booking is paid that names this method. No card or wallet pays without a quote that bounds the bill.
-fn payment_terms(
-    policy: &Policy,
-    named: &str,
-    rider: RiderId,
-    has_destination: bool,
-) -> Result<(String, PaymentTerms), Problem> {
-    let is_paid_in_car = rider.is_street() || !has_destination;
-    let named = if named.is_empty() && is_paid_in_car { Method::Cash.name() } else { named };
-    let why = match policy.payment(named) {
-        None => format!("this ride can be paid with {}", policy.payment_methods.join(", ")),
-        Some((_, terms))
-            if is_paid_in_car && terms.method.is_collected_by_cluster()
-                || rider.is_street() && terms.method == Method::Account =>
-        {
-            "this needs a known caller and a destination; add them, or choose CASH".to_owned()
-        }
-        Some(allowed) => return Ok(allowed),
-    };
-    Err(Problem::bad_request("payment_method", why))
-}
-
-/// Adds what a wallet must set aside: the highest price that the rider was shown, and the tip.
-fn with_wallet_reserve(
-    terms: PaymentTerms,
-    policy: &Policy,
-    need: &Need,
-    quote: &Quote,
-) -> PaymentTerms {
-    if terms.method != Method::Wallet {
-        return terms;
+    match (call.respond(StatusCode::CREATED, served, view), planned) {
+        (Err(problem), Ok((plan, facts))) => explain(&app, &call, problem, &plan, &facts).await,
+        (reply, _) => reply,
     }
-    let high_minor = quote.total_minor + quotes::range_minor(policy, need, quote).unwrap_or(0);
-    PaymentTerms { reserve_minor: high_minor + quote.tip_minor.map_or(0, u64::from), ..terms }
+}
+
+/// Looks up what [`terms::decide`] needs. `held` is the quote that came with the request.
+pub(crate) async fn look_up(
+    app: &App,
+    plan: &Plan,
+    held: Option<SealedQuote>,
+) -> Result<Facts, Refusal> {
+    let Plan { request, ride, option, .. } = plan;
+    let promise = match request.driver.clone() {
+        Some(NamedDriver::CallSign(call_sign)) => {
+            let found = promises::find_driver(app, ride.scope, &call_sign, &option.need);
+            Some(Promise { driver: Box::pin(found).await?, call_sign: Some(call_sign) })
+        }
+        Some(NamedDriver::Hailed { id, .. }) => Some(Promise { driver: id, call_sign: None }),
+        None => None,
+    };
+    let estimate = |_| quotes::estimate_drive(app, &ride.book, ride.city(), &ride.journey);
+    let drive = ride.journey.destination.map(estimate);
+    let surge_bp = quotes::surge_bp(app, ride, option).await;
+    let held = match app.seeded_bugs.has(SeededBug::QuoteIgnored) {
+        true => Some(SealedQuote::new(None, ride, option, &option.quote(drive, surge_bp))),
+        false => held,
+    };
+    Ok(Facts { drive, surge_bp, held, promise })
+}
+
+/// Sends a booking to its rider's partition. A refusal of this node goes there too, because only the partition knows
+/// whether an earlier attempt with the same key has made the booking.
+pub(crate) async fn send(
+    app: &App,
+    call: &RequestContext,
+    (rider, replaces): (RiderId, Option<BookingId>),
+    draft: Result<BookingDraft, Refusal>,
+    idempotency: Option<Idempotency>,
+) -> Served<record::Booking> {
+    let own = draft.as_ref().err().cloned();
+    // A redirect goes as `RETRY`, which is not stored, because the city can come back to this region.
+    let is_redirect = own.as_ref().is_some_and(|own| own.code == Code::WrongRegion);
+    let draft = draft.map(Box::new).map_err(|own| if is_redirect { Code::Retry } else { own.code });
+    let context = replaces.map_or(call.context(), |_| call.context().within_ms(CANCEL_TIMEOUT_MS));
+    let request = CreateBooking { rider, draft, idempotency, replaces };
+    let mut served = app.router.book(request, context).await;
+    // The log stores only the code, so the details come from this node's refusal. Clients must learn of the other
+    // region even if the partition is down, or lacks the rider.
+    if let (Err(refusal), Some(own)) = (&mut served.result, own)
+        && (refusal.code == own.code
+            || is_redirect && matches!(refusal.code, Code::Retry | Code::RiderNotFound))
+    {
+        *refusal = own;
+    }
+    served
+}
+
+/// Adds to the refusal of a booking what the client needs for its next attempt.
+async fn explain(
+    app: &App,
+    call: &RequestContext,
+    problem: Problem,
+    plan: &Plan,
+    facts: &Facts,
+) -> Reply {
+    let Plan { request, ride, option, .. } = plan;
+    if problem.refusal.code == Code::PriceChanged {
+        let quote =
+            quotes::quote_view(app, Some(request.rider), ride, option, &plan.current_quote(facts));
+        return Err(Problem { quote: Some(Box::new(quote)), ..problem });
+    }
+    let Ok(BookingDraft { terms, .. }) = terms::decide(plan, facts) else { return Err(problem) };
+    if problem.refusal.code == Code::Unauthorized {
+        let detail = "payment_method: this rider has no account";
+        return Err(Refusal::new(Code::Forbidden, detail).into());
+    }
+    let reserve = (request.rider, terms.quote.tariff.currency, terms.payment.reserve_minor);
+    wallets::with_shortfall(app, call, reserve, Err(problem)).await
 }
 
 access!(booking: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Booking);
@@ -313,46 +316,11 @@ pub(crate) async fn cancel(
 ) -> Reply {
     let rider = call.rider_or_staff()?;
     let idempotency = call.idempotency(&sent);
-    let reason = validate::party_cancel_reason(sent.value.reason)?;
-    let context = call.context().within_ms(CANCEL_TIMEOUT_MS);
-    let request = CancelBooking { booking, rider, reason: reason.clone(), idempotency };
-    let served = app.router.send(request, context).await;
-    if !served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BookingAssigned) {
-        return call.respond(StatusCode::OK, served, views::booking);
-    }
-    // The first refusal is stored under the client's key, so a repeat also gets here. The step has
-    // a key of its own, and its repeat gets the first result.
-    let read = || app.router.send(GetBooking { booking }, context);
-    let trip = read().await.value()?.trip.ok_or_else(|| Refusal::from(Code::Retry))?;
-    let step = TripStep::Cancel { reason };
-    let idempotency = idempotency.map(|original| Idempotency { key: original.key ^ 2, ..original });
-    let cancelled = match rider {
-        Some(rider) => {
-            app.router
-                .send(RiderStep { trip, rider, step, staff: call.staff(), idempotency }, context)
-                .await
-        }
-        None => {
-            app.router
-                .send(OperatorStep { trip, step, staff: call.staff(), idempotency }, context)
-                .await
-        }
-    };
-    match cancelled.value() {
-        Ok(_) => call.respond(StatusCode::OK, read().await, views::booking),
-        // The driver or the rider was faster.
-        Err(problem)
-            if matches!(problem.refusal.code, Code::TripCancelled | Code::TripAlreadyCompleted) =>
-        {
-            let is_over = read().await.value()?.state.is_over();
-            let changed = "the booking has another driver now; cancel it again with a new key";
-            Err(match is_over {
-                true => Refusal::from(Code::BookingEnded).into(),
-                false => Refusal::new(Code::BookingAssigned, changed).into(),
-            })
-        }
-        Err(problem) => Err(problem),
-    }
+    let staff = call.staff();
+    let reason = validate::reason(sent.value.reason, rider.is_none() || staff.is_some())?;
+    let request = CancelBooking { booking, rider, reason, staff, idempotency };
+    let served = app.router.send(request, call.context().within_ms(CANCEL_TIMEOUT_MS)).await;
+    call.respond(StatusCode::OK, served, views::booking)
 }
 
 /// Timeout of an operator's offer, in milliseconds. It covers the claim, two commits, and the
@@ -389,112 +357,4 @@ pub(crate) async fn offer(
     let scope = app.tenancy.scope_of(booking.slot());
     let context = Context { scope, ..call.context() }.within_ms(OFFER_TIMEOUT_MS);
     call.respond(StatusCode::CREATED, app.router.send(request, context).await, views::booking)
-}
-
-/// Returns the terms of a new booking and its way, or why it is refused. If the price has changed, the problem
-/// has a new quote. A booking request that names no payment method gets the usual one.
-pub(crate) async fn terms(
-    app: &App,
-    rider: RiderId,
-    tier: u8,
-    valid: &mut ValidBooking,
-) -> Result<(Terms, RidePlan), Problem> {
-    let details = &mut valid.details;
-    let stops = details.stops.iter().map(|stop| stop.point).collect();
-    let way =
-        RidePlan { stops, ..RidePlan::direct(details.pickup.point, details.destination.point) };
-    let book = app.documents.current().policy.load_full();
-    let scope = book.scope_of(rider.slot());
-    let by_dispatcher = details.desk.as_ref().is_some_and(|it| it.by_staff && it.by_sms.is_none());
-    let pickup_at = valid.pickup_at.as_deref();
-    let PlannedRide { need, way, drive } =
-        quotes::plan_ride(app, &book, scope, valid.need, way, pickup_at, by_dispatcher)?;
-    let classes = app.documents.current().classes(need.city);
-    let now = app.clock.wall();
-    let check_seats = |kind| {
-        let need = Need { kind, ..need };
-        let policy = book.for_subject(&quotes::subject_of(&book, &need, &way, tier, now));
-        quotes::check_seats(app, &policy, &need)
-    };
-    // A booking without a class gets one that has its seats: the default class, or else the city's first.
-    let choice = classes.iter().map(|class| class.name).filter(|_| !valid.has_class);
-    let kind = choice.min_by_key(|kind| (check_seats(*kind).is_err(), *kind != need.kind));
-    let kind = kind.unwrap_or(need.kind);
-    vehicles::check_one_of("vehicle_type", kind, &classes)?;
-    check_seats(kind)?;
-    let need = Need { kind, ..need };
-    let mut subject = quotes::subject_of(&book, &need, &way, tier, now);
-    subject.destination = subject.destination.filter(|_| valid.has_destination);
-    let policy = book.for_subject(&subject);
-    let variants = book.flags().variants(&subject, rider.to_raw());
-    let need = Need { also: policy.also_vehicles, ..need };
-    let (payment_method, payment) =
-        payment_terms(&policy, &details.payment_method, rider, valid.has_destination)?;
-    details.payment_method = payment_method;
-    if let Some(desk) = &mut details.desk
-        && let Some(call_sign) = &desk.call_sign
-    {
-        desk.driver = Some(Box::pin(promises::find_driver(app, scope, call_sign, &need)).await?);
-    }
-    let schedule = way.pickup_at.map(|pickup_at| {
-        let usual_ms =
-            default_lead_ms(&policy, book.cities().at(scope, way.pickup).is_none(), drive.ms);
-        let lead_ms = details.desk.as_ref().and_then(|it| it.lead_ms).map_or(usual_ms, u64::from);
-        let due_at = Some(WallMs(pickup_at.0.saturating_sub(lead_ms)));
-        Schedule { pickup_at, due_at, grace_ms: payment.grace_ms }
-    });
-    let mut current = Terms {
-        tier,
-        payment,
-        schedule,
-        variants,
-        ..price(app, &book, &policy, need, (&way, drive)).await
-    };
-    if !valid.has_destination {
-        let least = fare::quote(without_fixed_price(current.quote.tariff), ONE_BP, 0, 0);
-        current.quote = Quote { no_destination: Some(true), ..least };
-    }
-    let is_hail = details.desk.as_ref().is_some_and(|desk| desk.hailed.is_some());
-    if app.seeded_bugs.has(SeededBug::QuoteIgnored) {
-        return Ok((current, way));
-    }
-    let held = valid.quote.as_deref().and_then(|text| app.quotes.open(text));
-    let kept = held.as_ref().filter(|held| held.covers(rider, &need, &way, now));
-    // A pin may move a little after the quote, but not across the border of a zone with another price.
-    let has_crossed = |held: &SealedQuote| {
-        let zones = book.queue_zones.seen_by(scope);
-        held.tariff != current.quote.tariff
-            && !(zones.are_together(held.way.pickup, way.pickup)
-                && zones.are_together(held.way.destination, way.destination))
-    };
-    let agreed = match &held {
-        // Surge and a new tariff do not matter to a caller with whom staff have agreed a price.
-        _ if valid.agreed_minor.is_some() => Ok((current.quote.tariff, ONE_BP)),
-        // These passengers were quoted no price, so they have accepted no surge.
-        _ if is_hail || !valid.has_destination => Ok((current.quote.tariff, ONE_BP)),
-        Some(held) if !held.is_for(&need, &way) || has_crossed(held) => Err(Code::PriceChanged),
-        held => agreed_price(held.as_ref(), kept.is_some(), &current.quote),
-    };
-    match agreed {
-        Ok((mut tariff, surge_bp)) => {
-            // A caller has no card for the fee, and a debt would block their next call.
-            let by_staff = valid.details.desk.as_ref().is_some_and(|desk| desk.by_staff);
-            if by_staff && payment.method == Method::Cash || rider.is_street() {
-                tariff.cancel_fee_minor = 0;
-            }
-            let discount_bp = kept.map_or(current.quote.discount_bp, |kept| kept.discount_bp);
-            let quote = Quote { tariff, surge_bp, discount_bp, ..current.quote };
-            let quote = desk::reprice_quote(
-                quote,
-                valid.agreed_minor.map(Some),
-                valid.tip_minor.map(Some),
-            )?;
-            let payment = with_wallet_reserve(payment, &policy, &need, &quote);
-            Ok((Terms { quote, payment, ..current }, way))
-        }
-        Err(code) => {
-            let quote = Some(new_quote(app, rider, &current, &way));
-            Err(Problem { quote, ..Refusal::from(code).into() })
-        }
-    }
 }

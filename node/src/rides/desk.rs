@@ -17,7 +17,6 @@ use domain::policy::AllowedExtra;
 use domain::pricing::fare::charges::{self, Limit};
 use domain::rides::booking::desk;
 use proto::record::command::Command;
-use proto::record::pricing::fare::Quote;
 use proto::record::rides::itinerary::Company;
 use proto::record::{self, Initiator};
 use proto::rpc::{GetBooking, GetTrip, SearchAgain};
@@ -54,26 +53,11 @@ pub(crate) async fn change(
     if served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BadRequest) {
         // The log stores only the code. The same check of the same quote says which limit it was.
         let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
-        reprice_quote(booking.quote, agreed_minor, tip_minor)?;
+        desk::reprice_quote(booking.quote, agreed_minor, tip_minor)?;
     }
     call.respond(StatusCode::OK, served, |reader, it| {
         Ok(views::with_time_zone(&app, views::booking(reader, it)?))
     })
-}
-
-/// Returns a quote with an agreed price and a tip, or names the one that is above its limit.
-pub(super) fn reprice_quote(
-    quote: Quote,
-    agreed_minor: Option<Option<u32>>,
-    tip_minor: Option<Option<u32>>,
-) -> Result<Quote, Problem> {
-    desk::reprice_quote(quote, agreed_minor, tip_minor)
-        .map_err(|(field, limit)| out_of_range(field, limit, ""))
-}
-
-fn out_of_range(field: &str, Limit { max_minor, step }: Limit, hint: &str) -> Problem {
-    let steps = if step > 1 { format!(", in steps of {step}") } else { String::new() };
-    Problem::bad_request(field, format!("must be 0 to {max_minor}{steps}{hint}"))
 }
 
 /// Timeout of a new search, in milliseconds. It covers a commit, and the messages to drivers with offers.
@@ -156,9 +140,11 @@ pub(super) async fn check_amounts(
     }
     let limit = Limit::of_meter(&trip.quote, by);
     if charges::has_taximeter(&trip.quote) && !limit.allows(end.meter_minor) {
-        let hint =
-            if by == Initiator::Driver { "; above that, the office must end the trip" } else { "" };
-        return Err(out_of_range("meter_minor", limit, hint));
+        let mut refusal = limit.refusal("meter_minor");
+        if by == Initiator::Driver {
+            refusal.detail.push_str("; above that, the office must end the trip");
+        }
+        return Err(refusal.into());
     }
     if end.extras.is_empty() {
         return Ok(());
@@ -175,7 +161,7 @@ pub(super) async fn check_amounts(
             left.swap_remove(place.ok_or_else(|| Problem::bad_request("extras", &unknown))?);
         let limit = Limit::new(trip.quote.tariff.currency, allowed.max_minor.into());
         if !limit.allows(Some(extra.amount_minor)) {
-            return Err(out_of_range(&format!("extras: {}", allowed.name), limit, ""));
+            return Err(limit.refusal(&format!("extras: {}", allowed.name)).into());
         }
     }
     Ok(())

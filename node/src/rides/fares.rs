@@ -5,7 +5,7 @@ use crate::http::stale;
 use actors::deps::Context;
 use api::Offer;
 use proto::TripId;
-use proto::record::pricing::fare::Quote;
+use proto::record::pricing::fare::{Estimate, Quote};
 use proto::record::{Booking, Key, Place};
 use proto::rpc::{GetBills, GetBooking};
 use std::collections::BTreeMap;
@@ -16,18 +16,17 @@ pub(crate) const OFFER_DETAILS_TIMEOUT_MS: u32 = 250;
 
 /// Adds to an offer what its driver decides by: money, length and addresses of the ride.
 pub(crate) fn set_ride_details(offer: &mut Offer, booking: &Booking) {
-    let Quote { tariff, distance_m, duration_s, total_minor, .. } = booking.quote;
+    let Quote { tariff, estimate, total_minor, .. } = booking.quote;
     let fare = domain::pricing::fare::quoted_fare(&booking.quote);
-    offer.no_destination = !booking.quote.has_destination();
-    if !offer.no_destination {
+    if let Some(Estimate { distance_m, duration_s }) = estimate {
         offer.estimated_fare_minor = Some(total_minor);
         offer.estimated_driver_minor = Some(fare.driver_minor());
         (offer.ride_distance_m, offer.ride_duration_sec) = (Some(distance_m), Some(duration_s));
     }
     offer.currency = Some(tariff.currency.to_string());
-    offer.payment_method = Some(booking.payment_method.clone());
+    offer.payment_method = Some(booking.shown_method().name().to_owned());
     offer.pickup_address = address(&booking.pickup);
-    offer.destination_address = address(&booking.destination);
+    offer.destination_address = booking.destination.as_ref().and_then(address);
     offer.stops = booking.stops.iter().map(|stop| stop.point.into()).collect();
     offer.pickup_at_ms = booking.pickup_at().map(|at| at.0);
 }

@@ -95,6 +95,7 @@ impl DriverTrips {
             if trip.is_none() && offer != Some(job.offer.id) {
                 continue;
             }
+            let Some(stop) = stop else { continue };
             stops.extend(places(trip, stop).into_iter().map(|(action, place)| ItineraryStop {
                 booking_id: job.offer.booking,
                 trip_id: trip.map(|trip| trip.id),
@@ -130,7 +131,7 @@ fn places(trip: Option<&Trip>, stop: Stop) -> Vec<(StopAction, Place)> {
                 .stops_in_state(StopState::Ahead)
                 .map(|place| (StopAction::Stop, place.clone()));
             let last = if trip.is_returned() { StopAction::Return } else { StopAction::Dropoff };
-            via.chain(trip.known_dropoff().map(|place| (last, place.clone()))).collect()
+            via.chain(trip.dropoff().map(|place| (last, place.clone()))).collect()
         }
     }
 }
@@ -209,7 +210,9 @@ pub(crate) async fn after_step(
 
 /// Returns how the car comes to the next place of a trip. Of other trips, it tells only the number of stops.
 pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approach {
-    let Some(to) = trip.heading() else { return Approach::default() };
+    if trip.state.is_over() {
+        return Approach::default();
+    }
     if may_serve_others(trip)
         && let Ok(trips) = Box::pin(DriverTrips::read(
             app,
@@ -225,10 +228,8 @@ pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approa
     let car = app.streams.last_position(trip.driver).await;
     let book = app.documents.current().policy.load_full();
     let scope = book.scope_of(trip.id.slot());
-    let city = book.cities().of_ride(scope, trip.pickup.point, trip.destination.point);
-    let eta_sec = car
-        .filter(|_| !trip.is_heading_unknown())
-        .map(|car| app.streams.eta_s(city, car.point, to));
+    let city = book.cities().of_ride(scope, trip.pickup.point, trip.destination_point());
+    let eta_sec = car.zip(trip.heading()).map(|(car, to)| app.streams.eta_s(city, car.point, to));
     Approach { car: car.map(|position| Car::new(trip, position)), eta_sec, others: None }
 }
 

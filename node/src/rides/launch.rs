@@ -13,10 +13,7 @@ use crate::http::reader::Reader;
 use crate::http::response::{Json, Reply};
 use crate::input::place;
 use crate::payments::views::{seller, zone_name};
-use crate::pricing::quotes::{
-    CarsQuery, cars_near, check_city_open, price_and_pickup_eta, seats_of, tier_of,
-};
-use crate::pricing::seal::RidePlan;
+use crate::pricing::quotes::{CarsQuery, PricedOption, cars_near, price_options, tier_of};
 use crate::rides::views;
 use crate::{App, people};
 use actors::deps::Context;
@@ -29,13 +26,15 @@ use domain::policy::RideOrder;
 use domain::policy::rulebook::Rulebook;
 use domain::policy::rules::RuleInput;
 use domain::rides::rider;
+use domain::rides::terms::{Ride, RideRequest};
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, Shared, join_all};
+use futures_util::future::{BoxFuture, Shared};
 use proto::code::{Code, Refusal};
+use proto::record::VehicleType;
 use proto::record::people::party::Party;
 use proto::record::people::party::is_banned;
 use proto::record::pricing::fare::ONE_BP;
-use proto::record::rides::booking::{Need, Terms};
+use proto::record::rides::booking::Need;
 use proto::record::rides::rider::LastTrip;
 use proto::record::{CityId, Place, Rider};
 use proto::rpc::{GetBooking, GetRider, RiderBookings};
@@ -219,7 +218,10 @@ async fn recent_places(
         let why = "a banned party sees only receipts of past rides";
         return Err(Refusal::new(Code::Forbidden, why));
     }
-    let ends = found.result?.into_iter().flat_map(|booking| [booking.destination, booking.pickup]);
+    let ends = found
+        .result?
+        .into_iter()
+        .flat_map(|booking| booking.destination.into_iter().chain([booking.pickup]));
     Ok(distinct_places_near(here, ends).into_iter().map(views::place).collect())
 }
 
@@ -244,36 +246,36 @@ async fn ride_types(
     here: Point,
 ) -> Result<Vec<RideType>, Refusal> {
     let city = city.ok_or(Code::NotServed)?;
-    check_city_open(app, city)?;
     // Without rules for tiers, the prices do not wait for the rider's record.
     let tier = if book.reads_tiers() { tier_of(record.await)? } else { 0 };
-    let need = |kind| Need { city, ..Need::seat(kind) };
-    let classes = app.documents.current().classes(city);
-    let search = classes.iter().map(|class| ride_type(app, book, need(class.name), here, tier));
-    let mut rides = join_all(search).await;
-    let now = app.clock.wall();
-    let subject = RuleInput { tier, pickup: Some(here), ..book.subject_at(Some(city), now) };
-    match book.for_subject(&subject).ride_order {
+    let request = RideRequest {
+        scope: book.cities().scope(city),
+        tier,
+        need: Need::seat(VehicleType::SEDAN),
+        pickup: here,
+        stops: Vec::new(),
+        destination: None,
+        pickup_at: None,
+        by_dispatcher: false,
+    };
+    let ride = Ride::plan(request, app.documents.current(), app.clock.wall())?;
+    // The price of no distance is the lowest price.
+    let priced = price_options(app, &ride, Drive::default(), CAR_SEARCH_TIMEOUT).await;
+    let mut rides: Vec<RideType> = priced.iter().map(ride_type).collect();
+    match ride.order() {
         RideOrder::Cheapest => rides.sort_by_key(|ride| ride.from_minor),
         RideOrder::Soonest => rides.sort_by_key(|ride| ride.pickup_s.unwrap_or(u32::MAX)),
     }
     Ok(rides)
 }
 
-async fn ride_type(app: &App, book: &Rulebook, need: Need, here: Point, tier: u8) -> RideType {
-    let policy = book.for_subject(&book.subject(&need, here, tier, app.clock.wall()));
-    let need = Need { also: policy.also_vehicles, ..need };
-    // The price of no distance is the lowest price.
-    let nowhere = Drive::default();
-    let plan = RidePlan::direct(here, here);
-    let (Terms { quote, .. }, pickup_s) =
-        price_and_pickup_eta(app, book, &policy, need, (&plan, nowhere), CAR_SEARCH_TIMEOUT).await;
+fn ride_type(PricedOption { option, quote, pickup_s }: &PricedOption) -> RideType {
     RideType {
-        vehicle_type: need.kind,
-        seats: seats_of(app, &policy, need.kind),
+        vehicle_type: option.need.kind,
+        seats: option.seats,
         from_minor: quote.total_minor,
         surge: f64::from(quote.surge_bp) / f64::from(ONE_BP),
-        pickup_s,
+        pickup_s: *pickup_s,
     }
 }
 

@@ -5,7 +5,6 @@ use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
 use crate::people::eligibility;
 use crate::pricing::quotes;
@@ -57,8 +56,8 @@ pub(crate) async fn bookings(
         Some(PromisedBooking {
             booking_id: row.id,
             pickup_at_ms: row.pickup_at?.0,
+            destination: destination(row.destination, &row.pickup),
             pickup: place(row.pickup),
-            destination: destination(row.destination, &row.job?.booking.quote),
         })
     };
     let rows = scan(&app, context, ListKind::Promised(driver)).await?;
@@ -77,8 +76,8 @@ pub(super) async fn find_driver(
     scope: Scope,
     call_sign: &str,
     need: &Need,
-) -> Result<DriverId, Problem> {
-    let refuse = |why: &str| Err(Problem::bad_request("call_sign", why));
+) -> Result<DriverId, Refusal> {
+    let refuse = |why: &str| Err(Refusal::bad_request("call_sign", why));
     let context = Context { scope, ..app.router.internal_context(READ_TIMEOUT_MS) };
     let rows = scan(app, context, ListKind::CallSign(call_sign.to_owned())).await?;
     let in_city = |row: &ListRow| {

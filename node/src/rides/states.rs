@@ -59,7 +59,7 @@ fn trip_state_table() -> String {
         ("pause", TripStep::Pause),
         ("resume", TripStep::Resume),
         ("end", TripStep::End(Ending::default())),
-        ("cancel", TripStep::Cancel { reason: String::new() }),
+        ("cancel", TripStep::Cancel { reason: None }),
         ("no-show", TripStep::NoShow),
         ("undeliverable", TripStep::Undeliverable),
     ];

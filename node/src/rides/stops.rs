@@ -7,13 +7,14 @@ use crate::http::openapi;
 use crate::http::response::Reply;
 use crate::input::place;
 use crate::pricing::quotes;
-use crate::pricing::seal::RidePlan;
 use crate::rides::trips::{ForDriver, respond};
 use axum::extract::State;
+use domain::policy::rules::RuleInput;
 use domain::pricing::fare::{self, repricing};
+use domain::rides::terms::{self, Journey};
 use proto::code::Refusal;
 use proto::record::command::{NewRoute, TripStep};
-use proto::record::pricing::fare::Quote;
+use proto::record::pricing::fare::{Estimate, Quote};
 use proto::record::rides::trip::StopState;
 use proto::record::{Booking, Trip};
 use proto::rpc::{GetBooking, GetTrip, OperatorStep, RiderStep};
@@ -52,8 +53,7 @@ pub(crate) async fn reroute(
         return Err(Refusal::from(Code::Unauthorized).into());
     }
     let ahead = stops.iter().map(|stop| stop.point).collect();
-    let ahead =
-        RidePlan { stops: ahead, ..RidePlan::direct(before.pickup.point, destination.point) };
+    let ahead = Journey { stops: ahead, ..Journey::direct(before.pickup.point, destination.point) };
     let booking =
         app.router.send(GetBooking { booking: before.booking }, call.context()).await.value()?;
     let quote = estimate(&app, (&booking, &before), ahead, rider.is_none()).await?;
@@ -81,42 +81,42 @@ pub(crate) async fn reroute(
 async fn estimate(
     app: &App,
     (booking, trip): (&Booking, &Trip),
-    ahead: RidePlan,
+    ahead: Journey,
     by_dispatcher: bool,
 ) -> Result<Quote, Refusal> {
     let book = app.documents.current().policy.load_full();
-    let city = quotes::serving_city(&book, book.scope_of(trip.id.slot()), &ahead, by_dispatcher)?;
+    let city = terms::serving_city(&book, book.scope_of(trip.id.slot()), &ahead, by_dispatcher)?;
     let car = match fare::started_at(trip) {
         Some(_) => app.streams.last_position(trip.driver).await,
         None => None,
     };
     let stops: Vec<Point> =
         trip.route.stops_in_state(StopState::Reached).map(|stop| stop.point).collect();
-    let direct =
-        RidePlan { pickup_at: trip.pickup_at, ..RidePlan::direct(ahead.pickup, ahead.destination) };
+    let direct = Journey { pickup_at: trip.pickup_at, stops: Vec::new(), ..ahead };
     let has_stops = !stops.is_empty() || !ahead.stops.is_empty();
     let here = car.map(|car| car.point).or(stops.last().copied()).unwrap_or(ahead.pickup);
     let behind = quotes::estimate_drive(
         app,
         &book,
         city,
-        &RidePlan { stops, ..RidePlan::direct(ahead.pickup, here) },
+        &Journey { stops, ..Journey::direct(ahead.pickup, here) },
     );
-    let ahead = quotes::estimate_drive(app, &book, city, &RidePlan { pickup: here, ..ahead });
+    let ahead = quotes::estimate_drive(app, &book, city, &Journey { pickup: here, ..ahead });
     let (driven_m, driven_s) = fare::distance_and_time_so_far(trip, app.clock.wall());
     let distance_m = behind.road_m.max(driven_m).saturating_add(ahead.road_m);
     let duration_s = behind.seconds().max(driven_s).saturating_add(ahead.seconds());
     book.cities().allows(city, distance_m, by_dispatcher)?;
 
     let tariff_to = |destination| {
-        let way = RidePlan { destination, ..direct.clone() };
-        let policy =
-            quotes::policy_of(&book, &booking.need, &way, booking.tier, booking.created_at);
-        quotes::tariff(&book, &policy, booking.need.city)
+        let at = trip.pickup_at.unwrap_or(booking.created_at);
+        let subject = book.subject(&booking.need, direct.pickup, booking.tier, at);
+        let policy = book.for_subject(&RuleInput { destination, ..subject });
+        terms::tariff(&book, &policy, booking.need.city)
     };
     let direct_m = quotes::estimate_drive(app, &book, city, &direct).road_m;
     let is_direct = !has_stops && repricing::is_direct(distance_m, direct_m);
-    let current = [trip.destination.point, direct.destination].map(tariff_to);
+    let current = [trip.destination_point(), direct.destination].map(tariff_to);
     let tariff = repricing::changed_tariff(trip.quote.tariff, current, is_direct);
-    Ok(fare::with_total(Quote { tariff, distance_m, duration_s, ..trip.quote }))
+    let estimate = Some(Estimate { distance_m, duration_s });
+    Ok(fare::with_total(Quote { tariff, estimate, ..trip.quote }))
 }

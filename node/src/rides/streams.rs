@@ -29,7 +29,7 @@ pub(crate) use booking::{Audience, Records, RiderUpdate};
 use domain::policy::rulebook::Rulebook;
 use driver::DriverStream;
 pub(crate) use driver::{DriverCursor, DriverEvent, DriverUpdate, Job, OfferEnding};
-use estimates::{ArrivalEstimates, DriverDestination};
+use estimates::ArrivalEstimates;
 use feeds::{Feeds, Wakeups};
 use futures_util::future::join_all;
 use ledger::Partitions;
@@ -367,19 +367,22 @@ impl Streams {
 
     /// Gets the positions of drivers who are on their way, and sends them to the riders.
     async fn send_positions(&self, estimates: &mut ArrivalEstimates) {
-        let (watchers, ways): (Vec<StreamId>, BTreeSet<DriverDestination>) = self
-            .riders
-            .table
-            .lock()
-            .states()
-            .filter_map(|(id, stream)| Some((id, stream.driver_destination()?)))
-            .unzip();
-        let positions = self.positions(ways.iter().map(|(driver, ..)| *driver).collect()).await;
+        let (mut watchers, mut drivers, mut ways) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        for (id, stream) in self.riders.table.lock().states() {
+            let Some(driver) = stream.driver() else { continue };
+            watchers.push(id);
+            drivers.insert(driver);
+            ways.extend(stream.driver_destination());
+        }
+        let positions = self.positions(drivers.into_iter().collect()).await;
         let eta_s = |city, from, to| self.eta_s(Some(city), from, to);
         estimates.update(ways, &positions, eta_s).await;
         let position = |stream: &BookingStream| {
-            let way @ (driver, ..) = stream.driver_destination()?;
-            stream.position(*positions.get(&driver)?, estimates.eta_s(way)?)
+            let eta_s = match stream.driver_destination() {
+                Some(way) => Some(estimates.eta_s(way)?),
+                None => None,
+            };
+            stream.position(*positions.get(&stream.driver()?)?, eta_s)
         };
         for batch in watchers.chunks(POSITIONS_PER_YIELD) {
             for &id in batch {

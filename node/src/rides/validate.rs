@@ -1,5 +1,6 @@
 //! Validates requests about bookings and trips, and converts them to records.
 
+use crate::http::extractors::RequestContext;
 use crate::http::problem::Problem;
 use crate::input::place::{CheckedPings, RawPosition, place, stops};
 use crate::input::position::{self, TIMESTAMP_MIN_MS};
@@ -8,20 +9,22 @@ use crate::people::views::initiator;
 use api::input::{Check, Line, PinCode};
 use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, TripStart};
 use domain::rides::booking::schedule::LEAD_MAX_MS;
-use domain::rides::trip::RESERVED_REASONS;
+use domain::rides::terms::{BookingRequest, NamedDriver};
+use proto::RiderId;
 use proto::code::Refusal;
+use proto::record::Reason;
 use proto::record::command::{BookingChanges, TripStep};
-use proto::record::payments::{METHODS, ON_ACCOUNT};
+use proto::record::payments::Method;
 use proto::record::people::party::Pin;
 use proto::record::positions::cell::Ping;
 use proto::record::pricing::fare::Extra;
 use proto::record::rides::booking::{
-    BookingDetails, DESK_SCHEDULED_MAX, DeskDetails, Need, Passenger,
+    BookingDetails, DESK_SCHEDULED_MAX, DeskDetails, Origin, Passenger,
 };
 use proto::record::rides::delivery::{Delivery, Proof, ProofRule};
 use proto::record::rides::trail::{PIECE_MAX, TrailPoint};
 use proto::record::rides::trip::Ending;
-use proto::record::{Initiator, Place, VehicleType};
+use proto::record::{Initiator, VehicleType};
 use proto::units::Point;
 use proto::{Code, DriverId, WallMs};
 
@@ -72,13 +75,10 @@ fn odometer_m(km: f64) -> Result<u32, Problem> {
 }
 
 /// Returns the reason of a cancellation. Fails if the body names another party than `by`.
-///
-/// The cluster sends no notification for its own reasons, such as `SETTLED`. If a party gives one
-/// of them, it becomes lower-case, so that the notification is still sent.
 pub(crate) fn cancel_reason(
     cancellation: TripCancellation,
     by: Initiator,
-) -> Result<String, Problem> {
+) -> Result<Option<Reason>, Problem> {
     optional_point("location", cancellation.location)?;
     if cancellation.cancelled_by.is_some_and(|named| named != initiator(by)) {
         return Err(Problem::bad_request(
@@ -86,13 +86,14 @@ pub(crate) fn cancel_reason(
             "must be the party that sends the request",
         ));
     }
-    party_cancel_reason(cancellation.reason)
+    reason(cancellation.reason, by == Initiator::System)
 }
 
-/// Normalises the reason that a party gives for a cancellation.
-pub(crate) fn party_cancel_reason(given: Option<Line>) -> Result<String, Problem> {
-    let reason = given.unwrap_or_default().check("reason")?;
-    Ok(if RESERVED_REASONS.contains(&reason.as_str()) { reason.to_lowercase() } else { reason })
+/// Reads the reason of a cancellation. It is a remark, unless staff name one of the two reasons that end a series.
+pub(crate) fn reason(given: Option<Line>, is_staff: bool) -> Result<Option<Reason>, Problem> {
+    let text = given.unwrap_or_default().check("reason")?;
+    let mut of_series = [Reason::SeriesEnded, Reason::RestOfSeries].into_iter();
+    Ok(of_series.find(|it| is_staff && it.to_string() == text).or_else(|| Reason::remark(&text)))
 }
 
 /// If the newest position is older than this, in milliseconds, the phone was offline. The position
@@ -154,29 +155,13 @@ pub(crate) fn recorded(
     Ok(ValidPositions { points: pings.iter().map(recorded).collect(), current })
 }
 
-/// The checked values of a new booking.
-pub(crate) struct ValidBooking {
-    /// Its payment method is empty if the booking names none.
-    pub(crate) details: BookingDetails,
-    /// The city is not known yet.
-    pub(crate) need: Need,
-    pub(crate) quote: Option<String>,
-    /// Not read yet, because that needs the time zone of the city.
-    pub(crate) pickup_at: Option<String>,
-    /// False if the booking names no vehicle class.
-    pub(crate) has_class: bool,
-    /// False if the booking names no destination. `details` then repeats the pickup.
-    pub(crate) has_destination: bool,
-    /// Not checked yet, because their limits follow from the price.
-    pub(crate) agreed_minor: Option<u32>,
-    pub(crate) tip_minor: Option<u32>,
-}
-
-/// Checks a new booking. `code` makes the digits that a delivery may need.
+/// Checks a new booking. Its tier is not looked up yet. `code` makes the digits that a delivery may need.
 pub(crate) fn new_booking(
     new: api::NewBooking,
+    rider: RiderId,
+    call: &RequestContext,
     code: impl FnOnce() -> Pin,
-) -> Result<ValidBooking, Problem> {
+) -> Result<BookingRequest, Problem> {
     let extras = RideOptions {
         share: new.share,
         has_stops: !new.stops.is_empty(),
@@ -187,7 +172,6 @@ pub(crate) fn new_booking(
         let range = format!("must be 0 to {DESK_SCHEDULED_MAX}");
         return Err(Problem::bad_request("confirm_rides", range));
     }
-    let kind = new.vehicle_type.unwrap_or(VehicleType::SEDAN);
     if new.lead_ms.is_some_and(|ms| ms > LEAD_MAX_MS || new.pickup_at.is_none()) {
         let rule = format!("needs pickup_at, and is at most {LEAD_MAX_MS} (four hours)");
         return Err(Problem::bad_request("lead_ms", rule));
@@ -197,38 +181,43 @@ pub(crate) fn new_booking(
         passenger: new.passenger.map(passenger).transpose()?,
         note: non_empty(new.note.check("note")?),
         reference: non_empty(new.reference.check("reference")?),
-        by_staff: new.by_staff || call_sign.is_some() || new.lead_ms.is_some(),
-        by_sms: None,
-        hailed: None,
-        driver: None,
-        call_sign,
         lead_ms: new.lead_ms,
     };
-    let (pickup, has_destination) = (place("pickup", new.pickup)?, new.destination.is_some());
+    let origin = if matches!(call.proof(), crate::http::Proof::SmsWebhook(_)) {
+        Origin::Sms
+    } else if new.by_staff || call_sign.is_some() || new.lead_ms.is_some() {
+        Origin::Desk
+    } else {
+        Origin::App
+    };
+    let pickup = place("pickup", new.pickup)?;
     let is_plain = !new.share && new.stops.is_empty() && new.delivery.is_none();
     let destination = match new.destination {
-        Some(destination) => place("destination", destination)?,
-        None if desk.by_staff && is_plain => Place { point: pickup.point, address: String::new() },
+        Some(destination) => Some(place("destination", destination)?),
+        None if origin.is_call() && is_plain => None,
         None => {
             let why = "is missing; only a private ride by_staff without stops needs none";
             return Err(Problem::bad_request("destination", why));
         }
     };
-    Ok(ValidBooking {
+    Ok(BookingRequest {
+        rider,
+        tier: 0,
+        is_sent_by_staff: call.staff().is_some(),
+        method: non_empty(new.payment_method).as_deref().map(payment_method).transpose()?,
         details: BookingDetails {
+            origin,
             pickup,
             destination,
-            payment_method: payment_method(new.payment_method.as_deref().unwrap_or_default())?,
             stops: stops(new.stops)?,
             delivery: new.delivery.map(|new| delivery(new, code)).transpose()?.map(Box::new),
             desk: (desk != DeskDetails::default()).then(|| Box::new(desk)),
-            confirm_rides: new.confirm_rides,
+            confirm_rides: new.confirm_rides.unwrap_or(1),
         },
-        need: extras.add_to(ride::need(kind, new.seats, &new.capabilities)?)?,
-        quote: new.quote,
+        need: extras.add_to(ride::need(VehicleType::SEDAN, new.seats, &new.capabilities)?)?,
+        class: new.vehicle_type,
         pickup_at: new.pickup_at,
-        has_class: new.vehicle_type.is_some(),
-        has_destination,
+        driver: call_sign.map(NamedDriver::CallSign),
         agreed_minor: new.agreed_minor,
         tip_minor: new.tip_minor,
     })
@@ -294,19 +283,16 @@ pub(crate) fn cash(report: api::TripCash) -> Result<TripStep, Problem> {
     }
 }
 
-/// Checks a payment method. It stays empty if the booking names none.
-pub(crate) fn payment_method(given: &str) -> Result<String, Problem> {
-    if given.is_empty() {
-        return Ok(String::new());
-    }
-    let known = METHODS.iter().chain([&ON_ACCOUNT]).find(|known| known.eq_ignore_ascii_case(given));
-    known.map(|known| (*known).to_owned()).ok_or_else(|| {
-        // The detail does not repeat the text, because it may be a card number.
-        Problem::bad_request(
-            "payment_method",
-            format!("must be one of {}, {ON_ACCOUNT}", METHODS.join(", ")),
-        )
-    })
+fn payment_method(given: &str) -> Result<Method, Problem> {
+    Method::ALL.into_iter().find(|known| known.name().eq_ignore_ascii_case(given)).ok_or_else(
+        || {
+            // The detail does not repeat the text, because it may be a card number.
+            Problem::bad_request(
+                "payment_method",
+                format!("must be one of {}", Method::ALL.map(Method::name).join(", ")),
+            )
+        },
+    )
 }
 
 #[cfg(test)]
@@ -356,13 +342,22 @@ mod tests {
 
     #[test]
     fn a_party_cannot_give_a_reason_of_the_cluster() {
-        let given = |text: &str| {
-            let reason = Some(text.into());
-            let cancellation = TripCancellation { reason, ..TripCancellation::default() };
-            cancel_reason(cancellation, Initiator::Driver).unwrap()
-        };
-        assert_eq!([given("SETTLED"), given(" REASSIGNED\n")], ["settled", "reassigned"]);
-        assert_eq!([given("NO_SHOW"), given("FLAT_TYRE")], ["no_show", "FLAT_TYRE"]);
+        let given = |text: &str, is_staff| reason(Some(text.into()), is_staff).unwrap();
+        for (_, name) in Reason::NAMED {
+            assert_eq!(given(name, false), Reason::remark(name));
+        }
+        assert_eq!(given(" SETTLED\n", true), Reason::remark("SETTLED"));
+        assert_eq!(given("REST_OF_SERIES", true), Some(Reason::RestOfSeries));
+    }
+
+    #[test]
+    fn a_payment_method_is_a_known_word() {
+        for (given, known) in [("cash", Method::Cash), ("Card", Method::Card)] {
+            assert_eq!(payment_method(given).unwrap(), known);
+        }
+        assert!(payment_method("COINS").is_err(), "nothing would collect the fare");
+        let problem = payment_method("VISA 4111111111111111").unwrap_err();
+        assert!(!problem.refusal.detail.contains("4111"), "{problem:?}");
     }
 
     #[test]

@@ -4,12 +4,13 @@ pub(crate) mod dispatch;
 mod privacy;
 mod trip;
 
-use crate::http::reader::{DataKind, Reader};
+use crate::http::reader::{DataKind, Reader, Relation};
 use crate::people::views::{initiator, names};
 pub(crate) use dispatch::{attempts, search_log};
 pub(crate) use privacy::are_places_hidden;
 use proto::DriverId;
 use proto::code::Refusal;
+use proto::record::Reason;
 use proto::record::people::party::Party;
 pub(crate) use trip::{
     TripDetails, first_payment, past_trip, receipt, route, trail, trail_point, trip, trip_status,
@@ -20,7 +21,7 @@ use crate::App;
 use crate::pricing::quotes;
 use crate::regions::redirect::check_booking_region;
 use proto::record::admin::list::BookingPhase;
-use proto::record::pricing::fare::{ONE_BP, Quote};
+use proto::record::pricing::fare::ONE_BP;
 use proto::record::rides::booking::Passenger;
 use proto::record::rides::itinerary::Company;
 use proto::record::{Booking, BookingState, CityId, Driver, Offer, OfferState, Phone, Place};
@@ -31,9 +32,15 @@ pub(crate) fn place(place: Place) -> api::Place {
     api::Place { at: place.point.into(), address: place.address, unknown: false }
 }
 
-/// Shows the destination of a ride with this quote.
-pub(crate) fn destination(stored: Place, quote: &Quote) -> api::Place {
-    api::Place { unknown: !quote.has_destination(), ..place(stored) }
+/// Shows the destination of a ride. The field is required, so a ride without one shows its pickup as `unknown`.
+pub(crate) fn destination(destination: Option<Place>, pickup: &Place) -> api::Place {
+    let unknown = api::Place { at: pickup.point.into(), address: String::new(), unknown: true };
+    destination.map_or(unknown, place)
+}
+
+/// Shows a reason. The text is empty if there is none.
+pub(crate) fn reason_text(reason: Option<&Reason>) -> String {
+    reason.map(Reason::to_string).unwrap_or_default()
 }
 
 /// Shows an open offer that the driver's leader has sent, without its fare. The driver's record
@@ -45,9 +52,9 @@ pub(crate) fn offer(reader: Reader, offer: &Offer) -> Result<api::Offer, Refusal
         booking_id: offer.booking,
         driver_id: offer.driver,
         attempt: offer.attempt,
-        rank: offer.rank,
+        rank: offer.rank.unwrap_or(0),
         pickup: offer.pickup.into(),
-        destination: offer.destination.into(),
+        destination: offer.destination.unwrap_or(offer.pickup).into(),
         distance_m: offer.distance_m,
         eta_sec: offer.eta_s,
         estimated_fare_minor: None,
@@ -66,7 +73,7 @@ pub(crate) fn offer(reader: Reader, offer: &Offer) -> Result<api::Offer, Refusal
         stops: Vec::new(),
         pickup_at_ms: None,
         adds_sec: None,
-        no_destination: false,
+        no_destination: offer.destination.is_none(),
         itinerary: None,
     })
 }
@@ -128,7 +135,7 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
     let mut cancellation_reason = None;
     if let BookingState::Cancelled { by, reason } = &booking.state {
         cancelled_by = Some(initiator(*by));
-        cancellation_reason = Some(reason.clone()).filter(|reason| !reason.is_empty());
+        cancellation_reason = reason.as_ref().map(ToString::to_string);
     }
     let delivery = booking
         .delivery
@@ -142,8 +149,8 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         }),
         note: desk.note,
         reference: desk.reference,
-        by_staff: desk.by_staff,
-        call_sign: desk.call_sign,
+        by_staff: booking.origin.is_call() && relation != Relation::Driver,
+        call_sign: booking.promise.as_ref().and_then(|promise| promise.call_sign.clone()),
         lead_ms: desk.lead_ms,
         agreed_minor: booking.quote.agreed_minor,
         tip_minor: booking.quote.tip_minor,
@@ -165,11 +172,11 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         offers: dispatch::offers(reader, &booking),
         cancelled_by,
         cancellation_reason,
-        payment_method: booking.payment_method,
+        payment_method: booking.shown_method().name().to_owned(),
         estimated_fare_minor: booking.quote.total_minor,
         total_minor: None,
-        estimated_distance_m: booking.quote.distance_m,
-        estimated_duration_sec: booking.quote.duration_s,
+        estimated_distance_m: booking.quote.estimate.map_or(0, |it| it.distance_m),
+        estimated_duration_sec: booking.quote.estimate.map_or(0, |it| it.duration_s),
         currency: booking.quote.tariff.currency.to_string(),
         surge_multiplier: f64::from(booking.quote.surge_bp) / f64::from(ONE_BP),
         city_id: booking.need.city.0,
@@ -177,7 +184,7 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         replaced_by: booking.replaced_by,
         created_at_ms: booking.created_at.0,
         updated_at_ms: booking.updated_at.0,
+        destination: destination(booking.destination, &booking.pickup),
         pickup: place(booking.pickup),
-        destination: destination(booking.destination, &booking.quote),
     })
 }

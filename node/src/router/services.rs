@@ -31,7 +31,7 @@ pub trait Actors: Service<ActorRequest> {
         &'a self,
         policy: &'a Policy,
         need: Need,
-        ride: (Point, Point),
+        ride: (Point, Option<Point>),
     ) -> BoxFuture<'a, Option<u32>>;
 }
 
@@ -54,7 +54,7 @@ impl Actors for Runtime {
         &'a self,
         policy: &'a Policy,
         need: Need,
-        ride: (Point, Point),
+        ride: (Point, Option<Point>),
     ) -> BoxFuture<'a, Option<u32>> {
         Box::pin(self.matcher().pickup_s(policy, need, ride))
     }

@@ -148,7 +148,9 @@ pub(crate) fn caller_from_trip(trip: &Trip, party: Party) -> Caller {
         trip: trip.id.to_string(),
         vehicle: detail(&describe_vehicle(vehicle)),
         plate: detail(&vehicle.plate),
-        destination: Private(detail(&trip.destination.address)),
+        destination: Private(
+            trip.destination.as_ref().map(|it| detail(&it.address)).unwrap_or_default(),
+        ),
         ..Caller::default()
     }
 }

@@ -104,6 +104,35 @@ async fn another_region_takes_a_trip_back_only_from_the_unchanged_copy_of_its_dr
 }
 
 #[tokio::test]
+async fn another_region_bills_the_price_that_staff_have_lowered_during_the_ride() {
+    let keys = Keys::default();
+    // The ride takes no time, so it earns its price only without a top speed.
+    let node =
+        solo(&format!("--set=policy.top_speed_kmh=0 --seal-keys {}", keys.path().display())).await;
+    let ada = node.rider("ada").await;
+    let dee = node.free_driver("dee", PICKUP).await;
+    let mut body = booking_body(PICKUP);
+    body["agreed_minor"] = json!(1_500);
+    let ride = node.ride(&ada, &dee, &body).await;
+    node.step(&dee, &ride.trip, &["start"]).await;
+    let (old, _) = first_copy(&node, &dee, &ride.trip).await;
+
+    let lower = json!({ "agreed_minor": 900 });
+    node.patch(&format!("/v1/bookings/{}", ride.booking), &lower).await.expect(200);
+    let path = format!("/v1/trips/{}", ride.trip);
+    let new = format!("{old}~{}.1", node.read(&path).await["edited_at_ms"]);
+    let orders = exchange(&node, &dee, &[&old], json!({})).await.json;
+    assert!(orders["set"][&new].is_string() && orders["delete"] == json!([old]), "{orders}");
+    node.stop().await;
+
+    let node = region(2, &keys).await;
+    exchange(&node, &dee, &[&new], json!({ &ride.trip: orders["set"] })).await.expect(200);
+    node.step(&dee, &ride.trip, &["end"]).await;
+    assert_eq!(node.read(&path).await["fare"]["total_minor"], 900);
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn a_copy_waits_until_its_driver_has_ended_another_ride() {
     let keys = Keys::default();
     let node = region(1, &keys).await;

@@ -256,6 +256,24 @@ async fn without_a_destination_only_staff_can_charge_what_is_not_paid_in_the_car
 }
 
 #[tokio::test]
+async fn no_list_shows_a_destination_for_a_ride_that_has_none() {
+    let firm = Firm::new(json!({})).await;
+    let node = &firm.node;
+    node.book_with(&node.rider("ada").await, &without_destination(json!({}))).await;
+    let trip = firm.start().await;
+    for list in ["bookings", "trips"] {
+        let page = node.read(&format!("/v1/{list}")).await;
+        assert_eq!(page[list][0]["destination"]["unknown"], true, "{page}");
+    }
+    let under_way = node.read(&format!("/v1/trips/{}", testkit::text(&trip["trip_id"]))).await;
+    assert!(
+        under_way["current_location"].is_object(),
+        "the car is shown all the same: {under_way}"
+    );
+    firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn the_top_speed_bounds_a_hail_and_the_measured_way_its_taximeter() {
     let tariff =
         proto::record::pricing::fare::Tariff { taximeter: true, ..samples::quote().tariff };

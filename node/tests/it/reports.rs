@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use ledger::Ledger;
 use proto::record::command::{Command, Outcome};
-use proto::record::payments::Method;
+use proto::record::payments::Collection;
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Bill;
 use proto::record::{Booking, Initiator, Trip};
@@ -44,13 +44,12 @@ async fn seed(node: &TestNode, rider: RiderId, now: WallMs, n: u64) -> [Seeded; 
     let (slot, minor) = (rider.slot(), n % 977 + 1);
     let id = BookingId::generate(slot, now, n);
     apply(node, samples::create_booking(id, rider, samples::terms())).await;
-    let (by, reason, attempts) = (Initiator::System, String::new(), Vec::new());
-    let ended_at = apply(node, Command::CancelBooking { booking: id, by, reason, attempts }).await;
+    let ended_at = apply(node, samples::cancel_booking(id, Initiator::System, "")).await;
     let booking = Booking::new(id, rider, samples::details(), samples::terms(), now);
     let trip = Trip {
         id: TripId::generate(slot, now, n),
         rider,
-        method: Method::CashPaid,
+        collection: Collection::CASH_PAID,
         bill: Some(Bill::Cancellation { fee_minor: 1_000 }),
         ..samples::trip(&samples::offer(OfferId::generate(slot, now, n), id, samples::dee()))
     };

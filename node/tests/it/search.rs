@@ -104,6 +104,17 @@ async fn an_operator_sees_why_a_person_is_banned_and_the_person_does_not() {
 }
 
 #[tokio::test]
+async fn a_rider_who_cancels_with_the_reason_erased_is_not_shown_as_erased() {
+    let node = solo("").await;
+    let ada = node.as_rider(&node.rider("ada").await);
+    let booking = ada.post("/v1/bookings", &booking_body((40.75, -73.98))).await.text("booking_id");
+    let path = format!("/v1/bookings/{booking}");
+    ada.post(&format!("{path}/cancel"), &json!({ "reason": "ERASED" })).await.expect(200);
+    assert_eq!(node.read(&path).await["cancellation_reason"], "erased");
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn a_booking_that_an_operator_cancels_is_no_strike_for_its_rider() {
     let node = solo("").await;
     let set = json!({ "version": 0, "set": { "strikes_max": 1 } });

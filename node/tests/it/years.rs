@@ -13,6 +13,7 @@ use ledger::{
     SledPages, StorageKeys, Store, Unreachable,
 };
 use proto::cipher::Secret;
+use proto::record::BanReason;
 use proto::record::command::{Command, Idempotency, Outcome, Proposal, TripStep};
 use proto::record::people::party::{Party, Phone};
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
@@ -141,10 +142,13 @@ impl SingleNodeLedger {
         let (booking, trip) = (BookingId::generate(slot, now, n), TripId::generate(slot, now, n));
         let offer = samples::offer(OfferId::generate(slot, now, n), booking, driver);
         let mut details = samples::details();
-        (details.pickup.address, details.destination.address) =
+        (details.pickup.address, details.destination.as_mut().unwrap().address) =
             (address.to_owned(), address.to_owned());
-        let create =
-            Command::CreateBooking { booking, rider, details, terms: Ok(samples::terms()) };
+        let create = Command::CreateBooking {
+            booking,
+            rider,
+            draft: Ok(samples::draft(details, samples::terms())),
+        };
         self.propose(Some(Idempotency { key: n, body: 1 }), create).await.unwrap();
         let Ok(Some(record)) = self.ledger.read(GROUP, Key::Driver(driver).to_bytes()).await else {
             panic!()
@@ -288,7 +292,10 @@ async fn three_days_after_an_erasure_no_row_has_the_person_and_the_others_keep_t
     let refused = solo.propose(None, erase(Party::Driver(marked.1))).await;
     assert_eq!(refused.err(), Some(Code::ErasureBlocked), "they are online");
     solo.propose_ok(Command::SetDuty { driver: marked.1, online: false }).await;
-    let ban = Ban { until: WallMs(u64::MAX), reason: "Zyxx has cheated".to_owned() };
+    let ban = Ban {
+        until: WallMs(u64::MAX),
+        reason: BanReason::Remark { text: "Zyxx has cheated".to_owned() },
+    };
     solo.propose_ok(Command::BanRider { rider: marked.0, ban: Some(ban) }).await;
     for party in [Party::Rider(marked.0), Party::Driver(marked.1), Party::Rider(marked.0)] {
         solo.propose_ok(erase(party)).await;

@@ -9,12 +9,17 @@
 
 pub mod frozen;
 
+use proto::record::Reason;
 use proto::record::command::{CarLocation, CodeRule, Command, TripRules, TripStep};
+use proto::record::payments::Collection;
 use proto::record::payments::{Card, Method, PaymentTerms};
 use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
+use proto::record::pricing::fare::{Consent, Estimate};
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use proto::record::rides::booking::{BookingDetails, Need, Terms};
+use proto::record::rides::booking::{BookingDraft, Origin};
+use proto::record::rides::driver::DailyTrips;
 use proto::record::rides::driver::Kyc;
 use proto::record::rides::itinerary::{JobSpec, Placement};
 use proto::record::rides::trail::Meter;
@@ -110,14 +115,12 @@ pub fn quote() -> Quote {
     Quote {
         tariff,
         surge_bp: ONE_BP,
-        distance_m: 0,
-        duration_s: 0,
+        estimate: Some(Estimate::default()),
         total_minor: 642,
         discount_bp: 0,
         agreed_minor: None,
         tip_minor: None,
-        accepted_minor: None,
-        no_destination: None,
+        consent: Consent::ThisQuote,
     }
 }
 
@@ -125,12 +128,12 @@ pub fn quote() -> Quote {
 pub fn details() -> BookingDetails {
     BookingDetails {
         pickup: place(""),
-        destination: place(""),
-        payment_method: String::new(),
+        destination: Some(place("")),
+        origin: Origin::App,
         stops: Vec::new(),
         delivery: None,
         desk: None,
-        confirm_rides: None,
+        confirm_rides: 1,
     }
 }
 
@@ -142,6 +145,8 @@ pub fn terms() -> Terms {
         quote: quote(),
         tier: 0,
         payment: PaymentTerms::default(),
+        external_method: None,
+        promise: None,
         schedule: None,
         variants: [].into(),
     }
@@ -191,7 +196,7 @@ pub fn driver(id: DriverId, name: &str) -> Driver {
         version: 1,
         profile: Profile::default(),
         ban: None,
-        driven: (0, 0),
+        driven: DailyTrips::default(),
         refused: 0,
         idle_since: WallMs(0),
         rating: Rating::default(),
@@ -215,12 +220,12 @@ pub fn offer(id: OfferId, booking: BookingId, driver: DriverId) -> Offer {
         booking,
         driver,
         attempt: 1,
-        rank: 1,
+        rank: Some(1),
         distance_m: 100,
         eta_s: 22,
         cost_ms: 22_000,
         pickup: point(),
-        destination: point(),
+        destination: Some(point()),
         created_at: id.created_at(),
         ttl_ms: 15_000,
         shown_ms: 10_000,
@@ -243,7 +248,7 @@ pub fn trip(offer: &Offer) -> Trip {
         rider: ada(),
         driver: offer.driver,
         pickup: place(""),
-        destination: place(""),
+        destination: Some(place("")),
         state: TripState::Assigned,
         transitions: Vec::new(),
         release_due: false,
@@ -255,7 +260,7 @@ pub fn trip(offer: &Offer) -> Trip {
         live: Meter::default(),
         ending: None,
         bill: None,
-        method: Method::External,
+        collection: Collection::External,
         replaced_by: None,
         top_speed_kmh: 150,
         was_away: false,
@@ -265,7 +270,9 @@ pub fn trip(offer: &Offer) -> Trip {
         pickup_at: None,
         no_show_ms: 300_000,
         handover: None,
-        waited_ms: None,
+        waited_ms: 0,
+        region: RegionId::FIRST,
+        last_edit: None,
         terminal_slip: None,
         approved_minor: None,
     }
@@ -294,7 +301,18 @@ pub fn register(rider_id: RiderId, driver_id: DriverId) -> [Command; 3] {
 
 /// Returns the command that books a ride with the sample [`details`].
 pub fn create_booking(booking: BookingId, rider: RiderId, terms: Terms) -> Command {
-    Command::CreateBooking { booking, rider, details: details(), terms: Ok(terms) }
+    Command::CreateBooking { booking, rider, draft: Ok(draft(details(), terms)) }
+}
+
+/// Returns a booking as a command carries it.
+pub fn draft(details: BookingDetails, terms: Terms) -> Box<BookingDraft> {
+    Box::new(BookingDraft { details, terms })
+}
+
+/// Returns the command that cancels a booking in the first region.
+pub fn cancel_booking(booking: BookingId, by: Initiator, remark: &str) -> Command {
+    let (reason, attempts, region) = (Reason::remark(remark), Vec::new(), RegionId::FIRST);
+    Command::CancelBooking { booking, by, reason, attempts, car: None, region, staff: None }
 }
 
 /// Returns the command that stores an offer with its booking, without attempts.

@@ -2,7 +2,7 @@
 //! back from there. Design: `docs/guides/apps/phone-backup.md`.
 
 use super::rides::driver::Driver;
-use super::rides::trip::{Ended, Transition, Trip};
+use super::rides::trip::{Edit, Ended, Transition, Trip};
 use super::{Booking, Rider};
 use crate::ids::{IdError, RegionId, TripId};
 use crate::units::WallMs;
@@ -19,38 +19,47 @@ pub const KEYS_MAX: usize = 4 * super::rides::itinerary::JOBS_MAX;
 /// The largest sealed value, in bytes. A trip with the most steps has some 7 KiB.
 pub const VALUE_LEN_MAX: usize = 16 * 1_024;
 
-/// The version of a trip: each region that has moved it, with the number of its last step.
+/// The version of a trip: a version vector of its steps, and its last edit since then.
 ///
-/// As text: `1.3-2.5` means that region 1 made step 3 as its last, and region 2 made step 5.
+/// Edits, such as a new price, count apart from steps, so that no number of new notes outranks the start of the ride.
+/// As text, `1.3-2.5` means that region 1 made step 3 as its last, and region 2 made step 5. `1.3~1798700000000.1` is
+/// step 3 with an edit that region 1 made at that time, in milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Version(BTreeMap<RegionId, u32>);
+pub struct Version {
+    steps: BTreeMap<RegionId, u32>,
+    pub last_edit: Option<Edit>,
+}
 
 impl Version {
-    /// Returns the version of a trip, from its steps.
+    /// Returns the current version of a trip.
     pub fn of(trip: &Trip) -> Self {
-        Self::after(&trip.transitions)
+        Self { last_edit: trip.last_edit, ..Self::after(&trip.transitions) }
     }
     fn after(steps: &[Transition]) -> Self {
-        Self(steps.iter().map(|step| (step.region, step.sequence)).collect())
+        let steps = steps.iter().map(|step| (step.region, step.sequence)).collect();
+        Self { steps, last_edit: None }
     }
     /// Returns the number of the last step, and the region that made it.
     pub fn last(&self) -> Option<(u32, RegionId)> {
-        self.0.iter().map(|(region, step)| (*step, *region)).max()
+        self.steps.iter().map(|(region, step)| (*step, *region)).max()
     }
-    /// Returns true if this version follows from the other one, or is the same: it has the other's
-    /// last step.
+    /// Returns true if the other version has nothing newer: this one has its last step, and no earlier edit of that
+    /// same step.
     pub fn has(&self, other: &Self) -> bool {
-        let known = |(step, region)| self.0.get(&region).is_some_and(|last| *last >= step);
+        if self.last() == other.last() {
+            return self.last_edit >= other.last_edit;
+        }
+        let known = |(step, region)| self.steps.get(&region).is_some_and(|last| *last >= step);
         other.last().is_none_or(known)
     }
 }
 
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, (region, step)) in self.0.iter().enumerate() {
+        for (at, (region, step)) in self.steps.iter().enumerate() {
             write!(f, "{}{region}.{step}", if at == 0 { "" } else { "-" })?;
         }
-        Ok(())
+        self.last_edit.map_or(Ok(()), |edit| write!(f, "~{}.{}", edit.at.0, edit.region))
     }
 }
 
@@ -72,7 +81,8 @@ impl BackupKey {
         Self { trip: trip.id, version: Version::of(trip), over: trip.state.is_over() }
     }
 
-    /// Returns the key of a trip, followed by those that it had before each of its last steps: at most `max` in all.
+    /// Returns the key of a trip, followed by those that its last steps gave it: at most `max` in all. The keys of earlier
+    /// edits are not known any more, so only an exchange removes them from a phone.
     pub fn latest_of(trip: &Trip, max: usize) -> Vec<Self> {
         let before = |steps: usize| Self {
             trip: trip.id,
@@ -103,10 +113,19 @@ impl FromStr for BackupKey {
             let step = step.parse().ok().filter(|step| *step > 0).ok_or(IdError::BackupKey)?;
             Ok((region.parse::<RegionId>()?, step))
         };
-        let version = Version(version.split('-').map(step).collect::<Result<_, IdError>>()?);
+        let (steps, last_edit) = match version.split_once('~') {
+            Some((steps, edit)) => {
+                let (ms, region) = edit.split_once('.').ok_or(IdError::BackupKey)?;
+                let at = WallMs(ms.parse().map_err(|_| IdError::BackupKey)?);
+                (steps, Some(Edit { at, region: region.parse()? }))
+            }
+            None => (version, None),
+        };
+        let steps = steps.split('-').map(step).collect::<Result<_, IdError>>()?;
+        let version = Version { steps, last_edit };
         let key = Self { trip: trip.parse()?, version, over };
         // One key has one text, because phones compare texts.
-        let same = key.version.0.len() <= VERSION_REGIONS_MAX && key.to_string() == text;
+        let same = key.version.steps.len() <= VERSION_REGIONS_MAX && key.to_string() == text;
         if same { Ok(key) } else { Err(IdError::BackupKey) }
     }
 }
@@ -166,14 +185,26 @@ mod tests {
     #[test]
     fn a_key_has_one_text() {
         let trip = "trp_0G000000000000000000000000";
-        for good in ["1.1", "1.3-2.4", "1.4+over", "4095.208"] {
+        for good in ["1.1", "1.3-2.4", "1.4+over", "4095.208", "1.3-2.4~1798700000000.1"] {
             let text = format!("{trip}@{good}");
             assert_eq!(text.parse::<BackupKey>().unwrap().to_string(), text);
         }
         let many: Vec<String> = (1..=9).map(|region| format!("{region}.1")).collect();
-        for bad in
-            ["", "1", "1.0", "0.1", "4096.1", "2.4-1.3", "1.1-1.2", "01.1", "1.1+", &many.join("-")]
-        {
+        for bad in [
+            "",
+            "1",
+            "1.0",
+            "0.1",
+            "4096.1",
+            "2.4-1.3",
+            "1.1-1.2",
+            "01.1",
+            "1.1+",
+            "1.1~",
+            "1.1~07.1",
+            "1.1~7.1-2.2",
+            &many.join("-"),
+        ] {
             assert!(format!("{trip}@{bad}").parse::<BackupKey>().is_err(), "{bad}");
         }
         assert!("1.1".parse::<BackupKey>().is_err());
@@ -181,14 +212,25 @@ mod tests {
 
     #[test]
     fn a_version_has_those_that_it_follows_from() {
-        for (later, earlier) in
-            [("1.3", "1.3"), ("1.3", "1.2"), ("1.3-2.4", "1.3"), ("1.3-2.5", "1.3-2.4")]
-        {
+        for (later, earlier) in [
+            ("1.3", "1.3"),
+            ("1.3~8.1", "1.3~7.1"),
+            ("1.4", "1.3~7.1"),
+            ("1.3", "1.2"),
+            ("1.3-2.4", "1.3"),
+            ("1.3-2.5", "1.3-2.4"),
+        ] {
             assert!(version(later).has(&version(earlier)), "{later} {earlier}");
         }
-        for (one, other) in
-            [("1.2", "1.3"), ("1.3", "1.3-2.4"), ("1.2", "1.1-2.3"), ("1.1-2.3", "1.2")]
-        {
+        for (one, other) in [
+            ("1.2", "1.3"),
+            ("1.3", "1.3~7.1"),
+            ("1.3~7.1", "1.3~8.1"),
+            ("1.2~7.1", "1.3"),
+            ("1.3", "1.3-2.4"),
+            ("1.2", "1.1-2.3"),
+            ("1.1-2.3", "1.2"),
+        ] {
             assert!(!version(one).has(&version(other)), "{one} {other}");
         }
     }

@@ -23,18 +23,19 @@ use super::people::party::{Party, Tombstone};
 use super::pricing::fare::Currency;
 use super::pricing::surge::SurgeTable;
 use super::regions::{CopyCursor, PersonCopy};
-use super::rides::booking::{Booking, BookingDetails, Offer, Terms};
+use super::rides::booking::{Booking, BookingDraft, Offer};
 use super::rides::driver::Kyc;
 use super::rides::rider::OwedRating;
 use super::rides::trail::{TrailPiece, TrailPoint};
 use super::rides::trip::{DriverCard, Ended};
 use super::wallet::{Share, WalletChange};
-use super::{Attempt, Ban, CityId, Driver, Initiator, Key, Payment, Profile};
+use super::{Attempt, Ban, CityId, Driver, Initiator, Key, Payment, Profile, Reason};
 use crate::cipher::Secret;
 use crate::code::Code;
 use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId};
 use crate::record::people::vehicle::Vehicle;
 use crate::slot::Slot;
+use crate::units::Point;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -110,10 +111,9 @@ commands! {
         /// The new id.
         booking: BookingId,
         rider: RiderId,
-        details: BookingDetails,
-        /// City, price and requirements, or why the booking is refused. The refusal is part of the
-        /// command, so that a repeated request gets its first response.
-        terms: Result<Terms, Code>,
+        /// The booking, or why the receiving node refuses it. The refusal is part of the command, so that a repeated
+        /// request gets its first response.
+        draft: Result<Box<BookingDraft>, Code>,
     } => Key::Rider(*rider);
     /// Records the intent to offer, before a driver is held. Refused for a past attempt, and for a
     /// driver who has its offer now. Only staff may offer to a driver who has declined.
@@ -135,14 +135,20 @@ commands! {
         booking: BookingId,
         attempts: Vec<Attempt>,
     } => Key::Booking(*booking);
-    /// Cancels a booking before it has a driver.
+    /// Cancels a booking, with its trip if it has one. The outcome is the booking.
     CancelBooking {
         booking: BookingId,
-        /// The party that cancels.
+        /// The rider, or the system for staff in their own name.
         by: Initiator,
-        reason: String,
-        /// The attempts, if available.
+        reason: Option<Reason>,
+        /// The attempts of its search, if available.
         attempts: Vec<Attempt>,
+        /// Where the car is, if its driver has reported the arrival. The fee depends on that.
+        car: Option<Point>,
+        /// The region of this cluster.
+        region: RegionId,
+        /// The member of staff who sends the cancellation, if one does.
+        staff: Option<String>,
     } => Key::Booking(*booking);
     /// Assigns the driver who accepted, and creates the trip, in one log entry.
     Assign {
@@ -586,9 +592,8 @@ commands! {
     ReplaceBooking {
         booking: BookingId,
         replacement: BookingId,
-        details: Box<BookingDetails>,
         /// As in `CreateBooking`.
-        terms: Result<Terms, Code>,
+        draft: Result<Box<BookingDraft>, Code>,
     } => Key::Booking(*booking);
     /// Marks a booking for later as leaving for the region that serves its city. The outcome is the booking, which
     /// is unchanged if it cannot leave.
@@ -612,6 +617,24 @@ commands! {
 }
 
 impl Command {
+    /// Returns true if a person sets values with the command, in their own record, another person's, or a booking. Such a
+    /// change gets a timestamp, because the later one wins between regions.
+    pub const fn is_edit(&self) -> bool {
+        matches!(
+            self,
+            Self::ChangeRider { .. }
+                | Self::ChangeDriver { .. }
+                | Self::BanRider { .. }
+                | Self::BanDriver { .. }
+                | Self::SetKyc { .. }
+                | Self::SetCard { .. }
+                | Self::ChangeContacts { .. }
+                | Self::ChangeLogins { .. }
+                | Self::ChangeBooking { .. }
+                | Self::RevokeLinks { .. }
+        )
+    }
+
     /// Returns true if the command creates its subject, a rider or driver, when they do not exist.
     pub const fn may_add_person(&self) -> bool {
         matches!(

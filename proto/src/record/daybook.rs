@@ -3,7 +3,7 @@
 
 use crate::ids::{BookingId, DriverId, RiderId};
 use crate::record::CityId;
-use crate::record::payments::{PaymentState, Ride};
+use crate::record::payments::{Collection, PaymentState, Ride};
 use crate::record::pricing::fare::Doubt;
 use crate::tenant::Scope;
 use crate::units::WallMs;
@@ -79,8 +79,8 @@ pub struct Filter {
     pub driver: Option<DriverId>,
     pub rider: Option<RiderId>,
     pub kind: Option<RowKind>,
-    /// A name that [`Method::name`](crate::record::payments::Method::name) returns.
-    pub method: Option<String>,
+    /// Only rows whose fare was collected in one of these ways.
+    pub collections: Option<Vec<Collection>>,
 }
 
 /// What the records of a ride say about it now.
@@ -90,8 +90,10 @@ pub struct Details {
     /// The name of the passenger, if the rider booked for another person.
     pub passenger: Option<String>,
     pub reference: Option<String>,
-    /// The addresses of pickup and destination; may be empty.
-    pub addresses: [String; 2],
+    /// May be empty.
+    pub pickup_address: String,
+    /// May be empty. `None` for a ride without a destination.
+    pub destination_address: Option<String>,
 }
 
 /// A row as a report has it.

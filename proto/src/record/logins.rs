@@ -121,8 +121,8 @@ pub struct Logins {
     pub invited_at: Vec<WallMs>,
     /// Oldest first.
     pub devices: Vec<Login>,
-    /// The generation of the person, and so of these devices and this invitation. `None` for 0.
-    pub generation: Option<Generation>,
+    /// The generation of the person, and so of these devices and this invitation.
+    pub generation: Generation,
     /// Who made the last invitation. `None` in a cluster without tokens.
     pub invited_by: Option<Grant>,
 }

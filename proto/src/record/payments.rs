@@ -8,12 +8,6 @@ use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The payment methods that a booking can name, as clients see them.
-pub const METHODS: [&str; 4] = ["CASH", "CARD", "EXTERNAL", WALLET];
-/// The payment method of riders who have prepaid.
-pub const WALLET: &str = "WALLET";
-/// The payment method of riders with an account. They have it whatever the policy lists.
-pub const ON_ACCOUNT: &str = "ACCOUNT";
 /// Maximum number of unpaid payments of a rider. Each booking that has not ended counts as one, and
 /// a rider with this many cannot book.
 pub const UNPAID_MAX: usize = 64;
@@ -28,57 +22,117 @@ pub fn is_reference(text: &str) -> bool {
     (1..=REFERENCE_MAX).contains(&text.len()) && text.bytes().all(plain)
 }
 
-/// Who collects the fare.
+/// How a rider has chosen to pay. JSON has its [name](Self::name).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
 pub enum Method {
-    /// Others do, outside this cluster. A bill then opens no payment.
+    /// To the driver.
+    Cash,
+    /// With their saved card.
+    Card,
+    /// Outside this cluster.
     #[default]
     External,
-    /// The cluster does, from the rider's saved card.
-    Card,
-    /// The driver does, in cash. They have not reported yet whether the rider has paid.
-    Cash,
-    /// The driver has collected it, in cash.
-    CashPaid,
-    /// The cluster does, because the rider did not pay the driver in cash.
-    CashNotPaid,
-    /// The firm does, with an invoice to a rider who has an account.
-    Account,
-    /// The cluster does, from the rider's wallet.
+    /// With money that they have prepaid.
     Wallet,
-    /// The firm's card terminal in the car has collected it, in place of cash.
-    Terminal,
+    /// By invoice. A rider with an account may choose this whatever the policy lists.
+    Account,
 }
 
 impl Method {
-    /// Returns true if the cluster takes the money from a card or a wallet.
-    pub const fn is_collected_by_cluster(self) -> bool {
-        matches!(self, Self::Card | Self::CashNotPaid | Self::Wallet)
-    }
+    /// All methods.
+    pub const ALL: [Self; 5] =
+        [Self::Cash, Self::Card, Self::External, Self::Wallet, Self::Account];
 
     /// Returns the name, as clients see it.
     pub const fn name(self) -> &'static str {
+        self.collection().name()
+    }
+
+    /// Returns how the fare is collected unless the ride changes that.
+    pub const fn collection(self) -> Collection {
         match self {
-            Self::External => "EXTERNAL",
+            Self::Cash => Collection::CASH_DUE,
+            Self::Card => Collection::Card,
+            Self::External => Collection::External,
+            Self::Wallet => Collection::Wallet,
+            Self::Account => Collection::Account,
+        }
+    }
+}
+
+/// Who collects a fare. It begins as the rider's [`Method`], and records what became of that choice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Collection {
+    /// The cluster charges the rider's saved card.
+    Card,
+    /// The cluster debits the rider's wallet.
+    Wallet,
+    /// The driver collects the fare.
+    InCar {
+        /// `None` until the driver has said what happened.
+        report: Option<DriverReport>,
+    },
+    /// The firm sends an invoice.
+    Account,
+    /// Another system collects the fare, so the bill opens no payment.
+    External,
+}
+
+/// What a driver says about a fare that was due in the car.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DriverReport {
+    CashPaid,
+    /// The fare becomes a debt, which the cluster collects.
+    NotPaid,
+    /// The firm's card terminal took the fare.
+    Terminal,
+}
+
+impl Collection {
+    /// In the car, and not reported yet.
+    pub const CASH_DUE: Self = Self::InCar { report: None };
+    /// In the car, with [`DriverReport::CashPaid`].
+    pub const CASH_PAID: Self = Self::InCar { report: Some(DriverReport::CashPaid) };
+    /// In the car, with [`DriverReport::NotPaid`].
+    pub const NOT_PAID: Self = Self::InCar { report: Some(DriverReport::NotPaid) };
+    /// In the car, with [`DriverReport::Terminal`].
+    pub const TERMINAL: Self = Self::InCar { report: Some(DriverReport::Terminal) };
+    /// All values. Those with the same name are adjacent.
+    pub const ALL: [Self; 8] = [
+        Self::CASH_DUE,
+        Self::CASH_PAID,
+        Self::NOT_PAID,
+        Self::Card,
+        Self::Wallet,
+        Self::Account,
+        Self::External,
+        Self::TERMINAL,
+    ];
+
+    /// Returns true if the cluster takes the money from a card or a wallet.
+    pub const fn is_by_cluster(self) -> bool {
+        matches!(self, Self::Card | Self::NOT_PAID | Self::Wallet)
+    }
+
+    /// Returns the payment method that clients see.
+    pub const fn name(self) -> &'static str {
+        match self {
             Self::Card => "CARD",
-            Self::Cash | Self::CashPaid | Self::CashNotPaid => "CASH",
-            Self::Account => ON_ACCOUNT,
-            Self::Wallet => WALLET,
-            Self::Terminal => "TERMINAL",
+            Self::Wallet => "WALLET",
+            Self::TERMINAL => "TERMINAL",
+            Self::InCar { .. } => "CASH",
+            Self::Account => "ACCOUNT",
+            Self::External => "EXTERNAL",
         }
     }
 
     /// Returns whether the driver got the cash. `None` if they have not reported any.
     pub const fn cash_paid(self) -> Option<bool> {
         match self {
-            Self::CashPaid => Some(true),
-            Self::CashNotPaid => Some(false),
-            Self::External
-            | Self::Card
-            | Self::Cash
-            | Self::Account
-            | Self::Wallet
-            | Self::Terminal => None,
+            Self::CASH_PAID => Some(true),
+            Self::NOT_PAID => Some(false),
+            Self::Card | Self::Wallet | Self::InCar { .. } | Self::Account | Self::External => None,
         }
     }
 }
@@ -93,14 +147,13 @@ pub struct Ride {
     pub city: CityId,
     /// The class that was booked.
     pub class: VehicleType,
-    pub method: Method,
+    pub collection: Collection,
     pub currency: Currency,
 }
 
 /// How a new booking is paid, and which unpaid payments prevent it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PaymentTerms {
-    /// Who collects the fare.
     pub method: Method,
     /// How long a payment whose result is unknown does not prevent bookings, in milliseconds.
     pub grace_ms: u64,
@@ -190,20 +243,20 @@ pub struct Payment {
     pub booking: BookingId,
     pub city: CityId,
     pub class: VehicleType,
-    pub method: Method,
+    pub collection: Collection,
 }
 
 impl Payment {
     /// Returns the ride that it is for.
     pub fn ride(&self) -> Ride {
-        let Self { id, payer, payee, currency, booking, city, class, method, .. } = *self;
+        let Self { id, payer, payee, currency, booking, city, class, collection, .. } = *self;
         Ride {
             booking,
             rider: payer,
             trip: Some((id.trip(), payee)),
             city,
             class,
-            method,
+            collection,
             currency,
         }
     }
@@ -300,14 +353,13 @@ pub struct Hold {
 impl Hold {
     /// Returns true if the driver got cash. Nothing is held then, and the entry only shows the ride to staff.
     pub fn is_cash(&self) -> bool {
-        self.bill.is_some_and(|bill| bill.method == Method::CashPaid)
+        self.bill.is_some_and(|bill| bill.collection == Collection::CASH_PAID)
     }
 
     /// Returns true if the decision about this hold also decides whether the rider is charged.
     pub fn blocks_charge(&self) -> bool {
-        self.bill.is_some_and(|bill| {
-            bill.approved_minor.is_some() && bill.method.is_collected_by_cluster()
-        })
+        self.bill
+            .is_some_and(|bill| bill.approved_minor.is_some() && bill.collection.is_by_cluster())
     }
 }
 
@@ -316,7 +368,7 @@ impl Hold {
 pub struct DoubtedBill {
     /// What the rider pays, tax included.
     pub total_minor: u64,
-    pub method: Method,
+    pub collection: Collection,
     /// The approved amount, if the total is more.
     pub approved_minor: Option<u64>,
 }

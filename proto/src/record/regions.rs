@@ -37,10 +37,11 @@ pub enum Part {
     /// The devices that get pushes.
     Devices(Vec<Device>),
     /// The devices that are signed in. An open invitation is not copied, because only one log can
-    /// decide which device gets it.
-    Logins(Vec<Login>),
-    /// Replaces `Logins` from the first lock-out on. Of two, the higher generation wins.
-    LoginsSince(Generation, Vec<Login>),
+    /// decide which device gets it. Of two such parts, the higher generation wins.
+    Logins {
+        generation: Generation,
+        devices: Vec<Login>,
+    },
 }
 
 /// A person as regions send them to each other.

@@ -19,19 +19,42 @@ pub struct Wallet {
     /// What the rider has. A negative balance is a debt, and one of 0 is left out.
     pub balances: BTreeMap<Currency, i64>,
     /// What is set aside for each wallet booking that has not ended.
-    pub reserved: Vec<(BookingId, Currency, u64)>,
+    pub reserved: Vec<Reservation>,
     /// The trips that have overdrawn the wallet. Their drivers' earnings are held until the debt is paid.
-    pub overdrawn: Vec<(TripId, DriverId, Currency)>,
+    pub overdrawn: Vec<Overdraft>,
     /// The hashed idempotency keys of the newest changes by staff and gateways, oldest first.
     pub funded: VecDeque<u64>,
     /// The fares that the rider has split lately, oldest first.
     pub splits: Vec<Split>,
-    /// The shares that the rider has paid lately, and whether the booker's partition has responded. Those
-    /// without a response are an outbox.
-    pub shares: Vec<(Share, bool)>,
+    /// The shares that the rider has paid lately. Those that are not acknowledged are an outbox.
+    pub shares: Vec<PaidShare>,
     /// When a debt was last written off. The trips that had ended by then can't be refunded, because the
     /// rider has not paid all of them.
     pub written_off_at: Option<WallMs>,
+}
+
+/// The money that a wallet sets aside for a booking.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reservation {
+    pub booking: BookingId,
+    pub currency: Currency,
+    pub minor: u64,
+}
+
+/// A trip whose bill was more than the wallet had.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overdraft {
+    pub trip: TripId,
+    pub driver: DriverId,
+    pub currency: Currency,
+}
+
+/// A share that has left a friend's wallet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PaidShare {
+    pub share: Share,
+    /// Whether the booker's partition has responded.
+    pub is_acknowledged: bool,
 }
 
 /// What staff or a gateway do to a wallet.
@@ -54,10 +77,17 @@ pub struct Split {
     /// What each friend pays. The booker bears the rest.
     pub share_minor: u64,
     pub currency: Currency,
-    /// The friends, and whether their share has reached the booker's wallet.
-    pub friends: Vec<(RiderId, bool)>,
+    pub friends: Vec<Friend>,
     /// Until when a share can be paid.
     pub until: WallMs,
+}
+
+/// A rider whom a split names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Friend {
+    pub rider: RiderId,
+    /// Whether their share has reached the booker's wallet.
+    pub has_paid: bool,
 }
 
 /// The part of a split that one friend pays.

@@ -19,6 +19,7 @@ use crate::ids::{
     BookingId, DriverId, IncidentId, NodeId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId,
 };
 use crate::machine::RecentChanges;
+use crate::record::Reason;
 use crate::record::admin::desk::{JobPage, JobQuery};
 use crate::record::admin::list::{ListPage, ListQuery};
 use crate::record::admin::map::{MapQuery, MapView};
@@ -37,7 +38,8 @@ use crate::record::positions::cell::{
 };
 use crate::record::positions::pings::PingBatch;
 use crate::record::pricing::surge::SurgeTable;
-use crate::record::rides::booking::{BookingDetails, Need, Terms};
+use crate::record::rides::booking::BookingDraft;
+use crate::record::rides::booking::Need;
 use crate::record::rides::driver::DriverAvailability;
 use crate::record::rides::itinerary::Progress;
 use crate::record::rides::trail::TrailPiece;
@@ -186,9 +188,8 @@ Actors(ActorRequest) {
     /// Creates a booking and starts the search for a driver.
     CreateBooking {
         rider: RiderId,
-        details: BookingDetails,
-        /// City, price and requirements, or why the booking is refused.
-        terms: Result<Terms, Code>,
+        /// The booking, or why the receiving node refuses it.
+        draft: Result<Box<BookingDraft>, Code>,
         idempotency: Option<Idempotency>,
         /// A booking of this rider that is cancelled in the same log entry.
         replaces: Option<BookingId>,
@@ -197,12 +198,14 @@ Actors(ActorRequest) {
     GetBooking {
         booking: BookingId,
     } -> Booking, |request| Route::Slot(request.booking.slot());
-    /// Cancels a booking.
+    /// Cancels a booking, with its trip if it has one.
     CancelBooking {
         booking: BookingId,
         /// The rider who cancels. The booking must be theirs. `None` if an operator cancels.
         rider: Option<RiderId>,
-        reason: String,
+        reason: Option<Reason>,
+        /// The member of staff who sends the request, if one does.
+        staff: Option<String>,
         idempotency: Option<Idempotency>,
     } -> Booking, |request| Route::Slot(request.booking.slot());
     /// Replaces a booking that has found no driver. The response is the new booking.

@@ -58,7 +58,6 @@ macro_rules! rpcs {
 
         /// All requests that nodes send each other, by the service that handles them.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-        #[expect(clippy::large_enum_variant, reason = "nearly all requests are of the large kind")]
         pub enum Request { $($service($requests),)* }
 
         impl Request {

@@ -142,11 +142,7 @@ impl World {
                         To::Rider,
                         Command::ExpireBooking { booking: id, attempts: Vec::new() },
                     ));
-                    let by = Initiator::Rider;
-                    let reason = String::new();
-                    let cancel =
-                        Command::CancelBooking { booking: id, by, reason, attempts: Vec::new() };
-                    all.push((To::Rider, cancel));
+                    all.push((To::Rider, samples::cancel_booking(id, Initiator::Rider, "")));
                 }
             }
             if matches!(booking.state, BookingState::Assigned { .. }) {
@@ -224,7 +220,7 @@ impl World {
             let step = match self.rng.random_range(0..3) {
                 0 => TripStep::Start { pin: None },
                 1 => TripStep::End(Ending::default()),
-                _ => TripStep::Cancel { reason: String::new() },
+                _ => TripStep::Cancel { reason: None },
             };
             // If a driver cancels, the booking continues as a new one.
             let rebook = Some(booking(1_000 + self.rng.random_range(0..1_000_000)));
@@ -377,7 +373,6 @@ fn attempts(offer: &Offer) -> Vec<Attempt> {
         node: NodeId(leader.into()),
         term: leader.into(),
         status: AttemptStatus::Searching,
-        error: None,
     }]
 }
 

@@ -26,8 +26,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The version of manifests and objects.
-pub(super) const FORMAT: u32 = 1;
+/// The version of manifests and objects. Lower numbers are from builds before release 0.1.0.
+pub(super) const FORMAT: u32 = 2;
 const MANIFESTS: &str = "manifests";
 const OBJECTS: [&str; 3] = ["states", "segments", "incidents"];
 /// Ends the name of an object that is not encrypted. Other names end with the id of their key.
@@ -220,6 +220,12 @@ impl Repository {
         let text = self.read(&path).await?;
         let damaged = |_| self.damaged(&path, "is damaged");
         let ManifestHeader { format, version } = serde_json::from_slice(&text).map_err(damaged)?;
+        if format < FORMAT {
+            return Err(BackupError::Usage(format!(
+                "{name} is from a build before release 0.1.0, whose records this build cannot read. \
+                 Use the build that wrote it, and keep new backups in another folder"
+            )));
+        }
         if format > FORMAT {
             return Err(BackupError::Usage(format!(
                 "{name} needs release {version} or a later one"

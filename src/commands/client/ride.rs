@@ -11,7 +11,7 @@ use api::client::Party;
 use api::{Booking, BookingStatus, OfferStatus, Trip, TripStatus};
 use node::print;
 use node::startup::shutdown_signal;
-use proto::{Code, OfferId, RiderId};
+use proto::{OfferId, RiderId};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -268,28 +268,14 @@ pub(in crate::commands::client) async fn cancel_current(
     rider: RiderId,
 ) -> Result<String, CommandError> {
     let party = Party::Rider(rider);
-    let mut what = fetch_cancel_target(context, party).await?;
-    loop {
-        let done = match what {
-            CancelTarget::Trip(trip) => {
-                let call = context.client.cancel_trip(party, trip, "");
-                context.request(call).await.map(|trip| trip.trip_id.to_string())
-            }
-            CancelTarget::Booking(booking) => {
-                let call = context.client.cancel_booking(rider, booking, "");
-                context.request(call).await.map(|booking| booking.booking_id.to_string())
-            }
-        };
-        match (done, what) {
-            // A driver accepted in the meantime. This happens once: from then on there is a trip to
-            // cancel.
-            (Err(trouble), CancelTarget::Booking(_)) if trouble.is(Code::BookingAssigned) => {
-                what = fetch_cancel_target(context, party).await?;
-                if matches!(what, CancelTarget::Booking(_)) {
-                    return Err(trouble);
-                }
-            }
-            (done, _) => return done,
+    match fetch_cancel_target(context, party).await? {
+        CancelTarget::Trip(trip) => {
+            let call = context.client.cancel_trip(party, trip, "");
+            context.request(call).await.map(|trip| trip.trip_id.to_string())
+        }
+        CancelTarget::Booking(booking) => {
+            let call = context.client.cancel_booking(rider, booking, "");
+            context.request(call).await.map(|booking| booking.booking_id.to_string())
         }
     }
 }

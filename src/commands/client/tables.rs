@@ -11,6 +11,8 @@ use proto::WallMs;
 use proto::record::pricing::fare::{Currency, money};
 use std::fmt::Display;
 
+const NO_DESTINATION: &str = "no destination";
+
 pub(in crate::commands) fn degrees(LatLng { lat, lng }: LatLng) -> String {
     format!("{lat:.5},{lng:.5}")
 }
@@ -18,7 +20,7 @@ pub(in crate::commands) fn degrees(LatLng { lat, lng }: LatLng) -> String {
 pub(super) fn format_place(place: &Place) -> String {
     let coordinates = degrees(place.at);
     match place.address.as_str() {
-        _ if place.unknown => "no destination".to_owned(),
+        _ if place.unknown => NO_DESTINATION.to_owned(),
         "" => coordinates,
         address => format!("{coordinates} ({address})"),
     }
@@ -317,7 +319,11 @@ pub(super) fn offers(offers: &Offers, _: WallMs) -> String {
             offer.offer_id.to_string(),
             offer.booking_id.to_string(),
             degrees(offer.pickup),
-            degrees(offer.destination),
+            if offer.no_destination {
+                NO_DESTINATION.to_owned()
+            } else {
+                degrees(offer.destination)
+            },
             format!("{} m, {} s", offer.distance_m, offer.eta_sec),
             fare.and_then(|(minor, currency)| amount(minor, currency)).unwrap_or_default(),
             format!("{:.0} s", Milliseconds(offer.expires_in_ms).seconds()),
@@ -353,7 +359,7 @@ pub(super) fn format_past_trips(trips: &[PastTrip], now: WallMs) -> String {
             trip.booking_id.to_string(),
             status_name(&trip.status),
             degrees(trip.pickup),
-            degrees(trip.destination),
+            trip.destination.map_or(NO_DESTINATION.to_owned(), degrees),
             ago(now, trip.ended_at_ms),
         ]
     });

@@ -35,20 +35,20 @@ impl Searcher {
         &self,
         policy: &Policy,
         need: Need,
-        (pickup, dropoff): (Point, Point),
+        (pickup, dropoff): (Point, Option<Point>),
         wait_max_ms: u64,
         purpose: SearchPurpose,
     ) -> Vec<Prospect> {
         let Env { clock, eta, off, .. } = &*self.env;
         let is_off = need.company == Company::Riders && off.load().contains(SHARING_SWITCH);
-        if need.company == Company::Alone || is_off {
+        let Some(dropoff) = dropoff.filter(|_| need.company != Company::Alone && !is_off) else {
             return Vec::new();
-        }
+        };
         let reach_m = cost::drives_m(policy, wait_max_ms.try_into().unwrap_or(u32::MAX));
         let radius_m = reach_m.min(SEARCH_RADIUS_MAX_M);
         let (prefer, blurred, margin_m) = match purpose {
-            SearchPurpose::Booking => (ReadPreference::Owner, None, 0),
-            SearchPurpose::Quote => (ReadPreference::Local, Some(true), BLUR_MAX_M),
+            SearchPurpose::Booking => (ReadPreference::Owner, false, 0),
+            SearchPurpose::Quote => (ReadPreference::Local, true, BLUR_MAX_M),
         };
         let query =
             SharingQuery { pickup, dropoff, radius_m, need, fresh_ms: policy.fresh_ms, blurred };

@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RankedCandidate {
     pub driver: DriverId,
-    /// The position in the search result, from 1.
-    pub rank: u16,
+    /// The position in the search result, from 1. `None` for a chosen or promised driver.
+    pub rank: Option<u16>,
     /// Straight-line metres to the pickup.
     pub distance_m: u32,
     /// Estimated seconds to the pickup.

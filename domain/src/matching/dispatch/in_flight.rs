@@ -74,7 +74,7 @@ impl InFlight {
     pub(super) fn add_offer(&mut self, offer: &Offer, now: MonoMs) {
         let wait_ms = u64::from(offer.ttl_ms) + OFFER_GRACE_MS;
         let until = now.plus_ms(wait_ms);
-        let chosen = offer.rank == 0;
+        let chosen = offer.rank.is_none();
         self.pending_offers
             .insert(offer.id, PendingOffer { driver: offer.driver, until, wait_ms, chosen });
     }

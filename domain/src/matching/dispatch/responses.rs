@@ -102,7 +102,7 @@ impl Dispatch {
         let mut ranked: Vec<RankedCandidate> = fitting.into_iter().map(|(fit, _)| fit).collect();
         ranked.dedup_by_key(|candidate| candidate.driver);
         for (place, candidate) in (1..).zip(&mut ranked) {
-            candidate.rank = place;
+            candidate.rank = Some(place);
         }
         (ranked, unfit)
     }
@@ -189,7 +189,7 @@ impl Dispatch {
         let insertion = prospect.shared.map(|fit| fit.insertion);
         Ok(RankedCandidate {
             driver,
-            rank: 1,
+            rank: Some(1),
             distance_m,
             eta_s,
             cost_ms,

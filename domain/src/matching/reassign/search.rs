@@ -237,7 +237,7 @@ impl ReassignSearch {
             Some(best) => {
                 let candidate = RankedCandidate {
                     driver: best.candidate.driver,
-                    rank: 1,
+                    rank: Some(1),
                     distance_m: best.candidate.distance_m,
                     eta_s: u32::try_from(best.eta_ms.div_ceil(1_000)).unwrap_or(u32::MAX),
                     cost_ms: cost::cost_ms(&self.policy, best),

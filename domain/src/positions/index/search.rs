@@ -126,7 +126,7 @@ impl Supply {
                     continue;
                 }
                 if query.seek == StatusFilter::Fetching
-                    && let Some(NextStop::Dropoff { .. }) = self.stops.get(slot)
+                    && let Some(NextStop::Dropoff { .. } | NextStop::Unknown) = self.stops.get(slot)
                 {
                     continue; // a rider is aboard
                 }

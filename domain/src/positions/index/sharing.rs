@@ -44,7 +44,7 @@ impl Supply {
             ending_m: 0,
             scope,
         };
-        let is_blurred = query.blurred == Some(true);
+        let is_blurred = query.blurred;
         let reach_m = if is_blurred { radius_m + BLUR_MAX_M } else { radius_m };
         let mut found = Vec::new();
         for bucket in &mut self.buckets {

@@ -53,7 +53,8 @@ impl Supply {
                 DriverStatus::Offered => CarState::Offered,
                 DriverStatus::Accepted => match self.stops.get(&index(slot)) {
                     Some(NextStop::Pickup(at)) => CarState::ToPickup(*at),
-                    Some(NextStop::Dropoff { at, .. }) => CarState::WithRider(*at),
+                    Some(NextStop::Dropoff { at, .. }) => CarState::WithRider(Some(*at)),
+                    Some(NextStop::Unknown) => CarState::WithRider(None),
                     // The partition always tells where a driver with a ride is going.
                     None => CarState::ToPickup(point),
                 },

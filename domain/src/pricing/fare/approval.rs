@@ -17,11 +17,11 @@
 
 use super::{
     DISTANCE_REVIEW_THRESHOLD, TIME_REVIEW_THRESHOLD, charges, fare_with_discount, is_at,
-    is_start_backdated, missed_destination, with_totals,
+    is_start_backdated, missed_destination, quoted, with_totals,
 };
 use proto::record::Trip;
-use proto::record::payments::Method;
-use proto::record::pricing::fare::{Bill, Doubt, Fare, Measure, Quote, Tariff};
+use proto::record::payments::Collection;
+use proto::record::pricing::fare::{Bill, Consent, Doubt, Fare, Measure, Quote, Tariff};
 
 /// A total up to this share of the driven way's price is justified, in percent. Taximeters and agreed prices
 /// differ from the tariff.
@@ -46,13 +46,14 @@ pub fn exceeded_limit(trip: &Trip) -> Option<u64> {
 /// Returns why staff should look at a trip, if they should.
 pub fn doubt(trip: &Trip) -> Option<Doubt> {
     let of_excess = if is_start_backdated(trip) { Doubt::Backdated } else { Doubt::Excess };
-    let of_terminal = (trip.method == Method::Terminal).then_some(Doubt::Terminal);
+    let of_terminal = (trip.collection == Collection::TERMINAL).then_some(Doubt::Terminal);
     trip.bill?.doubt().or(exceeded_limit(trip).map(|_| of_excess)).or(of_terminal)
 }
 
 /// Returns true if staff have set the price or the way of a trip, or have taken one of its steps.
 pub fn involves_staff(trip: &Trip) -> bool {
-    trip.quote.accepted_minor.is_some() || trip.transitions.iter().any(|step| step.staff.is_some())
+    trip.quote.consent != Consent::ThisQuote
+        || trip.transitions.iter().any(|step| step.staff.is_some())
 }
 
 /// Returns the most that a trip may cost without a release by staff.
@@ -61,10 +62,10 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
     let Bill::Ride { fare, distance_m, measure, moving_ms, paused_ms, doubt, .. } = bill else {
         // No way justifies a fee. The payer accepts it when they cancel, or when they book and do not come.
         let is_accepted =
-            matches!(bill, Bill::Cancellation { .. }) || quote.accepted_minor != Some(0);
+            matches!(bill, Bill::Cancellation { .. }) || quote.consent != Consent::NotGiven;
         return if is_accepted && ended.staff.is_none() { bill.total_minor() } else { 0 };
     };
-    let is_payers_quote = quote.accepted_minor.is_none();
+    let is_payers_quote = quote.consent == Consent::ThisQuote;
     if trip.top_speed_kmh == 0 && is_payers_quote {
         return fare.total_minor; // The policy believes every driver.
     }
@@ -72,8 +73,9 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
     let ride =
         CompletedRide { trip, has_arrived, is_payers_quote, extras_minor: fare.extras_minor };
     let driven = Way { distance_mm: u64::from(distance_m) * 1_000, moving_ms, paused_ms };
-    if !quote.has_destination() {
-        let is_paid_later = trip.method.is_collected_by_cluster() || trip.method == Method::Account;
+    if quote.estimate.is_none() {
+        let is_paid_later =
+            trip.collection.is_by_cluster() || trip.collection == Collection::Account;
         if is_paid_later && !trip.rider.is_street() {
             return 0;
         }
@@ -82,7 +84,7 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
     }
     let legs = 1 + u64::from(trip.is_returned());
 
-    let accepted = if has_arrived { legs * quote.accepted_price_minor() } else { 0 };
+    let accepted = legs * quote.accepted_price_minor().filter(|_| has_arrived).unwrap_or(0);
     let justified = if trip.top_speed_kmh == 0 {
         ride.justified_minor(Way::quoted(quote))
     } else if ride.is_way_credible(measure, doubt) {
@@ -111,7 +113,7 @@ struct Way {
 impl Way {
     fn quoted(quote: &Quote) -> Self {
         let [distance_mm, moving_ms] =
-            [quote.distance_m, quote.duration_s].map(|it| u64::from(it) * 1_000);
+            [quoted(quote).distance_m, quoted(quote).duration_s].map(|it| u64::from(it) * 1_000);
         Self { distance_mm, moving_ms, paused_ms: 0 }
     }
 
@@ -149,7 +151,10 @@ impl CompletedRide<'_> {
         let last_seen = [meter.anchor, live.anchor].into_iter().flatten().map(|seen| seen.point);
         self.has_arrived
             && transitions.last().is_some_and(|end| end.staff.is_none())
-            && last_seen.chain(reported).any(|car| is_at(self.trip.dropoff().point, car))
+            && self
+                .trip
+                .dropoff()
+                .is_some_and(|goal| last_seen.chain(reported).any(|car| is_at(goal.point, car)))
     }
 
     /// Returns the total that a driven way justifies, without the tip. A changed destination may have a dearer

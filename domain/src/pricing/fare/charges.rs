@@ -13,6 +13,7 @@
 //! quote. The limits on single fields only catch typing errors. [`approval`](super::approval) protects the payer.
 
 use super::{MINUTE_MS, quoted_fare, rounding_step, set_price, share, with_totals};
+use proto::code::Refusal;
 use proto::record::pricing::fare::{Currency, Doubt, Fare, Quote, Tariff};
 use proto::record::{Initiator, Trip};
 use std::ops::RangeInclusive;
@@ -57,8 +58,15 @@ impl Limit {
             Initiator::Rider | Initiator::Driver => METER_MAX_FACTOR,
         };
         let max_minor =
-            if quote.has_destination() { quote.total_minor * times } else { u32::MAX as u64 };
+            if quote.estimate.is_some() { quote.total_minor * times } else { u32::MAX as u64 };
         Self::new(quote.tariff.currency, max_minor)
+    }
+
+    /// Returns the refusal of a field whose amount is outside the limit.
+    pub fn refusal(self, field: &str) -> Refusal {
+        let Self { max_minor, step } = self;
+        let steps = if step > 1 { format!(", in steps of {step}") } else { String::new() };
+        Refusal::bad_request(field, format!("must be 0 to {max_minor}{steps}"))
     }
 
     /// Returns true if there is no amount, or if it is within the limit.
@@ -107,7 +115,7 @@ pub(super) fn by_taximeter(trip: &Trip, measured: Fare, moving_ms: u64) -> (Fare
 
 pub(super) fn waiting_minor(trip: &Trip) -> u64 {
     let tariff = &trip.quote.tariff;
-    let waited_ms = trip.waited_ms.map_or(0, u64::from);
+    let waited_ms = u64::from(trip.waited_ms);
     share(
         waited_ms,
         tariff.per_paused_minute_minor,

@@ -5,7 +5,7 @@
 //! way is known. For example, an app that is hidden from the first corner to the destination has measured
 //! nothing, although it has positions at both ends.
 
-use super::metres;
+use super::{metres, quoted};
 use crate::pricing::meter::{self, GAP_MS, TOP_SPEED_KMH};
 use proto::record::Trip;
 use proto::record::rides::trail::{Coverage, Meter, TrailPoint};
@@ -69,8 +69,8 @@ impl EndedRide<'_> {
         let unseen_ms = whole_ms.saturating_sub(covered_ms);
         let gaps_ms = if unseen_ms > GAP_MS { unseen_ms } else { 0 };
         // A gap can hide a whole round trip. So assume the quoted speed in it, until the quoted way is complete.
-        let at_quoted_speed_mm = gaps_ms.saturating_mul(trip.quote.distance_m.into())
-            / u64::from(trip.quote.duration_s.max(1));
+        let at_quoted_speed_mm = gaps_ms.saturating_mul(quoted(&trip.quote).distance_m.into())
+            / u64::from(quoted(&trip.quote).duration_s.max(1));
         let unknown_mm =
             at_quoted_speed_mm.min(estimated_mm.saturating_sub(known_mm)).max(bridged_mm);
 

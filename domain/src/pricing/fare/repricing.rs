@@ -13,9 +13,9 @@
 //! nothing for it. One who moves the pin out of its zone at the terminal still pays 25.00.
 
 use super::charges::without_fixed_price;
-use crate::pricing::fare;
+use crate::pricing::fare::{self, quoted};
 use proto::WallMs;
-use proto::record::pricing::fare::{Quote, Tariff};
+use proto::record::pricing::fare::{Consent, Quote, Tariff};
 use proto::record::{Initiator, Trip};
 
 /// Returns true if a fixed price covers a way: it is at most a quarter and a kilometre longer than the direct one.
@@ -40,8 +40,8 @@ pub fn changed_tariff(booked: Tariff, [old, new]: [Tariff; 2], is_direct: bool) 
 /// the quote expects after this time.
 pub(crate) fn progress_m(trip: &Trip, now: WallMs) -> u64 {
     let (measured_m, moving_s) = fare::distance_and_time_so_far(trip, now);
-    let expected_m = u64::from(moving_s) * u64::from(trip.quote.distance_m)
-        / u64::from(trip.quote.duration_s.max(1));
+    let expected_m = u64::from(moving_s) * u64::from(quoted(&trip.quote).distance_m)
+        / u64::from(quoted(&trip.quote).duration_s.max(1));
     expected_m.max(measured_m.into())
 }
 
@@ -49,20 +49,22 @@ pub(crate) fn progress_m(trip: &Trip, now: WallMs) -> u64 {
 pub(crate) fn reprice(trip: &mut Trip, new: &Quote, by: Initiator, progress_m: u64) {
     let (old, route) = (trip.quote, &mut trip.route);
     let is_half_driven = |distance_m: u32| 2 * progress_m > u64::from(distance_m);
-    let has_become_binding = old.accepted_minor.is_none() && is_half_driven(old.distance_m);
+    let has_become_binding =
+        old.consent == Consent::ThisQuote && is_half_driven(quoted(&old).distance_m);
     let booked = match route.booked_tariff.take() {
         Some(booked) if !has_become_binding => *booked,
         _ => old.tariff,
     };
-    let has_rider_changed_late = old.accepted_minor.is_none() && route.shortest_m.is_some();
-    let shortest_m = route.shortest_m.take().unwrap_or(u32::MAX).min(old.distance_m);
+    let has_rider_changed_late = old.consent == Consent::ThisQuote && route.shortest_m.is_some();
+    let shortest_m = route.shortest_m.take().unwrap_or(u32::MAX).min(quoted(&old).distance_m);
 
-    let Quote { tariff, distance_m, duration_s, .. } = *new;
-    let mut quote =
-        Quote { tariff, distance_m, duration_s, accepted_minor: None, no_destination: None, ..old };
+    let Quote { tariff, estimate, .. } = *new;
+    let mut quote = Quote { tariff, estimate, consent: Consent::ThisQuote, ..old };
     if by != Initiator::Rider {
         // The price that the payer accepted for a long way does not cover a short one.
-        quote.accepted_minor = Some(old.accepted_price_minor().min(price_minor(&quote, tariff)));
+        let accepted_minor =
+            old.accepted_price_minor().map(|minor| minor.min(price_minor(&quote, tariff)));
+        quote.consent = accepted_minor.map_or(Consent::NotGiven, |minor| Consent::UpTo { minor });
     } else if has_rider_changed_late || is_half_driven(shortest_m) {
         // Staff may have granted a lower tariff since the booking.
         let [booked, current] = [booked, old.tariff].map(without_fixed_price);
@@ -113,7 +115,8 @@ mod tests {
         ] {
             let mut trip = samples::trip(&samples::nth_offer(1));
             trip.quote.tariff = by_staff.unwrap_or(booked);
-            trip.quote.accepted_minor = by_staff.map(|_| 642);
+            trip.quote.consent =
+                by_staff.map_or(Consent::ThisQuote, |_| Consent::UpTo { minor: 642 });
             trip.route.booked_tariff = by_staff.map(|_| Box::new(booked));
             let new = Quote { tariff: new, ..samples::quote() };
             reprice(&mut trip, &new, Initiator::Rider, 1_000);
@@ -123,7 +126,7 @@ mod tests {
 
     #[test]
     fn a_tariff_stays_binding_if_a_new_estimate_puts_the_car_back_into_the_first_half() {
-        let usual = Quote { distance_m: 4_000, ..samples::quote() };
+        let usual = fare::quote(samples::quote().tariff, samples::quote().surge_bp, 4_000, 0);
         let mut trip = samples::trip(&samples::nth_offer(1));
         trip.quote = Quote { tariff: Tariff { fixed_minor: 2_500, ..usual.tariff }, ..usual };
         for progress_m in [4_000, 1_900] {

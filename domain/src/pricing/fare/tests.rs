@@ -187,22 +187,23 @@ fn completed_trip(quote: Quote, ending: Ending, waited_ms: Option<u32>) -> Trip 
         from: None,
         to,
         by: Initiator::Driver,
-        reason: String::new(),
+        reason: None,
         at: WallMs(at_ms),
         region: proto::RegionId::FIRST,
     };
-    let end_ms = u64::from(quote.duration_s) * 1_000;
-    let settled_mm = u64::from(quote.distance_m) * 1_000;
+    let end_ms = u64::from(quoted(&quote).duration_s) * 1_000;
+    let settled_mm = u64::from(quoted(&quote).distance_m) * 1_000;
     let trip = samples::trip(&samples::nth_offer(1));
     let settled_at = WallMs(end_ms);
-    let last = TrailPoint { point: trip.dropoff().point, recorded_at: settled_at, accuracy_m: 5 };
+    let last =
+        TrailPoint { point: trip.dropoff().unwrap().point, recorded_at: settled_at, accuracy_m: 5 };
     Trip {
         state: TripState::Completed,
         transitions: vec![step(1, TripState::InProgress, 0), step(2, TripState::Completed, end_ms)],
         meter: Meter { settled_mm, settled_at, anchor: Some(last), taken: 9, ..Meter::default() },
         quote,
         ending: Some(ending),
-        waited_ms,
+        waited_ms: waited_ms.unwrap_or(0),
         ..trip
     }
 }

@@ -18,24 +18,20 @@ pub(super) fn note(booking: &mut Booking, noted: &[Attempt], events: &mut Vec<Ev
             }
             let leader = (said.node, said.term);
             for row in rows.iter_mut().filter(|row| (row.node, row.term) != leader) {
-                end(row, AttemptStatus::Expired, Some(AttemptError::LeaderChanged));
+                end(row, AttemptStatus::Expired { why: AttemptError::LeaderChanged });
             }
             let widest = rows.iter().max_by_key(|row| row.number);
             if let Some(before) = widest.filter(|row| row.number < said.number) {
                 let Attempt { number: attempt, radius_m, .. } = *said;
-                let why = before.error.unwrap_or(failure_reason(before));
+                let why = before.error().unwrap_or(failure_reason(before));
                 events.push(EventKind::SearchWidened { attempt, radius_m, why });
             }
-            let status = AttemptStatus::Searching;
-            let ended_at = None;
-            let error = None;
-            rows.push(Attempt { status, ended_at, error, ..*said });
+            rows.push(Attempt { status: AttemptStatus::Searching, ended_at: None, ..*said });
         }
         for row in rows.iter_mut().filter(|row| row.is(said)) {
             row.candidates_found = row.candidates_found.max(said.candidates_found);
             if let Some(at) = said.ended_at {
-                let error = failure_reason(row);
-                end(row, AttemptStatus::Expired, Some(error));
+                end(row, AttemptStatus::Expired { why: failure_reason(row) });
                 row.ended_at.get_or_insert(at);
             }
         }
@@ -56,23 +52,22 @@ pub(super) fn mark_assigned(booking: &mut Booking, number: u16) {
     let winner = booking.attempts.iter().rposition(|row| row.number == number);
     for (place, row) in booking.attempts.iter_mut().enumerate() {
         if Some(place) == winner {
-            (row.status, row.error, row.ended_at) = (AttemptStatus::Assigned, None, None);
+            (row.status, row.ended_at) = (AttemptStatus::Assigned, None);
         } else {
-            end(row, AttemptStatus::Expired, Some(failure_reason(row)));
+            end(row, AttemptStatus::Expired { why: failure_reason(row) });
         }
     }
 }
 
 /// Ends the open rows of a cancelled booking.
 pub(super) fn mark_cancelled(booking: &mut Booking) {
-    booking.attempts.iter_mut().for_each(|row| end(row, AttemptStatus::Cancelled, None));
+    booking.attempts.iter_mut().for_each(|row| end(row, AttemptStatus::Cancelled));
 }
 
 /// Ends the open rows of a booking that found no driver in time.
 pub(super) fn mark_expired(booking: &mut Booking) {
     for row in &mut booking.attempts {
-        let error = failure_reason(row);
-        end(row, AttemptStatus::Expired, Some(error));
+        end(row, AttemptStatus::Expired { why: failure_reason(row) });
     }
 }
 
@@ -104,9 +99,9 @@ const fn is_open(row: &Attempt) -> bool {
     matches!(row.status, AttemptStatus::Searching | AttemptStatus::OffersSent)
 }
 
-fn end(row: &mut Attempt, status: AttemptStatus, error: Option<AttemptError>) {
+fn end(row: &mut Attempt, status: AttemptStatus) {
     if is_open(row) {
-        (row.status, row.error) = (status, error);
+        row.status = status;
     }
 }
 

@@ -1,26 +1,19 @@
 //! What a dispatcher or a rider changes in a booking that exists: who travels, the note, the price and
 //! the tip, a search that begins again, and another time, place or class.
 
-use super::{cancel, check_searching, promise, successor};
+use super::{cancel, check_searching, successor};
 use crate::pricing::fare::{self, charges::Limit};
+use proto::code::Refusal;
+use proto::record::Reason;
 use proto::record::command::BookingChanges;
 use proto::record::events::event::EventKind;
 use proto::record::payments::Method;
-use proto::record::pricing::fare::Quote;
-use proto::record::rides::booking::{DeskDetails, Passenger};
+use proto::record::pricing::fare::{Consent, Quote};
+use proto::record::rides::booking::{DeskDetails, Origin, Passenger};
 use proto::record::rides::delivery::ProofRule;
 use proto::record::rides::trip::RiderCard;
 use proto::record::{Attempt, Booking, BookingState, Initiator, Rider};
 use proto::{BookingId, Code, WallMs};
-
-/// The cancel reason of a booking that staff have replaced, to ask all drivers again.
-pub const SEARCH_AGAIN: &str = "SEARCH_AGAIN";
-/// The cancel reason of a booking that staff have replaced with one for another time, place or class.
-pub const EDITED: &str = "EDITED";
-/// The reason with which staff cancel a ride for later and the rest of its series. Its SMS covers them all.
-pub const SERIES_ENDED: &str = "SERIES_ENDED";
-/// The reason with which they cancel each of those later rides. It sends no notification.
-pub const REST_OF_SERIES: &str = "REST_OF_SERIES";
 
 /// Changes the named values of a booking.
 ///
@@ -32,10 +25,11 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
     }
     let BookingChanges { passenger, note, reference, agreed_minor, tip_minor } = changes;
     let before = booking.quote;
-    booking.quote = reprice_quote(before, agreed_minor, tip_minor).map_err(|_| Code::BadRequest)?;
-    if booking.quote.agreed_minor != before.agreed_minor {
+    booking.quote =
+        reprice_quote(before, agreed_minor, tip_minor).map_err(|refusal| refusal.code)?;
+    if booking.quote.agreed_minor != before.agreed_minor && before.consent == Consent::ThisQuote {
         // Only staff name a price, and they can't accept it for the payer.
-        booking.quote.accepted_minor = Some(before.accepted_price_minor());
+        booking.quote.consent = Consent::UpTo { minor: before.total_minor };
     }
     if let Some(new) = &passenger {
         booking.link_generation = link_generation(booking, new.as_ref());
@@ -53,10 +47,10 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
 
 /// Returns the generation of a booking's tracking links once it has this passenger. Links have gone to the old
 /// passenger's number, which may have been a wrong one, so another number revokes them.
-fn link_generation(booking: &Booking, new: Option<&Passenger>) -> Option<u32> {
+fn link_generation(booking: &Booking, new: Option<&Passenger>) -> u32 {
     let sent_to = booking.passenger().and_then(|passenger| passenger.phone.as_ref());
     match sent_to.is_some() && sent_to != new.and_then(|it| it.phone.as_ref()) {
-        true => Some(booking.link_generation.unwrap_or(0).saturating_add(1)),
+        true => booking.link_generation.saturating_add(1),
         false => booking.link_generation,
     }
 }
@@ -88,9 +82,9 @@ pub fn reprice_quote(
     quote: Quote,
     agreed_minor: Option<Option<u32>>,
     tip_minor: Option<Option<u32>>,
-) -> Result<Quote, (&'static str, Limit)> {
+) -> Result<Quote, Refusal> {
     let checked = |field, limit: Limit, new: Option<Option<u32>>, old| match new {
-        Some(new) if !limit.allows(new) => Err((field, limit)),
+        Some(new) if !limit.allows(new) => Err(limit.refusal(field)),
         new => Ok(new.unwrap_or(old)),
     };
     let agreed_minor =
@@ -131,11 +125,14 @@ pub fn search_again(
         if booking.is_hail() {
             return Err(Code::BookingAssigned);
         }
-        cancel(booking, Initiator::System, SEARCH_AGAIN, attempts, events)?;
+        cancel(booking, Initiator::System, Some(Reason::SearchAgain), attempts, events)?;
     }
     let mut next = successor(booking, id, at, events);
     (next.replacements, next.passed_over) = (0, Vec::new());
-    next.desk.get_or_insert_default().by_staff = true;
-    promise::remove(&mut next);
+    next.promise = None; // The rider must not wait for the promised driver a second time.
+    // A booking by SMS does not get the rights of the desk, because its sender may be forged.
+    if next.origin == Origin::App {
+        next.origin = Origin::Desk;
+    }
     Ok(next)
 }

@@ -37,13 +37,6 @@ pub fn is_refused(booking: &Booking) -> bool {
     })
 }
 
-/// Removes the promise from a replacement, so that its rider does not wait for that driver a second time.
-pub(super) fn remove(booking: &mut Booking) {
-    if let Some(desk) = &mut booking.desk {
-        (desk.driver, desk.call_sign) = (None, None);
-    }
-}
-
 /// Returns why a driver could not serve a booking even with an empty car.
 pub fn why_unfit(driver: &Driver, need: &Need) -> Option<Filter> {
     let (seats_free, boxes_free) = (driver.vehicle.seats, driver.vehicle.boxes);

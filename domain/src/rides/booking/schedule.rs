@@ -13,7 +13,7 @@
 use crate::policy::Policy;
 use crate::rides::street::HAIL_TTL_MS;
 use proto::record::events::event::EventKind;
-use proto::record::{Booking, BookingState, Initiator};
+use proto::record::{Booking, BookingState, Initiator, Reason};
 use proto::{Code, WallMs};
 
 /// The shortest time from a booking to its pickup, in milliseconds. Staff and hot food have no such limit.
@@ -91,7 +91,7 @@ pub fn process_due(
         }
         Err(code) => {
             let by = Initiator::System;
-            booking.state = BookingState::Cancelled { by, reason: code.as_str().into() };
+            booking.state = BookingState::Cancelled { by, reason: Some(Reason::Refused { code }) };
             events.push(EventKind::BookingCancelled { by });
         }
     }
@@ -127,7 +127,7 @@ pub fn late_after_ms(usual: &Policy, booking: &Booking) -> Option<u32> {
 pub fn policy_of(usual: &Policy, booking: &Booking) -> Policy {
     let lead_ms = booking.pickup_at().map_or(0, |pickup_at| pickup_at.since(booking.opened_at));
     let mut own = if lead_ms > 0 { policy(usual, lead_ms) } else { usual.clone() };
-    if booking.is_by_staff() {
+    if booking.origin.is_call() {
         let until_ms = u32::try_from(lead_ms + u64::from(usual.desk_ttl_ms)).unwrap_or(u32::MAX);
         (own.booking_ttl_ms, own.pickup_within_ms) = (own.booking_ttl_ms.max(until_ms), 0);
     }

@@ -11,13 +11,11 @@
 
 use super::schedule::OVERDUE_MS;
 use crate::payments::wallet;
+use proto::record::Reason;
 use proto::record::payments::Method;
 use proto::record::rides::booking::{Transfer, TransferState};
 use proto::record::{Booking, BookingState, Initiator, Rider};
 use proto::{RegionId, WallMs};
-
-/// The reason with which the record in the old region ends. Its rider is sent to the new region, and never sees it.
-pub const MOVED: &str = "MOVED";
 
 /// Returns the region to which a booking is on its way.
 pub fn leaving_to(booking: &Booking) -> Option<RegionId> {
@@ -64,7 +62,8 @@ pub fn end(booking: &mut Booking, version: u64, is_delivered: bool) {
     let state = if is_delivered { TransferState::Left(to) } else { TransferState::Here };
     booking.transfer = Some(Transfer { version, state });
     if is_delivered {
-        booking.state = BookingState::Cancelled { by: Initiator::System, reason: MOVED.into() };
+        booking.state =
+            BookingState::Cancelled { by: Initiator::System, reason: Some(Reason::Moved) };
     }
 }
 
@@ -87,7 +86,6 @@ pub fn adopt(booking: &mut Booking, rider: &Rider) {
         && wallet::covers(&rider.wallet, currency, booking.reserve_minor).is_err()
     {
         booking.method = if rider.card.is_some() { Method::Card } else { Method::Cash };
-        booking.method.name().clone_into(&mut booking.payment_method);
         booking.reserve_minor = 0;
     }
 }

@@ -39,7 +39,7 @@ pub(super) fn change(
     route.stops.extend(new.stops.iter().map(|place| (place.clone(), StopState::Ahead)));
     route.version += 1;
     route.changes += 1;
-    trip.destination = new.destination.clone();
+    trip.destination = Some(new.destination.clone());
     repricing::reprice(trip, &new.quote, by, repricing::progress_m(trip, at));
     Ok(())
 }

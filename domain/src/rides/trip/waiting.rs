@@ -28,7 +28,7 @@ pub fn place(trip: &Trip) -> Option<(Point, WallMs)> {
             Some((trip.pickup.point, entered.max(trip.pickup_at.unwrap_or_default())))
         }
         TripState::Paused if trip.handover.is_some() && !trip.is_returned() => {
-            Some((trip.destination.point, entered))
+            Some((trip.dropoff()?.point, entered))
         }
         TripState::Assigned
         | TripState::InProgress

@@ -142,7 +142,7 @@ impl Model {
         let key = BackupKey::of(&trip);
         let backup = if trip.state.is_over() {
             let earned = domain::rides::trip::earned_amounts(&trip);
-            Backup::Over(Ended { trip: id, state: trip.state, earned, is_street: None })
+            Backup::Over(Ended { trip: id, state: trip.state, earned, is_street: false })
         } else {
             let driver = driver_copy(region.read(Key::Driver(trip.driver)).unwrap());
             let rider = region.read(Key::Rider(trip.rider)).unwrap();

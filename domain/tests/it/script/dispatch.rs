@@ -129,7 +129,7 @@ impl Stage {
                 Event::Started(driver(to), Some(offer(id, "b1", to, 1)))
             }
             // An operator has chosen this driver.
-            ["chosen", id, to] => Event::Chosen(Offer { rank: 0, ..offer(id, "b1", to, 1) }),
+            ["chosen", id, to] => Event::Chosen(Offer { rank: None, ..offer(id, "b1", to, 1) }),
             ["held", id, "held"] => Event::Held(offer_id(id), Some(HoldResponse::Held)),
             ["held", id, "busy"] => Event::Held(offer_id(id), Some(HoldResponse::Busy)),
             ["held", id, "nothing"] => Event::Held(offer_id(id), None),
@@ -169,7 +169,12 @@ fn say_search(search: &SearchRecord) -> Vec<String> {
     for it in &search.considered {
         let woken = if it.woken { " woken" } else { "" };
         let offer = it.offer.map_or(String::new(), |offer| format!(" {offer}"));
-        said.push(format!("  {} rank {}{woken} {:?}{offer}", it.driver, it.rank, it.fate));
+        said.push(format!(
+            "  {} rank {}{woken} {:?}{offer}",
+            it.driver,
+            it.rank.unwrap_or(0),
+            it.fate
+        ));
     }
     said.extend(search.dropped.iter().map(|it| format!("  {} {}", it.driver, it.filter.as_str())));
     said
@@ -213,7 +218,7 @@ fn say(effect: &Effect) -> String {
             format!(
                 "start an offer to {} rank {} attempt {attempt}{}",
                 candidate.driver,
-                candidate.rank,
+                candidate.rank.unwrap_or(0),
                 if candidate.placement() == Placement::Next { " as a next ride" } else { "" }
             )
         }

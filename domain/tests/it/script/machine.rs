@@ -26,6 +26,7 @@ use proto::record::{
     Attempt, AttemptStatus, Ban, Booking, Driver, Initiator, Job, Key, Offer, Phone, Rider,
     TripState,
 };
+use proto::record::{BanReason, Reason};
 use proto::{Code, NodeId, Point, RegionId, WallMs, codec};
 use std::collections::BTreeMap;
 
@@ -126,10 +127,12 @@ fn parse(
         ["book", of, who, refused @ ..] => Command::CreateBooking {
             booking: booking(of),
             rider: rider(who),
-            details: samples::details(),
-            terms: match refused.first() {
+            draft: match refused.first() {
                 Some(name) => Err(*Code::ALL.iter().find(|code| code.as_str() == *name).unwrap()),
-                None => Ok(Terms { quote: names::quote(), ..samples::terms() }),
+                None => Ok(samples::draft(
+                    samples::details(),
+                    Terms { quote: names::quote(), ..samples::terms() },
+                )),
             },
         },
         ["offer", id, of, to, attempt] => {
@@ -153,16 +156,7 @@ fn parse(
             },
         },
         ["expire", of] => Command::ExpireBooking { booking: booking(of), attempts: Vec::new() },
-        ["cancel", of] => {
-            let booking = booking(of);
-            let attempts = Vec::new();
-            Command::CancelBooking {
-                booking,
-                by: Initiator::Rider,
-                reason: "late".into(),
-                attempts,
-            }
-        }
+        ["cancel", of] => samples::cancel_booking(booking(of), Initiator::Rider, "late"),
         // Optionally with the code that starts the trip, or with the trip that it follows.
         ["assign", id, as_trip, more @ ..] => Command::Assign {
             booking: held(id).booking,
@@ -234,7 +228,7 @@ fn parse(
         ["seen", name, seen] => Command::Sighted { seen: vec![(trip(name), trail_point(seen))] },
         ["ban", who, until] => {
             let until = WallMs(until.parse().unwrap());
-            let ban = Some(Ban { until, reason: "rude".into() });
+            let ban = Some(Ban { until, reason: BanReason::Remark { text: "rude".into() } });
             match who.starts_with('d') {
                 true => Command::BanDriver { driver: driver(who), ban },
                 false => Command::BanRider { rider: rider(who), ban },
@@ -289,7 +283,7 @@ fn parse(
             samples::step_trip(trip(name), driver(who), step)
         }
         ["call-off-rebook", name, who, next] => {
-            let step = TripStep::Cancel { reason: "flat tyre".into() };
+            let step = TripStep::Cancel { reason: Reason::remark("flat tyre") };
             let rebook = Some(booking(next));
             samples::step_trip_with(trip(name), driver(who), step, rebook, RegionId::FIRST)
         }
@@ -304,7 +298,7 @@ fn parse(
                     "pause" => TripStep::Pause,
                     "resume" => TripStep::Resume,
                     "end" => TripStep::End(Ending { odometer_m: Some(4_200), ..Ending::default() }),
-                    "call-off" => TripStep::Cancel { reason: "changed mind".into() },
+                    "call-off" => TripStep::Cancel { reason: Reason::remark("changed mind") },
                     other => panic!("no step {other}"),
                 },
                 by: if is_driver { Initiator::Driver } else { Initiator::Rider },
@@ -377,16 +371,15 @@ fn attempts(now: u16) -> Vec<Attempt> {
         node: NodeId(1),
         term: 1,
         status: AttemptStatus::Searching,
-        error: None,
     };
     (1..=now).map(row).collect()
 }
 
 /// Formats an attempt in one line.
 fn brief_attempt(it: &Attempt) -> String {
-    let error = it.error.map_or(String::new(), |error| format!(" {error:?}"));
+    let status = it.error().map_or(format!("{:?}", it.status), |why| format!("Expired {why:?}"));
     let until = it.ended_at.map_or("now".into(), |at| format!("{}ms", at.0));
-    format!("attempt {} {:?}{error} {}ms to {until}", it.number, it.status, it.started_at.0)
+    format!("attempt {} {status} {}ms to {until}", it.number, it.started_at.0)
 }
 
 /// Formats an entity in one line.

@@ -97,7 +97,7 @@ impl Stage {
                 let trip: Trip = self.read(Key::Trip(trip(name)));
                 let earned = domain::rides::trip::earned_amounts(&trip);
                 let ended =
-                    Some(Ended { trip: trip.id, state: trip.state, earned, is_street: None });
+                    Some(Ended { trip: trip.id, state: trip.state, earned, is_street: false });
                 let Offer { id, driver, .. } = self.offers[*offer];
                 samples::release(driver, id, ended)
             }

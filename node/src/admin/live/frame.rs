@@ -45,7 +45,7 @@ pub(super) fn cars(within: &MapBox, cars: &Cars, partial: bool) -> LiveCars {
             CarState::Free => ('F', None),
             CarState::Offered => ('O', None),
             CarState::ToPickup(stop) => ('P', Some(stop)),
-            CarState::WithRider(stop) => ('R', Some(stop)),
+            CarState::WithRider(stop) => ('R', stop),
         };
         live.id.push(car.driver.digits());
         live.x.push(x);
@@ -142,7 +142,7 @@ mod tests {
             CarState::Free,
             CarState::Offered,
             CarState::ToPickup(stop),
-            CarState::WithRider(stop),
+            CarState::WithRider(Some(stop)),
         ];
         let shown = (7..).zip(states).map(|(raw, state)| MapCar {
             driver: DriverId::from_raw(raw),

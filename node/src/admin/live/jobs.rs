@@ -52,7 +52,7 @@ pub(crate) fn job(late_at: Option<WallMs>, job: DeskJob) -> LiveJob {
     let since = since(&job);
     let DeskJob { booking, trip, rider_name, rider_phone, unsettled } = job;
     let billed = trip.as_ref().and_then(|trip| Some((trip, trip.bill.as_ref()?.total_minor())));
-    let has_price = booking.quote.has_destination() || booking.quote.agreed_minor.is_some();
+    let has_price = booking.quote.estimate.is_some() || booking.quote.agreed_minor.is_some();
     let expected =
         if booking.state.is_over() || !has_price { 0 } else { booking.quote.total_minor };
     let passenger = booking.passenger();
@@ -77,14 +77,14 @@ pub(crate) fn job(late_at: Option<WallMs>, job: DeskJob) -> LiveJob {
         delivery: booking.delivery.is_some(),
         hail: booking.is_hail(),
         offers: pending(&booking).count(),
-        call_sign: booking.desk.as_ref().and_then(|desk| desk.call_sign.clone()),
+        call_sign: booking.promise.as_ref().and_then(|promise| promise.call_sign.clone()),
         price_minor: billed.map_or(expected, |(_, total_minor)| total_minor),
         currency: booking.quote.tariff.currency.to_string(),
         payment_status: billed.map(|(trip, _)| payment(trip, unsettled)),
         car: trip.map(car),
-        payment_method: booking.payment_method,
+        payment_method: booking.shown_method().name().to_owned(),
+        destination: crate::rides::views::destination(booking.destination, &booking.pickup),
         pickup: place(booking.pickup),
-        destination: crate::rides::views::destination(booking.destination, &booking.quote),
     }
 }
 
@@ -109,7 +109,7 @@ fn payment(trip: &Trip, unsettled: Option<PaymentState>) -> PaymentStatus {
     match (unsettled, first_payment(trip)) {
         (Some(state), _) => payment_status(state),
         (None, (_, Some(_)))
-            if trip.rider.is_street() && trip.method.cash_paid() == Some(false) =>
+            if trip.rider.is_street() && trip.collection.cash_paid() == Some(false) =>
         {
             payment_status(PaymentState::WrittenOff)
         }

@@ -4,6 +4,7 @@ use super::cursor;
 use crate::http::reader::Reader;
 use crate::people::views::{driver, initiator};
 use crate::rides::streams::{DriverEvent, DriverUpdate, OfferEnding};
+use crate::rides::views::reason_text;
 use crate::rides::views::{offer, trip, trip_status};
 use api::{DriverMessage, Itinerary, OfferEndReason};
 use domain::matching::advice::DRIVE_MAX_MS;
@@ -47,7 +48,7 @@ pub(crate) fn message(
             from: step.from.map(trip_status),
             status: trip_status(step.to),
             by: initiator(step.by),
-            reason: step.reason,
+            reason: reason_text(step.reason.as_ref()),
             at_ms: step.at.0,
             cursor,
         },

@@ -37,7 +37,7 @@ pub(crate) enum RiderUpdate {
     Event { happened: FollowedEvent, now: Option<Box<Records>> },
     /// The driver's position, the estimated time to the destination in seconds, and whether the
     /// rider may need help.
-    Position { mark: Mark, car: Car, eta_s: u32, sign: Option<Sign> },
+    Position { mark: Mark, car: Car, eta_s: Option<u32>, sign: Option<Sign> },
     /// The booking has ended, and all events were sent.
     End { mark: Mark, now: Box<Records> },
     /// The booking has ended, and another one replaces it.
@@ -129,6 +129,12 @@ impl BookingStream {
         updates
     }
 
+    /// Returns the driver of the trip, until it is over.
+    pub(super) fn driver(&self) -> Option<DriverId> {
+        let trip = self.current.as_ref()?.1.as_ref()?;
+        (!trip.state.is_over()).then_some(trip.driver)
+    }
+
     /// Returns the driver of the trip, and the place to which the driver is heading: the pickup or
     /// the destination. The city is that of the booking.
     pub(super) fn driver_destination(&self) -> Option<(DriverId, Point, CityId)> {
@@ -138,10 +144,11 @@ impl BookingStream {
     }
 
     /// Returns a message with a position; `None` before the stream has begun.
-    pub(super) fn position(&self, fix: LastPosition, eta_s: u32) -> Option<RiderUpdate> {
+    pub(super) fn position(&self, fix: LastPosition, eta_s: Option<u32>) -> Option<RiderUpdate> {
         let trip = self.current.as_ref()?.1.as_ref()?;
-        let sign =
-            safety::sign(trip, fix.point, eta_s, fix.at).filter(|_| safety::is_accurate(&fix));
+        let sign = eta_s
+            .and_then(|eta_s| safety::sign(trip, fix.point, eta_s, fix.at))
+            .filter(|_| safety::is_accurate(&fix));
         Some(RiderUpdate::Position { mark: self.after?, car: Car::new(trip, fix), eta_s, sign })
     }
 }
@@ -278,7 +285,7 @@ mod tests {
         let point = Point::from_degrees(40.76, -73.98).unwrap();
         let sign = |accuracy_m| {
             let fix = LastPosition { driver: offer.driver, point, at: WallMs(1), accuracy_m };
-            match stream.position(fix, 0) {
+            match stream.position(fix, Some(0)) {
                 Some(RiderUpdate::Position { sign, .. }) => sign,
                 other => panic!("{other:?}"),
             }

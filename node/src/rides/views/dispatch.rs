@@ -18,7 +18,7 @@ pub(super) fn offers(reader: Reader, booking: &Booking) -> Vec<api::BookingOffer
             offer_id: offer.id,
             driver_id: (comes || sees_all).then_some(offer.driver),
             attempt: offer.attempt,
-            rank: offer.rank,
+            rank: offer.rank.unwrap_or(0),
             status: offer_status(*state),
             distance_m: sees_all.then_some(offer.distance_m),
             eta_sec: sees_all.then_some(offer.eta_s),
@@ -61,13 +61,13 @@ fn attempt(booking: &Booking, attempt: &Attempt) -> api::Attempt {
         status: match attempt.status {
             AttemptStatus::Searching => api::AttemptStatus::Searching,
             AttemptStatus::OffersSent => api::AttemptStatus::OffersSent,
-            AttemptStatus::Expired => api::AttemptStatus::Expired,
+            AttemptStatus::Expired { .. } => api::AttemptStatus::Expired,
             AttemptStatus::Cancelled => api::AttemptStatus::Cancelled,
             AttemptStatus::Assigned => api::AttemptStatus::Assigned,
         },
         started_at_ms: attempt.started_at.0,
         completed_at_ms: attempt.ended_at.map(|at| at.0),
-        error_code: attempt.error.map(attempt_error),
+        error_code: attempt.error().map(attempt_error),
         node: attempt.node,
         term: attempt.term,
     }
@@ -107,7 +107,7 @@ fn considered_driver(considered: ConsideredCandidate) -> api::ConsideredDriver {
     };
     api::ConsideredDriver {
         driver_id: driver,
-        rank,
+        rank: rank.unwrap_or(0),
         distance_m,
         eta_sec: eta_s,
         cost_ms,

@@ -54,7 +54,7 @@ pub(super) fn redact_trip(reader: Relation, mut trip: Trip, now: WallMs) -> Trip
             trip.handover.iter_mut().for_each(|handover| hide_recipient(&mut handover.delivery));
             trip.route.stops.iter_mut().for_each(|(place, _)| *place = approximate_place(place));
             trip.pickup = approximate_place(&trip.pickup);
-            trip.destination = approximate_place(&trip.destination);
+            trip.destination = trip.destination.as_ref().map(approximate_place);
             if let Some(ending) = &mut trip.ending {
                 ending.dropoff = ending.dropoff.map(coarsen);
             }
@@ -69,11 +69,11 @@ pub(super) fn redact_booking(reader: Relation, mut booking: Booking, now: WallMs
         return booking;
     }
     // The driver finds passenger, note and phone numbers in the trip, for as long as they need them.
-    booking.desk = None;
+    (booking.desk, booking.promise) = (None, None);
     booking.delivery.iter_mut().for_each(|delivery| delivery.phone = None);
     if booking.state.is_over() && are_places_hidden(booking.updated_at, now) {
         booking.pickup = approximate_place(&booking.pickup);
-        booking.destination = approximate_place(&booking.destination);
+        booking.destination = booking.destination.as_ref().map(approximate_place);
         booking.stops = booking.stops.iter().map(approximate_place).collect();
         booking.delivery.iter_mut().for_each(|delivery| hide_recipient(delivery));
     }
@@ -113,7 +113,7 @@ mod tests {
             from: None,
             to: TripState::Completed,
             by: Initiator::Driver,
-            reason: String::new(),
+            reason: None,
             at: WallMs(1),
             region: RegionId::FIRST,
         });

@@ -1,6 +1,7 @@
 //! Converts trips, receipts and trails.
 
 use super::privacy::{check_trail_visible, redact_trip};
+use super::reason_text;
 use super::{destination, place};
 use crate::http::reader::{DataKind, Reader, Relation};
 use crate::payments::views::{seller, zone_name};
@@ -11,7 +12,7 @@ use domain::payments::payment::{is_charged, needs_review};
 use domain::policy::city::Cities;
 use domain::rides::trip::waiting;
 use proto::code::{Code, Refusal};
-use proto::record::payments::Method;
+use proto::record::payments::Collection;
 use proto::record::pricing::fare::{Bill, Measure};
 use proto::record::rides::delivery::{Delivery, ProofRule};
 use proto::record::rides::itinerary::Company;
@@ -38,7 +39,7 @@ fn transition(reader: Reader, transition: Transition) -> api::Transition {
         from: from.map(trip_status),
         to: trip_status(to),
         by: initiator(by),
-        reason,
+        reason: reason_text(reason.as_ref()),
         at_ms: at.0,
         age_ms,
         region: region.get(),
@@ -93,7 +94,7 @@ fn route_of(trip: &Trip) -> api::Route {
     };
     api::Route {
         stops: trip.route.stops.iter().map(stop).collect(),
-        destination: destination(trip.destination.clone(), &trip.quote),
+        destination: destination(trip.destination.clone(), &trip.pickup),
         stops_version: trip.route.version,
     }
 }
@@ -130,8 +131,8 @@ pub(crate) fn first_payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentI
         return (api::PaymentStatus::NothingToPay, None);
     }
     let is_paid = matches!(
-        trip.method,
-        Method::CashPaid | Method::Terminal | Method::Account | Method::Wallet
+        trip.collection,
+        Collection::CASH_PAID | Collection::TERMINAL | Collection::Account | Collection::Wallet
     );
     let status = match (is_charged(trip), is_paid) {
         (false, _) => return (api::PaymentStatus::Pending, None),
@@ -143,8 +144,8 @@ pub(crate) fn first_payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentI
 }
 
 /// Returns how the rider pays. `None` if the cluster has no part in it.
-fn payment_method(method: Method) -> Option<String> {
-    (method != Method::External).then(|| method.name().to_owned())
+fn payment_method(collection: Collection) -> Option<String> {
+    (collection != Collection::External).then(|| collection.name().to_owned())
 }
 
 /// Shows a trip to its rider, its driver or the office. Only the rider gets its codes.
@@ -217,9 +218,10 @@ pub(crate) fn trip_with(
             .code
             .filter(|_| is_waiting && relation == Relation::Rider)
             .map(|code| code.pin.to_string()),
+        edited_at_ms: trip.last_edit.map(|edit| edit.at.0),
         estimated_fare_minor: trip.quote.total_minor,
-        estimated_distance_m: trip.quote.distance_m,
-        estimated_duration_sec: trip.quote.duration_s,
+        estimated_distance_m: trip.quote.estimate.map_or(0, |it| it.distance_m),
+        estimated_duration_sec: trip.quote.estimate.map_or(0, |it| it.duration_s),
         currency: trip.quote.tariff.currency.to_string(),
         current_location: position
             .map(|car| api::LastPosition { at: car.point.into(), at_ms: car.at.0 }),
@@ -233,7 +235,7 @@ pub(crate) fn trip_with(
         trip_summary: summary,
         fare,
         cancellation_fee_minor: called_off.then(|| trip.bill.map_or(0, |bill| bill.total_minor())),
-        payment_method: payment_method(trip.method),
+        payment_method: payment_method(trip.collection),
         payment_status: current_status.or(trip.bill.map(|_| payment_status)),
         payment_id,
         replaced_by: trip.replaced_by,
@@ -266,7 +268,7 @@ fn rates(trip: &Trip) -> Option<Box<api::Rates>> {
             per_paused_minute_minor: tariff.per_paused_minute_minor,
             surge_bp: trip.quote.surge_bp,
             minimum_minor: tariff.minimum_minor,
-            waited_ms: trip.waited_ms.unwrap_or(0),
+            waited_ms: trip.waited_ms,
             added_tax_bp: if tariff.tax_included { 0 } else { tariff.tax_bp },
         })
     })
@@ -342,14 +344,14 @@ pub(crate) fn receipt(
         platform_fee_minor: platform.filter(|_| !for_rider),
         driver_minor: trip.bill.map(|bill| bill.driver_minor()).filter(|_| !for_rider),
         currency: trip.quote.tariff.currency.to_string(),
-        payment_method: payment_method(trip.method),
+        payment_method: payment_method(trip.collection),
         payment_status,
         payment_id,
         rider: trip.rider_card.name,
         driver: trip.driver_card.name,
         plate: trip.driver_card.vehicle.plate,
+        destination: destination(trip.destination, &trip.pickup),
         pickup: place(trip.pickup),
-        destination: destination(trip.destination, &trip.quote),
         terminal_slip: trip.terminal_slip,
     })
 }
@@ -358,7 +360,7 @@ pub(crate) fn receipt(
 /// the `full` trip is given, the places come from there.
 pub(crate) fn past_trip(reader: Reader, driven: PastTrip, full: Option<Trip>) -> api::PastTrip {
     let full = full.and_then(|trip| Some(visible_trip(reader, DataKind::Accounts, trip).ok()?.1));
-    let (from, to) = full.map(|trip| (trip.pickup, trip.destination)).unzip();
+    let (from, to) = full.map_or((None, None), |trip| (Some(trip.pickup), trip.destination));
     let address = |place: Option<Place>| place.map(|it| it.address).filter(|it| !it.is_empty());
     let PastTrip { trip, booking, ended, pickup, destination, at, earned, .. } = driven;
     api::PastTrip {
@@ -366,14 +368,14 @@ pub(crate) fn past_trip(reader: Reader, driven: PastTrip, full: Option<Trip>) ->
         trip_id: trip,
         status: trip_status(ended),
         pickup: from.as_ref().map_or(pickup, |it| it.point).into(),
-        destination: to.as_ref().map_or(destination, |it| it.point).into(),
+        destination: to.as_ref().map(|it| it.point).or(destination).map(Into::into),
         pickup_address: address(from),
         destination_address: address(to),
         ended_at_ms: at.0,
-        cash_paid: earned.and_then(|earned| earned.method.cash_paid()),
+        cash_paid: earned.and_then(|earned| earned.collection.cash_paid()),
         total_minor: earned.map(|earned| earned.total_minor),
         driver_minor: earned.map(|earned| earned.driver_minor),
-        payment_method: earned.and_then(|earned| payment_method(earned.method)),
+        payment_method: earned.and_then(|earned| payment_method(earned.collection)),
         currency: earned.map(|earned| earned.currency.to_string()),
     }
 }

@@ -127,7 +127,7 @@ pub struct BookingRow {
     /// The current or last trip.
     pub trip: Option<TripId>,
     pub pickup: Place,
-    pub destination: Place,
+    pub destination: Option<Place>,
     /// When the rider wants the car. `None` if that is at once.
     pub pickup_at: Option<WallMs>,
     /// All that the desk shows of a scheduled booking. `None` in other states.
@@ -150,7 +150,7 @@ pub struct TripRow {
     /// The city of the pickup.
     pub city: CityId,
     pub pickup: Place,
-    pub destination: Place,
+    pub destination: Option<Place>,
 }
 
 /// A driver in a list.

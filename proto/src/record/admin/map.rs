@@ -129,8 +129,8 @@ pub enum CarState {
     Offered,
     /// The driver is on the way to a rider at this place.
     ToPickup(Point),
-    /// The driver has a rider on board, who gets out at this place.
-    WithRider(Point),
+    /// The driver has a rider on board, who gets out at this place if they have named one.
+    WithRider(Option<Point>),
 }
 
 /// A car on the map.
@@ -159,7 +159,8 @@ impl MapCars {
                 CarState::Free => (0, (0, 0)),
                 CarState::Offered => (1, (0, 0)),
                 CarState::ToPickup(stop) => (2, stop.to_e7()),
-                CarState::WithRider(stop) => (3, stop.to_e7()),
+                CarState::WithRider(Some(stop)) => (3, stop.to_e7()),
+                CarState::WithRider(None) => (4, (0, 0)),
             };
             let point = car.point.to_e7();
             bytes.put_u64_le(car.driver.to_raw());
@@ -204,7 +205,8 @@ fn car(bytes: &[u8; CAR_BYTES]) -> Option<MapCar> {
         0 => CarState::Free,
         1 => CarState::Offered,
         2 => CarState::ToPickup(stop),
-        3 => CarState::WithRider(stop),
+        3 => CarState::WithRider(Some(stop)),
+        4 => CarState::WithRider(None),
         _ => return None,
     };
     Some(MapCar { driver, point, at, state })
@@ -369,7 +371,7 @@ mod tests {
                 CarState::Free,
                 CarState::Offered,
                 CarState::ToPickup(stop),
-                CarState::WithRider(stop),
+                CarState::WithRider(Some(stop)),
             ];
             let cars = states.map(|state| MapCar { driver, point, at: WallMs(at), state });
             let packed = MapCars::of(&cars);

@@ -1,10 +1,10 @@
 //! Steps of trips and offers, as commands name them.
 
-use crate::record::Place;
 use crate::record::people::party::Pin;
 use crate::record::pricing::fare::Quote;
 use crate::record::rides::delivery::Proof;
 use crate::record::rides::trip::Ending;
+use crate::record::{Place, Reason};
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 
@@ -25,10 +25,7 @@ pub enum TripStep {
     /// The trip is over.
     End(Ending),
     /// The trip is cancelled.
-    Cancel {
-        /// The reason, in the client's words.
-        reason: String,
-    },
+    Cancel { reason: Option<Reason> },
     /// The driver reports after the end whether the rider has paid in cash.
     Cash {
         /// Whether the driver got the whole fare.

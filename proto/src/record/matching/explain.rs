@@ -125,8 +125,8 @@ pub enum CandidateOutcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsideredCandidate {
     pub driver: DriverId,
-    /// The driver's rank in the search, from 1.
-    pub rank: u16,
+    /// The driver's rank in the search, from 1. `None` for a promised driver.
+    pub rank: Option<u16>,
     /// The straight-line distance to the pickup, in metres.
     pub distance_m: u32,
     /// The estimated time to the pickup, in seconds.

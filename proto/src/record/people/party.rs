@@ -1,6 +1,7 @@
 //! Types that riders and drivers share.
 
 use crate::ids::{DriverId, RiderId};
+use crate::record::reason::BanReason;
 use crate::slot::Slot;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
@@ -122,8 +123,7 @@ pub struct ParsePinError;
 pub struct Ban {
     /// When the ban ends, by the clock of the party's partition.
     pub until: WallMs,
-    /// The reason, in the operator's words.
-    pub reason: String,
+    pub reason: BanReason,
 }
 
 /// What remains of a person who was erased. It keeps a phone or an older backup from bringing them

@@ -211,7 +211,7 @@ pub struct SharingQuery {
     /// Drivers without a ping for longer than this are left out, in milliseconds.
     pub fresh_ms: u32,
     /// True for a result that strangers see. The search then uses and returns blurred positions and stops.
-    pub blurred: Option<bool>,
+    pub blurred: bool,
 }
 
 /// A car that a booking could share.

@@ -144,11 +144,9 @@ pub struct Quote {
     pub tariff: Tariff,
     /// The surge multiplier of the fare, in basis points, at least [`ONE_BP`].
     pub surge_bp: u32,
-    /// The estimated distance from pickup to destination, in metres.
-    pub distance_m: u32,
-    /// The estimated duration, in seconds.
-    pub duration_s: u32,
-    /// The price if the estimates are right, with tax and without the tip.
+    /// `None` for a ride without a destination.
+    pub estimate: Option<Estimate>,
+    /// The price if the estimate is right, with tax and without the tip. Without an estimate, it is the lowest fare.
     pub total_minor: u64,
     /// The discount of a shared ride, in basis points of the fare with surge.
     pub discount_bp: u32,
@@ -156,23 +154,36 @@ pub struct Quote {
     pub agreed_minor: Option<u32>,
     /// What the rider adds for the driver.
     pub tip_minor: Option<u32>,
-    /// What the payer has accepted, if staff have set the price or the way since: 0 if staff made the booking.
-    /// `None` if the payer has accepted this quote.
-    pub accepted_minor: Option<u64>,
-    /// `Some(true)` if nobody has named a destination. The ride then stores its pickup in that field, and the total
-    /// is only the lowest possible fare.
-    pub no_destination: Option<bool>,
+    pub consent: Consent,
+}
+
+/// The expected length of a ride, from its pickup over its stops to its destination.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Estimate {
+    pub distance_m: u32,
+    pub duration_s: u32,
+}
+
+/// Which price the payer has accepted personally. Neither staff nor drivers can accept a price for them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Consent {
+    ThisQuote,
+    /// The payer accepted this amount, and staff have changed the price or the route since.
+    UpTo {
+        minor: u64,
+    },
+    /// The payer did not make the booking themselves, or made it by an SMS, whose sender may be forged.
+    NotGiven,
 }
 
 impl Quote {
-    /// Returns false for a ride without a destination, whose estimates are 0.
-    pub const fn has_destination(&self) -> bool {
-        !matches!(self.no_destination, Some(true))
-    }
-
     /// Returns the price that the payer has accepted, with tax and without the tip.
-    pub fn accepted_price_minor(&self) -> u64 {
-        self.accepted_minor.unwrap_or(self.total_minor)
+    pub const fn accepted_price_minor(&self) -> Option<u64> {
+        match self.consent {
+            Consent::ThisQuote => Some(self.total_minor),
+            Consent::UpTo { minor } => Some(minor),
+            Consent::NotGiven => None,
+        }
     }
 
     /// Returns the agreed or the fixed price, if there is one. It includes the tax.

@@ -17,7 +17,7 @@ pub enum AttemptStatus {
     /// At least one driver received an offer.
     OffersSent,
     /// The attempt ended without a driver.
-    Expired,
+    Expired { why: AttemptError },
     /// The booking was cancelled during the attempt.
     Cancelled,
     /// The attempt found the driver.
@@ -53,11 +53,14 @@ pub struct Attempt {
     /// The term in which the node led the booking's partition.
     pub term: u64,
     pub status: AttemptStatus,
-    /// Why the attempt found no driver. `None` if it found one, was cancelled, or is still running.
-    pub error: Option<AttemptError>,
 }
 
 impl Attempt {
+    /// Returns why the attempt found no driver. `None` if it found one, was cancelled, or is still running.
+    pub const fn error(&self) -> Option<AttemptError> {
+        if let AttemptStatus::Expired { why } = self.status { Some(why) } else { None }
+    }
+
     /// Returns true if both rows describe the same attempt.
     pub fn is(&self, other: &Self) -> bool {
         (self.number, self.node, self.term) == (other.number, other.node, other.term)

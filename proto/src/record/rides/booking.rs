@@ -6,7 +6,7 @@ use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::{Card, Method, PaymentTerms};
 use crate::record::people::vehicle::{Capabilities, VehicleTypes};
 use crate::record::pricing::fare::Quote;
-use crate::record::{Attempt, CityId, Initiator, Phone, Place, VehicleType};
+use crate::record::{Attempt, CityId, Initiator, Phone, Place, Reason, VehicleType};
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -48,20 +48,48 @@ impl Need {
     }
 }
 
+/// How a booking reached the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Origin {
+    /// Through the rider's app, or from a gateway or staff in the rider's name.
+    App,
+    /// A dispatcher took it.
+    Desk,
+    /// A node made it for the sender of an SMS. That sender may be forged.
+    Sms,
+    /// The promised driver made it, for a passenger who hailed their car.
+    Hail,
+}
+
+impl Origin {
+    /// Returns true if the rider has called or written to the firm, and so follows the ride without an app.
+    pub const fn is_call(self) -> bool {
+        matches!(self, Self::Desk | Self::Sms)
+    }
+}
+
+/// The driver who gets the offer of a booking before any other driver.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Promise {
+    pub driver: DriverId,
+    /// The call sign by which staff named the driver. A hail has none.
+    pub call_sign: Option<String>,
+}
+
 /// What a rider asks for, as the node that received it has validated it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BookingDetails {
+    pub origin: Origin,
     pub pickup: Place,
-    pub destination: Place,
-    /// How the rider pays, as the client named it.
-    pub payment_method: String,
+    /// `None` if the passenger will tell the driver.
+    pub destination: Option<Place>,
     /// Stops between pickup and destination, in their order.
     pub stops: Vec<Place>,
     /// The goods, if the booking is a delivery.
     pub delivery: Option<Box<Delivery>>,
     pub desk: Option<Box<DeskDetails>>,
-    /// How many rides the caller's confirmation covers, this one included. `None` means 1, and 0 sends none.
-    pub confirm_rides: Option<u8>,
+    /// How many rides the caller's confirmation covers, this one included. Nothing is sent for no rides.
+    pub confirm_rides: u8,
 }
 
 /// What a booking may have beyond its ride, usually because a dispatcher took it.
@@ -73,18 +101,8 @@ pub struct DeskDetails {
     pub note: Option<String>,
     /// The rider's own reference, such as a room number. It appears in reports.
     pub reference: Option<String>,
-    /// Whether staff made the booking. It then searches for `desk_ttl_ms`.
-    pub by_staff: bool,
-    /// `Some(true)` if a node made it for the sender of an SMS, with the rights of staff.
-    pub by_sms: Option<bool>,
-    /// The driver to whom the booking is promised. They get its offer before any other.
-    pub driver: Option<DriverId>,
-    /// The call sign by which staff named that driver.
-    pub call_sign: Option<String>,
     /// How long before the pickup the search begins, if staff have chosen that.
     pub lead_ms: Option<u32>,
-    /// `Some(true)` if `driver` made the booking, for a passenger who hailed their car.
-    pub hailed: Option<bool>,
 }
 
 /// A person for whom a rider books.
@@ -118,9 +136,19 @@ pub struct Terms {
     pub tier: u8,
     /// How the booking is paid.
     pub payment: PaymentTerms,
+    /// See [`Booking::external_method`].
+    pub external_method: Option<Method>,
     /// The times of a booking for later.
     pub schedule: Option<Schedule>,
     pub variants: Variants,
+    pub promise: Option<Promise>,
+}
+
+/// All that the rider's partition needs to create a booking.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BookingDraft {
+    pub details: BookingDetails,
+    pub terms: Terms,
 }
 
 /// An offer of a booking to one driver.
@@ -132,9 +160,9 @@ pub struct Offer {
     pub driver: DriverId,
     /// The attempt (search radius step) it belongs to, from 1.
     pub attempt: u16,
-    /// The driver's rank among the attempt's candidates, from 1, which is the best. 0 if an
-    /// operator chose the driver.
-    pub rank: u16,
+    /// The driver's rank among the attempt's candidates, from 1, which is the best. `None` for a
+    /// chosen or promised driver.
+    pub rank: Option<u16>,
     /// The straight-line distance from the driver to the pickup, in metres.
     pub distance_m: u32,
     /// The driving time from the driver to the pickup, in seconds.
@@ -143,8 +171,8 @@ pub struct Offer {
     pub cost_ms: i64,
     /// Where the rider waits.
     pub pickup: Point,
-    /// Where the rider goes.
-    pub destination: Point,
+    /// Where the rider goes, if they have said so.
+    pub destination: Option<Point>,
     /// When the offer was made.
     pub created_at: WallMs,
     /// How long the driver has to answer, in milliseconds, from when the offer reaches their
@@ -197,8 +225,7 @@ pub enum BookingState {
     Cancelled {
         /// The party that cancelled.
         by: Initiator,
-        /// The reason, in the client's words.
-        reason: String,
+        reason: Option<Reason>,
     },
     /// No driver was found in time.
     Expired,
@@ -247,14 +274,15 @@ pub enum TransferState {
 pub struct Booking {
     pub id: BookingId,
     pub rider: RiderId,
+    pub origin: Origin,
     pub pickup: Place,
-    pub destination: Place,
-    /// What it needs.
+    /// `None` if the passenger will tell the driver.
+    pub destination: Option<Place>,
     pub need: Need,
-    /// How the rider pays, as the client named it.
-    pub payment_method: String,
-    /// Who collects the fare.
     pub method: Method,
+    /// The method that the client named, where the policy leaves all fares to [`Method::External`]. The driver sees
+    /// it, and no rule reads it.
+    pub external_method: Option<Method>,
     /// The rider's [`tier`](crate::record::Rider::tier) when they booked, for the rules of the policy.
     pub tier: u8,
     /// The current state.
@@ -296,8 +324,10 @@ pub struct Booking {
     /// this is `created_at`.
     pub opened_at: WallMs,
     pub desk: Option<Box<DeskDetails>>,
-    /// How often its tracking links were revoked; `None` for never. A replacement inherits it.
-    pub link_generation: Option<u32>,
+    /// It stays after the driver has declined.
+    pub promise: Option<Promise>,
+    /// How often its tracking links were revoked. A replacement inherits the count.
+    pub link_generation: u32,
     /// What the rider's wallet sets aside for it; 0 if it is paid otherwise.
     pub reserve_minor: u64,
     /// The experiments that it takes part in. A replacement inherits them.
@@ -315,16 +345,17 @@ impl Booking {
         terms: Terms,
         at: WallMs,
     ) -> Self {
-        let BookingDetails { pickup, destination, payment_method, stops, delivery, desk, .. } =
-            details;
-        let Terms { need, quote, tier, payment, schedule, variants } = terms;
+        let BookingDetails { origin, pickup, destination, stops, delivery, desk, .. } = details;
+        let Terms { need, quote, tier, payment, external_method, schedule, variants, promise } =
+            terms;
         Self {
             id,
             rider,
+            origin,
             pickup,
             destination,
             need,
-            payment_method,
+            external_method,
             method: payment.method,
             tier,
             state: BookingState::Open,
@@ -345,36 +376,37 @@ impl Booking {
             schedule,
             opened_at: at,
             desk,
-            link_generation: None,
+            promise,
+            link_generation: 0,
             variants,
             reserve_minor: payment.reserve_minor,
             transfer: None,
         }
     }
 
-    /// Returns true if staff made the booking.
-    pub fn is_by_staff(&self) -> bool {
-        self.desk.as_ref().is_some_and(|desk| desk.by_staff)
+    /// Returns the payment method that rider and driver see.
+    pub fn shown_method(&self) -> Method {
+        self.external_method.unwrap_or(self.method)
     }
 
-    /// Returns true if an SMS made the booking. Its sender may be forged.
-    pub fn is_by_sms(&self) -> bool {
-        self.desk.as_ref().is_some_and(|desk| desk.by_sms == Some(true))
+    /// Returns the position of the destination, if the ride has one.
+    pub fn destination_point(&self) -> Option<Point> {
+        self.destination.as_ref().map(|place| place.point)
     }
 
-    /// Returns true if a person of the staff made the booking, and not an SMS.
+    /// Returns true if a dispatcher took the booking.
     pub fn is_by_dispatcher(&self) -> bool {
-        self.is_by_staff() && !self.is_by_sms()
+        self.origin == Origin::Desk
     }
 
     /// Returns the driver to whom the booking was promised, even if they have declined it since.
     pub fn promised_driver(&self) -> Option<DriverId> {
-        self.desk.as_ref()?.driver
+        self.promise.as_ref().map(|promise| promise.driver)
     }
 
     /// Returns true if a driver made the booking, for a passenger who hailed their car.
     pub fn is_hail(&self) -> bool {
-        self.desk.as_ref().is_some_and(|desk| desk.hailed == Some(true))
+        self.origin == Origin::Hail
     }
 
     /// Returns who travels, if that is not the rider.

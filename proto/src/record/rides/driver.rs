@@ -109,9 +109,8 @@ pub struct Driver {
     pub profile: Profile,
     /// A temporary ban from accepting rides.
     pub ban: Option<Ban>,
-    /// The last day on which the driver completed trips, in days since 1970 (UTC), and the number
-    /// of trips on that day.
-    pub driven: (u32, u32),
+    /// The trips of the last day on which the driver completed any.
+    pub driven: DailyTrips,
     /// How many offers the driver has ever declined or let expire.
     pub refused: u32,
     /// When the driver began to wait for a ride: they came on duty, ended a ride, or declined an
@@ -133,6 +132,14 @@ pub struct Driver {
     pub holds: Vec<Hold>,
     /// How many adjustments staff have made.
     pub adjustments: u32,
+}
+
+/// How many trips a driver completed on one day.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DailyTrips {
+    /// In days since 1970 (UTC).
+    pub day: u32,
+    pub trips: u32,
 }
 
 /// The verification of a driver.
@@ -175,6 +182,8 @@ pub enum NextStop {
         /// paused or if the driver has further stops.
         counts: bool,
     },
+    /// The rider is aboard, and has named no destination.
+    Unknown,
 }
 
 /// What the cell index needs of a driver besides their position.
@@ -219,7 +228,10 @@ impl DriverAvailability {
     pub const fn ends(&self) -> Option<Point> {
         match self.next_stop {
             Some(NextStop::Dropoff { at, counts: true }) => Some(at),
-            Some(NextStop::Dropoff { counts: false, .. } | NextStop::Pickup(_)) | None => None,
+            Some(
+                NextStop::Dropoff { counts: false, .. } | NextStop::Pickup(_) | NextStop::Unknown,
+            )
+            | None => None,
         }
     }
 }

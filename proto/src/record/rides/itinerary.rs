@@ -93,12 +93,10 @@ pub struct Progress {
     pub stage: Stage,
     /// The next stop on the way of a private ride, if one is ahead.
     pub via: Option<Point>,
-    /// Where the trip ends now. It may differ from the destination in the offer.
-    pub dropoff: Point,
+    /// Where the trip ends now, if that is known. It may differ from the destination in the offer.
+    pub dropoff: Option<Point>,
     /// Whether goods go back to their sender. That stop comes after all others.
     pub is_returning: bool,
-    /// `Some(true)` if `dropoff` is only a placeholder, because the ride has no destination.
-    pub no_destination: Option<bool>,
 }
 
 /// What a driver does at a stop.

@@ -4,11 +4,11 @@ use super::delivery::Handover;
 use super::itinerary::{Company, JobSpec, Progress, Stage};
 use super::trail::Meter;
 use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
-use crate::record::payments::Method;
+use crate::record::payments::Collection;
 use crate::record::people::party::{Phone, Pin, Rating};
 use crate::record::people::vehicle::Vehicle;
 use crate::record::pricing::fare::{Bill, Currency, Doubt, Extra, Quote, Tariff};
-use crate::record::{Initiator, Place};
+use crate::record::{Initiator, Place, Reason};
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 
@@ -56,8 +56,7 @@ pub struct Transition {
     pub to: TripState,
     /// The party that changed the state.
     pub by: Initiator,
-    /// The reason; may be empty.
-    pub reason: String,
+    pub reason: Option<Reason>,
     /// When the cluster stored the change.
     pub at: WallMs,
     /// The region that changed it.
@@ -84,7 +83,7 @@ pub struct PastTrip {
     /// The final state.
     pub ended: TripState,
     pub pickup: Point,
-    pub destination: Point,
+    pub destination: Option<Point>,
     /// When the driver was released from the trip, by the clock of the driver's partition.
     pub at: WallMs,
     /// What the trip cost and earned. `None` if it cost nothing.
@@ -104,7 +103,7 @@ pub struct Earned {
     pub driver_minor: u64,
     /// Who collects the fare. If it is the cluster, the driver's part is held until the rider has
     /// paid. If the driver got cash, their balance falls by what belongs to others.
-    pub method: Method,
+    pub collection: Collection,
     /// Why the driver's part also waits for staff, if it does.
     pub doubt: Option<Doubt>,
     /// The approved amount, if the total is more.
@@ -119,14 +118,14 @@ pub struct Ended {
     pub state: TripState,
     /// What the trip cost and earned. `None` if it cost nothing.
     pub earned: Option<Earned>,
-    /// `Some(true)` for a trip of the street rider, which only its driver can vouch for.
-    pub is_street: Option<bool>,
+    /// True for a trip of the street rider, which only its driver can vouch for.
+    pub is_street: bool,
 }
 
 impl Ended {
     /// Returns the end of an ordinary trip that cost nothing.
     pub const fn without_bill(trip: TripId, state: TripState) -> Self {
-        Self { trip, state, earned: None, is_street: None }
+        Self { trip, state, earned: None, is_street: false }
     }
 }
 
@@ -178,7 +177,8 @@ pub struct Trip {
     pub rider: RiderId,
     pub driver: DriverId,
     pub pickup: Place,
-    pub destination: Place,
+    /// `None` until the passenger names one.
+    pub destination: Option<Place>,
     /// The current state.
     pub state: TripState,
     /// All state changes, oldest first. The guard on pauses bounds their number.
@@ -204,7 +204,7 @@ pub struct Trip {
     pub bill: Option<Bill>,
     /// Who collects the fare. If it is the cluster, a bill has opened the trip's payment. For cash,
     /// the driver's report opens it.
-    pub method: Method,
+    pub collection: Collection,
     /// The booking that searches for another driver, because this driver cancelled.
     pub replaced_by: Option<BookingId>,
     /// The highest mean speed of the ride, in km/h, from the policy at its assignment. With 0, the
@@ -226,11 +226,23 @@ pub struct Trip {
     /// The goods, if the trip is a delivery.
     pub handover: Option<Box<Handover>>,
     /// The wait at the pickup that the rider pays for, in milliseconds.
-    pub waited_ms: Option<u32>,
+    pub waited_ms: u32,
     /// How much of the bill may be charged without a release by staff. `None` counts as 0.
     pub approved_minor: Option<u64>,
     /// The number of the slip, if the rider paid at a card terminal.
     pub terminal_slip: Option<String>,
+    /// The region that stores this record. It differs from that of the id if a phone has brought the trip here.
+    pub region: RegionId,
+    /// The last edit since the last transition.
+    pub last_edit: Option<Edit>,
+}
+
+/// Identifies a change of a ride that is no transition, such as a new price. It is a hybrid logical timestamp: each edit
+/// is greater than the one before under any clock, and the later of two regions' edits is the greater one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Edit {
+    pub at: WallMs,
+    pub region: RegionId,
 }
 
 /// The stops of a private ride between its pickup and its destination.
@@ -282,12 +294,12 @@ pub struct Ending {
 
 impl Trip {
     /// Returns the next place of this trip: the pickup, a stop on the way, or its end. `None` if the
-    /// trip is over. A shared car may serve other trips first.
+    /// trip is over, or if the rider is aboard without a destination. A shared car may serve other trips first.
     pub fn heading(&self) -> Option<Point> {
         let Progress { stage, via, dropoff, .. } = self.progress();
         match stage {
             Stage::Fetching => Some(self.pickup.point),
-            Stage::Driving | Stage::Paused => via.or(Some(dropoff)),
+            Stage::Driving | Stage::Paused => via.or(dropoff),
             Stage::Over => None,
         }
     }
@@ -298,18 +310,19 @@ impl Trip {
     }
 
     /// Returns where the trip ends: at its destination, or at the pickup if goods go back.
-    pub fn dropoff(&self) -> &Place {
-        if self.is_returned() { &self.pickup } else { &self.destination }
+    /// `None` for a ride without a destination.
+    pub fn dropoff(&self) -> Option<&Place> {
+        if self.is_returned() { Some(&self.pickup) } else { self.destination.as_ref() }
     }
 
-    /// Like [`Self::dropoff`], but `None` for a ride without a destination.
-    pub fn known_dropoff(&self) -> Option<&Place> {
-        self.quote.has_destination().then(|| self.dropoff())
+    /// Returns the position of the destination, if the ride has one.
+    pub fn destination_point(&self) -> Option<Point> {
+        self.destination.as_ref().map(|place| place.point)
     }
 
-    /// Returns true if the rider is aboard a ride without a destination. [`Self::heading`] then means nothing.
-    pub fn is_heading_unknown(&self) -> bool {
-        !self.quote.has_destination() && self.progress().stage != Stage::Fetching
+    /// Returns the reason of the last transition.
+    pub fn last_reason(&self) -> Option<&Reason> {
+        self.transitions.last()?.reason.as_ref()
     }
 
     /// Returns true for a private ride to its first destination, which follows no other trip.
@@ -330,9 +343,8 @@ impl Trip {
                 TripState::Completed | TripState::Cancelled => Stage::Over,
             },
             via: self.route.stops_in_state(StopState::Ahead).next().map(|place| place.point),
-            dropoff: self.dropoff().point,
+            dropoff: self.dropoff().map(|place| place.point),
             is_returning: self.is_returned(),
-            no_destination: self.quote.no_destination,
         }
     }
 }

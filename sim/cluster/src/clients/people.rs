@@ -11,7 +11,7 @@ use crate::plan::schedule::Schedule;
 use crate::world::clock::TrueClock;
 use crate::world::libc_overrides;
 use crate::world::nodes::Cluster;
-use proto::record::payments::{ON_ACCOUNT, WALLET};
+use proto::record::payments::Method;
 use proto::{DriverId, Point, RiderId};
 use serde_json::json;
 use sim_harness::checker::liveness::RECOVERY_MS;
@@ -226,14 +226,14 @@ pub(super) async fn ride(city: Rc<City>, n: usize) {
     let mut rng = SeededRng::of(city.seed, &name);
     city.people.save_card(me, &mut rng).await.expect("a card is saved");
     if account {
-        city.people.use_method(me, ON_ACCOUNT);
+        city.people.use_method(me, Method::Account.name());
     }
     let has_wallet = wallets::are_used(&city);
     if has_wallet {
         wallets::fund(&city, me).await;
     }
     if has_wallet && n % 4 == 1 {
-        city.people.use_method(me, WALLET);
+        city.people.use_method(me, Method::Wallet.name());
     }
     let mut phone = city.phone(&format!("{name} splits"));
     phone.sign_in(Party::Rider(me.to_string()));

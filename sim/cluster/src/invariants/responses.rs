@@ -44,10 +44,8 @@ pub fn of_honest_client(path: &str, problem: &Value, moved: bool) -> Option<Viol
             ["PAYMENT_DUE", "BILLS_IN_REVIEW", "PRICE_CHANGED", "NOT_SERVED"].contains(&code)
                 || moved && code == "RIDER_HAS_ACTIVE_BOOKING"
         }
-        // The last means that a better driver has just taken the ride over.
         "cancel" if path.starts_with("/v1/bookings") => {
-            ["BOOKING_ENDED", "CANNOT_CANCEL_IN_PROGRESS", "BOOKING_ALREADY_ASSIGNED"]
-                .contains(&code)
+            ["BOOKING_ENDED", "CANNOT_CANCEL_IN_PROGRESS"].contains(&code)
         }
         // The offer has ended, and the driver has accepted another: the one before a next ride, or a
         // newer one that their phone showed while they were still answering this one.

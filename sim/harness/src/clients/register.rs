@@ -8,7 +8,7 @@ use api::client::{Call, Party};
 use api::{NewDevice, NewDriver, NewVehicle, PushService, WalletChange, WalletChangeKind};
 use proto::RiderId;
 use proto::record::VehicleType;
-use proto::record::payments::WALLET;
+use proto::record::payments::Method;
 
 /// What a rider pays into their wallet, in minor units. It lasts for thousands of rides.
 const TOP_UP_MINOR: u64 = 10_000_000;
@@ -51,7 +51,7 @@ pub(crate) async fn use_wallet(
         let _credited =
             send_expecting_success(client, client.api.change_wallet(rider, &credit), rng).await?;
     }
-    payments.methods.lock().insert(rider, WALLET);
+    payments.methods.lock().insert(rider, Method::Wallet.name());
     Ok(())
 }
 

@@ -186,7 +186,7 @@ impl PolicyRun<'_, '_> {
             eta_s: candidate.eta_s,
             cost_ms: candidate.cost_ms,
             pickup: self.place(request.from),
-            destination: self.place(request.to),
+            destination: Some(self.place(request.to)),
             created_at: WallMs(0),
             ttl_ms: self.ours.policy.offer_ttl_ms,
             shown_ms: self.ours.policy.offer_shown_ms,

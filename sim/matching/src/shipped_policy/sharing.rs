@@ -68,7 +68,7 @@ impl PolicyRun<'_, '_> {
             radius_m: cost::drives_m(&self.ours.policy, wait_max_ms.try_into().unwrap_or(u32::MAX)),
             need: Need { seats: request.passengers, company: Company::Riders, ..need() },
             fresh_ms: u32::MAX,
-            blurred: None,
+            blurred: false,
         };
         let cars = self.cells.sharing(&query, MonoMs(now_ms));
         cars.into_iter().filter_map(|it| self.inserted(now_ms, rider, it.car, limits)).collect()

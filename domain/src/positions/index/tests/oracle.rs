@@ -121,7 +121,10 @@ impl Oracle {
             let free = match query.seek {
                 StatusFilter::Free | StatusFilter::FreeBlurred => status == DriverStatus::Free,
                 StatusFilter::Fetching => {
-                    let aboard = matches!(availability.next_stop, Some(NextStop::Dropoff { .. }));
+                    let aboard = matches!(
+                        availability.next_stop,
+                        Some(NextStop::Dropoff { .. } | NextStop::Unknown)
+                    );
                     status == DriverStatus::Accepted && !aboard
                 }
                 StatusFilter::Rested(before) => {
@@ -218,6 +221,7 @@ fn any_availability() -> impl Strategy<Value = DriverAvailability> {
     let next_stop = prop_oneof![
         Just(None),
         any_point().prop_map(|at| Some(NextStop::Pickup(at))),
+        Just(Some(NextStop::Unknown)),
         (any_point(), any::<bool>())
             .prop_map(|(at, counts)| Some(NextStop::Dropoff { at, counts })),
     ];

@@ -18,7 +18,7 @@ fn riding(supply: &mut Supply, id: u64, at: Point, stops: &[Point], room: u8) {
 fn northwards() -> SharingQuery {
     let need = Need { seats: 2, company: Company::Riders, ..Need::seat(VehicleType::SEDAN) };
     let (pickup, dropoff) = (around(0, 0), around(2_000, 0));
-    SharingQuery { pickup, dropoff, radius_m: 1_500, need, fresh_ms: 10_000, blurred: None }
+    SharingQuery { pickup, dropoff, radius_m: 1_500, need, fresh_ms: 10_000, blurred: false }
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn no_search_for_a_stranger_reveals_where_in_its_cell_a_car_or_a_stop_is() {
     for center in (0..300).map(|step| around(0, step * 10)) {
         let near =
             Query { center, radius_m: 1_500, max: 8, seek: StatusFilter::FreeBlurred, ..query() };
-        let shared = SharingQuery { pickup: center, blurred: Some(true), ..northwards() };
+        let shared = SharingQuery { pickup: center, blurred: true, ..northwards() };
         let [exact, centred] = towns
             .each_mut()
             .map(|town| (ids(&town.search(&near, MonoMs(0))), town.sharing(&shared, MonoMs(0))));

@@ -35,8 +35,8 @@ fn the_map_shows_what_each_driver_on_duty_does() {
         (1, CarState::Free),
         (2, CarState::Offered),
         (3, CarState::ToPickup(to)),
-        (4, CarState::WithRider(to)),
-        (5, CarState::WithRider(to)),
+        (4, CarState::WithRider(Some(to))),
+        (5, CarState::WithRider(Some(to))),
     ];
     assert_eq!(seen(&supply, None, 10_000), expected);
     assert_eq!(seen(&supply, None, 10_001), [], "no ping for too long");

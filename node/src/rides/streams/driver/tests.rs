@@ -251,7 +251,7 @@ fn trip(n: u64, steps: u32, over: bool) -> Trip {
         from: None,
         to: TripState::InProgress,
         by: Initiator::Driver,
-        reason: String::new(),
+        reason: None,
         at: WallMs(1),
         region: RegionId::FIRST,
     };

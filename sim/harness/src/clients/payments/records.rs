@@ -9,7 +9,7 @@ use crate::payments::records::{Earnings, PaymentsAtEnd, Statement, total, unbala
 use crate::random::SeededRng;
 use api::{Accounts, DriverBalances, PastTrip, Payment, PaymentStatus};
 use futures_util::stream::{self, StreamExt};
-use proto::record::payments::{ON_ACCOUNT, WALLET};
+use proto::record::payments::Method;
 use proto::units::Clock;
 use proto::{DriverId, PaymentId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,9 +36,9 @@ pub(crate) async fn read_payments(
     for trip in trips.values().flatten() {
         if let Some(bill) = money(trip.total_minor, trip.currency.as_ref()) {
             at_end.bills.insert(trip.trip_id, bill);
-            let is_invoiced = trip.payment_method.as_deref() == Some(ON_ACCOUNT);
+            let is_invoiced = trip.payment_method.as_deref() == Some(Method::Account.name());
             at_end.invoiced.extend(is_invoiced.then_some(trip.trip_id));
-            let is_prepaid = trip.payment_method.as_deref() == Some(WALLET);
+            let is_prepaid = trip.payment_method.as_deref() == Some(Method::Wallet.name());
             at_end.prepaid.extend(is_prepaid.then_some(trip.trip_id));
         }
     }
