@@ -13,6 +13,7 @@ use proto::record::command::{
     BookingChanges, CarLocation, Command, Entity, Outcome, RiderChanges, TripStep,
 };
 use proto::record::events::event::EventKind;
+use proto::record::payments::PaymentTerms;
 use proto::record::people::party::Party;
 use proto::record::rides::booking::BookingDraft;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
@@ -43,7 +44,9 @@ impl Machine {
             Booking { card: rider.card.clone(), ..Booking::new(id, rider_id, details, terms, at) };
         schedule::wait_or_open(&mut booking, at);
         street::check_hail(&booking, rider.bookings().filter_map(|id| self.bookings.get(&id)))?;
-        rider::begin(&mut rider, &booking, payment, at)?;
+        rider::check_admission(&rider, &booking, at)?;
+        rider::check_money(&rider, &booking, payment, at)?;
+        rider::add_unchecked(&mut rider, &booking);
         self.store_rider(rider, effects);
         self.add_booking(booking.clone(), effects);
         if booking.is_by_dispatcher() && booking.schedule.is_some() {
@@ -76,14 +79,19 @@ impl Machine {
         }
         let rider = self.riders.edit(&old.rider).ok_or(Code::RiderNotFound)?;
         let BookingDraft { details, terms } = *draft?;
-        let (grace_ms, confirm_rides) = (terms.payment.grace_ms, details.confirm_rides);
+        let (payment, confirm_rides) = (terms.payment, details.confirm_rides);
         let mut next = Booking::new(replacement, rider.id, details, terms, at);
         next.card.clone_from(&rider.card);
         desk::inherit(&mut next, old);
         schedule::wait_or_open(&mut next, at);
         let mut without_old = rider.clone();
         rider::finish(&mut without_old, id);
-        rider::begin(&mut without_old, &next, rider::terms_of(&next, grace_ms), at)?;
+        rider::check_admission(&without_old, &next, at)?;
+        // The ride was confirmed with its payment method, so only another method is checked.
+        if next.method != old.method {
+            let with_inherited_tip = PaymentTerms { reserve_minor: next.reserve_minor, ..payment };
+            rider::check_money(&without_old, &next, with_inherited_tip, at)?;
+        }
 
         // Before the old booking ends, so that its row in the daybook is no cancellation.
         old.replaced_by = Some(replacement);
@@ -412,11 +420,10 @@ impl Machine {
             if rider.active.is_some() && rider::is_exclusive(rider, &old) {
                 return Err(Code::RiderBusy);
             }
-            rider::begin(rider, &next, rider::terms_of(&next, u64::MAX), at)?;
-        } else {
-            rider::finish(rider, id);
-            rider::add_unchecked(rider, &next);
+            rider::check_admission(rider, &next, at)?;
         }
+        rider::finish(rider, id);
+        rider::add_unchecked(rider, &next);
         self.update_booking(at, id, effects, |booking, emitted| {
             (*booking, *emitted) = (old, events);
             Ok(())

@@ -28,7 +28,7 @@ use proto::{Code, PaymentId, WallMs};
 /// How long a payment can be refunded, in milliseconds: 120 days, the limit of most disputes about
 /// cards.
 pub const REFUNDABLE_MS: u64 = 120 * 24 * 60 * 60 * 1_000;
-/// A rider with this many bills in review can't book. Otherwise they could ride on an empty wallet, by booking
+/// A rider with this many bills in review can't book by card or wallet. Otherwise they could ride on an empty wallet, by booking
 /// short ways and riding far. Bills that involve staff do not count, or a dispatcher could lock a rider out.
 const IN_REVIEW_MAX: usize = 3;
 
@@ -224,24 +224,27 @@ pub fn note_debt(rider: &mut Rider, payment: &Payment, trip: Option<&Trip>) {
     }
 }
 
-/// Checks that the bills of a rider's earlier rides allow another booking.
-///
-/// # Errors
-/// `PAYMENT_DUE` if the rider must pay first. A payment whose result is unknown counts only after `grace_ms`, so
-/// that riders can book while the provider is down. `BILLS_IN_REVIEW` if staff must decide first.
-pub fn check_debts(rider: &Rider, grace_ms: u64, now: WallMs) -> Result<(), Code> {
+/// Returns true if a rider owes a fare. A payment whose result is unknown counts only after `grace_ms`, so that riders
+/// can book while the provider is down.
+pub fn has_debt(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     let is_overdue = |unpaid: &Unpaid| {
         unpaid.in_review.is_none() && (unpaid.failed || now.since(unpaid.opened_at) > grace_ms)
     };
-    if rider.unpaid.iter().any(is_overdue) || wallet::has_debt(&rider.wallet) {
-        return Err(Code::PaymentDue);
-    }
-    let reviews = || rider.unpaid.iter().filter_map(|unpaid| unpaid.in_review);
-    let is_full = rider.unpaid.len() + rider.bookings().count() >= UNPAID_MAX;
-    if !is_full && reviews().filter(|counts| *counts).count() < IN_REVIEW_MAX {
+    rider.unpaid.iter().any(is_overdue) || wallet::has_debt(&rider.wallet)
+}
+
+/// Returns true if staff must decide about a rider's bills before their card or wallet pays for another ride.
+pub fn has_too_many_in_review(rider: &Rider) -> bool {
+    rider.unpaid.iter().filter(|unpaid| unpaid.in_review == Some(true)).count() >= IN_REVIEW_MAX
+}
+
+/// Refuses a booking that could take a rider's record beyond [`UNPAID_MAX`] payments.
+pub fn check_unpaid_limit(rider: &Rider) -> Result<(), Code> {
+    if rider.unpaid.len() + rider.bookings().count() < UNPAID_MAX {
         return Ok(());
     }
-    Err(if reviews().next().is_some() { Code::BillsInReview } else { Code::PaymentDue })
+    let has_reviews = rider.unpaid.iter().any(|unpaid| unpaid.in_review.is_some());
+    Err(if has_reviews { Code::BillsInReview } else { Code::PaymentDue })
 }
 
 /// Begins a refund of a payment. `known` are its refunds so far.
@@ -327,10 +330,8 @@ mod tests {
         let bill = Unpaid { payment, opened_at: WallMs(0), failed: false, in_review: Some(true) };
         let rider =
             |count| Rider { unpaid: vec![bill; count], ..samples::rider(samples::ada(), "ada") };
-        assert_eq!(
-            [2, 3].map(|count| check_debts(&rider(count), 0, WallMs(9))),
-            [Ok(()), Err(Code::BillsInReview)]
-        );
+        assert_eq!([2, 3].map(|count| has_too_many_in_review(&rider(count))), [false, true]);
+        assert!(!has_debt(&rider(3), 0, WallMs(9)));
     }
 
     #[test]

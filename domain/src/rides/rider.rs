@@ -4,12 +4,17 @@
 //! A dispatcher may book further rides, such as a family's second car. The active ride is then the one that the
 //! rider has booked themselves, by app or SMS, or else one of the dispatcher's. So a rider with any ride under
 //! way has an active one, and cannot book another themselves.
+//!
+//! Money is checked once, when a ride is booked. People rely on a confirmed ride, so no debt, removed card or empty
+//! wallet stops it from opening, from getting another time, or from searching again. If its fare then cannot be
+//! collected, that fare becomes a debt too.
 
 use crate::payments::{payment, wallet};
 use crate::rides::street;
 use proto::record::events::event::EventKind;
 use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::party::{Rating, is_banned};
+use proto::record::rides::booking::Origin;
 use proto::record::rides::booking::{DESK_SCHEDULED_MAX, SCHEDULED_MAX};
 use proto::record::rides::delivery::DELIVERIES_MAX;
 use proto::record::wallet::{Reservation, Wallet};
@@ -73,7 +78,12 @@ pub fn is_exclusive(rider: &Rider, booking: &Booking) -> bool {
 
 /// Returns an error if the rider may not book a ride for now on these terms.
 pub fn can_book(rider: &Rider, terms: PaymentTerms, now: WallMs) -> Result<(), Code> {
-    admit(rider, rider.active.map(|_| Code::RiderBusy), terms, now)
+    check_not_banned(rider, now)?;
+    if rider.active.is_some() {
+        return Err(Code::RiderBusy);
+    }
+    payment::check_unpaid_limit(rider)?;
+    check_credit(rider, Origin::App, terms, now)
 }
 
 /// Returns an error if a booking for later may not open now. `own` is the active ride, unless a dispatcher has
@@ -84,63 +94,69 @@ pub fn can_open(
     own: Option<&Booking>,
     now: WallMs,
 ) -> Result<(), Code> {
-    let grace_ms = booking.schedule.map_or(0, |schedule| schedule.grace_ms);
-    let busy = own.filter(|_| is_exclusive(rider, booking)).map(|_| Code::RiderBusy);
-    // The booking has its place among the rider's possible debts already.
-    let mut others = rider.clone();
-    finish(&mut others, booking.id);
-    admit(&others, busy, terms_of(booking, grace_ms), now)
+    check_not_banned(rider, now)?;
+    if own.is_some() && is_exclusive(rider, booking) { Err(Code::RiderBusy) } else { Ok(()) }
 }
 
-/// Returns the terms on which a booking that exists is admitted again.
-pub const fn terms_of(booking: &Booking, grace_ms: u64) -> PaymentTerms {
-    PaymentTerms { method: booking.method, grace_ms, reserve_minor: booking.reserve_minor }
+fn check_not_banned(rider: &Rider, now: WallMs) -> Result<(), Code> {
+    if is_banned(rider.ban.as_ref(), now) { Err(Code::RiderBanned) } else { Ok(()) }
 }
 
-/// Checks a rider for a further booking. `full` is the refusal if they have no room for one of its kind.
-fn admit(rider: &Rider, full: Option<Code>, terms: PaymentTerms, now: WallMs) -> Result<(), Code> {
-    match full {
-        _ if is_banned(rider.ban.as_ref(), now) => Err(Code::RiderBanned),
-        _ if terms.method == Method::Account && !rider.profile.account => Err(Code::Unauthorized),
-        Some(code) => Err(code),
-        None if rider.id.is_street() => Ok(()),
-        None => {
-            payment::check_debts(rider, terms.grace_ms, now)?;
-            let lacks_card = terms.method == Method::Card && rider.card.is_none();
-            if lacks_card { Err(Code::CardMissing) } else { Ok(()) }
-        }
+/// Checks that a rider is not banned, and that their record has room for a further booking of this kind.
+pub fn check_admission(rider: &Rider, booking: &Booking, now: WallMs) -> Result<(), Code> {
+    if rider.id.is_street() {
+        return street::admit(booking, rider.beside.len());
     }
+    check_not_banned(rider, now)?;
+    let (is_full, refusal) =
+        if booking.state == BookingState::Scheduled && !is_concurrent(rider, booking) {
+            let max = if booking.is_by_dispatcher() { DESK_SCHEDULED_MAX } else { SCHEDULED_MAX };
+            (rider.scheduled.len() >= max, Code::TooManyBookings)
+        } else if is_exclusive(rider, booking) {
+            (rider.active.is_some(), Code::RiderBusy)
+        } else {
+            (rider.beside.len() >= DELIVERIES_MAX, Code::TooManyBookings)
+        };
+    if is_full { Err(refusal) } else { payment::check_unpaid_limit(rider) }
 }
 
-/// Adds a new booking to those of its rider, unless they may not have it.
-pub fn begin(
-    rider: &mut Rider,
+/// Checks that a rider can pay for a new booking.
+///
+/// # Errors
+/// `WALLET_TOO_LOW`, `CARD_MISSING`, `PAYMENT_DUE`, `BILLS_IN_REVIEW`, and `UNAUTHORIZED` for an invoice without an account.
+pub fn check_money(
+    rider: &Rider,
     booking: &Booking,
     terms: PaymentTerms,
     now: WallMs,
 ) -> Result<(), Code> {
-    let too_many = |is_full: bool| is_full.then_some(Code::TooManyBookings);
-    let full = if rider.id.is_street() {
-        street::admit(booking, rider.beside.len()).err()
-    } else if booking.state == BookingState::Scheduled && !is_concurrent(rider, booking) {
-        let max = if booking.is_by_dispatcher() { DESK_SCHEDULED_MAX } else { SCHEDULED_MAX };
-        too_many(rider.scheduled.len() >= max)
-    } else if is_exclusive(rider, booking) {
-        rider.active.map(|_| Code::RiderBusy)
-    } else {
-        too_many(rider.beside.len() >= DELIVERIES_MAX)
-    };
-    if terms.method == Method::Wallet && full.is_none() && !is_banned(rider.ban.as_ref(), now) {
+    if terms.method == Method::Wallet {
         // This comes before other debts, because its amount includes that of the wallet.
         wallet::covers(&rider.wallet, booking.quote.tariff.currency, terms.reserve_minor)?;
     }
-    admit(rider, full, terms, now)?;
-    add_unchecked(rider, booking);
-    Ok(())
+    check_credit(rider, booking.origin, terms, now)
 }
 
-/// Adds a booking without a check: one that has opened, was restored, or replaces one that has just
-/// ended. A ban does not apply here, because it does not end a ride.
+/// Checks what does not depend on the price. A dispatcher sees a caller's debt, and may still send a car if neither
+/// their card nor their wallet pays for it.
+fn check_credit(
+    rider: &Rider,
+    origin: Origin,
+    terms: PaymentTerms,
+    now: WallMs,
+) -> Result<(), Code> {
+    let is_charged = terms.method.collection().is_by_cluster();
+    let debt_counts = is_charged || origin != Origin::Desk;
+    match terms.method {
+        Method::Account if !rider.profile.account => Err(Code::Unauthorized),
+        _ if debt_counts && payment::has_debt(rider, terms.grace_ms, now) => Err(Code::PaymentDue),
+        _ if is_charged && payment::has_too_many_in_review(rider) => Err(Code::BillsInReview),
+        Method::Card if rider.card.is_none() => Err(Code::CardMissing),
+        Method::Cash | Method::Card | Method::External | Method::Wallet | Method::Account => Ok(()),
+    }
+}
+
+/// Adds a booking to those of its rider, or moves it among them. A new one must pass [`check_admission`] first.
 pub fn add_unchecked(rider: &mut Rider, booking: &Booking) {
     finish(rider, booking.id);
     if booking.method == Method::Wallet {

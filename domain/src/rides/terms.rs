@@ -281,7 +281,7 @@ impl Plan {
         let usual_ms = schedule::default_lead_ms(policy, self.ride.begins_outside(), ride_ms);
         let chosen_ms = self.request.details.desk.as_ref().and_then(|desk| desk.lead_ms);
         let due_at = WallMs(pickup_at.0.saturating_sub(chosen_ms.map_or(usual_ms, u64::from)));
-        Some(Schedule { pickup_at, due_at: Some(due_at), grace_ms: policy.payment_grace_ms })
+        Some(Schedule { pickup_at, due_at: Some(due_at) })
     }
 }
 

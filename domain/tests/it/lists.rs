@@ -55,7 +55,7 @@ impl Partition {
         let rider = RiderId::of_name(&name);
         self.does(n, samples::register_rider(samples::rider(rider, &name)));
         let need = Need { city: CityId(city), ..Need::seat(VehicleType::SEDAN) };
-        let later = |pickup_at| Schedule { pickup_at, due_at: Some(pickup_at), grace_ms: 0 };
+        let later = |pickup_at| Schedule { pickup_at, due_at: Some(pickup_at) };
         let terms = Terms { need, schedule: pickup_at.map(later), ..samples::terms() };
         let details = BookingDetails {
             pickup: place("here"),

@@ -4,6 +4,7 @@
 mod backup;
 mod bills;
 mod daybook;
+mod debts;
 mod golden;
 mod history;
 mod incidents;

@@ -23,7 +23,6 @@ fn at(minute: u64) -> Terms {
     let schedule = Schedule {
         pickup_at: WallMs(minute * MINUTE_MS),
         due_at: Some(WallMs((minute - 10) * MINUTE_MS)),
-        grace_ms: 0,
     };
     Terms { schedule: Some(schedule), ..samples::terms() }
 }

@@ -67,7 +67,7 @@ fn a_ride_across_a_correction_has_the_bill_and_dates_of_any_other() {
 fn a_booking_for_later_is_not_due_by_a_time_in_doubt() {
     let (machine, booking) = (&mut Machine::default(), booking_id(1));
     let pickup_at = TODAY.plus_ms(DAY_MS);
-    let schedule = Some(Schedule { pickup_at, due_at: Some(pickup_at), grace_ms: 0 });
+    let schedule = Some(Schedule { pickup_at, due_at: Some(pickup_at) });
     apply(machine, TODAY, samples::register(ada(), dee()));
     apply(machine, TODAY, [create_booking(booking, ada(), Terms { schedule, ..samples::terms() })]);
     let open = system(Command::OpenBooking { booking, is_served: true });

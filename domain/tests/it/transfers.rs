@@ -27,7 +27,7 @@ impl Region {
 
     fn with_booking(terms: Terms) -> Self {
         let mut region = Self::new();
-        let schedule = Schedule { pickup_at: NOW.plus_ms(600_000), due_at: Some(NOW), grace_ms: 0 };
+        let schedule = Schedule { pickup_at: NOW.plus_ms(600_000), due_at: Some(NOW) };
         let command =
             create_booking(booking_id(1), ada(), Terms { schedule: Some(schedule), ..terms });
         region.0.apply(WallMs(0), Level::KNOWN, &system(command));

@@ -256,6 +256,10 @@ async fn a_rider_with_three_bills_in_review_is_told_why_they_cannot_book() {
     }
     let body = json!({ "pickup": north(0), "destination": north(900) });
     it.rider.try_book(&it.ada, &body).await.problem(402, "BILLS_IN_REVIEW");
+    let in_cash =
+        json!({ "pickup": north(0), "destination": north(900), "payment_method": "CASH" });
+    let booking = it.rider.try_book(&it.ada, &in_cash).await.expect(201).text("booking_id");
+    it.rider.post(&format!("/v1/bookings/{booking}/cancel"), &json!({})).await.expect(200);
     assert_eq!(it.decide("support", "WITHHOLD").await, 201);
     it.rider.try_book(&it.ada, &body).await.expect(201);
     it.firm.node.stop().await;

@@ -43,7 +43,7 @@ reasons! {
     Reason {
         /// A person's own words.
         Remark { text: String } => display_remark(text),
-        /// A ride for later could not open, because its rider may no longer book.
+        /// A ride for later could not open, because its rider is banned.
         Refused { code: Code } => code.as_str();
         /// The rider did not come to the pickup.
         NoShow => "NO_SHOW",

@@ -4,9 +4,9 @@
 //!
 //! | when it is due | and | the booking |
 //! |---|---|---|
-//! | before the pickup | the rider may book | opens |
+//! | before the pickup | the rider is free, whatever they owe | opens |
 //! | | the rider is on another ride, or the city has moved and the booking is yet to follow | is due again in 5 s |
-//! | | the rider may not book | is cancelled, with the code as its reason |
+//! | | the rider is banned | is cancelled, with the code as its reason |
 //! | over 5 min after the pickup | the cluster was down, or it still waits | expires |
 //! | at the pickup | it searches | reports once that it is overdue |
 
@@ -66,7 +66,7 @@ pub fn open(booking: &mut Booking, at: WallMs) {
 }
 
 /// Handles a scheduled booking that is due; see the table in the module's documentation.
-/// `admission` is why its rider may not book now, if so. A booking that is not due stays as it is.
+/// `admission` is why it may not open now, if so. A booking that is not due stays as it is.
 pub fn process_due(
     booking: &mut Booking,
     admission: Result<(), Code>,

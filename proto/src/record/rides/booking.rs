@@ -120,8 +120,6 @@ pub struct Schedule {
     /// When the leader must look at the booking next: to open it, or to tell the rider that it has no
     /// driver at `pickup_at`. `None` after both.
     pub due_at: Option<WallMs>,
-    /// The [`PaymentTerms::grace_ms`] with which the rider is checked when the booking opens.
-    pub grace_ms: u64,
 }
 
 /// What the node that receives a booking has found out about it: city, price and limits. It reads
