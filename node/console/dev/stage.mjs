@@ -280,7 +280,14 @@ class Stage extends Region {
         }
         if (payments) {
             const flags = ['--listen', '127.0.0.1:0', '--node', this.nodes.map(({ url }) => url).join()];
-            const emulator = await Child.start(HANSOM, ['payments', 'emulate', ...flags]);
+            // A charge takes seconds, as at a real service, so that pages show the states in between.
+            const emulator = await Child.start(HANSOM, [
+                'payments',
+                'emulate',
+                '--response-ms',
+                '1000',
+                ...flags,
+            ]);
             settings.payments = await eventually('the emulator listens', () => JSON.parse(emulator.stdout));
             this.payments = settings.payments[0].url;
             this.paymentsKey = settings.payments[0].api_key;

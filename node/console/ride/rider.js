@@ -18,6 +18,12 @@ const BOOKINGS = 50;
 /** How long the page tries to reach the payment service, in milliseconds. */
 const PAYMENT_MS = 60_000;
 
+/** How often the page reads a payment that is under way, in milliseconds. */
+const POLL_INTERVAL_MS = 3_000;
+
+/** @type {ReturnType<typeof setTimeout> | undefined} */
+let nextPoll;
+
 /** `debt` is a failed payment, which blocks the next booking. @type {{ record?: Rider, bookings: Booking[], debt?: Payment }} */
 export const rider = { bookings: [] };
 
@@ -35,12 +41,17 @@ export const readRider = background(async () => {
         call('GET', me.path),
         call('GET', url`${me.path}/bookings?limit=${BOOKINGS}`),
     ]);
-    const [unpaid] = record.unpaid_payment_ids ?? [];
-    Object.assign(rider, {
-        record,
-        bookings,
-        debt: unpaid && (await call('GET', url`/v1/payments/${unpaid}`)),
-    });
+    /** @type {Payment[]} */
+    const unpaid = await Promise.all(
+        (record.unpaid_payment_ids ?? []).map((/** @type {string} */ id) =>
+            call('GET', url`/v1/payments/${id}`),
+        ),
+    );
+    Object.assign(rider, { record, bookings, debt: unpaid.find(({ status }) => status === 'FAILED') });
+    // A charge may still fail after the rider has left the screen of its ride.
+    clearTimeout(nextPoll);
+    if (unpaid.some(({ status }) => status === 'PROCESSING'))
+        nextPoll = setTimeout(readRider, POLL_INTERVAL_MS);
     void remember('rider', rider);
     riderChanges.dispatchEvent(new Event('change'));
     render();

@@ -98,6 +98,9 @@ await scenario({ nodes: 3, payments: true, settings }, async (stage) => {
     await driver.reload();
     await driver.see('Your share');
     await driver.audit('drive-complete');
+    // This page has read the payment while the charge was under way.
+    await rider.see('Paid by card');
+    assert.doesNotMatch(await rider.text(), /unpaid|failed/);
     await rider.reload();
     await rider.see('Paid by card');
     await rider.click('5 stars');
