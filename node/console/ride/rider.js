@@ -18,11 +18,13 @@ const BOOKINGS = 50;
 /** How long the page tries to reach the payment service, in milliseconds. */
 const PAYMENT_MS = 60_000;
 
-/** How often the page reads a payment that is under way, in milliseconds. */
-const POLL_INTERVAL_MS = 3_000;
+/** The backoff between reads of a payment that is under way, in milliseconds. Its service may be down for hours. */
+const POLL_DELAY_MIN_MS = 3_000;
+const POLL_DELAY_MAX_MS = 60_000;
 
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let nextPoll;
+let pollDelayMs = POLL_DELAY_MIN_MS;
 
 /** `debt` is a failed payment, which blocks the next booking. @type {{ record?: Rider, bookings: Booking[], debt?: Payment }} */
 export const rider = { bookings: [] };
@@ -50,8 +52,9 @@ export const readRider = background(async () => {
     Object.assign(rider, { record, bookings, debt: unpaid.find(({ status }) => status === 'FAILED') });
     // A charge may still fail after the rider has left the screen of its ride.
     clearTimeout(nextPoll);
-    if (unpaid.some(({ status }) => status === 'PROCESSING'))
-        nextPoll = setTimeout(readRider, POLL_INTERVAL_MS);
+    const isCharging = unpaid.some(({ status }) => status === 'PROCESSING');
+    if (isCharging) nextPoll = setTimeout(readRider, pollDelayMs);
+    pollDelayMs = isCharging ? Math.min(2 * pollDelayMs, POLL_DELAY_MAX_MS) : POLL_DELAY_MIN_MS;
     void remember('rider', rider);
     riderChanges.dispatchEvent(new Event('change'));
     render();
