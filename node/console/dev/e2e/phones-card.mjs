@@ -85,6 +85,10 @@ await scenario({ nodes: 3, payments: true, settings }, async (stage) => {
     await rider.click('Tip');
     await rider.click('.row:last-child');
     await rider.see(' tip', '.price');
+    await eventually("the driver's phone has a copy with the tip", async () => {
+        const { keys } = await stage.api('GET', `/v1/drivers/${dee.id}/backup`);
+        return keys.some((key) => key.includes('~'));
+    });
     await rider.audit('ride-aboard');
     await driveTo(stage, driver, dee, PLACES.hospital);
 
