@@ -37,6 +37,9 @@ pub struct Place {
     pub at: LatLng,
     /// The address; may be empty.
     pub address: String,
+    /// True if the position is only a guess. Warn the driver, and navigate by the address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub approximate: bool,
     /// True for the destination of a ride that has none. Its position is that of the pickup, and the estimated
     /// fare is only the lowest possible one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -54,11 +57,21 @@ pub struct NewPlace {
     pub lng: f64,
     /// The address, for people.
     pub address: Option<Line>,
+    /// True if the position is only a guess. Copy it from the search's result, and leave it out once a person has
+    /// moved the pin. A step at such a place never gets `NOT_AT_PLACE`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub approximate: bool,
+}
+
+impl From<Place> for NewPlace {
+    fn from(Place { at, address, approximate, .. }: Place) -> Self {
+        Self { lat: at.lat, lng: at.lng, address: Some(address.into()), approximate }
+    }
 }
 
 impl From<Point> for NewPlace {
     fn from(point: Point) -> Self {
-        Self { lat: point.lat(), lng: point.lng(), address: None }
+        Self { lat: point.lat(), lng: point.lng(), address: None, approximate: false }
     }
 }
 

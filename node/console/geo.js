@@ -100,3 +100,14 @@ export function around(points) {
     }
     return bounds;
 }
+
+/**
+ * Returns a place with only the fields that a request takes.
+ * @param {{ lat: number, lng: number, address: string, approximate?: boolean }} place
+ */
+export const newPlace = ({ lat, lng, address, approximate }) => ({
+    lat,
+    lng,
+    address,
+    ...(approximate && { approximate }),
+});

@@ -4,6 +4,7 @@
 /** @import { LatLng } from './street-map.js' */
 
 import { h, show } from './dom.js';
+import { newPlace } from './geo.js';
 import { t } from './texts.js';
 
 /** @typedef {LatLng & { address: string, approximate?: boolean }} Place */
@@ -92,11 +93,11 @@ class PlaceInput {
         this.#value = place;
         this.#found = [];
         this.input.value = place ? place.address || coordinates(place) : '';
-        this.#say(place?.approximate ? t('The map lacks this number, so the pin may be off.') : '');
+        this.#say(place?.approximate ? t('The map lacks this exact address, so the pin may be off.') : '');
         this.#close();
     }
 
-    /** Takes a position at once, and then finds its name. @param {LatLng} at */
+    /** Takes an exact position at once, and then finds its name. @param {LatLng} at */
     async locate({ lat, lng }) {
         this.#choose({ lat, lng, address: coordinates({ lat, lng }) });
         const { signal } = this.#searching;
@@ -126,8 +127,8 @@ class PlaceInput {
     }
 
     /** @param {Option} option */
-    #choose({ lat, lng, address, approximate, unmatched }) {
-        this.value = { lat, lng, address, ...(approximate && !unmatched ? { approximate } : {}) };
+    #choose(option) {
+        this.value = newPlace(option);
         this.#options.onchange?.(this.#value);
     }
 

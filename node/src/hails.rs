@@ -54,8 +54,11 @@ pub(crate) async fn hail(
     let scope = app.tenancy.scope_of(id.slot());
     let rider = RiderId::street(scope, driver.city.0);
     let car = app.streams.last_position(id).await.map(|car| car.point);
-    let car = car
-        .map(|point| Place { point, address: address_of(&app, scope, point).unwrap_or_default() });
+    let car = car.map(|point| Place {
+        point,
+        address: address_of(&app, scope, point).unwrap_or_default(),
+        is_approximate: false,
+    });
     // A refusal goes to the partition too. The driver may be busy with the very ride that this request repeats.
     let draft = async {
         let now = app.clock.wall();

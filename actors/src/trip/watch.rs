@@ -92,7 +92,10 @@ impl TripActor {
         let is_overdue = self.gives_up_at(&trip).is_some_and(|at| at <= now);
         ctx.spawn(async move {
             if let Some((place, _)) = waiting::place(&trip).filter(|_| trip.top_speed_kmh > 0) {
-                if !car_position(&peers, &trip).await.is_some_and(|car| fare::is_at(place, car)) {
+                if !car_position(&peers, &trip)
+                    .await
+                    .is_some_and(|car| fare::is_at(place.point, car))
+                {
                     actor.send(Message::CarAbsent(now));
                 }
             } else if is_overdue && has_earlier_trip_ended(&peers, &trip).await == Ok(false) {

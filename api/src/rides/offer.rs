@@ -58,6 +58,12 @@ pub struct Offer {
     /// The address of the destination, if the booking has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination_address: Option<String>,
+    /// True if the position of the pickup is only a guess. Absent if the node could not read the booking in time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pickup_approximate: bool,
+    /// True if the position of the destination is only a guess. Absent if the node could not read the booking in time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub destination_approximate: bool,
     /// When the offer was made, in milliseconds since 1970.
     pub created_at_ms: u64,
     /// Time left to answer, in milliseconds.

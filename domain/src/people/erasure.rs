@@ -56,7 +56,7 @@ pub fn has_expired(tombstone: Tombstone, now: WallMs) -> bool {
 }
 
 fn anonymous_place(place: &Place) -> Place {
-    Place { point: coarsen(place.point), address: String::new() }
+    Place { point: coarsen(place.point), address: String::new(), is_approximate: false }
 }
 
 /// Removes the rider's data from a booking that must stay until its driver is released.

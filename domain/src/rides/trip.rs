@@ -286,7 +286,9 @@ fn apply_step(
         }
         TripStep::Cancel { reason } => {
             let is_there = mover.car.at.is_some_and(|car| fare::is_at_pickup(trip, car, 0));
-            trip.was_away = trip.state == TripState::Arrived && trip.top_speed_kmh > 0 && !is_there;
+            trip.was_away = trip.state == TripState::Arrived
+                && waiting::needs_position(trip, &trip.pickup)
+                && !is_there;
             return Ok(reason.clone());
         }
         TripStep::End(ending) => {

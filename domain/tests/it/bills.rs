@@ -142,7 +142,11 @@ const fn start(by: Sender) -> Step {
 fn north(metres: u32) -> Place {
     let (lat, lng) =
         (samples::point().lat() + f64::from(metres) / 111_195.0, samples::point().lng());
-    Place { point: Point::from_degrees(lat, lng).unwrap(), address: String::new() }
+    Place {
+        point: Point::from_degrees(lat, lng).unwrap(),
+        address: String::new(),
+        is_approximate: false,
+    }
 }
 
 /// What the bound follows from. Amounts are in minor units.

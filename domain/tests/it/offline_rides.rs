@@ -102,7 +102,11 @@ impl Ride {
             samples::create_booking(offer.booking, ada(), Terms { quote, ..samples::terms() });
         if let Command::CreateBooking { draft: Ok(draft), .. } = &mut book {
             let details = &mut draft.details;
-            let stop = |second| Place { point: self.place(second), address: String::new() };
+            let stop = |second| Place {
+                point: self.place(second),
+                address: String::new(),
+                is_approximate: false,
+            };
             details.stops.extend(self.stop_s.map(stop));
             details.pickup.point = self.place(START_S);
             details.destination = Some(stop(START_S + self.duration_s()));

@@ -4,6 +4,7 @@
 
 import { Refusal } from '../api.js';
 import { minorOf, typed } from '../format.js';
+import { newPlace } from '../geo.js';
 import { DAY_MS, local, momentsOf, offsetIfRepeated } from '../zones.js';
 import { DAYS_MAX, pickupsAt } from './when.js';
 
@@ -12,7 +13,7 @@ export const LATER_MAX = 50;
 export const OUT_OF_RANGE =
     'The pickup must be a minute to a year ahead. For a car at once, leave When empty.';
 
-/** @typedef {{ lat: number, lng: number, address: string }} Place */
+/** @typedef {{ lat: number, lng: number, address: string, approximate?: boolean }} Place */
 /** The texts of the fields, by their names. @typedef {Partial<Record<string, string>>} Values */
 /** `places` are pickup, stops and destination. @typedef {{ places: (Place | null)[], values: Values }} Draft */
 
@@ -68,7 +69,7 @@ export function timesOf({ when = '' }, now, zone) {
  * @param {string | undefined} zone of the city
  */
 export function rideOf({ places, values }, now, zone) {
-    const [pickup, ...rest] = places.map((it) => it && { lat: it.lat, lng: it.lng, address: it.address });
+    const [pickup, ...rest] = places.map((it) => it && newPlace(it));
     const destination = rest.pop();
     if (!pickup) throw new Mistake('pickup', 'Enter the pickup.');
     const needsOne = values.kind !== 'private' || rest.some(Boolean);

@@ -113,6 +113,12 @@ test('a booking that is made again keeps all its details', () => {
     assert.deepEqual(detailsOf(draft.values, 'KWD', 'Hotel'), { ...details, ...promise });
 });
 
+test('a guessed pin is booked as one', () => {
+    const guessed = { lat: 1, lng: 2, address: 'Mill Street 99', approximate: true };
+    const draft = { places: [guessed, null], values: { kind: 'private' } };
+    assert.deepEqual(rideOf(draft, NOW, ZONE).pickup, guessed);
+});
+
 test('places are searched from inside the city, wherever the map is', () => {
     const rings = [[10, 12, 12, 10].map((lat, n) => [lat, n < 2 ? 178 : -179])];
     const [inside, outside] = [-179.5, -170].map((lng) => ({ lat: 10.5, lng }));

@@ -154,6 +154,7 @@ function offerScreen(offer) {
         !!ride_duration_sec && t('{duration} ride', { duration: minutes(ride_duration_sec) }),
         !!ride_distance_m && distance(ride_distance_m),
         stops.length > 0 && (stops.length === 1 ? t('1 stop') : t('{count} stops', { count: stops.length })),
+        offer.destination_approximate && t('pin may be off'),
     );
     return {
         name: offer_id,
@@ -184,6 +185,7 @@ function offerScreen(offer) {
                         dotted(
                             t('{duration} away', { duration: minutes(offer.eta_sec) }),
                             distance(offer.distance_m),
+                            offer.pickup_approximate && t('pin may be off'),
                         ),
                     ),
                 ),

@@ -24,6 +24,7 @@ import {
     rows,
     stars,
     total,
+    warning,
     when,
     who,
 } from '../phone/parts.js';
@@ -331,6 +332,7 @@ function underWay(job, { title, place, label, act, other }) {
             callButton(person.name, person.phone),
             roundButton('more', t('More'), () => openMore(job)),
         ),
+        place.approximate && warning(t('The pin may be off. Go by the address.')),
         remark && note(`“${remark}”`),
         isDriving && !place.unknown && navigateButton(place),
         itinerary(trip),

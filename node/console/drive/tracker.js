@@ -11,7 +11,7 @@ import { t } from '../texts.js';
 import { url } from '../url.js';
 
 /** @import { Url } from '../url.js' */
-/** @import { LatLng } from '../dev/types' */
+/** @import { Place } from '../dev/types' */
 
 /** By default the app is silent while a car stands, and a refused position holds back all later ones. */
 const SETTINGS = url`accuracy=highest&distance=0&interval=5&stop_detection=false&buffer=false&wakelock=true`;
@@ -36,13 +36,15 @@ function appLink(to, ...label) {
     return h('a', { class: 'btn', href, target: href.startsWith('https:') ? '_blank' : null }, ...label);
 }
 
-/** Opens the phone's navigation app. @param {LatLng} place */
-export const navigateButton = ({ lat, lng }) =>
-    appLink(
-        IS_APPLE ? url`https://maps.apple.com/?daddr=${lat},${lng}` : url`geo:${lat},${lng}?q=${lat},${lng}`,
+/** Opens the phone's navigation app. It gets the address if the pin is only a guess. @param {Place} place */
+export function navigateButton({ lat, lng, address, approximate }) {
+    const goal = approximate && address ? address : url`${lat},${lng}`;
+    return appLink(
+        IS_APPLE ? url`https://maps.apple.com/?daddr=${goal}` : url`geo:${lat},${lng}?q=${goal}`,
         icon('pin'),
         t('Navigate'),
     );
+}
 
 /** @param {string} key */
 const steps = (key) => [

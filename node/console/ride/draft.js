@@ -2,6 +2,7 @@
 // visit to the payment service.
 
 import { Refusal } from '../api.js';
+import { newPlace } from '../geo.js';
 import { send } from '../phone/commands.js';
 import { background, call, isRetryable } from '../phone/network.js';
 import { reasonOf, render } from '../phone/shell.js';
@@ -66,7 +67,7 @@ export function choose(changes) {
 
 /** Returns the places as requests name them. All must be chosen. @param {Draft} draft */
 export function wayOf({ places }) {
-    const all = /** @type {Place[]} */ (places).map(({ lat, lng, address }) => ({ lat, lng, address }));
+    const all = /** @type {Place[]} */ (places).map(newPlace);
     return {
         pickup: /** @type {Place} */ (all[0]),
         stops: all.slice(1, -1),

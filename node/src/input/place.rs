@@ -19,6 +19,7 @@ pub(crate) fn place(field: &str, new: api::NewPlace) -> Result<Place, Problem> {
     Ok(Place {
         point,
         address: new.address.unwrap_or_default().check(&format!("{field}.address"))?,
+        is_approximate: new.approximate,
     })
 }
 

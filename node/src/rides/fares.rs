@@ -27,6 +27,9 @@ pub(crate) fn set_ride_details(offer: &mut Offer, booking: &Booking) {
     offer.payment_method = Some(booking.shown_method().name().to_owned());
     offer.pickup_address = address(&booking.pickup);
     offer.destination_address = booking.destination.as_ref().and_then(address);
+    offer.pickup_approximate = booking.pickup.is_approximate;
+    offer.destination_approximate =
+        booking.destination.as_ref().is_some_and(|it| it.is_approximate);
     offer.stops = booking.stops.iter().map(|stop| stop.point.into()).collect();
     offer.pickup_at_ms = booking.pickup_at().map(|at| at.0);
 }

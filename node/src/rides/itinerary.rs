@@ -120,7 +120,7 @@ impl DriverTrips {
 
 /// Returns the places that a stop of the driver's record stands for. Stops on the way come before a drop-off.
 fn places(trip: Option<&Trip>, stop: Stop) -> Vec<(StopAction, Place)> {
-    let bare = || Place { point: stop.point, address: String::new() };
+    let bare = || Place { point: stop.point, address: String::new(), is_approximate: false };
     match (stop.action, trip) {
         (Action::Pickup, None) => vec![(StopAction::Pickup, bare())],
         (Action::Dropoff, None) => vec![(StopAction::Dropoff, bare())],

@@ -295,6 +295,7 @@ mod tests {
         let at = |lat: f64, address: &str| Place {
             point: Point::from_degrees(lat, -73.98).unwrap(),
             address: address.to_owned(),
+            is_approximate: false,
         };
         let all =
             [at(40.76, "home"), at(40.80, "6 km away"), at(40.7605, "door"), at(40.74, "work")];

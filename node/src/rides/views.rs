@@ -29,12 +29,18 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 pub(crate) fn place(place: Place) -> api::Place {
-    api::Place { at: place.point.into(), address: place.address, unknown: false }
+    let Place { point, address, is_approximate } = place;
+    api::Place { at: point.into(), address, approximate: is_approximate, unknown: false }
 }
 
 /// Shows the destination of a ride. The field is required, so a ride without one shows its pickup as `unknown`.
 pub(crate) fn destination(destination: Option<Place>, pickup: &Place) -> api::Place {
-    let unknown = api::Place { at: pickup.point.into(), address: String::new(), unknown: true };
+    let unknown = api::Place {
+        at: pickup.point.into(),
+        address: String::new(),
+        approximate: false,
+        unknown: true,
+    };
     destination.map_or(unknown, place)
 }
 
@@ -65,6 +71,8 @@ pub(crate) fn offer(reader: Reader, offer: &Offer) -> Result<api::Offer, Refusal
         payment_method: None,
         pickup_address: None,
         destination_address: None,
+        pickup_approximate: false,
+        destination_approximate: false,
         created_at_ms: offer.created_at.0,
         expires_in_ms: offer.ttl_ms.into(),
         shown_ms: offer.shown_ms,

@@ -307,6 +307,29 @@ async fn a_change_of_stops_races_with_pause_and_end_and_one_order_wins() {
 }
 
 #[tokio::test]
+async fn a_stop_and_a_wait_count_far_from_a_guessed_pin() {
+    let town = Town::new("").await;
+    let (dee, ada) = (town.driver("dee", 0).await, town.node.rider("ada").await);
+    let mut guessed = north(1_100);
+    guessed["approximate"] = true.into();
+
+    let trip = town.trip(&ada, &dee, ride(0, 4_000, json!({ "stops": [guessed] }))).await;
+    town.node.step(&dee, &trip, &["start"]).await;
+    let paused = town.node.try_step(&dee, &trip, "pause", &json!({ "stop": 1 })).await.ok();
+    assert_eq!(paused["stops"][0]["approximate"], true, "{paused}");
+    assert!(paused["pickup"]["approximate"].is_null(), "{paused}");
+    town.node.step(&dee, &trip, &["end"]).await;
+
+    let trip =
+        town.trip(&ada, &dee, json!({ "pickup": guessed, "destination": north(4_000) })).await;
+    let no_show = async || town.node.try_step(&dee, &trip, "no-show", &json!({})).await;
+    town.node.step(&dee, &trip, &["arrive"]).await;
+    assert_eq!(code(no_show().await), "409 WAIT_LONGER");
+    town.clock.pass(300);
+    assert_eq!(no_show().await.ok()["status"], "CANCELLED");
+}
+
+#[tokio::test]
 async fn a_stop_and_a_no_show_count_only_where_the_car_is_and_after_the_wait() {
     let town = Town::new("").await;
     let (dee, ada) = (town.driver("dee", 0).await, town.node.rider("ada").await);

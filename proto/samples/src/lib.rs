@@ -64,7 +64,7 @@ pub fn point() -> Point {
 
 /// Returns a place at [`point`].
 pub fn place(address: &str) -> Place {
-    Place { point: point(), address: address.into() }
+    Place { point: point(), address: address.into(), is_approximate: false }
 }
 
 /// Returns a sedan with four seats.

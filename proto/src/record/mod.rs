@@ -55,6 +55,8 @@ pub struct Place {
     pub point: Point,
     /// The address, as the client sent it; may be empty.
     pub address: String,
+    /// True if the search for places has only guessed the position. The door may be far from it.
+    pub is_approximate: bool,
 }
 
 /// The party that caused a change.

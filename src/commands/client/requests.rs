@@ -161,13 +161,9 @@ async fn reroute(
     RerouteArgs { rider, via, to }: RerouteArgs,
 ) -> Result<String, CommandError> {
     let trip = context.request(context.client.active_trip(Party::Rider(rider))).await?;
-    let api::Place { at, address, .. } = trip.destination;
     let route = NewRoute {
         stops: via.into_iter().map(Into::into).collect(),
-        destination: to.map_or(
-            NewPlace { lat: at.lat, lng: at.lng, address: Some(address.into()) },
-            Into::into,
-        ),
+        destination: to.map_or(trip.destination.into(), NewPlace::from),
         stops_version: trip.stops_version,
     };
     context.show(context.client.reroute(rider, trip.trip_id, &route), tables::trip).await

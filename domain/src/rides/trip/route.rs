@@ -59,7 +59,7 @@ pub(super) fn reach(
     };
     // The cluster has no position from that time. A stop earns no more than a pause, which needs none.
     if !was_offline {
-        waiting::check_place(trip, place.point, mover)?;
+        waiting::check_place(trip, place, mover)?;
     }
     for (_, state) in &mut trip.route.stops[..index] {
         if *state == StopState::Ahead {

@@ -7,28 +7,27 @@
 //!   sends no position, so it does not help to report the arrival early.
 //!
 //! A step that fails these checks is refused. So it costs the rider nothing, and an honest driver with a
-//! bad signal can try again. Staff need not wait.
+//! bad signal can try again. Staff need not wait. If the pin of the place is only a guess, nobody knows where
+//! the car should be, so only the time is checked.
 //!
 //! The same time and the same checks decide what the rider of a private ride pays for the wait.
 
 use super::StepInitiator;
 use crate::pricing::fare;
 use proto::record::rides::itinerary::Company;
-use proto::record::{Initiator, Trip, TripState};
-use proto::{Code, Point, WallMs};
+use proto::record::{Initiator, Place, Trip, TripState};
+use proto::{Code, WallMs};
 
 /// The longest wait that a rider pays for, in milliseconds.
 const CHARGED_MAX_MS: u32 = 30 * 60 * 1_000;
 
 /// Returns where the driver says that they wait, and since when. `None` if they do not wait.
-pub fn place(trip: &Trip) -> Option<(Point, WallMs)> {
+pub fn place(trip: &Trip) -> Option<(&Place, WallMs)> {
     let entered = trip.transitions.iter().rfind(|step| step.from != Some(step.to))?.at;
     match trip.state {
-        TripState::Arrived => {
-            Some((trip.pickup.point, entered.max(trip.pickup_at.unwrap_or_default())))
-        }
+        TripState::Arrived => Some((&trip.pickup, entered.max(trip.pickup_at.unwrap_or_default()))),
         TripState::Paused if trip.handover.is_some() && !trip.is_returned() => {
-            Some((trip.dropoff()?.point, entered))
+            Some((trip.dropoff()?, entered))
         }
         TripState::Assigned
         | TripState::InProgress
@@ -36,6 +35,11 @@ pub fn place(trip: &Trip) -> Option<(Point, WallMs)> {
         | TripState::Completed
         | TripState::Cancelled => None,
     }
+}
+
+/// Returns true if the position of the car must prove that it is at this place.
+pub(super) const fn needs_position(trip: &Trip, place: &Place) -> bool {
+    trip.top_speed_kmh > 0 && !place.is_approximate
 }
 
 /// Returns from when the driver may give up, if their car stays at the place.
@@ -55,29 +59,29 @@ pub fn is_past_free_time(trip: &Trip, at: WallMs) -> bool {
 pub(super) fn charged_ms(trip: &Trip, mover: StepInitiator, at: WallMs) -> Option<u32> {
     let (place, since) = place(trip).filter(|_| is_past_free_time(trip, at))?;
     check_place(trip, place, mover).ok()?;
-    let waited_ms = u32::try_from(waited_ms(trip, since, mover, at)).unwrap_or(u32::MAX);
+    let waited_ms = u32::try_from(waited_ms(trip, place, since, mover, at)).unwrap_or(u32::MAX);
     let charged_ms = waited_ms.saturating_sub(trip.quote.tariff.wait_free_ms);
     Some(charged_ms.min(CHARGED_MAX_MS)).filter(|ms| *ms > 0)
 }
 
 /// Returns for how long the car has been at its place without a break, in milliseconds.
-fn waited_ms(trip: &Trip, since: WallMs, mover: StepInitiator, at: WallMs) -> u64 {
-    let away_at = mover.car.away_at.filter(|_| trip.top_speed_kmh > 0);
+fn waited_ms(trip: &Trip, place: &Place, since: WallMs, mover: StepInitiator, at: WallMs) -> u64 {
+    let away_at = mover.car.away_at.filter(|_| needs_position(trip, place));
     at.since(since.max(away_at.unwrap_or_default()))
 }
 
 /// Checks that the driver has waited long enough.
 pub(super) fn check(trip: &Trip, mover: StepInitiator, at: WallMs) -> Result<(), Code> {
     let (place, since) = place(trip).ok_or(Code::WaitLonger)?;
-    let waited_ms = waited_ms(trip, since, mover, at);
+    let waited_ms = waited_ms(trip, place, since, mover, at);
     check_place(trip, place, mover)?;
     let has_waited = waited_ms >= trip.no_show_ms.into() || mover.by == Initiator::System;
     if has_waited { Ok(()) } else { Err(Code::WaitLonger) }
 }
 
 /// Checks that the car of a driver who takes a step is at its place.
-pub(super) fn check_place(trip: &Trip, place: Point, mover: StepInitiator) -> Result<(), Code> {
-    let is_believed = mover.by == Initiator::System || trip.top_speed_kmh == 0;
-    let is_there = mover.car.at.is_some_and(|car| fare::is_at(place, car));
+pub(super) fn check_place(trip: &Trip, place: &Place, mover: StepInitiator) -> Result<(), Code> {
+    let is_believed = mover.by == Initiator::System || !needs_position(trip, place);
+    let is_there = mover.car.at.is_some_and(|car| fare::is_at(place.point, car));
     if is_believed || is_there { Ok(()) } else { Err(Code::NotAtPlace) }
 }

@@ -69,7 +69,10 @@ await scenario({}, async (stage) => {
 
     await type('mill 99', 'Enter');
     await chosen('Mill Street 99');
-    await page.see('The map lacks this number');
+    await page.see('The map lacks this exact address');
+    assert(await page.run('return field.value.approximate'));
+    await page.run('return field.locate(field.value)');
+    assert(await page.run('return !field.value.approximate'), 'a pin that a person sets is no guess');
 
     // A result that contradicts a word is taken only from the list.
     await type('mill street 4 norbury', 'Enter', 'Tab');

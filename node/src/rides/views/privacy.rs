@@ -92,7 +92,7 @@ fn hide_recipient(delivery: &mut Delivery) {
 }
 
 fn approximate_place(place: &Place) -> Place {
-    Place { point: coarsen(place.point), address: String::new() }
+    Place { point: coarsen(place.point), address: String::new(), is_approximate: false }
 }
 
 #[cfg(test)]
