@@ -419,6 +419,7 @@ mod tests {
             opened_at_ms: 1,
             settled_at_ms: None,
             client_secret: None,
+            redirect_url: None,
             disputed_minor: 0,
         }
     }

@@ -12,6 +12,7 @@ use proto::code::{Code, Refusal};
 use proto::record::Payment;
 use proto::record::command::{Command, Idempotency};
 use proto::record::payments::{Card, Charge, Failure, PaymentState};
+use proto::rpc::Challenge;
 use tracing::{debug, error, warn};
 
 /// The first delays between polls of a payment without a result, in milliseconds.
@@ -33,13 +34,13 @@ const AUTHENTICATION_TIMEOUT_MS: u64 = 15 * 60 * 1_000;
 pub(super) struct Progress {
     pub(super) payment: Payment,
     /// The payer needs it to authenticate.
-    pub(super) client_secret: Option<String>,
+    pub(super) challenge: Option<Challenge>,
     pub(super) next_poll: NextPoll,
 }
 
 impl Progress {
     fn done(payment: Payment) -> Self {
-        Self { payment, client_secret: None, next_poll: None }
+        Self { payment, challenge: None, next_poll: None }
     }
 }
 
@@ -169,9 +170,7 @@ impl Processor {
         }
         debug!(payment = %self.id, %error, "payment provider call failed");
         match state.on_error(&payment, error) {
-            Ok(delay_ms) => {
-                Ok(Progress { payment, client_secret: None, next_poll: Some(delay_ms) })
-            }
+            Ok(delay_ms) => Ok(Progress { payment, challenge: None, next_poll: Some(delay_ms) }),
             Err(why) => {
                 error!(payment = %self.id, error = why, "payment rejected by provider");
                 let why = Failure::ProviderRefused;
@@ -195,25 +194,26 @@ impl Processor {
             && let Some(committed) = intent_of(&payment)
         {
             // After a failure, the payer asks for the next attempt in the app.
-            let payer = if attempt == 1 { Payer::Absent } else { Payer::Present };
+            let return_url = state.return_url.clone();
+            let payer = if attempt == 1 { Payer::Absent } else { Payer::Present { return_url } };
             self.may_move_money()?;
             intent = self.call(|provider| provider.confirm(committed, payer)).await?;
         }
         let result = match intent.state {
             IntentState::Succeeded => Charge::Paid,
             IntentState::Declined(why) => Charge::Failed { attempt, why },
-            IntentState::Authenticating { client_secret } => {
+            IntentState::Authenticating(challenge) => {
                 let now = self.env.clock.wall();
                 if now.since(payment.tried_at) <= AUTHENTICATION_TIMEOUT_MS {
-                    let client_secret = Some(client_secret);
+                    let challenge = Some(challenge);
                     let next_poll = Some(AUTHENTICATION_POLL_MS);
-                    return Ok(Progress { payment, client_secret, next_poll });
+                    return Ok(Progress { payment, challenge, next_poll });
                 }
                 Charge::Failed { attempt, why: Failure::AuthenticationRequired }
             }
             IntentState::Ready | IntentState::Processing | IntentState::Cancelled => {
                 let next_poll = Some(state.next_delay_ms());
-                return Ok(Progress { payment, client_secret: None, next_poll });
+                return Ok(Progress { payment, challenge: None, next_poll });
             }
         };
         Ok(Progress::done(self.settle(result).await?))
@@ -321,7 +321,7 @@ impl Processor {
                     return Ok(Progress::done(payment));
                 };
                 let (_, next_poll) = self.continue_refund(state, &payment, refunds).await?;
-                Ok(Progress { payment, client_secret: None, next_poll })
+                Ok(Progress { payment, challenge: None, next_poll })
             }
             PaymentState::WrittenOff | PaymentState::InReview => Ok(Progress::done(payment)),
         }
@@ -335,7 +335,7 @@ impl Processor {
             IntentState::Succeeded => Ok(Progress::done(self.settle(Charge::Paid).await?)),
             IntentState::Ready
             | IntentState::Declined(_)
-            | IntentState::Authenticating { .. }
+            | IntentState::Authenticating(_)
             | IntentState::Processing
             | IntentState::Cancelled => Ok(Progress::done(payment)),
         }
@@ -347,11 +347,13 @@ impl Processor {
         state: &mut RetryState,
         rider: RiderId,
         idempotency: Option<Idempotency>,
+        return_url: Option<String>,
     ) -> Result<Progress, Refusal> {
         let payment = self.store.payment(self.id).await?;
         if payment.payer != rider {
             return Err(Code::Unauthorized.into());
         }
+        state.return_url = return_url;
         if let Some(requested) = idempotency
             && let Some(first) = self.store.responded_before(rider, requested).await?
         {
@@ -363,7 +365,7 @@ impl Processor {
             return Err(Code::PaymentSettled.into());
         }
         let saved = self.store.rider(rider).await?.card.ok_or(Code::CardMissing)?;
-        match self.prepare_retry(&payment, saved).await {
+        match self.prepare_retry(state, &payment, saved).await {
             Ok(RetryReadiness::Ready { cancelled }) => {
                 let command = Command::PayAgain { payment: self.id, cancelled };
                 let payment = self.store.propose_payment(self.id, idempotency, command).await?;
@@ -388,6 +390,7 @@ impl Processor {
     /// tell an old decline from a new one.
     async fn prepare_retry(
         &self,
+        state: &RetryState,
         payment: &Payment,
         saved: Card,
     ) -> Result<RetryReadiness, StepError> {
@@ -404,15 +407,18 @@ impl Processor {
                 return Ok(RetryReadiness::UnderWay);
             }
             IntentState::Ready if is_under_way => return Ok(RetryReadiness::UnderWay),
-            IntentState::Authenticating { .. }
-                if is_under_way && payment.card.as_ref() == Some(&saved) =>
+            // A payer who asks for the bank's page cannot finish an attempt that has none.
+            IntentState::Authenticating(Challenge { redirect_url, .. })
+                if is_under_way
+                    && payment.card.as_ref() == Some(&saved)
+                    && (redirect_url.is_some() || state.return_url.is_none()) =>
             {
                 return Ok(RetryReadiness::UnderWay);
             }
             IntentState::Cancelled => {
                 return Ok(RetryReadiness::Ready { cancelled: Some(committed.intent) });
             }
-            IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating { .. } => {}
+            IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating(_) => {}
         }
         if payment.card.as_ref().is_some_and(|card| share_intents(card, &saved)) {
             self.call(|provider| provider.set_card(committed, saved)).await?;
@@ -423,7 +429,7 @@ impl Processor {
             IntentState::Cancelled => Ok(RetryReadiness::Ready { cancelled: Some(left.reference) }),
             IntentState::Ready
             | IntentState::Declined(_)
-            | IntentState::Authenticating { .. }
+            | IntentState::Authenticating(_)
             | IntentState::Processing
             | IntentState::Succeeded => Ok(RetryReadiness::UnderWay),
         }

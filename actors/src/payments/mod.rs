@@ -32,7 +32,7 @@ use proto::code::{Code, Refusal};
 use proto::record::command::Idempotency;
 use proto::record::payments::PaymentState;
 use proto::record::{Key, Payment, Refunds, Trip};
-use proto::rpc::{GetBills, GetPayments, PaymentReply};
+use proto::rpc::{Challenge, GetBills, GetPayments, PaymentReply};
 use proto::slot::frozen_hash;
 use proto::{BookingId, GroupId, PaymentId, RiderId, TripId, WallMs};
 use std::collections::BTreeMap;
@@ -65,7 +65,12 @@ pub(crate) enum Message {
     /// Read the records and continue what is under way.
     Resume,
     /// Charge the card again after a failure.
-    Pay { rider: RiderId, idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
+    Pay {
+        rider: RiderId,
+        idempotency: Option<Idempotency>,
+        return_url: Option<String>,
+        reply: Reply<PaymentReply>,
+    },
     /// Query the provider for the state. With `audit`, also for the refunds and disputes.
     LookUp { audit: bool, reply: Reply<PaymentReply> },
     /// Cancel the intent and give up the amount.
@@ -119,6 +124,9 @@ struct RetryState {
     /// How often the provider has responded to it with status 5xx. Each needs a new key for the
     /// next try.
     failures: u16,
+    /// The return URL of the payer's last request. It is not stored: if a new leader confirms the intent
+    /// without it, the payer's next request begins another attempt.
+    return_url: Option<String>,
 }
 
 /// The delay before the next poll of the provider, in milliseconds. `None` if nothing is under way.
@@ -152,8 +160,9 @@ impl Actor for PaymentActor {
         let Self { processor, retries: state, .. } = self;
         let next_poll = match message {
             Message::Resume => processor.resume(state).await,
-            Message::Pay { rider, idempotency, reply } => {
-                processor.respond(reply, Box::pin(processor.pay(state, rider, idempotency))).await
+            Message::Pay { rider, idempotency, return_url, reply } => {
+                let work = processor.pay(state, rider, idempotency, return_url);
+                processor.respond(reply, Box::pin(work)).await
             }
             Message::LookUp { audit, reply } => {
                 let work = async {
@@ -233,8 +242,8 @@ impl Processor {
             return work.await.ok()?.next_poll;
         };
         let (response, next_poll) = match done {
-            Ok(Progress { payment, client_secret, next_poll }) => {
-                (with_refunds(&self.store, payment, client_secret).await, next_poll)
+            Ok(Progress { payment, challenge, next_poll }) => {
+                (with_refunds(&self.store, payment, challenge).await, next_poll)
             }
             Err(refusal) => (Err(refusal), None),
         };
@@ -247,7 +256,7 @@ impl Processor {
 async fn with_refunds(
     store: &Store,
     payment: Payment,
-    client_secret: Option<String>,
+    challenge: Option<Challenge>,
 ) -> Result<PaymentReply, Refusal> {
     let refunds = match payment.state {
         PaymentState::Paid => store.refunds(payment.id).await?,
@@ -256,7 +265,7 @@ async fn with_refunds(
         | PaymentState::WrittenOff
         | PaymentState::InReview => None,
     };
-    Ok(PaymentReply { payment, refunds, client_secret })
+    Ok(PaymentReply { payment, refunds, challenge })
 }
 
 /// Tracks and limits the work in progress of all payment actors.
@@ -390,7 +399,7 @@ impl Payments {
                         true => read_applied(&self.store.partitions, Key::Refunds(id))?,
                         false => None,
                     };
-                    Ok(Some(PaymentReply { payment, refunds, client_secret: None }))
+                    Ok(Some(PaymentReply { payment, refunds, challenge: None }))
                 }
                 Err(refusal) if refusal.code == Code::PaymentNotFound => Ok(None),
                 Err(refusal) => Err(refusal),

@@ -227,7 +227,9 @@ impl Handlers {
             PayAgain(rpc) => {
                 let rider = rpc.rider;
                 let idempotency = rpc.idempotency;
-                let message = |reply| payments::Message::Pay { rider, idempotency, reply };
+                let return_url = rpc.return_url;
+                let message =
+                    |reply| payments::Message::Pay { rider, idempotency, return_url, reply };
                 self.payments.request(rpc.payment, message).await
             },
             LookUpPayment(rpc) => {

@@ -72,6 +72,20 @@ pub struct Payment {
     /// payer gets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret: Option<String>,
+    /// The bank's page, on which the payer can confirm the payment without the SDK. It comes with
+    /// `client_secret` if the attempt began with a `return_url`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redirect_url: Option<String>,
+}
+
+/// The payer's request to charge their card.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewPaymentAttempt {
+    /// Where the bank's page sends the browser, whatever the result: an `http` or `https` URL of at
+    /// most 1,000 bytes. An app with the provider's SDK needs none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub return_url: Option<String>,
 }
 
 api_enum! {

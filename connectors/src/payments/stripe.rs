@@ -22,6 +22,7 @@ use domain::payments::provider::{
     StatementKind, StatementLine, StatementPage, StatementQuery,
 };
 use proto::record::payments::{Card, Failure, RefundState, Returned, is_reference};
+use proto::rpc::Challenge;
 use proto::{PaymentId, RiderId};
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde::Deserialize;
@@ -86,9 +87,20 @@ struct IntentBody {
     status: String,
     amount: u64,
     client_secret: Option<String>,
+    next_action: Option<NextActionBody>,
     last_payment_error: Option<ErrorBody>,
     #[serde(default)]
     metadata: Metadata,
+}
+
+#[derive(Deserialize)]
+struct NextActionBody {
+    redirect_to_url: Option<RedirectBody>,
+}
+
+#[derive(Deserialize)]
+struct RedirectBody {
+    url: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -237,15 +249,23 @@ fn from_stripe(amount: u64, currency: &str) -> u64 {
     if CURRENCIES_IN_HUNDREDTHS.contains(&currency) { amount / 100 } else { amount }
 }
 
+/// Reads the address of a page for the payer's browser. `None` unless it is `http` or `https`.
+fn page_url(settings: &Settings, url: &str) -> Option<String> {
+    // The emulator does not know its own address, and gives a path.
+    let url = settings.url.join(url).ok()?;
+    matches!(url.scheme(), "http" | "https").then(|| url.into())
+}
+
 /// Reads a payment intent.
-fn intent(body: IntentBody) -> Result<Intent, ProviderError> {
-    let IntentBody { id, status, client_secret, last_payment_error, .. } = body;
+fn intent(settings: &Settings, body: IntentBody) -> Result<Intent, ProviderError> {
+    let IntentBody { id, status, client_secret, next_action, last_payment_error, .. } = body;
     let state = match status.as_str() {
         "requires_confirmation" => IntentState::Ready,
         "requires_payment_method" => IntentState::Declined(failure(last_payment_error)),
-        "requires_action" => {
-            IntentState::Authenticating { client_secret: client_secret.ok_or_else(unreadable)? }
-        }
+        "requires_action" => IntentState::Authenticating(Challenge {
+            client_secret: client_secret.ok_or_else(unreadable)?,
+            redirect_url: next_action.and_then(|it| page_url(settings, &it.redirect_to_url?.url?)),
+        }),
         "processing" => IntentState::Processing,
         "succeeded" => IntentState::Succeeded,
         "canceled" => IntentState::Cancelled,
@@ -327,9 +347,9 @@ impl Stripe {
         explains: impl Fn(&IntentState) -> bool,
     ) -> Result<Intent, StripeError> {
         match self.send(request).await {
-            Ok(body) => Ok(intent(body)?),
+            Ok(body) => Ok(intent(&self.settings, body)?),
             Err(StripeError { intent: Some(body), error, status, key_reused }) => {
-                let intent = intent(*body)?;
+                let intent = intent(&self.settings, *body)?;
                 let refused = StripeError { error, status, intent: None, key_reused };
                 if explains(&intent.state) { Ok(intent) } else { Err(refused) }
             }
@@ -349,7 +369,7 @@ impl Stripe {
         ];
         let request = self.post("payment_intents", &form).header("Idempotency-Key", &new.key);
         match self.send(request).await {
-            Ok(body) => intent(body),
+            Ok(body) => intent(&self.settings, body),
             // Another region has ended the trip before, with another amount. Its intent counts,
             // because a second one would charge the rider again.
             Err(StripeError { key_reused: true, error, .. }) => self.find(new).await?.ok_or(error),
@@ -370,7 +390,7 @@ impl Stripe {
                 "Stripe already has this payment (region failover or restore); reusing it"
             );
         }
-        found.map(intent).transpose()
+        found.map(|body| intent(&self.settings, body)).transpose()
     }
 
     pub(super) async fn set_card(&self, id: &str, card: &Card) -> Result<Intent, ProviderError> {
@@ -380,8 +400,10 @@ impl Stripe {
     }
 
     pub(super) async fn confirm(&self, id: &str, payer: Payer) -> Result<Intent, ProviderError> {
-        let off_session = payer == Payer::Absent && self.settings.off_session;
-        let form = off_session.then(|| ("off_session", "true".to_owned()));
+        let form = match payer {
+            Payer::Present { return_url } => return_url.map(|url| ("return_url", url)),
+            Payer::Absent => self.settings.off_session.then(|| ("off_session", "true".to_owned())),
+        };
         let request = self.post(url_path!("payment_intents/{}/confirm", id), form.as_slice());
         match self.change(request, |state| *state != IntentState::Ready).await {
             Ok(intent) => Ok(intent),
@@ -397,7 +419,8 @@ impl Stripe {
         if self.settings.closed {
             return Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled });
         }
-        intent(self.send(self.get(url_path!("payment_intents/{}", id), &[])).await?)
+        let body = self.send(self.get(url_path!("payment_intents/{}", id), &[])).await?;
+        intent(&self.settings, body)
     }
 
     pub(super) async fn cancel(&self, id: &str) -> Result<Intent, ProviderError> {
@@ -510,10 +533,8 @@ impl Stripe {
             ("cancel_url", return_url),
         ];
         let session: SessionBody = self.send(self.post("checkout/sessions", &form)).await?;
-        // The emulator does not know its own address, and gives a path.
-        let url = session.url.and_then(|url| self.settings.url.join(&url).ok());
-        let url = url.filter(|url| matches!(url.scheme(), "http" | "https"));
-        let url = url.ok_or_else(unreadable)?.into();
+        let url =
+            session.url.and_then(|url| page_url(&self.settings, &url)).ok_or_else(unreadable)?;
         Ok(Checkout { reference: reference(session.id)?, url })
     }
 

@@ -6,6 +6,7 @@
 
 use proto::record::payments::{Card, Failure, RefundState, Returned};
 use proto::record::pricing::fare::Currency;
+use proto::rpc::Challenge;
 use proto::{PaymentId, RiderId, WallMs};
 use std::pin::Pin;
 
@@ -116,8 +117,8 @@ pub enum IntentState {
     Ready,
     /// The last confirmation was declined. The intent needs a card again.
     Declined(Failure),
-    /// The payer must authenticate. The app needs this secret for it.
-    Authenticating { client_secret: String },
+    /// The payer must authenticate.
+    Authenticating(Challenge),
     /// The provider works on it.
     Processing,
     /// The card was charged.
@@ -127,10 +128,11 @@ pub enum IntentState {
 }
 
 /// Whether the payer uses the app at this moment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payer {
-    /// They do, and can authenticate.
-    Present,
+    /// They do, and can authenticate. With a `return_url` they do so on the bank's page, which then
+    /// sends their browser there.
+    Present { return_url: Option<String> },
     /// They may have closed it. A card that needs authentication is declined.
     Absent,
 }

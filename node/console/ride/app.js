@@ -125,7 +125,6 @@ async function applied({ name }, response) {
     if (name === 'stops' && response.stops_version !== journey?.trip?.stops_version) take({ trip: response });
     if (name === 'book' || name === 'stops') await setDraft(null);
     if (name === 'card') rider.record = response;
-    if (name === 'pay' && response.status === 'FAILED') say(t('The payment has failed again.'));
     if (name === 'unshare') say(t('Earlier links no longer work.'));
     if (name === 'safety' && response.incident_id && !emergency.open) new Incident(response.incident_id, 1);
     if (name === 'contacts') readContacts();

@@ -35,7 +35,7 @@ import { setDraft } from './draft.js';
 import { openReceipt } from './history.js';
 import { follow, isLost, isOpen, update } from './journey.js';
 import { editPlaces } from './places.js';
-import { debtNote, hasManyRides } from './rider.js';
+import { debtNote, hasManyRides, rider } from './rider.js';
 
 /** @import { Child } from '../dom.js' */
 /** @import { Screen } from '../phone/shell.js' */
@@ -270,8 +270,9 @@ function underWay(journey, trip, caller) {
 }
 
 /** @param {Trip} trip */
-function paymentText({ payment_status, payment_method }) {
-    if (payment_status === 'PROCESSING') return t('Charging your card…');
+function paymentText({ payment_id, payment_status, payment_method }) {
+    if (payment_status === 'PROCESSING')
+        return rider.debt?.payment_id === payment_id ? t('Not paid yet') : t('Charging your card…');
     if (payment_status === 'PENDING')
         return payment_method === 'CASH' ? t('Please pay your driver in cash') : '';
     if (payment_status === 'FAILED') return t('Not paid yet');

@@ -5,8 +5,9 @@ import { money, sentence } from '../format.js';
 import { me } from '../phone/account.js';
 import { isPending, send } from '../phone/commands.js';
 import { background, call, patiently } from '../phone/network.js';
-import { actions, button, row, rows, warning } from '../phone/parts.js';
-import { complain, openPanel, render } from '../phone/shell.js';
+import { actions, button, note, row, rows, warning } from '../phone/parts.js';
+import { leaveFor, lookUpOnReturn, payWithBank, returnUrl } from '../phone/paying.js';
+import { complain, openPanel, render, say } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
@@ -26,7 +27,14 @@ const POLL_DELAY_MAX_MS = 60_000;
 let nextPoll;
 let pollDelayMs = POLL_DELAY_MIN_MS;
 
-/** `debt` is a failed payment, which blocks the next booking. @type {{ record?: Rider, bookings: Booking[], debt?: Payment }} */
+/** The payment that the rider last tried to pay on this phone, and whether the page waits for the result. */
+const attempt = { id: '', isRunning: false };
+
+/** Returns true if a payment has failed, or the rider's own attempt is unfinished. @param {Payment} payment */
+const isDebt = ({ payment_id, status }) =>
+    status === 'FAILED' || (status === 'PROCESSING' && payment_id === attempt.id);
+
+/** `debt` blocks the next booking. @type {{ record?: Rider, bookings: Booking[], debt?: Payment }} */
 export const rider = { bookings: [] };
 
 /** Returns true if the rider has an account, or staff have booked them a second car. */
@@ -49,7 +57,7 @@ export const readRider = background(async () => {
             call('GET', url`/v1/payments/${id}`),
         ),
     );
-    Object.assign(rider, { record, bookings, debt: unpaid.find(({ status }) => status === 'FAILED') });
+    Object.assign(rider, { record, bookings, debt: unpaid.find(isDebt) });
     // A charge may still fail after the rider has left the screen of its ride.
     clearTimeout(nextPoll);
     const isCharging = unpaid.some(({ status }) => status === 'PROCESSING');
@@ -60,25 +68,45 @@ export const readRider = background(async () => {
     render();
 }, complain);
 
-/** Shows what an earlier page knew. If the rider comes back from the payment service, it takes their card. */
+/** Shows what an earlier page knew. If the rider is back from saving a card or from their bank, it gets the result. */
 export async function startRider() {
     Object.assign(rider, await recall('rider'));
     const setup = await recall('checkout');
     if (setup) await send('card', 'PUT', url`${me.path}/card`, { setup }, PAYMENT_MS);
     await remember('checkout', null);
+    const paying = await recall('paying');
+    if (paying) void runAttempt(paying, lookUpOnReturn);
+    readRider();
+}
+
+/** Pays one of the rider's payments with their saved card. The page may leave for the bank. @param {string} id */
+export const pay = (id) => runAttempt(id, payWithBank);
+
+/** Shows an attempt and its result. Until there is one, a later page continues it. @param {string} id @param {typeof payWithBank} step */
+async function runAttempt(id, step) {
+    if (attempt.isRunning) return;
+    Object.assign(attempt, { id, isRunning: true });
+    render();
+    await remember('paying', id);
+    const payment = await step((action, options) =>
+        patiently('POST', url`/v1/payments/${id}/${action}`, options),
+    ).catch(complain);
+    if (payment?.status !== 'PROCESSING') await remember('paying', null);
+    if (payment?.status === 'FAILED') say(t('The payment has failed.'));
+    if (payment && rider.debt?.payment_id === id) rider.debt = isDebt(payment) ? payment : undefined;
+    attempt.isRunning = false;
+    render();
     readRider();
 }
 
 /** Leaves for Stripe Checkout. So this page loads no foreign script, and never sees a card's number. */
 export async function addCard() {
-    const body = { return_url: location.origin + location.pathname };
+    const body = { return_url: returnUrl() };
     /** @type {CardCheckout | void} */
     const checkout = await patiently('POST', url`${me.path}/card/checkout`, { body }).catch(complain);
     if (!checkout) return;
     await remember('checkout', checkout.setup);
-    // After the button "Back", a browser shows this page again without starting it.
-    addEventListener('pageshow', () => location.reload());
-    location.assign(checkout.url);
+    leaveFor(checkout.url);
 }
 
 /** Returns the saved card as people recognise it. */
@@ -126,25 +154,29 @@ const FAILURES = {
     CARD_MISSING: t('You have no card.'),
     CARD_DECLINED: t('Your card was declined.'),
     CASH_NOT_PAID: t('The driver got no cash.'),
-    // The confirmation needs the script of the payment service. Saving the card includes one.
-    AUTHENTICATION_REQUIRED: t('Your bank wants a confirmation. Save the card again, or use another one.'),
+    AUTHENTICATION_REQUIRED: t('Your bank wants you to confirm the payment.'),
 };
 
 /** Asks for an unpaid ride, if there is one. */
 export function debtNote() {
     const { debt } = rider;
     if (!debt) return null;
-    const pay = () => send('pay', 'POST', url`/v1/payments/${debt.payment_id}/pay`, {}, PAYMENT_MS);
+    if (attempt.isRunning) return note(t('Waiting for your bank…'));
     const card = cardName();
     return h(
         'div',
         { class: 'stack' },
         warning(
             h('strong', t('{amount} is unpaid.', { amount: money(debt.total_minor, debt.currency) }), ' '),
-            FAILURES[debt.reason ?? ''] ?? t('The payment has failed.'),
+            debt.status === 'FAILED'
+                ? (FAILURES[debt.reason ?? ''] ?? t('The payment has failed.'))
+                : t('The payment is not confirmed yet.'),
         ),
         actions(
-            card && button(t('Pay with {card}', { card }), pay, '', { disabled: isPending('pay') }),
+            card &&
+                button(t('Pay with {card}', { card }), () => pay(debt.payment_id), '', {
+                    disabled: isPending('card'),
+                }),
             button(card ? t('Use another card') : t('Add a card'), addCard),
         ),
     );

@@ -107,9 +107,8 @@ pub(crate) fn listed_payments(
     reader: Reader,
     rows: Vec<ListRow>,
 ) -> Result<Vec<api::Payment>, Refusal> {
-    let unpaid = |unpaid| {
-        payment(reader, PaymentReply { payment: unpaid, refunds: None, client_secret: None })
-    };
+    let unpaid =
+        |unpaid| payment(reader, PaymentReply { payment: unpaid, refunds: None, challenge: None });
     let of_kind = |row| if let ListRow::Payment(row) = row { Some(unpaid(row)) } else { None };
     rows.into_iter().filter_map(of_kind).collect()
 }

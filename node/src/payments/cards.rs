@@ -6,6 +6,7 @@ use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
+use crate::payments::validate;
 use crate::{App, people};
 use api::{CardCheckout, CardSetup, Empty, NewCardCheckout, Rider, SavedCard};
 use axum::extract::State;
@@ -16,10 +17,6 @@ use proto::code::Refusal;
 use proto::record::command::Command;
 use proto::rpc::GetRider;
 use proto::{Code, RiderId};
-use reqwest::Url;
-
-/// The longest `return_url`, in bytes.
-const RETURN_URL_LEN_MAX: usize = 1_000;
 
 /// Returns the response to a rider whose request a payment service has not served. A repeat does
 /// not help after a refusal, so operators find its reason in the log.
@@ -84,16 +81,10 @@ pub(crate) async fn check_out_card(
     Id(rider): Id<RiderId>,
     sent: JsonBody<NewCardCheckout>,
 ) -> Reply {
-    let is_valid = |url: &Url| {
-        matches!(url.scheme(), "http" | "https") && url.as_str().len() <= RETURN_URL_LEN_MAX
-    };
-    let return_url = Url::parse(&sent.value.return_url).ok().filter(is_valid).ok_or_else(|| {
-        let why = format!("must be an http or https URL of at most {RETURN_URL_LEN_MAX} bytes");
-        Problem::bad_request("return_url", why)
-    })?;
+    let return_url = validate::return_url(&sent.value.return_url)?;
     app.rate_limits.admit_provider_call(&call)?;
     let known = app.router.send(GetRider { rider }, call.context()).await.result?;
-    let started = app.provider.start_checkout(rider, known.card, return_url.into()).await;
+    let started = app.provider.start_checkout(rider, known.card, return_url).await;
     let Checkout { reference: setup, url } =
         started.map_err(|error| provider_problem(rider, error))?;
     Ok((StatusCode::CREATED, Json(CardCheckout { setup, url })).into_response())

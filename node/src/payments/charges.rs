@@ -9,7 +9,7 @@ use crate::http::reader::DataKind;
 use crate::http::response::Reply;
 use crate::payments::{validate, views};
 use crate::router::Served;
-use api::{Empty, NewRefund, Payment, PaymentStatus, Refund};
+use api::{Empty, NewPaymentAttempt, NewRefund, Payment, PaymentStatus, Refund};
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::payment::is_charged;
@@ -79,21 +79,25 @@ access!(pay: RIDER | GATEWAY, Payment);
 ///
 /// The response comes after the payment service has responded, or after 8 seconds. If it has a
 /// `client_secret`, the bank wants the payer to confirm the payment. The app gives the secret to
-/// the SDK of the service, and then requests a `look-up`.
+/// the SDK of the service. A web page sends a `return_url` instead, and follows the response's
+/// `redirect_url`. Both then request a `look-up`.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/pay",
     tag = "payments",
     params(("id" = PaymentId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
+    request_body = NewPaymentAttempt,
     responses((status = 200, description = "The payment", body = Payment), openapi::Pay),
 )]
 pub(crate) async fn pay(
     State(app): State<App>,
     call: RequestContext,
     Id(payment): Id<PaymentId>,
-    sent: JsonBody<Empty>,
+    sent: JsonBody<NewPaymentAttempt>,
 ) -> Reply {
-    let request = PayAgain { payment, rider: call.rider()?, idempotency: call.idempotency(&sent) };
+    let (rider, idempotency) = (call.rider()?, call.idempotency(&sent));
+    let return_url = sent.value.return_url.as_deref().map(validate::return_url).transpose()?;
+    let request = PayAgain { payment, rider, idempotency, return_url };
     call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)
 }
 

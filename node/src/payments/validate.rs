@@ -1,4 +1,4 @@
-//! Checks of refunds, adjustments and changes of wallets.
+//! Checks of return URLs, refunds, adjustments and changes of wallets.
 
 use crate::http::problem::Problem;
 use api::input::Check;
@@ -6,9 +6,23 @@ use api::{NewAdjustment, NewRefund, WalletChangeKind};
 use proto::record::payments::{Adjustment, AdjustmentKind, BalanceChange};
 use proto::record::pricing::fare::Currency;
 use proto::record::wallet::WalletChange;
+use reqwest::Url;
 
 /// The largest amount, in minor units. A larger one is a mistake.
 const AMOUNT_MAX: u64 = 1_000_000_000_000;
+/// The longest `return_url`, in bytes.
+const RETURN_URL_LEN_MAX: usize = 1_000;
+
+/// Checks the address to which a payment service or a bank sends the browser back.
+pub(crate) fn return_url(text: &str) -> Result<String, Problem> {
+    let is_valid = |url: &Url| {
+        matches!(url.scheme(), "http" | "https") && url.as_str().len() <= RETURN_URL_LEN_MAX
+    };
+    Url::parse(text).ok().filter(is_valid).map(String::from).ok_or_else(|| {
+        let why = format!("must be an http or https URL of at most {RETURN_URL_LEN_MAX} bytes");
+        Problem::bad_request("return_url", why)
+    })
+}
 
 fn amount(minor: u64) -> Result<u64, Problem> {
     if (1..=AMOUNT_MAX).contains(&minor) {

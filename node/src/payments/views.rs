@@ -15,10 +15,11 @@ use proto::record::{Driver, Payment};
 use proto::rpc::PaymentReply;
 use proto::{GroupId, RiderId};
 
-/// Converts a payment. Only the payer gets its `client_secret`.
+/// Converts a payment. Only the payer gets its `client_secret` and `redirect_url`.
 pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Payment, Refusal> {
     reader.require_owner(DataKind::Accounts, Party::Rider(reply.payment.payer))?;
-    let PaymentReply { payment, refunds, client_secret } = reply;
+    let PaymentReply { payment, refunds, challenge } = reply;
+    let challenge = challenge.filter(|_| reader.is_rider(payment.payer));
     let Payment { id, state, total_minor, currency, opened_at, settled_at, .. } = payment;
     Ok(api::Payment {
         payment_id: id,
@@ -33,7 +34,8 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
         provider_reference: payment.intent,
         opened_at_ms: opened_at.0,
         settled_at_ms: settled_at.map(|at| at.0),
-        client_secret: client_secret.filter(|_| reader.is_rider(payment.payer)),
+        client_secret: challenge.as_ref().map(|it| it.client_secret.clone()),
+        redirect_url: challenge.and_then(|it| it.redirect_url),
     })
 }
 

@@ -10,6 +10,7 @@ use ledger::BoxFuture;
 use node::NodeDeps;
 use parking_lot::Mutex;
 use proto::record::payments::{Card, Failure, RefundState, Returned};
+use proto::rpc::Challenge;
 use proto::{PaymentId, RiderId};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -59,7 +60,7 @@ impl FakeProvider {
         self.0.lock().intents[number].1 = state;
     }
 
-    fn charge(&self, of: IntentRef) -> Result<Intent, ProviderError> {
+    fn charge(&self, of: IntentRef, payer: Payer) -> Result<Intent, ProviderError> {
         let number: usize = of.intent.parse().unwrap();
         let mut accounts = self.0.lock();
         let declines = accounts.declines;
@@ -68,7 +69,13 @@ impl FakeProvider {
         if *state == IntentState::Ready && declines {
             *state = IntentState::Declined(Failure::CardDeclined);
         } else if *state == IntentState::Ready && authenticates {
-            *state = IntentState::Authenticating { client_secret: "secret".to_owned() };
+            *state = match payer {
+                Payer::Absent => IntentState::Declined(Failure::AuthenticationRequired),
+                Payer::Present { return_url } => IntentState::Authenticating(Challenge {
+                    client_secret: "secret".to_owned(),
+                    redirect_url: return_url.map(|url| format!("https://bank.example/#{url}")),
+                }),
+            };
         } else if *state == IntentState::Ready {
             *state = IntentState::Succeeded;
             let minor = *minor;
@@ -101,8 +108,8 @@ impl Provider for FakeProvider {
         self.set(&intent, IntentState::Ready);
         now(self.intent(intent))
     }
-    fn confirm(&self, intent: IntentRef, _: Payer) -> Reply<'_, Intent> {
-        now(self.charge(intent))
+    fn confirm(&self, intent: IntentRef, payer: Payer) -> Reply<'_, Intent> {
+        now(self.charge(intent, payer))
     }
     fn look_up(&self, intent: IntentRef) -> Reply<'_, Intent> {
         if std::mem::take(&mut self.0.lock().loses_look_up) {
@@ -440,6 +447,34 @@ async fn a_lost_response_after_an_authentication_delays_the_result_by_seconds() 
     assert_eq!(shown["status"], "PROCESSING", "{shown}");
     // While the payer authenticates, the node itself looks every five minutes only.
     city.payment(&trip, "PAID").await;
+    city.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_payer_is_sent_to_the_banks_page_until_they_have_confirmed_there() {
+    let city = City::start().await;
+    city.save_card().await;
+    city.bank.0.lock().authenticates = true;
+    let trip = city.ride().await;
+    let (payment, _) = city.payment(&trip, "FAILED").await;
+    let (pay, look_up) = (format!("{payment}/pay"), format!("{payment}/look-up"));
+    let (back, none) = (json!({ "return_url": "https://taxi.example/" }), json!({}));
+    let page = "https://bank.example/#https://taxi.example/";
+    let ada = &city.as_ada;
+    ada.post(&pay, &json!({ "return_url": "javascript:pay()" })).await.expect(400);
+
+    // An attempt that only the SDK can finish gives way to one with a page.
+    assert!(ada.post(&pay, &none).await.ok()["redirect_url"].is_null());
+    assert_eq!(ada.post(&pay, &back).await.ok()["redirect_url"], page);
+    assert_eq!(ada.post(&look_up, &none).await.ok()["redirect_url"], page);
+    assert!(city.node.post(&look_up, &none).await.ok()["redirect_url"].is_null(), "for staff");
+
+    city.bank.0.lock().intents[0].1 = IntentState::Declined(Failure::AuthenticationRequired);
+    assert_eq!(ada.post(&look_up, &none).await.ok()["status"], "FAILED");
+    assert_eq!(ada.post(&pay, &back).await.ok()["redirect_url"], page);
+    city.bank.0.lock().intents[0].1 = IntentState::Succeeded;
+    assert_eq!(ada.post(&look_up, &none).await.ok()["status"], "PAID");
+    assert_eq!(city.bank.0.lock().intents.len(), 1);
     city.node.stop().await;
 }
 

@@ -6,9 +6,9 @@ mod responses;
 mod table;
 
 pub use responses::{
-    Advice, AreaCount, AreaSet, AvailabilityReply, ClaimResponse, CurrentRecords, DrillCounts,
-    EventPage, FollowTarget, Followed, FollowedEvent, Following, Found, HoldResponse, LastPosition,
-    Mark, OfferNews, PaymentReply, Push, QueueHead, Session, SinkState, Statement,
+    Advice, AreaCount, AreaSet, AvailabilityReply, Challenge, ClaimResponse, CurrentRecords,
+    DrillCounts, EventPage, FollowTarget, Followed, FollowedEvent, Following, Found, HoldResponse,
+    LastPosition, Mark, OfferNews, PaymentReply, Push, QueueHead, Session, SinkState, Statement,
 };
 
 pub use table::{Responder, Rpc};
@@ -545,6 +545,8 @@ Actors(ActorRequest) {
         /// The rider. The payment must be theirs.
         rider: RiderId,
         idempotency: Option<Idempotency>,
+        /// Where the bank's page sends the payer's browser afterwards.
+        return_url: Option<String>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
     /// Queries the provider for the state of a payment.
     LookUpPayment {

@@ -47,7 +47,16 @@ pub struct PaymentReply {
     /// The refunds, if there are any.
     pub refunds: Option<Refunds>,
     /// With this, the payer can confirm the payment in the app. `None` if that is not necessary.
-    pub client_secret: Option<String>,
+    pub challenge: Option<Challenge>,
+}
+
+/// The ways in which a payer can confirm a charge to their bank (3-D Secure). Both are secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Challenge {
+    /// For the provider's SDK.
+    pub client_secret: String,
+    /// The bank's page. `None` if the attempt began without a return URL.
+    pub redirect_url: Option<String>,
 }
 
 /// The response to sending an offer to a driver.

@@ -126,6 +126,23 @@ async fn an_intent_is_created_with_a_key_and_confirmed() {
 }
 
 #[tokio::test]
+async fn a_payer_with_a_return_url_gets_the_banks_page_if_that_is_a_web_page() {
+    let service = Service::start().await;
+    for (url, is_passed_on) in [("https://bank.example/3ds", true), ("javascript:pay()", false)] {
+        let mut waiting = intent_in("requires_action");
+        waiting["next_action"] = json!({ "redirect_to_url": { "url": url } });
+        service.responds_with([(200, waiting)]);
+        let payer = Payer::Present { return_url: Some("https://taxi.example/".to_owned()) };
+        let intent = service.stripe.confirm("pi_1", payer).await.unwrap();
+        let redirect_url = is_passed_on.then(|| url.to_owned());
+        let challenge = Challenge { client_secret: "pi_1_secret_2".to_owned(), redirect_url };
+        assert_eq!(intent.state, IntentState::Authenticating(challenge));
+        let confirm = "POST /v1/payment_intents/pi_1/confirm return_url=https://taxi.example/";
+        assert_eq!(service.received(), [confirm]);
+    }
+}
+
+#[tokio::test]
 async fn a_payment_that_another_region_has_charged_is_not_charged_again() {
     let service = Service::start().await;
     let reused = || (400, json!({ "error": { "type": "idempotency_error", "message": "no" } }));
@@ -161,7 +178,8 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
         (200, intent_in("requires_action")),
     ]);
     let mut states = Vec::new();
-    for payer in [Payer::Absent; 5].into_iter().chain([Payer::Present]) {
+    for payer in std::iter::repeat_n(Payer::Absent, 5).chain([Payer::Present { return_url: None }])
+    {
         states.push(stripe.confirm("pi_1", payer).await.map(|intent| intent.state));
     }
     let client_secret = "pi_1_secret_2".to_owned();
@@ -173,7 +191,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
             Ok(IntentState::Declined(Failure::CardDeclined)),
             Ok(IntentState::Succeeded),
             Err(ProviderError::Refused("status 400: no".to_owned())),
-            Ok(IntentState::Authenticating { client_secret }),
+            Ok(IntentState::Authenticating(Challenge { client_secret, redirect_url: None })),
         ]
     );
     assert_eq!(service.received()[6], "POST /v1/payment_intents/pi_1/confirm");

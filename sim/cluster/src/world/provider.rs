@@ -10,6 +10,7 @@ use domain::payments::provider::{
 use ledger::BoxFuture;
 use parking_lot::Mutex;
 use proto::record::payments::{Card, Failure, RefundState, Returned};
+use proto::rpc::Challenge;
 use proto::{PaymentId, RiderId, WallMs};
 use serde_json::Value;
 use sim_harness::clients::payments::PaymentProvider;
@@ -166,9 +167,10 @@ impl SimulatedProvider {
                 }
                 Some(Decline::Generic | Decline::InsufficientFunds) | None => Failure::CardDeclined,
             }),
-            IntentStatus::RequiresAction => {
-                IntentState::Authenticating { client_secret: known.secret.clone() }
-            }
+            IntentStatus::RequiresAction => IntentState::Authenticating(Challenge {
+                client_secret: known.secret.clone(),
+                redirect_url: None,
+            }),
             IntentStatus::Succeeded => IntentState::Succeeded,
             IntentStatus::Canceled => IntentState::Cancelled,
         };

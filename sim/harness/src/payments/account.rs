@@ -123,6 +123,8 @@ pub struct Intent {
     /// The card of the next or current attempt.
     pub card: Option<String>,
     pub status: IntentStatus,
+    /// Where the bank's page sends the browser. Without it, the cardholder authenticates in the app.
+    pub return_url: Option<String>,
     /// Why the last attempt was declined. Any update clears it.
     pub declined: Option<Decline>,
     /// Number of declined attempts.
@@ -348,6 +350,7 @@ impl Account {
             customer,
             card,
             status,
+            return_url: None,
             declined: None,
             declines: 0,
             charge: None,
@@ -404,6 +407,7 @@ impl Account {
         &mut self,
         id: &str,
         off_session: bool,
+        return_url: Option<String>,
         now: WallMs,
     ) -> Result<&Intent, Refusal> {
         let intent = self.open(id)?;
@@ -424,6 +428,7 @@ impl Account {
             TestCard::Authenticated => {
                 let intent = self.intents.get_mut(id).ok_or(Refusal::Internal)?;
                 intent.status = IntentStatus::RequiresAction;
+                intent.return_url = return_url;
                 Ok(intent)
             }
         }

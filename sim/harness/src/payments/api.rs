@@ -4,6 +4,7 @@ use super::account::{
     Account, Charge, Customer, Dispute, DisputeStatus, Intent, IntentStatus, NewIntent, Refund,
     SavedCard, SetupIntent, SetupStatus,
 };
+use super::bank;
 use super::card::TestCard;
 use super::checkout;
 use super::form::Form;
@@ -43,7 +44,7 @@ const IGNORED_INTENT_PARAMS: &[&str] = &[
     "expand",
     "statement_descriptor_suffix",
 ];
-const IGNORED_CONFIRM_PARAMS: &[&str] = &["return_url", "use_stripe_sdk", "mandate_data", "expand"];
+const IGNORED_CONFIRM_PARAMS: &[&str] = &["use_stripe_sdk", "mandate_data", "expand"];
 const IGNORED_APP_PARAMS: &[&str] = &["key", "use_stripe_sdk", "payment_method_data", "expand"];
 const IGNORED_REFUND_PARAMS: &[&str] = &["reason", "expand"];
 
@@ -115,11 +116,12 @@ pub(super) fn execute(
         ("POST", ["payment_intents", id, "confirm"]) => {
             let off_session = form.text("off_session").is_some_and(|text| text == "true");
             let card = form.text("payment_method");
+            let return_url = form.text("return_url");
             form.end(IGNORED_CONFIRM_PARAMS)?;
             if card.is_some() {
                 account.update_intent(id, card, Default::default())?;
             }
-            let intent = account.confirm(id, off_session, now)?;
+            let intent = account.confirm(id, off_session, return_url, now)?;
             let event = match intent.status {
                 IntentStatus::Succeeded => "payment_intent.succeeded",
                 IntentStatus::RequiresPaymentMethod
@@ -321,12 +323,16 @@ pub(super) fn intent_json(intent: &Intent) -> Value {
         let (code, decline_code) = why.codes();
         json!({ "type": "card_error", "code": code, "decline_code": decline_code })
     });
+    let action = match (*status == IntentStatus::RequiresAction, &intent.return_url) {
+        (true, Some(return_url)) => bank::redirect(intent, return_url),
+        (required, _) => next_action(required),
+    };
     json!({
         "id": id, "object": "payment_intent", "client_secret": secret, "amount": amount,
         "amount_received": charge.map_or(0, |_| *amount), "currency": currency,
         "customer": customer, "payment_method": card, "status": status.as_str(),
         "last_payment_error": error, "latest_charge": charge.map(|charge| &charge.id),
-        "next_action": next_action(*status == IntentStatus::RequiresAction),
+        "next_action": action,
         "metadata": metadata, "created": seconds(intent.created), "livemode": false,
     })
 }

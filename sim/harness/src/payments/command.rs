@@ -70,7 +70,7 @@ Example, with jq: a node, and a rider with a card
     -d client_secret=$(jq -r .client_secret <<<$setup)
   curl -s -X PUT -H \"X-User-Id: $rider\" $card -d \"{\\\"setup\\\":\\\"$id\\\"}\"
 
-A cardholder authenticates a payment by
+A cardholder authenticates a payment on the page at its redirect_url, or by
   POST /v1/payment_intents/ID/authenticate with client_secret, and success=false to fail
 ";
 

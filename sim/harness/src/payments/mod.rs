@@ -14,6 +14,7 @@
 
 mod account;
 mod api;
+mod bank;
 mod card;
 mod checkout;
 mod command;

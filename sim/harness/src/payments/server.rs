@@ -2,10 +2,10 @@
 //! it survives the nodes.
 
 use super::api::Request;
-use super::checkout;
 use super::emulator::{Emulator, Handled, PROVIDER, Reply};
 use super::faults::Faults;
 use super::webhook::Webhook;
+use super::{bank, checkout};
 use crate::http_server::{HANG_DURATION, ResponseDropped, serve};
 use crate::random::SeededRng;
 use api::client::Seeds;
@@ -128,11 +128,13 @@ impl ServerState {
         request: hyper::Request<Incoming>,
     ) -> Result<Response<Body>, ResponseDropped> {
         let request = read(request).await?;
-        if request.path == checkout::PATH {
-            let page = Response::builder().header(CONTENT_TYPE, "text/html; charset=utf-8");
-            return page.body(Body::from(checkout::PAGE)).map_err(|_| ResponseDropped);
-        }
-        respond(self.handle(&request)).await
+        let html = match request.path.as_str() {
+            bank::PATH => bank::PAGE,
+            checkout::PATH => checkout::PAGE,
+            _ => return respond(self.handle(&request)).await,
+        };
+        let page = Response::builder().header(CONTENT_TYPE, "text/html; charset=utf-8");
+        page.body(Body::from(html)).map_err(|_| ResponseDropped)
     }
 
     /// Handles a request, and sends its webhooks.

@@ -125,6 +125,7 @@ mod tests {
                 opened_at_ms: 1_000,
                 settled_at_ms: (took_ms > 0).then_some(1_000 + took_ms),
                 client_secret: None,
+                redirect_url: None,
                 disputed_minor: 0,
             };
             at_end.payments.insert(payment_id, Read::Is(payment));

@@ -111,6 +111,7 @@ fn shown(n: u64, status: PaymentStatus) -> Payment {
         opened_at_ms: 1,
         settled_at_ms: None,
         client_secret: None,
+        redirect_url: None,
         disputed_minor: 0,
     }
 }
@@ -276,9 +277,9 @@ fn a_statement_is_read_from_the_account_of_the_provider() {
         ..NewIntent::default()
     };
     let intent = account.create_intent(new, WallMs(1)).unwrap().id.clone();
-    assert!(account.confirm(&intent, true, WallMs(2)).is_err());
+    assert!(account.confirm(&intent, true, None, WallMs(2)).is_err());
     account.update_intent(&intent, card, Metadata::new()).unwrap();
-    account.confirm(&intent, false, WallMs(3)).unwrap();
+    account.confirm(&intent, false, None, WallMs(3)).unwrap();
     account.refund(&intent, Some(400), named(Some("1")), WallMs(4)).unwrap();
     let statement = Statement::of(&account, |at| at.0 * 10, |_| false);
     let charge = ChargeLine {
