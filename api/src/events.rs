@@ -95,7 +95,7 @@ pub struct DriverLocated {
     /// Degrees east.
     #[schema(minimum = -180, maximum = 180)]
     pub lng: f64,
-    /// The radius of uncertainty in metres, in steps of 8 up to 120. 0 if the phone does not report it.
+    /// The radius of uncertainty in metres. 0 if the phone does not report it.
     pub accuracy_m: u16,
     /// When the position was measured by the phone's clock, in milliseconds since 1970.
     pub recorded_at_ms: u64,

@@ -83,4 +83,7 @@ pub struct LastPosition {
     pub at: LatLng,
     /// When the position was measured, in milliseconds since 1970.
     pub at_ms: u64,
+    /// The radius of uncertainty, in metres; 0 if it is unknown.
+    #[serde(default)]
+    pub accuracy_m: u16,
 }

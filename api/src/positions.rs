@@ -29,7 +29,11 @@ pub struct Fix {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0)]
     pub accuracy_m: Option<f64>,
-    /// When the position was measured by the phone's clock, in milliseconds since 1970.
+    /// How long before `ts` the position was measured, in milliseconds. 0 if it is missing or negative.
+    /// A parked phone repeats its last position with a growing age, and stays available.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fix_age_ms: Option<f64>,
+    /// The time of this ping by the phone's clock, in milliseconds since 1970.
     #[schema(minimum = 100_000_000_000_u64)]
     #[serde(deserialize_with = "crate::millis::deserialize")]
     pub ts: u64,
@@ -40,7 +44,15 @@ impl Fix {
     pub fn at(point: Point, at: WallMs) -> Self {
         let lat = point.lat();
         let lng = point.lng();
-        Self { lat, lng, speed_kmh: None, heading_deg: None, accuracy_m: None, ts: at.0 }
+        Self {
+            lat,
+            lng,
+            speed_kmh: None,
+            heading_deg: None,
+            accuracy_m: None,
+            fix_age_ms: None,
+            ts: at.0,
+        }
     }
 }
 
@@ -60,7 +72,7 @@ pub struct DriverFix {
 pub struct FixCounts {
     /// Positions that were stored.
     pub applied: u32,
-    /// Positions that were repeated, or older than the driver's newest one.
+    /// Positions that were repeated, older than the driver's newest one, or too coarse to replace it.
     pub stale: u32,
     /// Positions that were not stored: invalid, without room in the index, or sent to a node that
     /// did not respond.
@@ -89,11 +101,12 @@ pub struct NearbyDriver {
     /// The position.
     #[serde(flatten)]
     pub at: LatLng,
-    /// Straight-line distance to the requested point, in metres.
+    /// Straight-line distance to the requested point, in metres. A search for a vehicle type adds the
+    /// radius of uncertainty, if that is over 100 m.
     pub distance_m: u32,
     /// The driver's status.
     pub status: DriverStatus,
-    /// When the position was measured by the phone's clock, in milliseconds since 1970.
+    /// The time of the last ping by the phone's clock, in milliseconds since 1970.
     pub seen_at_ms: u64,
 }
 

@@ -39,6 +39,7 @@ fn ping(driver: DriverId, at: LatLng) -> Ping {
         speed_cms,
         accuracy_m,
         at: at_ms,
+        fix_age_ms: 0,
         from_tracker: false,
     }
 }

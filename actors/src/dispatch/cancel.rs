@@ -70,8 +70,9 @@ impl Dispatcher {
     /// Returns where the car of a booking is, if its driver says that they wait at the pickup.
     async fn locate_waiting_car(&self, booking: &Booking) -> Option<Point> {
         let trip = self.store.applied::<Trip>(Key::Trip(booking.trip?));
-        let driver = trip.filter(|trip| trip.state == TripState::Arrived)?.driver;
-        Some(self.offers.peers.last_position(driver).await?.point)
+        let trip = trip.filter(|trip| trip.state == TripState::Arrived)?;
+        let seen = self.offers.peers.last_position(trip.driver).await?;
+        Some(self.waiting_cars.position(&trip, seen))
     }
 
     /// Replaces a booking that has found no driver, and returns the new one.

@@ -25,6 +25,7 @@ use futures_util::future::join;
 use parking_lot::Mutex;
 use proto::record::matching::explain::SearchedNode;
 use proto::record::positions::cell::{Crowd, Demand, StatusFilter};
+use proto::record::positions::is_coarse;
 use proto::record::rides::booking::Need;
 use proto::record::{Booking, TripState};
 use proto::rpc::{Found, LastPosition, Search};
@@ -173,7 +174,9 @@ impl Matcher {
         let Env { policy, eta, clock, .. } = &*self.env;
         let policy = policy.load().of(booking);
         let pickup = booking.pickup.point;
-        let LastPosition { point, .. } = self.peers.last_position(driver).await?;
+        // A coarse fix does not prove that the driver is far away.
+        let LastPosition { point, .. } =
+            self.peers.last_position(driver).await.filter(|car| !is_coarse(car.accuracy_m))?;
         let eta = eta.of(booking.need.city);
         let left_ms = eta.to_one(&policy, &[point], pickup)[0];
         let scope = self.env.scope_of(booking.id.slot());
@@ -198,7 +201,9 @@ impl Matcher {
         let etas_ms = eta.to_one(&policy, &places, pickup);
         let now = clock.wall();
         let near = near.into_iter().zip(etas_ms);
-        let near = near.map(|(car, eta_ms)| Prospect::free(car, eta_ms, now)).collect();
+        let near = near
+            .map(|(car, eta_ms)| Prospect::free(car, eta_ms, now).with_inaccuracy(&policy))
+            .collect();
         let age_ms = u32::try_from(now.since(booking.opened_at)).unwrap_or(u32::MAX);
         Some(CheckResult { left_ms, within_ms: cost::within_ms(&policy, age_ms), near })
     }
@@ -296,14 +301,17 @@ impl Matcher {
         candidates.truncate(max.into());
         let places: Vec<Point> = candidates.iter().map(|candidate| candidate.point).collect();
         let etas_ms = self.env.eta.of(need.city).to_one(policy, &places, pickup);
-        // Each ending ride costs a route, which a near free car makes unnecessary. If that car is not to be had, the
-        // booking goes on to the widest radius.
-        let nearest_ms = etas_ms.iter().copied().min().filter(|_| radius_m < WIDEST_RADIUS_M);
-        let ending_m = cost::ending_m(policy, nearest_ms, crowd);
         let now = self.env.clock.wall();
         let prospects = candidates.into_iter().zip(etas_ms);
-        let mut candidates: Vec<Prospect> =
-            prospects.map(|(car, eta_ms)| Prospect::free(car, eta_ms, now)).collect();
+        let mut candidates: Vec<Prospect> = prospects
+            .map(|(car, eta_ms)| Prospect::free(car, eta_ms, now).with_inaccuracy(policy))
+            .collect();
+        // Each ending ride costs a route, which a near free car makes unnecessary. If that car is not to be had, the
+        // booking goes on to the widest radius.
+        let nearest_ms =
+            candidates.iter().map(|car| car.eta_ms).min().filter(|_| radius_m < WIDEST_RADIUS_M);
+        let ending_m = cost::ending_m(policy, nearest_ms, crowd);
+
         if !queued {
             // Drivers who will then be in a queue zone are offered in queue order.
             ending.retain(|it| {

@@ -21,6 +21,7 @@ use crate::stages::DispatchPart;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
 use crate::supply::search::SearchPurpose;
+use crate::trip::WaitingCars;
 use candidates::{BookingSearch, Matcher};
 use domain::matching::dispatch::{
     AskedDrivers, Dispatch, Effect, Event, Origin, Prospect, RankedCandidate, Start,
@@ -270,7 +271,7 @@ impl DispatchActor {
         }
         let eta = eta.of(booking.need.city);
         let eta_ms = eta.to_one(&policy.load(), &[car.point], booking.pickup.point)[0];
-        let prospect = Prospect::free(car, eta_ms, clock.wall());
+        let prospect = Prospect::free(car, eta_ms, clock.wall()).with_inaccuracy(&policy.load());
         self.step(ctx, Event::Woken(prospect)).await;
     }
 
@@ -500,6 +501,7 @@ pub(crate) struct Dispatcher {
     explanations: Arc<dyn Explanations>,
     serves: CityPredicate,
     recover_trip: RecoverTrip,
+    pub(crate) waiting_cars: WaitingCars,
 }
 
 impl Dispatcher {
@@ -535,6 +537,7 @@ impl Dispatcher {
             explanations,
             serves,
             recover_trip,
+            waiting_cars: WaitingCars::default(),
         })
     }
 

@@ -3,7 +3,9 @@
 //! and when their time to respond to an offer ends. Sockets and cells send their part again every
 //! few seconds.
 
+use domain::positions::quality;
 use parking_lot::Mutex;
+use proto::record::positions::cell::Sighting;
 use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::itinerary::Progress;
 use proto::rpc::Session;
@@ -22,12 +24,20 @@ const SESSION_TTL_MS: u64 = 15_000;
 
 /// The report of a cell about a driver.
 #[derive(Debug, Clone, Copy)]
-struct Sighting {
+struct Report {
     ring_key: u64,
-    /// When the driver was seen, by their phone's clock.
-    at: WallMs,
+    sighting: Sighting,
     /// When the cell reported it.
     reported_at: MonoMs,
+}
+
+/// The decision between two cells that report the same driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Conflict {
+    /// The driver has left this ring key. They were seen in the other at this phone time.
+    Left(u64, WallMs),
+    /// The driver stays in this ring key, because the fix in the other is older or coarse.
+    Stays(u64),
 }
 
 #[derive(Debug, Default)]
@@ -35,7 +45,7 @@ struct Entry {
     /// The driver's socket, and when its node last reported it.
     session: Option<(Session, MonoMs)>,
     /// The cell that last saw the driver.
-    seen: Option<Sighting>,
+    seen: Option<Report>,
     /// The progress of the driver's jobs. `None` while a trip is being queried for it.
     jobs: Vec<(OfferId, Option<Progress>)>,
     /// When a cell last reported the driver, or when this node began to wait for a report. `None`
@@ -90,28 +100,35 @@ impl DriverPresence {
         session.is_some_and(|(_, reported)| now.since(reported) < SESSION_TTL_MS)
     }
 
-    /// Stores where a driver was seen. If two ring keys report the driver, returns the one that is
-    /// out of date, and when the driver was seen in the other.
+    /// Stores where a driver was seen. If two ring keys report the driver, returns which of them counts.
     pub(super) fn record_sighting(
         &self,
-        driver: DriverId,
         ring_key: u64,
-        at: WallMs,
+        sighting: Sighting,
         now: MonoMs,
-    ) -> Option<(u64, WallMs)> {
+    ) -> Option<Conflict> {
+        let Sighting { driver, point, at, quality } = sighting;
         let mut drivers = self.drivers.lock();
         let entry = drivers.entry(driver).or_default();
         entry.waiting_since = Some(now);
         let seen = &mut entry.seen;
         let before = seen.filter(|before| before.ring_key != ring_key);
         if let Some(before) = before
-            && at < before.at
             && now.since(before.reported_at) < REORDER_WINDOW_MS
         {
-            return Some((ring_key, before.at));
+            let known = before.sighting;
+            if at < known.at {
+                return Some(Conflict::Left(ring_key, known.at));
+            }
+            // The same point gets another ring key when its cell is split or merged.
+            if point != known.point
+                && quality::keep(known.quality, quality, at.since(known.at)).is_some()
+            {
+                return Some(Conflict::Stays(before.ring_key));
+            }
         }
-        *seen = Some(Sighting { ring_key, at, reported_at: now });
-        before.map(|before| (before.ring_key, at))
+        *seen = Some(Report { ring_key, sighting, reported_at: now });
+        before.map(|before| Conflict::Left(before.ring_key, at))
     }
 
     /// Begins to wait for a report about a driver, unless this node already waits.
@@ -223,7 +240,12 @@ impl DriverPresence {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use Conflict::Left;
     use proto::NodeId;
+
+    fn sighting(driver: DriverId, at_ms: u64) -> Sighting {
+        Sighting { driver, point: samples::point(), at: WallMs(at_ms), quality: Default::default() }
+    }
 
     #[test]
     fn the_socket_of_a_dead_node_hides_no_new_one_even_if_its_clock_was_ahead() {
@@ -254,17 +276,17 @@ mod tests {
         let west = 1;
         let east = 2;
         let now = MonoMs(0);
-        let report = |cell, at, now| presence.record_sighting(dee, cell, WallMs(at), now);
+        let report = |cell, at, now| presence.record_sighting(cell, sighting(dee, at), now);
         assert_eq!(report(west, 10, now), None);
         assert_eq!(report(west, 11, now), None);
-        assert_eq!(report(east, 12, now), Some((west, WallMs(12))), "the driver moved");
-        assert_eq!(report(west, 11, now), Some((west, WallMs(12))), "it was late");
+        assert_eq!(report(east, 12, now), Some(Left(west, WallMs(12))), "the driver moved");
+        assert_eq!(report(west, 11, now), Some(Left(west, WallMs(12))), "it was late");
         assert_eq!(presence.ring_key(dee), Some(east));
-        assert_eq!(report(west, 13, now), Some((east, WallMs(13))), "the driver came back");
+        assert_eq!(report(west, 13, now), Some(Left(east, WallMs(13))), "the driver came back");
         assert_eq!(presence.ring_key(dee), Some(west));
         // The phone's clock was put back, and the driver moved.
-        assert_eq!(report(east, 5, MonoMs(REORDER_WINDOW_MS - 1)), Some((east, WallMs(13))));
-        assert_eq!(report(east, 6, MonoMs(REORDER_WINDOW_MS)), Some((west, WallMs(6))));
+        assert_eq!(report(east, 5, MonoMs(REORDER_WINDOW_MS - 1)), Some(Left(east, WallMs(13))));
+        assert_eq!(report(east, 6, MonoMs(REORDER_WINDOW_MS)), Some(Left(west, WallMs(6))));
         assert_eq!(presence.ring_key(dee), Some(east));
     }
 
@@ -277,7 +299,7 @@ mod tests {
         presence.expect_position(dee, MonoMs(10));
         presence.expect_position(dee, MonoMs(90));
         assert_eq!(silent(109, 9), []);
-        presence.record_sighting(ann, 7, WallMs(1), MonoMs(50));
+        presence.record_sighting(7, sighting(ann, 1), MonoMs(50));
         assert_eq!(silent(149, 9), [dee]);
         presence.expect_position(dee, MonoMs(149));
         assert_eq!(silent(250, 1), [ann], "one at a time");
@@ -289,7 +311,7 @@ mod tests {
         let presence = DriverPresence::default();
         let dee = DriverId::from_raw(9);
         let is_silent = |before| {
-            presence.record_sighting(dee, 7, WallMs(1), MonoMs(0));
+            presence.record_sighting(7, sighting(dee, 1), MonoMs(0));
             presence.expect_position_after(Some(before), dee, MonoMs(99));
             presence.take_silent(MonoMs(100), 100, 9) == [dee]
         };

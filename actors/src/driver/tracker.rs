@@ -14,7 +14,7 @@
 //!
 //! The remaining driving time is not sent. Each search estimates it from the driver's last ping.
 
-use super::presence::DriverPresence;
+use super::presence::{Conflict, DriverPresence};
 use crate::ITEMS_PER_REQUEST_MAX;
 use crate::env::Env;
 use crate::infra::Infra;
@@ -108,13 +108,12 @@ impl DriverTracker {
         }
         let view = self.peers.membership.view();
         let mut response = AvailabilityReply::default();
-        let mut moved: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+        let mut by_node: BTreeMap<NodeId, (Vec<_>, Vec<_>)> = BTreeMap::new();
         let now = self.env.clock.mono();
-        for (driver, ring_key, at) in request.seen {
-            match self.local_availability(driver) {
-                Some(LocalAvailability::Authoritative(availability)) => {
-                    response.availabilities.push(availability)
-                }
+        for (ring_key, sighting) in request.seen {
+            let driver = sighting.driver;
+            let availability = match self.local_availability(driver) {
+                Some(LocalAvailability::Authoritative(availability)) => availability,
                 Some(LocalAvailability::Unregistered) => {
                     response.unregistered.push(driver);
                     continue;
@@ -124,16 +123,31 @@ impl DriverTracker {
                     continue; // only the leader stores where drivers are
                 }
                 None => continue,
+            };
+            let conflict = self.presence.record_sighting(ring_key, sighting, now);
+            // Without an availability, no search finds the driver at a fix that does not count.
+            if !matches!(conflict, Some(Conflict::Stays(_))) {
+                response.availabilities.push(availability);
             }
-            if let Some((ring_key, at)) = self.presence.record_sighting(driver, ring_key, at, now) {
-                for node in self.topology.replicas_of(&view, ring_key) {
-                    moved.entry(node).or_default().push((ring_key, driver, at));
+            let (left, at) = match conflict {
+                None => continue,
+                Some(Conflict::Left(left, at)) => (left, at),
+                Some(Conflict::Stays(kept)) => {
+                    for node in self.topology.replicas_of(&view, kept) {
+                        let (_, stayed) = by_node.entry(node).or_default();
+                        stayed.push((kept, sighting));
+                    }
+                    (ring_key, sighting.at)
                 }
+            };
+            for node in self.topology.replicas_of(&view, left) {
+                let (moved, _) = by_node.entry(node).or_default();
+                moved.push((left, driver, at));
             }
         }
-        for (node, moved) in moved {
+        for (node, (moved, stayed)) in by_node {
             // If the message is lost, the old entry expires after the freshness window.
-            self.peers.send_one_way(Moved { node, moved });
+            self.peers.send_one_way(Moved { node, moved, stayed });
         }
         Ok(response)
     }

@@ -85,6 +85,7 @@ impl QueueActor {
             point,
             at,
             distance_m,
+            inaccuracy_m: 0,
             status,
             version,
             spare,

@@ -116,6 +116,9 @@ impl Handlers {
                 for (ring_key, driver, at) in rpc.moved {
                     self.cells.remove_driver(ring_key, driver, at);
                 }
+                for (ring_key, sighting) in rpc.stayed {
+                    self.cells.ping_elsewhere(ring_key, &sighting);
+                }
                 Ok(())
             },
             GetPositions(rpc) => self.cells.positions(rpc.sought),

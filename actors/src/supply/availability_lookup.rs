@@ -4,9 +4,10 @@
 use super::{Cells, Message};
 use crate::peers::Peers;
 use futures_util::future::join_all;
+use proto::record::positions::cell::Sighting;
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{AvailabilityReply, GetAvailability};
-use proto::{DriverId, NodeId, WallMs};
+use proto::{DriverId, NodeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,53 +25,47 @@ const DRIVERS_PER_MESSAGE_MAX: usize = 256;
 
 /// The sender of requests to the task.
 #[derive(Clone)]
-pub(super) struct AvailabilityLookup(mpsc::Sender<Sighting>);
+pub(super) struct AvailabilityLookup(mpsc::Sender<Lookup>);
 
-/// A driver, the ring key of their cell, and the phone time of their last ping there.
-pub(crate) type Sighting = (DriverId, u64, WallMs);
+/// The ring key of a cell, and what it knows of a driver.
+pub(crate) type Lookup = (u64, Sighting);
 
 impl AvailabilityLookup {
     /// Returns the sender, and what the task receives from.
-    pub(super) fn new() -> (Self, mpsc::Receiver<Sighting>) {
+    pub(super) fn new() -> (Self, mpsc::Receiver<Lookup>) {
         let (sender, requests) = mpsc::channel(QUEUED_LOOKUPS_MAX);
         (Self(sender), requests)
     }
 
     /// Requests the availability of a driver who was seen in a ring key. The request is dropped if
     /// too many wait, because cells repeat it.
-    pub(super) fn request(&self, driver: DriverId, ring_key: u64, at: WallMs) {
-        let _full = self.0.try_send((driver, ring_key, at));
+    pub(super) fn request(&self, ring_key: u64, sighting: Sighting) {
+        let _full = self.0.try_send((ring_key, sighting));
     }
 }
-
-/// By driver: the ring key in which they were seen, and when by their phone.
-type Sightings = BTreeMap<DriverId, (u64, WallMs)>;
 
 impl Cells {
     /// Collects requests and sends them, until the runtime stops.
     pub(crate) async fn look_up_availability(
         self: Arc<Self>,
-        mut requests: mpsc::Receiver<Sighting>,
+        mut requests: mpsc::Receiver<Lookup>,
     ) {
         let mut gathered = Vec::new();
         while requests.recv_many(&mut gathered, QUEUED_LOOKUPS_MAX).await > 0 {
-            let mut by_node: BTreeMap<NodeId, Sightings> = BTreeMap::new();
-            for (driver, ring_key, at) in gathered.drain(..) {
+            let mut by_node: BTreeMap<NodeId, BTreeMap<DriverId, Lookup>> = BTreeMap::new();
+            for (ring_key, sighting @ Sighting { driver, at, .. }) in gathered.drain(..) {
                 // If there is no node to query, the availability stays unknown, and the cell
                 // requests it again.
                 let Some(node) = self.replica_to_query(driver, None) else { continue };
                 let requested = by_node.entry(node).or_default().entry(driver);
-                let requested = requested.or_insert((ring_key, at));
+                let requested = requested.or_insert((ring_key, sighting));
                 // If two cells request it, the one that saw the driver last counts.
-                if requested.1 < at {
-                    *requested = (ring_key, at);
+                if requested.1.at < at {
+                    *requested = (ring_key, sighting);
                 }
             }
             for (node, seen) in by_node {
-                let seen: Vec<Sighting> = seen
-                    .into_iter()
-                    .map(|(driver, (ring_key, at))| (driver, ring_key, at))
-                    .collect();
+                let seen: Vec<Lookup> = seen.into_values().collect();
                 for batch in seen.chunks(DRIVERS_PER_MESSAGE_MAX) {
                     let query = self.clone().query_with_fallback(node, batch.to_vec());
                     self.env.spawn("look up availability", query);
@@ -98,12 +93,12 @@ impl Cells {
     }
 
     /// Queries a node about drivers. If it does not respond, queries other nodes with replicas.
-    async fn query_with_fallback(self: Arc<Self>, node: NodeId, seen: Vec<Sighting>) {
+    async fn query_with_fallback(self: Arc<Self>, node: NodeId, seen: Vec<Lookup>) {
         let Some(pending) = self.query_node(node, seen).await else { return };
-        let mut by_node: BTreeMap<NodeId, Vec<Sighting>> = BTreeMap::new();
-        for sighting in pending {
-            if let Some(other) = self.replica_to_query(sighting.0, Some(node)) {
-                by_node.entry(other).or_default().push(sighting);
+        let mut by_node: BTreeMap<NodeId, Vec<Lookup>> = BTreeMap::new();
+        for lookup in pending {
+            if let Some(other) = self.replica_to_query(lookup.1.driver, Some(node)) {
+                by_node.entry(other).or_default().push(lookup);
             }
         }
         // Without a response, searches do not find these drivers, and the cells request them again.
@@ -113,14 +108,14 @@ impl Cells {
 
     /// Queries one node, and sends the responses to the cells. Returns the drivers if there is no
     /// response.
-    async fn query_node(&self, node: NodeId, seen: Vec<Sighting>) -> Option<Vec<Sighting>> {
+    async fn query_node(&self, node: NodeId, seen: Vec<Lookup>) -> Option<Vec<Lookup>> {
         let request = GetAvailability { node, seen: seen.clone() };
         let responded = self.peers.request(request).await;
         let Ok(AvailabilityReply { availabilities, unregistered, heard }) = responded else {
             return Some(seen);
         };
         let ring_keys: BTreeMap<DriverId, u64> =
-            seen.into_iter().map(|(driver, ring_key, _)| (driver, ring_key)).collect();
+            seen.into_iter().map(|(ring_key, sighting)| (sighting.driver, ring_key)).collect();
 
         let deliver = |availabilities: Vec<DriverAvailability>,
                        message: fn(Vec<DriverAvailability>) -> Message| {

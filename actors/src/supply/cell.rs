@@ -8,7 +8,6 @@ use domain::policy::Policy;
 use domain::positions::board::{Board, WAITING_MAX, WOKEN_BOOKINGS_MAX};
 use domain::positions::crowd::CrowdCounter;
 use domain::positions::demand::DemandCounts;
-use domain::positions::index;
 use domain::positions::index::{AreaCounts, AvailabilityChange, Hits, PingOutcome, Query, Supply};
 use domain::positions::recent::{RecentRiders, Rider};
 use h3o::{CellIndex, Resolution};
@@ -114,8 +113,8 @@ impl Cell {
         now: MonoMs,
     ) {
         let requested = if state.ownership.is_kept() { DRIVERS_PER_TICK_MAX } else { 0 };
-        for (driver, at) in state.supply.drivers_to_verify(now, requested) {
-            lookup.request(driver, self.ring_key, at);
+        for sighting in state.supply.drivers_to_verify(now, requested) {
+            lookup.request(self.ring_key, sighting);
         }
     }
 
@@ -151,8 +150,7 @@ impl Cell {
             let result = match outcome {
                 PingOutcome::Applied { request, .. } => {
                     if request {
-                        let Ping { driver, at, .. } = pings[item as usize];
-                        lookup.request(driver, self.ring_key, at);
+                        lookup.request(self.ring_key, pings[item as usize].sighting());
                     }
                     PingResult::Applied
                 }
@@ -285,11 +283,7 @@ impl Cell {
     /// Returns the last known positions of those drivers who are in this cell.
     pub(crate) fn positions(&self, drivers: &[DriverId]) -> Vec<LastPosition> {
         let state = self.state.lock();
-        let fix = |driver: &DriverId| {
-            let index::Fix { point, at, accuracy_m, .. } = state.supply.fix(*driver)?;
-            Some(LastPosition { driver: *driver, point, at, accuracy_m })
-        };
-        drivers.iter().filter_map(fix).collect()
+        drivers.iter().filter_map(|driver| state.supply.fix(*driver)).collect()
     }
 }
 
@@ -343,6 +337,7 @@ mod tests {
                 speed_cms: 0,
                 accuracy_m: 5,
                 at,
+                fix_age_ms: 0,
                 from_tracker: false,
             };
             cell.state.lock().supply.ping(&ping, MonoMs(0));

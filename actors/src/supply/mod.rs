@@ -30,12 +30,13 @@ use crate::env::Env;
 use crate::infra::Infra;
 use crate::peers::Peers;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
-use availability_lookup::{AvailabilityLookup, Sighting};
+use availability_lookup::{AvailabilityLookup, Lookup};
 use cell::{ApplyAvailability, Cell, State};
 use domain::positions::index::Supply;
 use ledger::Partitions;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::record::positions::cell::Sighting;
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{LastPosition, Wake};
 use proto::slot::frozen_hash;
@@ -211,10 +212,7 @@ pub struct Cells {
 
 impl Cells {
     /// Also returns the queue that [`Self::look_up_availability`] must serve.
-    pub(crate) fn new(
-        infra: &Infra,
-        replica_count: usize,
-    ) -> (Arc<Self>, mpsc::Receiver<Sighting>) {
+    pub(crate) fn new(infra: &Infra, replica_count: usize) -> (Arc<Self>, mpsc::Receiver<Lookup>) {
         let (lookup, requests) = AvailabilityLookup::new();
         let topology = Arc::new(Topology::new(infra, replica_count));
         let table = Arc::<CellTable>::default();
@@ -269,6 +267,13 @@ impl Cells {
     /// Removes a driver who was seen in another cell at this time.
     pub(crate) fn remove_driver(&self, ring_key: u64, driver: DriverId, at: WallMs) {
         self.actors.send_if_running(ring_key, Message::Forget(driver, Some(at)));
+    }
+
+    /// Tells the cell where a driver stays of their ping in another cell.
+    pub(crate) fn ping_elsewhere(&self, ring_key: u64, sighting: &Sighting) {
+        if let Some(cell) = self.table.get(ring_key) {
+            cell.state.lock().supply.ping_elsewhere(sighting, self.env.clock.mono());
+        }
     }
 
     /// Returns the positions of those drivers who are in this node's cells.

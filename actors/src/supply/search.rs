@@ -236,7 +236,7 @@ impl Searcher {
             // At least one millisecond, because the driver is not free yet.
             let free_in_ms = eta.to_one(policy, &[it.car.point], it.ends)[0].max(1);
             let car = Candidate { point: it.ends, ..it.car };
-            Prospect { free_in_ms, ..Prospect::free(car, eta_ms, now) }
+            Prospect { free_in_ms, ..Prospect::free(car, eta_ms, now).with_inaccuracy(policy) }
         };
         ending.into_iter().zip(eta.to_one(policy, &ends, pickup)).map(prospect).collect()
     }

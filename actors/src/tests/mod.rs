@@ -1,6 +1,7 @@
 //! Tests of the actors in virtual time, without a node, a network or a disk.
 
 mod fakes;
+mod fixes;
 mod panics;
 mod rides;
 mod supervisor;
@@ -142,14 +143,19 @@ impl World {
     }
 
     async fn ping(&self, driver: DriverId, point: Point) {
+        self.ping_fix(driver, point, 5, 0).await;
+    }
+
+    async fn ping_fix(&self, driver: DriverId, point: Point, accuracy_m: u16, fix_age_ms: u32) {
         let at = self.fakes.clock.wall();
         let ping = Ping {
             driver,
             point,
             heading_deg: 0,
             speed_cms: 0,
-            accuracy_m: 5,
+            accuracy_m,
             at,
+            fix_age_ms,
             from_tracker: false,
         };
         self.request(Pings { node: NODE, pings: PingBatch::from_pings(&[ping]) }).await.unwrap();

@@ -23,6 +23,7 @@ async fn a_supply_actor_restarts_empty_and_keeps_the_pings_of_its_backoff() {
             speed_cms: 0,
             accuracy_m: 5,
             at,
+            fix_age_ms: 0,
             from_tracker: false,
         }];
         let mut results = [proto::record::positions::cell::PingResult::Refused];

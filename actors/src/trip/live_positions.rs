@@ -28,18 +28,18 @@ const POSITIONS_PER_COMMAND_MAX: usize = 2_000;
 #[derive(Debug, Clone, Copy)]
 struct Car {
     driver: DriverId,
-    /// The time from a position to its arrival, in milliseconds: the value nearest to 0 so far. It
-    /// is negative if the position's time is ahead.
+    /// The time from a ping to its arrival, in milliseconds: the value nearest to 0 so far. It
+    /// is negative if the ping's time is ahead.
     late_ms: i64,
 }
 
 impl Car {
-    /// Returns when the car was at a position that is known at `now`. `at` is the phone's time.
+    /// Returns when the phone sent a ping that is known at `now`. `at` is the phone's time.
     ///
-    /// The phone's time counts, because a position may arrive late. But if all positions are over a
+    /// The phone's time counts, because a ping may arrive late. But if all pings are over a
     /// minute off, a clock is wrong. The smallest difference then corrects the phone's time.
     /// Otherwise the first minutes of the ride would be missing.
-    fn recorded_at(&mut self, at: WallMs, now: WallMs) -> WallMs {
+    fn pinged_at(&mut self, at: WallMs, now: WallMs) -> WallMs {
         let late_ms = now.0.wrapping_sub(at.0).cast_signed();
         if late_ms.unsigned_abs() < self.late_ms.unsigned_abs() {
             self.late_ms = late_ms;
@@ -81,9 +81,9 @@ impl ActiveTrips {
         self.0.lock().iter().map(|(trip, car)| (*trip, car.driver)).collect()
     }
 
-    /// Returns when the car of a trip was at a position, as [`Car::recorded_at`] does.
-    fn recorded_at(&self, trip: TripId, at: WallMs, now: WallMs) -> WallMs {
-        self.0.lock().get_mut(&trip).map_or(at, |car| car.recorded_at(at, now))
+    /// Returns when the phone of a trip sent a ping, as [`Car::pinged_at`] does.
+    fn pinged_at(&self, trip: TripId, at: WallMs, now: WallMs) -> WallMs {
+        self.0.lock().get_mut(&trip).map_or(at, |car| car.pinged_at(at, now))
     }
 
     pub(crate) fn remove_where(&self, matches: impl Fn(TripId) -> bool) {
@@ -106,7 +106,8 @@ impl Trips {
             for (trip, driver) in trips {
                 let Some(fix) = positions.get(&driver) else { continue };
                 let point = fix.point;
-                let recorded_at = self.live.recorded_at(trip, fix.at, now);
+                let pinged_at = self.live.pinged_at(trip, fix.pinged_at, now);
+                let recorded_at = WallMs(pinged_at.0.saturating_sub(fix.pinged_at.since(fix.at)));
                 let accuracy_m = fix.accuracy_m;
                 let seen = (trip, TrailPoint { point, recorded_at, accuracy_m });
                 by_group.entry(self.store.partitions.group(trip.slot())).or_default().push(seen);
@@ -135,7 +136,7 @@ mod tests {
     fn recorded<const N: usize>(positions: [(u64, u64); N]) -> [u64; N] {
         let mut car = Car { driver: DriverId::from_raw(1), late_ms: i64::MAX };
         positions.map(|(at_s, now_s)| {
-            car.recorded_at(WallMs(at_s * 1_000), WallMs(now_s * 1_000)).0 / 1_000
+            car.pinged_at(WallMs(at_s * 1_000), WallMs(now_s * 1_000)).0 / 1_000
         })
     }
 

@@ -7,7 +7,10 @@ mod safety;
 pub(crate) mod samples;
 mod steps;
 mod trail;
+mod waiting_cars;
 mod watch;
+
+pub(crate) use waiting_cars::WaitingCars;
 
 use crate::IN_FLIGHT_MAX;
 use crate::deps::Alarms;
@@ -28,7 +31,7 @@ use live_positions::ActiveTrips;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::{Key, Trip};
-use proto::rpc::{ReleaseDriver, Request, Rpc};
+use proto::rpc::{LastPosition, ReleaseDriver, Request, Rpc};
 use proto::{BookingId, GroupId, PaymentId, TripId, WallMs};
 use safety::Checks;
 use samples::Samples;
@@ -55,8 +58,8 @@ pub(crate) enum Message {
     Released,
     /// Check a trip that waits for its driver, or whose driver waits.
     Check,
-    /// The waiting car was elsewhere at this time, or was not found.
-    CarAbsent(WallMs),
+    /// The result of looking for the waiting car at this time.
+    CarLocated(WallMs, Option<LastPosition>),
     IdleCheck,
 }
 
@@ -132,7 +135,7 @@ impl Actor for TripActor {
                 }
             }
             Message::Check => self.check(ctx),
-            Message::CarAbsent(at) => self.watch.away_at = Some(at),
+            Message::CarLocated(at, seen) => self.check_car(at, seen),
             Message::IdleCheck => {
                 if self.releasing || self.watch.is_active() || self.was_active {
                     self.was_active = false;
@@ -146,6 +149,10 @@ impl Actor for TripActor {
 
     fn started(&self, ctx: &Context<Self>) {
         ctx.send_after(IDLE_TIMEOUT, Message::IdleCheck);
+    }
+
+    fn stopped(&mut self) {
+        self.dispatcher.waiting_cars.remove(self.id);
     }
 
     fn booking(&self, _: &Message) -> Option<BookingId> {

@@ -13,7 +13,7 @@ use proto::record::command::{
 use proto::record::rides::itinerary::Company;
 use proto::record::{Booking, Initiator, Key, Trip, TripState};
 use proto::rpc::{AssignBooking, GetTrip, LastPosition};
-use proto::{BookingId, Point, TripId};
+use proto::{BookingId, TripId};
 
 impl Trips {
     /// Gives a booking to the driver who accepted its offer, which creates the trip.
@@ -78,7 +78,8 @@ impl Trips {
         let needs_car = has_place || may_charge || cancels && trip.state == TripState::Arrived;
         let needs_car = needs_car || backdating::needs_last_position(step, report);
         let seen = if needs_car { last_position(&self.peers, &trip).await } else { None };
-        let (at, seen_at) = seen.map(|seen| (seen.point, seen.at)).unzip();
+        let at = seen.map(|seen| self.dispatcher.waiting_cars.position(&trip, seen));
+        let seen_at = seen.map(|seen| seen.pinged_at);
         Ok(CarLocation { at, is_clear, seen_at, ..unknown })
     }
 
@@ -87,7 +88,8 @@ impl Trips {
         let trip = self.store.trip(id).await?;
         let booking = self.store.applied_or(Key::Booking(trip.booking), Code::BookingNotFound)?;
         let car = if trip.state == TripState::Arrived {
-            car_position(&self.peers, &trip).await
+            let seen = last_position(&self.peers, &trip).await;
+            seen.map(|seen| self.dispatcher.waiting_cars.position(&trip, seen))
         } else {
             None
         };
@@ -119,11 +121,7 @@ impl Trips {
 }
 
 /// Returns where the car of a trip is. `None` if the driver was not seen lately, or is believed anyway.
-pub(super) async fn car_position(peers: &Peers, trip: &Trip) -> Option<Point> {
-    last_position(peers, trip).await.map(|seen| seen.point)
-}
-
-async fn last_position(peers: &Peers, trip: &Trip) -> Option<LastPosition> {
+pub(super) async fn last_position(peers: &Peers, trip: &Trip) -> Option<LastPosition> {
     let driver = Some(trip.driver).filter(|_| trip.top_speed_kmh > 0)?;
     peers.last_position(driver).await
 }

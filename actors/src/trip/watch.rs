@@ -4,7 +4,7 @@
 //! * The car of a driver who [waits](domain::rides::trip::waiting) is looked up twice a minute. This is soft
 //!   state: with a new leader, or after a step of the clock, the wait begins again.
 
-use super::steps::{car_position, has_earlier_trip_ended, step_command};
+use super::steps::{has_earlier_trip_ended, last_position, step_command};
 use super::{Message, TripActor};
 use crate::supervisor::Context;
 use domain::pricing::fare;
@@ -12,6 +12,7 @@ use domain::rides::trip::{StepInitiator, waiting};
 use proto::WallMs;
 use proto::record::command::{CarLocation, TripStep};
 use proto::record::{Booking, Initiator, Key, Trip, TripState};
+use proto::rpc::LastPosition;
 use proto::units::{Agreement, Clock};
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,6 +65,9 @@ impl TripActor {
         {
             self.watch.away_at = Some(now);
         }
+        if waits.is_none() {
+            self.dispatcher.waiting_cars.remove(self.id);
+        }
         self.watch.is_needed = in_ms.is_some();
         if let Some(in_ms) = in_ms.filter(|_| !self.watch.has_timer) {
             self.watch.has_timer = true;
@@ -79,6 +83,20 @@ impl TripActor {
         Some(trip.spec.pickup_by.plus_ms(patience_ms.into()))
     }
 
+    /// Notes where the waiting car is. The wait begins again if it is elsewhere, or was not found.
+    pub(super) fn check_car(&mut self, at: WallMs, seen: Option<LastPosition>) {
+        let Some(trip) = self.store.applied::<Trip>(Key::Trip(self.id)) else { return };
+        let Some((place, _)) = waiting::place(&trip) else { return };
+        let cars = &self.dispatcher.waiting_cars;
+        let car = seen.map(|seen| cars.position(&trip, seen));
+        if let Some(car) = car {
+            cars.insert(self.id, car);
+        }
+        if !car.is_some_and(|car| fare::is_at(place.point, car)) {
+            self.watch.away_at = Some(at);
+        }
+    }
+
     /// Checks the trip, in a task.
     pub(super) fn check(&mut self, ctx: &Context<Self>) {
         self.watch.has_timer = false;
@@ -91,13 +109,8 @@ impl TripActor {
         let now = env.clock.wall();
         let is_overdue = self.gives_up_at(&trip).is_some_and(|at| at <= now);
         ctx.spawn(async move {
-            if let Some((place, _)) = waiting::place(&trip).filter(|_| trip.top_speed_kmh > 0) {
-                if !car_position(&peers, &trip)
-                    .await
-                    .is_some_and(|car| fare::is_at(place.point, car))
-                {
-                    actor.send(Message::CarAbsent(now));
-                }
+            if waiting::place(&trip).is_some() && trip.top_speed_kmh > 0 {
+                actor.send(Message::CarLocated(now, last_position(&peers, &trip).await));
             } else if is_overdue && has_earlier_trip_ended(&peers, &trip).await == Ok(false) {
                 let car = CarLocation::default();
                 let initiator =

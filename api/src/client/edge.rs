@@ -397,6 +397,7 @@ mod tests {
             speed_cms: 1_000,
             accuracy_m: 5,
             at: WallMs(1_700_000_000_000),
+            fix_age_ms: 0,
             from_tracker: false,
         };
         let pings = vec![ping; edge::PINGS_MAX];

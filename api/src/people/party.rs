@@ -371,7 +371,7 @@ pub struct DriverMeta {
     pub acceptance_rate: Option<f64>,
     /// Trips that the driver completed today (UTC).
     pub trip_count_today: u32,
-    /// When the position was measured, in milliseconds since 1970.
+    /// The time of the phone's last ping, in milliseconds since 1970.
     pub last_updated_ms: u64,
     /// The booking that the driver has accepted.
     #[serde(default, with = "text::maybe")]

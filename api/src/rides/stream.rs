@@ -323,7 +323,7 @@ pub struct DriverPosition {
     pub lat: f64,
     /// Degrees east.
     pub lng: f64,
-    /// When the position was measured, in milliseconds since 1970.
+    /// The time of the phone's last ping, in milliseconds since 1970.
     pub seen_at_ms: u64,
     /// Estimated driving time to the next place of this trip, in seconds, without the stops of other riders.
     /// `GET /v1/trips/{id}` has the time with them. Null during a ride without a destination.

@@ -61,8 +61,11 @@ pub struct Tracking {
     /// The last position of the car, or of the caller in an emergency. A car is hidden while it serves
     /// others before the pickup.
     pub position: Option<LatLng>,
-    /// How old that position is, in seconds.
+    /// The time since the car's last ping, or in an emergency since the position was measured, in seconds.
     pub position_age_sec: Option<u64>,
+    /// The radius of uncertainty of a caller's position, in metres, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position_accuracy_m: Option<u16>,
     /// The way of the car. Empty unless a stop of this ride is its next one.
     pub route: Vec<LatLng>,
     /// The name of the caller in an emergency.
@@ -91,6 +94,7 @@ impl Tracking {
             stops: Vec::new(),
             position: None,
             position_age_sec: None,
+            position_accuracy_m: None,
             route: Vec::new(),
             caller: None,
             trail: Vec::new(),
@@ -115,7 +119,7 @@ pub struct TrackedStop {
 pub struct TrackedPosition {
     /// The last position of the car.
     pub position: LatLng,
-    /// How old that position is, in seconds.
+    /// The time since the car's last ping, in seconds.
     pub position_age_sec: u64,
     /// Estimated driving time to the next stop, in seconds, without the stops of other riders. Null during a ride
     /// without a destination.

@@ -92,11 +92,14 @@ pub struct SosPosition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0)]
     pub accuracy_m: Option<f64>,
+    /// How long before the entry's `at_ms` the position was measured, in milliseconds. 0 if it is missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fix_age_ms: Option<f64>,
 }
 
 impl From<Point> for SosPosition {
     fn from(point: Point) -> Self {
-        Self { lat: point.lat(), lng: point.lng(), accuracy_m: None }
+        Self { lat: point.lat(), lng: point.lng(), accuracy_m: None, fix_age_ms: None }
     }
 }
 
@@ -119,6 +122,9 @@ pub struct SosRaised {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0)]
     pub accuracy_m: Option<f64>,
+    /// How long before the entry's `at_ms` the position was measured, in milliseconds. 0 if it is missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fix_age_ms: Option<f64>,
     /// The charge of the battery, in percent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 100)]
@@ -270,7 +276,7 @@ pub struct Incident {
     /// The agent who has taken it over or closed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<String>,
-    /// The last position.
+    /// The last position. One that is worse than 100 m replaces a better one only after a minute.
     pub position: Option<LastPosition>,
     /// The last position from a sender without the caller's token. It may be the caller's phone, or
     /// a stranger who has learned the id of the incident.

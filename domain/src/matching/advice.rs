@@ -117,6 +117,7 @@ mod tests {
                 point: north(*degrees),
                 at: WallMs(0),
                 distance_m: 0,
+                inaccuracy_m: 0,
                 status: DriverStatus::Free,
                 version: 1,
                 spare: 0,

@@ -160,7 +160,7 @@ messages! {
     /// A refund.
     Refund = "refund", ["amount"], SALE_VALUES;
     /// A rider or driver has pressed the emergency button. Their emergency contacts get it by SMS.
-    Emergency = "emergency", ["name", "place", "car"];
+    Emergency = "emergency", ["name", "place", "age", "car"];
     /// The search for the driver of a booking for later has begun.
     Opened = "opened", [];
     /// A booking for later has no driver at the time of its pickup.

@@ -140,7 +140,10 @@ impl Board {
             .filter(|post| meets(availability, &post.demand.need))
             .filter_map(|post| {
                 let Demand { booking, pickup, radius_m, need, priority_ms, .. } = post.demand;
-                let distance_m = flat.distance_within(pickup, radius_m)?;
+                let inaccuracy_m = u32::from(car.inaccuracy_m);
+                let distance_m = flat
+                    .distance_within(pickup, radius_m.checked_sub(inaccuracy_m)?)?
+                    + inaccuracy_m;
                 let eta_ms = i64::try_from(eta_ms(distance_m)).unwrap_or(i64::MAX);
                 let cost_ms = eta_ms.saturating_sub(priority_ms);
                 let spare = spare_capabilities(availability, &need);

@@ -3,8 +3,8 @@
 //! A ping costs one lookup by driver and, nearly always, one multiplication that shows that the
 //! driver is still in the same cell. Then only the position and the time of receipt change. H3 is
 //! called when the point is not certainly inside a cell known here ([`CellShape`]), for about one
-//! ping in thirty. Among positions that arrive within [`REORDER_WINDOW_MS`], the one with the newest phone
-//! time wins.
+//! ping in thirty. Among pings that arrive within [`REORDER_WINDOW_MS`], the one with the newest phone
+//! time is the last. [`quality::keep`] decides whether its fix replaces the known one.
 //!
 //! A driver is in exactly one bucket. A driver that has moved to another ring key, or is not
 //! registered, stays as a *ghost* until the sweep. A search never returns a ghost. It keeps the
@@ -20,8 +20,8 @@
 //! for shared rides in `sharing.rs`, and the counts per r7 cell are in `areas.rs`.
 //!
 //! # Memory
-//! An entry takes 64 bytes and 4 beside it. The sweep's heap takes 16, the bucket 4, and the map by
-//! driver 19 to 37. That is some 115 bytes a driver, and up to 210 just after the vectors have
+//! An entry takes 64 bytes and 12 beside it. The sweep's heap takes 16, the bucket 4, and the map by
+//! driver 19 to 37. That is some 125 bytes a driver, and up to 231 just after the vectors have
 //! doubled. A test checks the sum. An accepted ride adds 20 to 39 bytes.
 //!
 //! # Not done
@@ -29,13 +29,16 @@
 //! * There are no counts per capability. A search for a rare one checks each driver of the cells in
 //!   reach.
 
+use super::quality;
 use super::recent::Recent;
 use crate::geo::{CellShape, cell_of};
 use h3o::CellIndex;
 use proto::record::VehicleType;
-use proto::record::positions::cell::Ping;
+use proto::record::positions::cell::{Ping, Quality, Sighting};
+use proto::record::positions::is_coarse;
 use proto::record::rides::driver::{DriverStatus, NextStop};
 use proto::record::rides::itinerary::Itinerary;
+use proto::rpc::LastPosition;
 use proto::{DriverId, MonoMs, Point, WallMs};
 use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
@@ -46,7 +49,6 @@ mod areas;
 mod availability;
 mod batch;
 mod check;
-mod quality;
 mod search;
 mod sharing;
 mod view;
@@ -57,7 +59,6 @@ pub use search::{ENDING_RIDES_MAX, Hits, Query};
 pub use sharing::{SHAREABLE_CARS_MAX, best_first};
 
 use availability::IndexedAvailability;
-use quality::Quality;
 
 /// Maximum number of drivers and ghosts in one ring key. It allows 3,600 for each of the 36 square
 /// kilometres of an r6 cell, more than its streets hold. At 190 bytes each they take 25 MB, which
@@ -75,6 +76,10 @@ pub const REORDER_WINDOW_MS: u64 = 3_000;
 /// 5 s, and a locked phone may delay several.
 pub const TRACKER_FRESH_MS: u64 = 30_000;
 
+/// This [`Entry::reorder_ms`] marks the ping of a tracker app. No next ping then counts as late, which
+/// is right because such an app sends one at a time, seconds apart.
+const FROM_TRACKER: u16 = u16::MAX;
+
 /// The result of a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PingOutcome {
@@ -87,7 +92,7 @@ pub enum PingOutcome {
         /// every [`RETRY_AFTER_MS`]. [`Supply::drivers_to_verify`] repeats the request.
         request: bool,
     },
-    /// The ping is not newer than the known position, which stays.
+    /// The known position stays, because the ping is late, or its fix is older or coarse.
     Stale {
         /// The driver is here, and their time of receipt was refreshed.
         heard: bool,
@@ -101,7 +106,7 @@ pub enum PingOutcome {
 pub struct Counts {
     /// Pings that became a driver's newest position here.
     pub applied: u64,
-    /// Pings that were not newer than the known position.
+    /// Pings after which the known position stayed.
     pub stale: u64,
     /// Pings refused because the index was full.
     pub full: u64,
@@ -117,30 +122,19 @@ pub struct Counts {
     pub cells_touched: u64,
 }
 
-/// The last known position of a driver.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fix {
-    pub point: Point,
-    /// The phone's time of the measurement.
-    pub at: WallMs,
-    /// The time of the driver's last ping, on this node's clock.
-    pub seen: MonoMs,
-    /// Accuracy in metres, in steps of 8 up to 120. 0 if the phone does not report it.
-    pub accuracy_m: u16,
-}
-
 /// Aligned to a cache line of the processor, so that one cache miss loads all of it.
 #[derive(Debug, Clone, Copy)]
 #[repr(align(64))]
 struct Entry {
     driver: DriverId,
     point: Point,
+    /// The phone's time of the last ping.
     at: WallMs,
     seen: MonoMs,
-    /// The earliest time of the next request for the driver's availability.
-    request_at: MonoMs,
     known: Option<IndexedAvailability>,
     quality: Quality,
+    /// The time from the receipt of that ping to `seen`, in milliseconds, or [`FROM_TRACKER`].
+    reorder_ms: u16,
     /// Index in `buckets`, or [`NO_BUCKET`].
     bucket: u16,
     /// Index in the bucket's `slots`.
@@ -172,6 +166,8 @@ pub struct Supply {
     idle_since_s: Vec<u32>,
     /// When the driver became idle, or the time of the driver's last advice if that is later.
     rests_since_s: Vec<u32>,
+    /// The earliest time of the next request for each driver's availability.
+    request_at: Vec<MonoMs>,
     /// Unused slots of `entries`.
     vacant: Vec<u32>,
     /// Bucket by cell. Empty buckets stay, because a ring key has at most 49 cells.
@@ -206,6 +202,7 @@ impl Supply {
             entries: Vec::new(),
             idle_since_s: Vec::new(),
             rests_since_s: Vec::new(),
+            request_at: Vec::new(),
             vacant: Vec::new(),
             bucket_of: BTreeMap::new(),
             buckets: Vec::new(),
@@ -261,6 +258,15 @@ impl Supply {
         self.make_ghost(slot)
     }
 
+    /// Notes a ping that went to another ring key, with a fix that does not replace the one here.
+    pub fn ping_elsewhere(&mut self, sighting: &Sighting, now: MonoMs) {
+        let Some(slot) = self.slot_of.get(&sighting.driver).copied() else { return };
+        let entry = &self.entries[slot as usize];
+        if entry.bucket != NO_BUCKET && sighting.at > entry.at {
+            self.try_keep_fix(slot, sighting, entry.is_from_tracker(), now);
+        }
+    }
+
     /// Removes drivers without a ping for more than `older_than_ms`, the longest silent first, and
     /// returns them. Checks at most `max` entries, and none if none is due. A free driver counts as
     /// one who went off duty, because an app may end without a message.
@@ -295,11 +301,9 @@ impl Supply {
     }
 
     /// Returns the last known position of a driver. `None` if the driver is not here.
-    pub fn fix(&self, driver: DriverId) -> Option<Fix> {
+    pub fn fix(&self, driver: DriverId) -> Option<LastPosition> {
         let entry = &self.entries[*self.slot_of.get(&driver)? as usize];
-        let Entry { point, at, seen, quality, .. } = *entry;
-        let accuracy_m = quality.accuracy_m();
-        (entry.bucket != NO_BUCKET).then_some(Fix { point, at, seen, accuracy_m })
+        (entry.bucket != NO_BUCKET).then(|| entry.last_position())
     }
 
     /// Returns true if a driver is here, with a position that a search with this `fresh_ms` would use.
@@ -315,13 +319,7 @@ impl Supply {
         let fresh = here
             .map(|slot| &self.entries[*slot as usize])
             .filter(|entry| entry.is_fresh(now, fresh_ms));
-        let ping = |entry: &Entry| {
-            let Entry { driver, point, at, quality, .. } = *entry;
-            let accuracy_m = quality.accuracy_m();
-            let from_tracker = quality.is_from_tracker();
-            Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m, at, from_tracker }
-        };
-        fresh.map(ping).collect()
+        fresh.flat_map(Entry::as_pings).collect()
     }
 
     /// Returns the number of drivers.
@@ -354,7 +352,7 @@ impl Supply {
         // old owner returns the driver with the same ping that made the ghost.
         let stale = match here {
             false => ping.at < entry.at,
-            true => ping.at <= entry.at && entry.position_age_ms(now) < REORDER_WINDOW_MS,
+            true => ping.at <= entry.at && entry.ping_age_ms(now) < REORDER_WINDOW_MS,
         };
         if stale {
             self.counts.stale += 1;
@@ -363,8 +361,42 @@ impl Supply {
             }
             return Some(PingOutcome::Stale { heard: here });
         }
-        let bucket = self.buckets.get(entry.bucket as usize)?; // a ghost has none
+        let bucket = entry.bucket;
+        if here && self.try_keep_fix(slot, &ping.sighting(), ping.from_tracker, now) {
+            self.counts.stale += 1;
+            return Some(PingOutcome::Stale { heard: true });
+        }
+        let bucket = self.buckets.get(bucket as usize)?; // a ghost has none
         bucket.shape.certainly_contains(ping.point).then(|| self.update_in_place(slot, ping, now))
+    }
+
+    /// Applies a newer ping if the known fix stays. Returns false, and changes nothing, if it does not.
+    fn try_keep_fix(&mut self, slot: u32, new: &Sighting, from_tracker: bool, now: MonoMs) -> bool {
+        let Entry { at, quality, .. } = self.entries[slot as usize];
+        let Some(kept) = quality::keep(quality, new.quality, new.at.since(at)) else {
+            return false;
+        };
+        self.refresh_last_seen(slot, now);
+        self.entries[slot as usize].set_last_ping(new.at, kept, from_tracker);
+        true
+    }
+
+    /// Replaces the fix of a driver whose time of receipt is up to date. Returns true if the
+    /// availability is missing and a request is due, at most once every [`RETRY_AFTER_MS`].
+    fn replace_fix(&mut self, slot: u32, ping: &Ping) -> bool {
+        let (entry, request_at) =
+            (&mut self.entries[slot as usize], &mut self.request_at[slot as usize]);
+        if is_coarse(entry.quality.accuracy_m) && !is_coarse(ping.accuracy_m) {
+            *request_at = entry.seen; // the driver's partition defends a good fix against other cells
+        }
+        entry.point = ping.point;
+        entry.set_last_ping(ping.at, ping.quality(), ping.from_tracker);
+        self.counts.applied += 1;
+        let is_due = entry.known.is_none() && *request_at <= entry.seen;
+        if is_due {
+            *request_at = entry.seen.plus_ms(RETRY_AFTER_MS);
+        }
+        is_due
     }
 
     /// Refreshes the time of receipt of a driver, and keeps the position.
@@ -375,7 +407,8 @@ impl Supply {
         if let Some(known) = entry.known {
             self.areas[bucket.area as usize].record_ping(known, entry.seen, now);
         }
-        entry.quality = entry.quality.with_age(entry.position_age_ms(now));
+        entry.reorder_ms =
+            u16::try_from(entry.ping_age_ms(now)).unwrap_or(u16::MAX).min(FROM_TRACKER - 1);
         entry.seen = now;
         bucket.load += 1;
     }
@@ -383,11 +416,7 @@ impl Supply {
     /// Applies a newer ping of a driver that stays in the same bucket.
     fn update_in_place(&mut self, slot: u32, ping: &Ping, now: MonoMs) -> PingOutcome {
         self.refresh_last_seen(slot, now);
-        let entry = &mut self.entries[slot as usize];
-        (entry.point, entry.at, entry.quality) = (ping.point, ping.at, Quality::of(ping));
-        let now = entry.seen;
-        self.counts.applied += 1;
-        PingOutcome::Applied { moved: false, request: entry.should_request(now) }
+        PingOutcome::Applied { moved: false, request: self.replace_fix(slot, ping) }
     }
 
     /// Moves the driver of a ping that is not stale into the bucket of `cell`.
@@ -410,17 +439,14 @@ impl Supply {
         self.leave_bucket(slot);
         let entry = &mut self.entries[slot as usize];
         let now = now.max(entry.seen);
-        (entry.point, entry.at, entry.seen) = (ping.point, ping.at, now);
-        entry.quality = Quality::of(ping);
+        entry.seen = now;
         if old_bucket == NO_BUCKET {
-            entry.request_at = now; // the driver's partition needs the new cell at once
+            self.request_at[slot as usize] = now; // the driver's partition needs the new cell at once
             self.len += 1;
         }
         self.enter_bucket(slot, bucket);
         self.buckets[bucket as usize].load += 1;
-        self.counts.applied += 1;
-        let request = self.entries[slot as usize].should_request(now);
-        PingOutcome::Applied { moved: true, request }
+        PingOutcome::Applied { moved: true, request: self.replace_fix(slot, ping) }
     }
 
     /// Returns a slot for a new driver, as a ghost. `None` if there is no room.
@@ -429,9 +455,9 @@ impl Supply {
         let bucket = NO_BUCKET;
         let place = 0;
         let known = None;
-        let quality = Quality::of(ping);
+        let quality = ping.quality();
         let entry =
-            Entry { driver, point, at, seen: now, request_at: now, known, quality, bucket, place };
+            Entry { driver, point, at, seen: now, known, quality, reorder_ms: 0, bucket, place };
         let slot = if let Some(slot) = self.vacant.pop() {
             self.entries[slot as usize] = entry;
             slot
@@ -439,6 +465,7 @@ impl Supply {
             self.entries.push(entry);
             self.idle_since_s.push(0);
             self.rests_since_s.push(0);
+            self.request_at.push(now);
             index(self.entries.len() - 1)
         } else {
             return None;
@@ -500,22 +527,46 @@ impl Supply {
 impl Entry {
     fn is_fresh(&self, now: MonoMs, fresh_ms: u64) -> bool {
         let silent_ms = now.since(self.seen);
-        silent_ms <= fresh_ms || self.quality.is_from_tracker() && silent_ms <= TRACKER_FRESH_MS
+        silent_ms <= fresh_ms || self.is_from_tracker() && silent_ms <= TRACKER_FRESH_MS
     }
 
-    /// Returns the age of the position, in milliseconds.
-    fn position_age_ms(&self, now: MonoMs) -> u64 {
-        now.since(self.seen) + self.quality.age_ms()
+    const fn is_from_tracker(&self) -> bool {
+        self.reorder_ms == FROM_TRACKER
     }
 
-    /// Returns true if the availability is missing and a request is due, at most once every
-    /// [`RETRY_AFTER_MS`].
-    fn should_request(&mut self, now: MonoMs) -> bool {
-        let due = self.known.is_none() && self.request_at <= now;
-        if due {
-            self.request_at = now.plus_ms(RETRY_AFTER_MS);
-        }
-        due
+    /// Returns the time since the last ping was received, in milliseconds. Late pings do not count.
+    fn ping_age_ms(&self, now: MonoMs) -> u64 {
+        now.since(self.seen) + u64::from(self.reorder_ms)
+    }
+
+    fn set_last_ping(&mut self, at: WallMs, quality: Quality, from_tracker: bool) {
+        (self.at, self.quality) = (at, quality);
+        self.reorder_ms = if from_tracker { FROM_TRACKER } else { 0 };
+    }
+
+    fn last_position(&self) -> LastPosition {
+        let Self { driver, point, at: pinged_at, quality, .. } = *self;
+        let at = WallMs(pinged_at.0.saturating_sub(quality.age_ms.into()));
+        LastPosition { driver, point, at, pinged_at, accuracy_m: quality.accuracy_m }
+    }
+
+    /// Returns the pings from which another replica builds this entry: one with the fix, and a coarse
+    /// one if the fix is being held against such pings.
+    fn as_pings(&self) -> impl Iterator<Item = Ping> {
+        let Self { driver, point, at, quality: Quality { age_ms, accuracy_m, held_ms }, .. } =
+            *self;
+        let fix = Ping {
+            driver,
+            point,
+            heading_deg: 0,
+            speed_cms: 0,
+            accuracy_m,
+            at: WallMs(at.0.saturating_sub(held_ms.into())),
+            fix_age_ms: age_ms.saturating_sub(held_ms.into()),
+            from_tracker: self.is_from_tracker(),
+        };
+        let coarse = Ping { at, accuracy_m: u16::MAX, fix_age_ms: u32::MAX, ..fix };
+        std::iter::once(fix).chain((held_ms > 0).then_some(coarse))
     }
 }
 

@@ -19,6 +19,7 @@ pub mod board;
 pub mod crowd;
 pub mod demand;
 pub mod index;
+pub mod quality;
 pub mod recent;
 
 /// Returns true if a driver with this availability can serve `need`, busy or not. The driver works

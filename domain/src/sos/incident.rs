@@ -8,9 +8,12 @@ pub mod contacts;
 pub mod escalation;
 pub mod retention;
 
+use crate::positions::quality;
 use proto::record::notifications::{EMERGENCY_CONTACTS_MAX, EmergencyContact};
+use proto::record::positions::cell::Quality;
+use proto::record::positions::is_coarse;
 use proto::record::sos::incident::{
-    Action, Caller, Decision, Delivery, DeliveryOutcome, Entry, EntryKind, Incident, Numbered,
+    Action, Caller, Decision, Delivery, DeliveryOutcome, Entry, EntryKind, Fix, Incident, Numbered,
     PHONE, Progress, UNVERIFIED,
 };
 use proto::{NodeId, WallMs, codec};
@@ -50,7 +53,7 @@ pub fn add(incident: &mut Incident, entry: &Entry) -> bool {
                 latest(&mut incident.last_tap, key.n, *at, Some(()));
                 latest(&mut incident.battery_pct, key.n, *at, raised.battery_pct);
                 latest(&mut incident.caller, key.n, *at, raised.caller.clone());
-                latest(&mut incident.fix, key.n, *at, raised.fix);
+                add_fix(incident, key.n, *at, raised.fix);
             }
         }
         EntryKind::Position(fix) if is_unverified => {
@@ -63,7 +66,7 @@ pub fn add(incident: &mut Incident, entry: &Entry) -> bool {
         }
         EntryKind::Position(fix) => {
             incident.positions = incident.positions.saturating_add(1);
-            latest(&mut incident.fix, key.n, *at, from_phone.then_some(*fix));
+            add_fix(incident, key.n, *at, from_phone.then_some(*fix));
         }
         EntryKind::Safe => latest(&mut incident.safe, key.n, *at, from_phone.then_some(())),
         EntryKind::Identified { party } => {
@@ -89,6 +92,22 @@ pub fn add(incident: &mut Incident, entry: &Entry) -> bool {
         EntryKind::Note { .. } => {}
     }
     true
+}
+
+fn add_fix(incident: &mut Incident, n: u32, at: WallMs, fix: Option<Fix>) {
+    latest(&mut incident.fix, n, at, fix);
+    latest(&mut incident.good_fix, n, at, fix.filter(|fix| !is_coarse(fix.accuracy_m)));
+}
+
+/// Returns where help is sent: the last position, unless it is coarse and a good one
+/// [outlasts](quality::keep) it.
+pub fn best_fix(incident: &Incident) -> Option<&Numbered<Fix>> {
+    let last = incident.fix.as_ref()?;
+    let of = |Fix { age_ms, accuracy_m, .. }| Quality { age_ms, accuracy_m, held_ms: 0 };
+    let good = incident.good_fix.as_ref().filter(|good| {
+        quality::keep(of(good.value), of(last.value), last.at.0.abs_diff(good.at.0)).is_some()
+    });
+    good.or(Some(last))
 }
 
 fn decision(taps: u32, at: WallMs, agent: &str, reason: &str) -> Decision {

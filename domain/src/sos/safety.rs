@@ -16,8 +16,9 @@
 //! answer is reported to support.
 
 use crate::geo;
-use crate::pricing::{fare, meter};
+use crate::pricing::fare;
 use proto::record::Trip;
+use proto::record::positions::is_coarse;
 use proto::record::pricing::fare::Estimate;
 use proto::record::rides::itinerary::Company;
 use proto::record::rides::trip::TripState;
@@ -49,7 +50,7 @@ pub const fn is_rider_near(state: TripState, moved_at: WallMs, now: WallMs) -> b
 
 /// Returns true if a position may show a sign. Without GPS, phones are wrong by up to kilometres.
 pub const fn is_accurate(car: &LastPosition) -> bool {
-    car.accuracy_m <= meter::ACCURACY_MAX_M
+    !is_coarse(car.accuracy_m)
 }
 
 /// Returns the sign of a trip whose car is at a place. `left_s` is the estimated time to where it

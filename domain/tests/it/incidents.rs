@@ -2,7 +2,7 @@
 //! and however often, nodes with the same entries have the same summary.
 
 use domain::sos::incident::retention::{deleted, outline, without_details};
-use domain::sos::incident::{State, add, state, tasks};
+use domain::sos::incident::{State, add, best_fix, state, tasks};
 use proptest::prelude::*;
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
@@ -14,7 +14,7 @@ use proto::{DriverId, IncidentId, NodeId, Point, RiderId, WallMs};
 use std::collections::BTreeMap;
 
 fn fix(step: i32) -> Fix {
-    Fix { point: Point::from_e7(step, step).unwrap(), accuracy_m: 5 }
+    Fix { point: Point::from_e7(step, step).unwrap(), accuracy_m: 5, age_ms: 0 }
 }
 
 fn kind() -> impl Strategy<Value = EntryKind> {
@@ -146,5 +146,19 @@ proptest! {
         prop_assert_eq!(outline(&away), outline(&here));
         prop_assert_eq!(outline(&outline(&here)), outline(&here));
         prop_assert_eq!(away.hash, here.hash);
+    }
+}
+
+#[test]
+fn the_best_fix_of_a_caller_is_a_coarse_one_only_after_a_minute_without_a_good_one() {
+    let entry = |n, at_ms, fix| Entry {
+        key: EntryKey { incident: IncidentId::from_raw(1), source: PHONE, n },
+        at: WallMs(at_ms),
+        kind: EntryKind::Position(fix),
+    };
+    let (good, coarse) = (fix(1), Fix { accuracy_m: 3_000, ..fix(2) });
+    for (at_ms, best) in [(59_999, good), (60_000, coarse)] {
+        let incident = summary(&[entry(1, at_ms, coarse), entry(0, 0, good)]);
+        assert_eq!(best_fix(&incident).map(|fix| fix.value), Some(best));
     }
 }

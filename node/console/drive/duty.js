@@ -6,7 +6,7 @@ import { token } from '../api.js';
 import { me } from '../phone/account.js';
 import { pendingSteps } from '../phone/commands.js';
 import { background, backoff, call, isSilent, network, origin } from '../phone/network.js';
-import { here } from '../phone/position.js';
+import { asPing, here } from '../phone/position.js';
 import { render } from '../phone/shell.js';
 import { url } from '../url.js';
 import { setAdvice } from './advice.js';
@@ -93,7 +93,7 @@ function tick(ticks) {
     else if (Date.now() - heardAt > SILENCE_MS) hangUp();
     const isConnected = socket?.readyState === WebSocket.OPEN;
     if (isConnected && here.now && maySendPositions() && navigator.onLine && !socket?.bufferedAmount) {
-        socket?.send(JSON.stringify({ type: 'ping', ...here.now, ts: Date.now() }));
+        socket?.send(JSON.stringify({ type: 'ping', ...asPing(here.now) }));
         noteSent();
     } else postPosition();
     const aboard = shift.jobs.filter(({ trip }) => hasBegun(afterSteps(trip, pendingSteps())));
@@ -111,7 +111,7 @@ function tick(ticks) {
 /** For a network that lets no WebSocket through, and for the seconds until the next one is open. */
 const postPosition = background(async () => {
     if (!here.now || !isOnDuty() || !maySendPositions()) return;
-    await call('POST', url`${me.path}/location`, { body: { ...here.now, ts: Date.now() } });
+    await call('POST', url`${me.path}/location`, { body: asPing(here.now) });
     noteSent();
 });
 

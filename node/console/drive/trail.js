@@ -18,9 +18,12 @@ const uploaded = new Map();
 /** @param {string} trip @param {number} [after] */
 const range = (trip, after = 0) => IDBKeyRange.bound([trip, after], [trip, Infinity], true);
 
-/** If the disk is full, the live positions still measure the way. @param {string} trip @param {Position} position */
-export function record(trip, { lat, lng, accuracy_m }) {
-    const recorded_at_ms = Date.now();
+/**
+ * Stores a fix under its own time, so a repeat adds nothing. If the disk is full, the live positions still
+ * measure the way.
+ * @param {string} trip @param {Position} position
+ */
+export function record(trip, { lat, lng, accuracy_m, measured_ms: recorded_at_ms }) {
     return table.set([trip, recorded_at_ms], { lat, lng, accuracy_m, recorded_at_ms }).catch(() => {});
 }
 

@@ -151,6 +151,7 @@ function page(known, path, map, again) {
                         position ? `${position.lat.toFixed(5)}, ${position.lng.toFixed(5)}` : 'unknown',
                     ],
                     ['Last position', position ? ago(position.at_ms) : null],
+                    ['Accuracy', position?.accuracy_m ? `±${position.accuracy_m} m` : null],
                     ['Unverified position', unverified(known)],
                     ['Battery', typeof known.battery_pct === 'number' ? `${known.battery_pct} %` : null],
                 ]),

@@ -6,7 +6,7 @@ import { emergencyAuthorization } from '../session.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 import { background, call, originOf } from './network.js';
-import { here } from './position.js';
+import { asPing, here } from './position.js';
 import { render, say } from './shell.js';
 import { recall, remember, Table } from './store.js';
 
@@ -89,8 +89,8 @@ export class Incident {
             await sleep(Date.now() - began < HOUR_MS ? POSITION_MS : POSITION_LATER_MS);
             if (emergency.open !== this) return;
             if (!here.now) continue;
-            const { lat, lng, accuracy_m } = here.now;
-            void this.add({ position: { lat, lng, accuracy_m } });
+            const { lat, lng, accuracy_m, fix_age_ms } = asPing(here.now);
+            void this.add({ position: { lat, lng, accuracy_m, fix_age_ms } });
         }
     }
 

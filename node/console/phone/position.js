@@ -2,7 +2,13 @@
 
 import { render } from './shell.js';
 
-/** @typedef {{ lat: number, lng: number, accuracy_m: number, heading_deg?: number, speed_kmh?: number }} Position */
+/** @typedef {{ lat: number, lng: number, accuracy_m: number, measured_ms: number, heading_deg?: number, speed_kmh?: number }} Position */
+
+/** A fix with a larger radius is coarse, in metres. */
+const GOOD_ACCURACY_M = 100;
+/** How long a good fix outlasts coarse ones, in milliseconds. */
+const GOOD_FIX_HOLD_MS = 60_000;
+const DAY_MS = 86_400_000;
 
 /**
  * `now` is `null` unless the browser is watching the position. Browsers report only changes, so it
@@ -11,6 +17,8 @@ import { render } from './shell.js';
  */
 export const here = { now: null, last: null, isDenied: false };
 
+/** @type {Position | null} */
+let lastGood = null;
 let watch = 0;
 /** @type {(value?: unknown) => void} */
 let announce;
@@ -18,14 +26,18 @@ let announce;
 export const located = new Promise((resolve) => (announce = resolve));
 
 /** @param {GeolocationPosition} position */
-function found({ coords: { latitude, longitude, accuracy, heading, speed } }) {
+function found({ coords: { latitude, longitude, accuracy, heading, speed }, timestamp }) {
+    const now = Date.now();
     here.now = here.last = {
         lat: latitude,
         lng: longitude,
         accuracy_m: Math.round(accuracy),
+        // Some browsers count from another epoch, or in another unit.
+        measured_ms: timestamp <= now && now - timestamp < DAY_MS ? Math.floor(timestamp) : now,
         ...(heading === null || Number.isNaN(heading) ? {} : { heading_deg: Math.round(heading) % 360 }),
         ...(speed === null ? {} : { speed_kmh: Math.round(speed * 3.6) }),
     };
+    if (here.now.accuracy_m <= GOOD_ACCURACY_M) lastGood = here.now;
     here.isDenied = false;
     announce();
     render();
@@ -49,6 +61,23 @@ function restart() {
 export function watchPosition() {
     document.addEventListener('visibilitychange', restart);
     restart();
+}
+
+/** Returns a position as a ping, which says how old the fix is by now. @param {Position} position */
+export function asPing({ measured_ms, ...fix }) {
+    const ts = Date.now();
+    return { ...fix, ts, fix_age_ms: Math.max(0, ts - measured_ms) };
+}
+
+/** Returns the best fix for an emergency, however old it is. `null` if there has never been one. */
+export function bestFix() {
+    if (!here.last) return null;
+    const best =
+        lastGood && Math.abs(here.last.measured_ms - lastGood.measured_ms) < GOOD_FIX_HOLD_MS
+            ? lastGood
+            : here.last;
+    const { lat, lng, accuracy_m, fix_age_ms } = asPing(best);
+    return { lat, lng, accuracy_m, fix_age_ms };
 }
 
 /** Returns a position without its other fields. @param {{ lat: number, lng: number }} position */

@@ -1,10 +1,11 @@
 // The emergency button and its panel.
 
 import { h } from '../dom.js';
+import { duration } from '../format.js';
 import { t } from '../texts.js';
 import { emergency, Incident } from './incident.js';
 import { button, field, icon, note, warning } from './parts.js';
-import { here } from './position.js';
+import { bestFix, here } from './position.js';
 import { ask, openPanel, render } from './shell.js';
 
 /** @import { SosCaller } from '../dev/types' */
@@ -23,10 +24,7 @@ export const emergencyButton = (caller) =>
 export function openEmergency(caller) {
     /** @param {boolean} silent true if support must not call */
     function raise(silent) {
-        const { lat, lng, accuracy_m } = here.last ?? {};
-        void (emergency.open ?? new Incident()).add({
-            raised: { lat, lng, accuracy_m, silent, caller: caller() },
-        });
+        void (emergency.open ?? new Incident()).add({ raised: { ...bestFix(), silent, caller: caller() } });
         render();
     }
     async function write() {
@@ -78,9 +76,17 @@ function statusOf({ receipt, isCutOff, isSafe }) {
 function textLink({ plate, name }) {
     const { text } = emergency.settings;
     if (!text) return null;
+    const fix = bestFix();
     /** @type {Record<string, string | null | undefined>} */
-    const values = { lat: here.last?.lat.toFixed(5), lng: here.last?.lng.toFixed(5), plate, name };
-    const body = text.template.replace(/\{(\w+)\}/g, (_, name) => values[name] ?? '?');
+    const values = { lat: fix?.lat.toFixed(5), lng: fix?.lng.toFixed(5), plate, name };
+    const message = text.template.replace(/\{(\w+)\}/g, (_, name) => values[name] ?? '?');
+    const quality =
+        fix &&
+        t('Measured {duration} ago, accurate to {metres} m.', {
+            duration: duration(Math.round(fix.fix_age_ms / 1_000)),
+            metres: fix.accuracy_m,
+        });
+    const body = quality ? `${message}\n${quality}` : message;
     return h(
         'a',
         { class: 'btn', href: `sms:${text.to}?body=${encodeURIComponent(body)}` },

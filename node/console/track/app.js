@@ -98,7 +98,7 @@ function car({ driver, vehicle, plate }) {
 }
 
 /** Returns what to tell the police. @param {Tracking} emergency */
-function whereabouts({ position, position_age_sec }) {
+function whereabouts({ position, position_age_sec, position_accuracy_m }) {
     if (!position) return h('p', { class: 'note bad' }, t('Their phone has sent no position yet.'));
     return h(
         'p',
@@ -106,6 +106,7 @@ function whereabouts({ position, position_age_sec }) {
         t('Last position, {duration} ago:', { duration: duration(position_age_sec ?? 0) }),
         h('br'),
         h('strong', `${position.lat.toFixed(5)}, ${position.lng.toFixed(5)}`),
+        position_accuracy_m ? ` ±${position_accuracy_m} m` : null,
         h('br'),
         t('If you call the emergency number, read it out. A call to their phone may endanger them.'),
     );

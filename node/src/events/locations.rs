@@ -168,7 +168,7 @@ async fn deliver(to: &LocationSink, batch: Vec<Event>) -> (u64, Result<(), SinkE
 }
 
 fn message(partition: GroupId, position: LastPosition, now: WallMs) -> Event {
-    let LastPosition { driver, point, at, accuracy_m } = position;
+    let LastPosition { driver, point, at, accuracy_m, .. } = position;
     // NATS and receivers of webhooks drop an id that they know. So all nodes give a position the same
     // id, and no event of the log has it: a time in milliseconds is far above any log index.
     let n = u32::try_from(driver.to_raw() & u64::from(u32::MAX)).unwrap_or(0);
@@ -199,7 +199,10 @@ mod tests {
         let point = Point::from_degrees(41.15, -8.61).unwrap();
         let waiting = |(partition, raw)| {
             let driver = DriverId::from_raw(raw);
-            (GroupId(partition), LastPosition { driver, point, at: WallMs(9), accuracy_m: 8 })
+            (
+                GroupId(partition),
+                LastPosition { driver, point, at: WallMs(9), pinged_at: WallMs(9), accuracy_m: 8 },
+            )
         };
         let mut queue: Queue = [(1, 1), (1, 2), (1, 3), (2, 4)].map(waiting).into();
         let mut next = || -> Vec<String> {

@@ -80,6 +80,7 @@ impl RawPosition<'_> {
             speed_cms: quantize(self.speed_kmh, 100.0 / 3.6),
             accuracy_m: quantize(self.accuracy_m, 1.0),
             at: WallMs(self.at),
+            fix_age_ms: 0,
             from_tracker: false,
         };
         position::check_usable(&ping).map_err(|why| Problem::bad_request(self.at_field, why))?;
@@ -89,9 +90,10 @@ impl RawPosition<'_> {
 
 /// Checks a position and returns it as one of `driver`.
 pub(crate) fn ping(fix: &Fix, driver: DriverId) -> Result<Ping, Problem> {
-    let Fix { lat, lng, speed_kmh, heading_deg, accuracy_m, ts } = *fix;
+    let Fix { lat, lng, speed_kmh, heading_deg, accuracy_m, fix_age_ms, ts } = *fix;
     RawPosition { lat, lng, speed_kmh, heading_deg, accuracy_m, at: ts, at_field: "ts" }
         .check(driver)
+        .map(|ping| Ping { fix_age_ms: position::fix_age_ms(fix_age_ms), ..ping })
 }
 
 /// The result of checking many positions: the usable ones, and the reason for the first refusal.
@@ -213,6 +215,8 @@ mod tests {
         let unknown = fix(",\"speed_kmh\":-1,\"heading_deg\":-1,\"altitude\":7").unwrap();
         assert_eq!((unknown.speed_cms, unknown.heading_deg), (0, 0));
         assert!(fix(",\"accuracy_m\":-1").is_err());
+        let ages = ["", ",\"fix_age_ms\":-1", ",\"fix_age_ms\":7200000.5"];
+        assert_eq!(ages.map(|age| fix(age).unwrap().fix_age_ms), [0, 0, 7_200_000]);
         let other = |lat, lng, ts| Fix {
             lat,
             lng,
@@ -220,6 +224,7 @@ mod tests {
             speed_kmh: None,
             heading_deg: None,
             accuracy_m: None,
+            fix_age_ms: None,
         };
         let refused = |fix: Fix| ping(&fix, DriverId::from_raw(1)).unwrap_err().refusal;
         assert_eq!(refused(other(0.0, 0.0, TS)).code, proto::Code::BadCoordinate);

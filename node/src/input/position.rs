@@ -29,6 +29,12 @@ pub(crate) fn check_usable(ping: &Ping) -> Result<(), PositionError> {
     Ok(())
 }
 
+/// Reads the field `fix_age_ms`. A missing or negative age is 0.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
+pub(crate) fn fix_age_ms(sent: Option<f64>) -> u32 {
+    sent.unwrap_or(0.0) as u32
+}
+
 /// Corrects times that are ahead of this node's clock. Otherwise, correct positions of the driver
 /// would look older. The newest position of a driver gets the current time, and each earlier one a
 /// millisecond less.
@@ -62,6 +68,7 @@ mod tests {
             speed_cms: 0,
             accuracy_m: 0,
             at: WallMs(at),
+            fix_age_ms: 0,
             from_tracker: false,
         }
     }

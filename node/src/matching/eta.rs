@@ -213,6 +213,7 @@ mod tests {
                         point: near(0.005),
                         at: WallMs(0),
                         distance_m: 0,
+                        inaccuracy_m: 0,
                         status: DriverStatus::Accepted,
                         version: 1,
                         spare: 0,

@@ -159,7 +159,7 @@ pub(crate) fn driver_meta(
         at: fix.point.into(),
         acceptance_rate,
         trip_count_today,
-        last_updated_ms: fix.at.0,
+        last_updated_ms: fix.pinged_at.0,
         rating,
         current_booking_id,
     })

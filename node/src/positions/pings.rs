@@ -217,6 +217,7 @@ mod tests {
             speed_cms: 0,
             accuracy_m: 0,
             at: WallMs(1),
+            fix_age_ms: 0,
             from_tracker: false,
         };
         let [owners, copies] = [1; 2].map(PendingBatch::new);

@@ -105,7 +105,8 @@ pub(super) async fn report(State(app): State<App>, request: Request) -> Reply {
     let ping = at.and_then(|at| form.ping(driver, at));
     // In an emergency, an old place is better than none.
     let place = if is_alarm { form.ping(driver, now) } else { ping };
-    let fix = place.map(|it| Fix { point: it.point, accuracy_m: it.accuracy_m });
+    let age_ms = form.measured_at().map_or(0, |at| now.since(at).try_into().unwrap_or(u32::MAX));
+    let fix = place.map(|it| Fix { point: it.point, accuracy_m: it.accuracy_m, age_ms });
     let reported = app.emergencies.sos.report_from_tracker(&key, driver, is_alarm, fix).await;
     if is_alarm {
         reported?;

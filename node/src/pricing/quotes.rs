@@ -332,6 +332,7 @@ mod tests {
             point: Point::from_degrees(lat, -73.98).unwrap(),
             at: WallMs(0),
             distance_m: 0,
+            inaccuracy_m: 0,
             status: DriverStatus::Free,
             version: 1,
             spare: 0,

@@ -14,7 +14,7 @@ use proto::record::people::party::Party;
 use proto::record::sos::incident::{
     Caller, Entry, EntryKey, EntryKind, Fix, PHONE, Raised, RangeSet,
 };
-use proto::{DriverId, IncidentId, TripId};
+use proto::{DriverId, IncidentId, TripId, WallMs};
 use std::collections::BTreeMap;
 
 /// The author of notes about the answers of riders.
@@ -139,8 +139,9 @@ impl Sos {
         let alarm_key = (alarm.trip.id, alarm.wants_help);
         let caller = alarm.wants_help.then_some(SosCaller::Person(Party::Rider(alarm.trip.rider)));
         let key = EntryKey { incident: id, source: PHONE, n: 0 };
-        let (raised, records) = initial_entries(alarm);
-        let entry = Entry { key, at: self.clock.wall(), kind: EntryKind::Raised(Box::new(raised)) };
+        let at = self.clock.wall();
+        let (raised, records) = initial_entries(alarm, at);
+        let entry = Entry { key, at, kind: EntryKind::Raised(Box::new(raised)) };
         let sender = Sender { caller, origin: Origin::Cluster(Box::new(records)) };
         let copies = self.accept_entries(id, vec![entry], sender).await;
         if self.summary(id).is_none() {
@@ -154,7 +155,7 @@ impl Sos {
 }
 
 /// Returns the tap, and what the cluster knows of the ride.
-fn initial_entries(alarm: Alarm) -> (Raised, Caller) {
+fn initial_entries(alarm: Alarm, now: WallMs) -> (Raised, Caller) {
     let Alarm { trip, car, sign, wants_help, contacts, language } = alarm;
     let response = match wants_help {
         true => "The rider asks for help.",
@@ -168,7 +169,11 @@ fn initial_entries(alarm: Alarm) -> (Raised, Caller) {
         None => "",
     };
     let raised = Raised {
-        fix: car.map(|car| Fix { point: car.point, accuracy_m: car.accuracy_m }),
+        fix: car.map(|car| Fix {
+            point: car.point,
+            accuracy_m: car.accuracy_m,
+            age_ms: now.since(car.at).try_into().unwrap_or(u32::MAX),
+        }),
         text: Private(format!("{response}{why}")),
         ..Raised::default()
     };

@@ -10,6 +10,7 @@ use connectors::notifications::{
 use connectors::sos::RESPONSE_TIMEOUT;
 use domain::quota::Holder;
 use domain::seeded_bugs::SeededBug;
+use domain::sos::incident::best_fix;
 use domain::sos::incident::contacts::InformedContacts;
 use domain::sos::incident::escalation::{Due, due, is_responsible, order};
 use domain::sos::incident::{self, State, is_anonymous, lacks_records, state};
@@ -86,7 +87,7 @@ fn start_due_actions(sos: &Arc<Sos>) {
             continue; // the first messages should have name and plate
         }
         let is_spoken_for = is_anonymous(&known.incident) && Some(id) != representative;
-        let place = known.incident.fix.as_ref().map(|fix| fix.value.point);
+        let place = best_fix(&known.incident).map(|fix| fix.value.point);
         let recipients = settings.recipients(place, |service| sos.has_channel(service));
         for due in due(&known.incident, &recipients, ages) {
             if is_spoken_for && due.action == Action::InformSupport {

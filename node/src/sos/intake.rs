@@ -3,6 +3,7 @@
 //! count once.
 
 use super::lenient;
+use crate::input::position;
 use api::input::{SosDetail, SosNote};
 use api::{SosCaller, SosEntry, SosPosition, SosRaised};
 use domain::sos::incident::State;
@@ -150,8 +151,8 @@ fn kind(entry: SosEntry) -> Option<EntryKind> {
 }
 
 fn parse_tap(raised: SosRaised) -> Raised {
-    let SosRaised { silent, lat, lng, accuracy_m, battery_pct, caller } = raised;
-    let position = lat.zip(lng).map(|(lat, lng)| SosPosition { lat, lng, accuracy_m });
+    let SosRaised { silent, lat, lng, accuracy_m, fix_age_ms, battery_pct, caller } = raised;
+    let position = lat.zip(lng).map(|(lat, lng)| SosPosition { lat, lng, accuracy_m, fix_age_ms });
     Raised {
         silent,
         battery_pct,
@@ -162,7 +163,7 @@ fn parse_tap(raised: SosRaised) -> Raised {
 }
 
 fn parse_position(position: SosPosition) -> Option<Fix> {
-    let SosPosition { lat, lng, accuracy_m } = position;
+    let SosPosition { lat, lng, accuracy_m, fix_age_ms } = position;
     let point = Point::from_degrees(lat, lng).ok().filter(|point| point.to_e7() != (0, 0))?;
     #[expect(
         clippy::cast_possible_truncation,
@@ -170,7 +171,7 @@ fn parse_position(position: SosPosition) -> Option<Fix> {
         reason = "a cast of a float stays within the range of the integer"
     )]
     let accuracy_m = accuracy_m.map_or(0, |metres| metres.ceil() as u16);
-    Some(Fix { point, accuracy_m })
+    Some(Fix { point, accuracy_m, age_ms: position::fix_age_ms(fix_age_ms) })
 }
 
 fn details(caller: &SosCaller) -> Caller {

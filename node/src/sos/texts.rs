@@ -7,7 +7,7 @@ use domain::notifications::Message;
 use domain::sos::incident;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Action, Caller, Incident};
-use proto::{IncidentId, Point};
+use proto::{IncidentId, Point, WallMs};
 
 /// What the texts are made of.
 pub(crate) struct TextContext<'a> {
@@ -17,6 +17,7 @@ pub(crate) struct TextContext<'a> {
     place: Option<(Point, &'a IncidentAddress)>,
     /// The number that agents call in an emergency.
     agent_dial: &'a str,
+    now: WallMs,
 }
 
 impl<'a> TextContext<'a> {
@@ -24,8 +25,9 @@ impl<'a> TextContext<'a> {
         incident: &'a Incident,
         place: Option<(Point, &'a IncidentAddress)>,
         agent_dial: &'a str,
+        now: WallMs,
     ) -> Self {
-        Self { incident, caller: incident::caller(incident), place, agent_dial }
+        Self { incident, caller: incident::caller(incident), place, agent_dial, now }
     }
 
     pub(crate) const fn caller(&self) -> Option<&Caller> {
@@ -43,6 +45,18 @@ impl<'a> TextContext<'a> {
         }
     }
 
+    /// Returns the age of the position, as in "120 min". `None` in its first minute.
+    fn age(&self) -> Option<String> {
+        let minutes = incident::best_fix(self.incident)?.age_ms(self.now) / 60_000;
+        (minutes > 0).then(|| format!("{minutes} min"))
+    }
+
+    /// Returns the accuracy of the position, as in "8 m". `None` if it is unknown.
+    fn accuracy(&self) -> Option<String> {
+        let metres = incident::best_fix(self.incident)?.value.accuracy_m;
+        (metres > 0).then(|| format!("{metres} m"))
+    }
+
     /// Returns the place in words.
     fn place(&self) -> String {
         let Some((point, IncidentAddress { street, between, plus_code })) = self.place else {
@@ -54,7 +68,13 @@ impl<'a> TextContext<'a> {
             [one, other, ..] => format!(" between {one} and {other}"),
         };
         let street = street.as_ref().map_or(String::new(), |street| format!("{street}{between}, "));
-        format!("{street}plus code {plus_code}, coordinates {:.5},{:.5}", point.lat(), point.lng())
+        let accuracy = self.accuracy().map_or(String::new(), |it| format!(", accurate to {it}"));
+        let age = self.age().map_or(String::new(), |it| format!(", measured {it} ago"));
+        format!(
+            "{street}plus code {plus_code}, coordinates {:.5},{:.5}{accuracy}{age}",
+            point.lat(),
+            point.lng()
+        )
     }
 
     /// Returns a sentence about the car; empty if it is unknown.
@@ -127,13 +147,15 @@ impl<'a> TextContext<'a> {
             String::new,
             |(at, IncidentAddress { street, plus_code, .. })| {
                 let coordinates = format!("{:.5},{:.5}", at.lat(), at.lng());
-                listed(&[street.as_deref().unwrap_or_default(), plus_code, &coordinates])
+                let accuracy = self.accuracy().map_or(String::new(), |it| format!("+/-{it}"));
+                listed(&[street.as_deref().unwrap_or_default(), plus_code, &coordinates, &accuracy])
             },
         );
         let Caller { vehicle, plate, language, .. } = self.caller.clone().unwrap_or_default();
         let values = [
             ("name", self.caller_name().to_owned()),
             ("place", place),
+            ("age", self.age().unwrap_or_default()),
             ("car", listed(&[&vehicle, &plate])),
         ];
         let locales: Vec<&str> = [language.as_str()].into_iter().chain(city_language).collect();
@@ -162,15 +184,34 @@ impl<'a> TextContext<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::WallMs;
     use proto::record::Phone;
     use proto::record::notifications::Private;
     use proto::record::sos::incident::Numbered;
 
     #[test]
+    fn a_place_of_two_hours_ago_goes_out_with_its_age_and_accuracy() {
+        let body = br#"{"entries": [{"n": 0, "raised":
+            {"lat": 41.1496, "lng": -8.611, "accuracy_m": 3000, "fix_age_ms": 7200000}}]}"#;
+        let now = WallMs(1_700_000_000_000);
+        let mut incident = Incident::default();
+        for entry in crate::sos::intake::entries(IncidentId::from_raw(7), body, now, None) {
+            incident::add(&mut incident, &entry);
+        }
+        let address =
+            IncidentAddress { street: None, between: Vec::new(), plus_code: "8CHH49XQ+RJR".into() };
+        let place = incident::best_fix(&incident).map(|fix| (fix.value.point, &address));
+        let texts = TextContext::new(&incident, place, "112", now);
+        let (_, read) = texts.task(Action::CallCentre);
+        assert!(read.ends_with("-8.61100, accurate to 3000 m, measured 120 min ago."), "{read}");
+        let sms = texts.for_contact(&Texts::default(), None);
+        assert!(sms.ends_with("+/-3000 m.\nAge of this position: 120 min."), "{sms}");
+    }
+
+    #[test]
     fn a_contact_is_told_only_what_is_known() {
-        let text =
-            |it: &Incident| TextContext::new(it, None, "112").for_contact(&Texts::default(), None);
+        let text = |it: &Incident| {
+            TextContext::new(it, None, "112", WallMs(1)).for_contact(&Texts::default(), None)
+        };
         let mut incident = Incident::default();
         assert_eq!(text(&incident), "A person has pressed the emergency button.");
         let value = Caller { plate: "H 1".into(), ..Caller::default() };
@@ -197,7 +238,7 @@ mod tests {
         };
         let point = Point::from_degrees(41.149_6, -8.611).unwrap();
         let task = |incident: &Incident, place, action| {
-            TextContext::new(incident, place, "112").task(action)
+            TextContext::new(incident, place, "112", WallMs(1)).task(action)
         };
         let (dial, read) = task(&incident, Some((point, &address)), Action::CallCentre);
         assert_eq!(dial, "112");

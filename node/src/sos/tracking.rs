@@ -46,13 +46,14 @@ impl Sos {
         let caller = incident::caller(&incident).unwrap_or_default();
         // A phone can write anything, and this page has the firm's address.
         let known = |text: &str| (!text.is_empty()).then(|| defang_links(text));
-        let fix = incident.fix.as_ref();
+        let fix = incident::best_fix(&incident);
         Ok(Tracking {
             caller: known(&caller.name.0),
             vehicle: known(&caller.vehicle),
             plate: known(&caller.plate),
             position: fix.map(|fix| fix.value.point.into()),
-            position_age_sec: fix.map(|fix| self.clock.wall().since(fix.at) / 1_000),
+            position_age_sec: fix.map(|fix| fix.age_ms(self.clock.wall()) / 1_000),
+            position_accuracy_m: fix.map(|fix| fix.value.accuracy_m).filter(|metres| *metres > 0),
             trail: trail.into_iter().map(|point| point.at).collect(),
             ..Tracking::of(TrackingStatus::Emergency)
         })

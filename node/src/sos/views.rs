@@ -17,6 +17,7 @@ pub(crate) struct Context<'a> {
     pub(crate) address: &'a dyn Fn(Point) -> api::IncidentAddress,
     /// The number that agents call in an emergency.
     pub(crate) agent_dial: &'a str,
+    pub(crate) now: WallMs,
 }
 
 pub(crate) const fn state(state: State) -> api::IncidentState {
@@ -50,9 +51,9 @@ const fn outcome(outcome: DeliveryOutcome) -> api::DeliveryOutcome {
 /// Returns the row of an incident.
 pub(crate) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) -> api::Incident {
     let current = incident::state(incident);
-    let address = incident.fix.as_ref().map(|fix| (context.address)(fix.value.point));
-    let place = incident.fix.as_ref().map(|fix| fix.value.point).zip(address.as_ref());
-    let facts = TextContext::new(incident, place, context.agent_dial);
+    let address = incident::best_fix(incident).map(|fix| (context.address)(fix.value.point));
+    let place = incident::best_fix(incident).map(|fix| fix.value.point).zip(address.as_ref());
+    let facts = TextContext::new(incident, place, context.agent_dial, context.now);
     let tasks = incident::tasks(incident).into_iter().filter_map(|(action, _)| {
         let (dial, read) = facts.task(action);
         Some(api::IncidentTask { task: action.task()?, dial, read })
@@ -80,7 +81,7 @@ pub(crate) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) ->
             Some(Party::Rider(_)) | None => None,
         },
         agent: decision.map(|decision| decision.agent.clone()),
-        position: incident.fix.as_ref().map(position),
+        position: incident::best_fix(incident).map(position),
         unverified_position: incident.unverified_fix.as_ref().map(position),
         tasks: tasks.collect(),
         address,
@@ -88,7 +89,11 @@ pub(crate) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) ->
 }
 
 fn position(Numbered { at, value, .. }: &Numbered<Fix>) -> api::LastPosition {
-    api::LastPosition { at: value.point.into(), at_ms: at.0 }
+    api::LastPosition {
+        at: value.point.into(),
+        at_ms: value.measured_at(*at).0,
+        accuracy_m: value.accuracy_m,
+    }
 }
 
 /// Returns all that support sees of an incident. `events` are its entries without positions.
@@ -191,10 +196,10 @@ pub(crate) fn point(entry: &Entry) -> Option<api::IncidentPoint> {
         | EntryKind::TokenRevoked
         | EntryKind::Closed { .. } => None,
     };
-    fix.map(|Fix { point, accuracy_m }| api::IncidentPoint {
+    fix.map(|fix @ Fix { point, accuracy_m, .. }| api::IncidentPoint {
         n: entry.key.n,
         at: point.into(),
         accuracy_m,
-        recorded_at_ms: entry.at.0,
+        recorded_at_ms: fix.measured_at(entry.at).0,
     })
 }

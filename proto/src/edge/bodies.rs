@@ -208,7 +208,7 @@ impl Near {
 /// | 0..8 | the number of the driver's id, u64 |
 /// | 8..16 | the last known position: latitude and longitude, i32 each, 1e-7 degrees |
 /// | 16..20 | the distance to the centre, u32, metres |
-/// | 20..26 | the time of the measurement, u48, milliseconds since 1970 |
+/// | 20..26 | the time of the last ping, u48, milliseconds since 1970 |
 /// | 26 | status, u8: 0 off duty, 1 free, 2 has an offer to answer, 3 accepted an offer or is on a trip |
 /// | 27 | vehicle type, u8, as in [`Near`]; 0 if the node does not send it |
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -227,7 +227,7 @@ pub struct FoundDriver {
     pub point: Point,
     /// The straight-line distance to the centre, in metres.
     pub distance_m: u32,
-    /// When the position was measured.
+    /// The phone's time of the last ping.
     pub at: WallMs,
     /// Whether the driver can be matched.
     pub status: DriverStatus,

@@ -17,6 +17,7 @@ fn ping(driver: u64) -> Ping {
         speed_cms: 1_000,
         accuracy_m: 5,
         at: WallMs(1_700_000_000_000),
+        fix_age_ms: 0,
         from_tracker: false,
     }
 }
@@ -170,7 +171,7 @@ fn a_frame_of_pings_is_whole_pings_and_not_too_many() {
     };
     assert_eq!(of(0), Ok(0));
     assert_eq!(of(PINGS_MAX * PING_BYTES), Ok(PINGS_MAX));
-    assert_eq!(of(PING_BYTES + 1), Err(BadBody::Length(29)));
+    assert_eq!(of(PING_BYTES + 1), Err(BadBody::Length(33)));
     assert_eq!(of((PINGS_MAX + 1) * PING_BYTES), Err(BadBody::TooMany(PINGS_MAX + 1)));
 }
 

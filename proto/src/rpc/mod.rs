@@ -34,7 +34,7 @@ use crate::record::payments::{Accounts, DayTotal, PastAdjustment, Refunds};
 use crate::record::people::party::Party;
 use crate::record::people::search::{FoundPeople, SearchText};
 use crate::record::positions::cell::{
-    Candidate, Demand, PingResults, Sharing, SharingQuery, StatusFilter,
+    Candidate, Demand, PingResults, Sharing, SharingQuery, Sighting, StatusFilter,
 };
 use crate::record::positions::pings::PingBatch;
 use crate::record::pricing::surge::SurgeTable;
@@ -430,8 +430,8 @@ Actors(ActorRequest) {
     /// their partition.
     GetAvailability {
         node: NodeId,
-        /// Drivers, the ring keys of their cells, and the phone times of their last pings there.
-        seen: Vec<(DriverId, u64, WallMs)>,
+        /// The ring keys of cells, and what they know of their drivers.
+        seen: Vec<(u64, Sighting)>,
     } -> AvailabilityReply, |request| Route::Node(request.node);
     /// Sends a driver's changed availability to their cell.
     UpdateAvailability {
@@ -446,6 +446,8 @@ Actors(ActorRequest) {
         /// The former ring key, the driver, and the phone time of the ping elsewhere. A newer
         /// position in the cell is kept.
         moved: Vec<(u64, DriverId, WallMs)>,
+        /// The ring key where a driver stays, and their ping elsewhere, whose fix was older or coarse.
+        stayed: Vec<(u64, Sighting)>,
     } -> (), |request| Route::Node(request.node);
     /// Does what [`UpdateAvailability`] does, at a node with a copy of the cell.
     UpdateCopy {

@@ -251,7 +251,9 @@ pub struct LastPosition {
     pub point: Point,
     /// When the phone measured the position.
     pub at: WallMs,
-    /// The accuracy in metres, in steps of 8 up to 120; 0 if the phone sends none.
+    /// The phone's time of the last ping, also if that repeated the fix or had a worse one.
+    pub pinged_at: WallMs,
+    /// The accuracy in metres; 0 if the phone sends none.
     pub accuracy_m: u16,
 }
 

@@ -49,7 +49,10 @@ fn who_and_where(incident: &Incident, now: WallMs) -> String {
         (_, None, Some(driver)) => driver.to_string(),
         (_, None, None) => "an unknown caller".to_owned(),
     };
-    let at = |LastPosition { at, at_ms }| format!("{}, {}", degrees(at), ago(now, at_ms));
+    let at = |LastPosition { at, at_ms, accuracy_m }| match accuracy_m {
+        0 => format!("{}, {}", degrees(at), ago(now, at_ms)),
+        _ => format!("{} ±{accuracy_m} m, {}", degrees(at), ago(now, at_ms)),
+    };
     let place = incident.address.as_ref().map(in_words).zip(incident.position.map(at));
     let place = place.map(|(address, position)| format!(" at {address} ({position})"));
     format!("{who}{}", place.unwrap_or_else(|| " at an unknown place".to_owned()))

@@ -268,7 +268,26 @@ impl Writer {
         self.send(&format!("POST {incident}"), json!({ "entries": [tap] })).await;
         self.send(&format!("POST {incident}/acknowledge"), json!({})).await;
         self.send(&format!("POST {incident}/notes"), json!({ "text": "help is coming" })).await;
-        self.keep([incident.to_owned()]);
+        // All but the tasks, which state the age of the position.
+        let lasting = &[
+            "address",
+            "agent",
+            "battery_pct",
+            "caller",
+            "decisions",
+            "deliveries",
+            "incident_id",
+            "name",
+            "notes",
+            "position",
+            "raised_at_ms",
+            "safe",
+            "silent",
+            "state",
+            "taps",
+            "verified",
+        ];
+        self.paths.push((incident.to_owned(), lasting));
     }
 
     /// Cancels bookings until they have pushed all earlier rides into a segment.

@@ -70,7 +70,7 @@ impl Searcher {
             insertion::cheapest_of_each(clock.wall(), (pickup, dropoff), &cars, limits, times);
         cars.iter()
             .zip(fits)
-            .filter_map(|(it, fit)| Some(Prospect::sharing(it.car, fit?)))
+            .filter_map(|(it, fit)| Some(Prospect::sharing(it.car, fit?).with_inaccuracy(policy)))
             .collect()
     }
 

@@ -272,6 +272,7 @@ mod tests {
             point,
             at,
             distance_m,
+            inaccuracy_m: 0,
             status,
             version,
             spare,

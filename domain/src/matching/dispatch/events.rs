@@ -1,7 +1,9 @@
 //! Events and effects of a dispatch.
 
 use super::AskedDrivers;
+use crate::geo;
 use crate::matching::insertion::BestInsertion;
+use crate::policy::Policy;
 use crate::rides::booking::promise::Promise;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
@@ -69,6 +71,14 @@ impl Prospect {
     pub fn free(candidate: Candidate, eta_ms: u64, now: WallMs) -> Self {
         let idle_ms = now.since(candidate.idle_since);
         Self { candidate, eta_ms, free_in_ms: 0, idle_ms, shared: None }
+    }
+
+    /// Adds the time to drive the inaccuracy of a coarse fix, which a route from its point leaves out.
+    #[must_use]
+    pub fn with_inaccuracy(self, policy: &Policy) -> Self {
+        let extra_ms =
+            geo::eta_ms(self.candidate.inaccuracy_m.into(), policy.speed_cms, policy.detour_pct);
+        Self { eta_ms: self.eta_ms.saturating_add(extra_ms), ..self }
     }
 
     /// Returns a driver who would serve the booking together with others.

@@ -22,6 +22,7 @@ fn prospect(driver: u64, eta_ms: u64, free_in_ms: u64) -> Prospect {
         point,
         at,
         distance_m,
+        inaccuracy_m: 0,
         status,
         version,
         spare,

@@ -50,6 +50,7 @@ fn car() -> Candidate {
         point: east_m(0),
         at: WallMs(5),
         distance_m: 0,
+        inaccuracy_m: 0,
         status: DriverStatus::Free,
         version: 3,
         spare: 0,

@@ -4,7 +4,7 @@
 
 use super::{Bucket, Entry, NO_BUCKET, Supply};
 use proto::record::people::vehicle::{Capabilities, TYPES_MAX};
-use proto::record::positions::cell::Candidate;
+use proto::record::positions::cell::{Candidate, Sighting};
 use proto::record::rides::driver::{DriverAvailability, DriverStatus};
 use proto::record::rides::itinerary::Itinerary;
 use proto::record::{CityId, VehicleType};
@@ -159,7 +159,7 @@ impl Supply {
         } else if before.is_some_and(|before| before.status != DriverStatus::Offline) {
             self.left.put(driver, (area.cell, kind), now);
         }
-        entry.request_at = request_at;
+        self.request_at[slot as usize] = request_at;
         let seconds = |at: WallMs| u32::try_from(at.0 / 1_000).unwrap_or(u32::MAX);
         self.rests_since_s[slot as usize] = seconds(availability.rests_since());
         let idle_since_s = &mut self.idle_since_s[slot as usize];
@@ -185,6 +185,7 @@ impl Supply {
             point,
             at,
             distance_m,
+            inaccuracy_m: entry.quality.inaccuracy_m(),
             status,
             version,
             spare,
@@ -197,9 +198,10 @@ impl Supply {
     /// Makes the requests for some drivers due at once. Their partitions have a new leader, which
     /// does not know the drivers' cells.
     pub fn mark_for_refresh(&mut self, now: MonoMs, which: impl Fn(DriverId) -> bool) {
-        let here = self.entries.iter_mut().filter(|entry| entry.bucket != NO_BUCKET);
-        for entry in here.filter(|entry| which(entry.driver)) {
-            entry.request_at = entry.request_at.min(now);
+        for (entry, request_at) in self.entries.iter().zip(&mut self.request_at) {
+            if entry.bucket != NO_BUCKET && which(entry.driver) {
+                *request_at = now.min(*request_at);
+            }
         }
     }
 
@@ -207,8 +209,8 @@ impl Supply {
     /// too long ago.
     ///
     /// The calls go round all drivers, so that each gets a turn. A returned driver is not returned
-    /// again for [`RETRY_AFTER_MS`]. Each comes with the phone time of their last ping.
-    pub fn drivers_to_verify(&mut self, now: MonoMs, max: usize) -> Vec<(DriverId, WallMs)> {
+    /// again for [`RETRY_AFTER_MS`].
+    pub fn drivers_to_verify(&mut self, now: MonoMs, max: usize) -> Vec<Sighting> {
         let mut drivers = Vec::new();
         for _ in 0..self.entries.len().min(SCANNED_ENTRIES_MAX) {
             if drivers.len() == max {
@@ -219,10 +221,11 @@ impl Supply {
             } else {
                 0
             };
-            let entry = &mut self.entries[self.verify_cursor];
-            if entry.bucket != NO_BUCKET && entry.request_at <= now {
-                entry.request_at = now.plus_ms(RETRY_AFTER_MS);
-                drivers.push((entry.driver, entry.at));
+            let Entry { driver, point, at, quality, bucket, .. } = self.entries[self.verify_cursor];
+            let request_at = &mut self.request_at[self.verify_cursor];
+            if *request_at <= now && bucket != NO_BUCKET {
+                *request_at = now.plus_ms(RETRY_AFTER_MS);
+                drivers.push(Sighting { driver, point, at, quality });
             }
         }
         drivers

@@ -264,14 +264,19 @@ impl Entry {
             unmet_requirement(&availability, &need).map_or(Ok(()), Err)?;
             spare = spare_capabilities(&availability, &need);
         }
+        // A booking must reckon with the far side of a coarse fix.
+        let inaccuracy_m = query.need.map_or(0, |_| self.quality.inaccuracy_m());
         let distance_m = flat
             .distance_within(query.measured_point(point), query.radius_m)
+            .map(|distance_m| distance_m + u32::from(inaccuracy_m))
+            .filter(|distance_m| *distance_m <= query.radius_m)
             .ok_or(Filter::TooFar)?;
         Ok(Candidate {
             driver,
             point,
             at,
             distance_m,
+            inaccuracy_m,
             status,
             version,
             spare,

@@ -65,7 +65,7 @@ impl Supply {
                     if let Some(way_m) = way_m(&flat, entry.point, &stops, dropoff, radius_m)
                         && let Ok(car) = entry.candidate(&near, &self.kinds, &flat, now)
                     {
-                        found.push((way_m, car, stops));
+                        found.push((way_m.saturating_add(car.inaccuracy_m.into()), car, stops));
                     }
                 }
             }

@@ -41,6 +41,7 @@ fn ping(id: u64, point: Point, at_ms: u64) -> Ping {
         speed_cms,
         accuracy_m,
         at: WallMs(at_ms),
+        fix_age_ms: 0,
         from_tracker: false,
     }
 }
@@ -108,7 +109,7 @@ fn a_ping_from_the_same_cell_moves_nothing_but_is_fresh() {
     assert_eq!(after.applied, before.applied + 100);
     assert_eq!((after.bucket_writes, after.located), (before.bucket_writes, before.located));
     assert_eq!(ids(&supply.search(&query(), MonoMs(110_000))), [1]);
-    assert_eq!(supply.fix(driver(1)).map(|fix| fix.seen), Some(MonoMs(100_000)));
+    assert_eq!(supply.entries[0].seen, MonoMs(100_000));
     assert!(supply.expire(MonoMs(110_000), 10_000, 10).is_empty());
     supply.check_invariants();
 }
@@ -177,8 +178,9 @@ fn the_newest_phone_time_wins_whatever_the_order() {
         assert_eq!(supply.ping(&late, MonoMs(2)), PingOutcome::Stale { heard: true });
     }
     let point = around(50, 0);
-    let accuracy_m = 8;
-    let fix = Fix { point, at: WallMs(9), seen: MonoMs(2), accuracy_m };
+    let at = WallMs(9);
+    let fix = LastPosition { driver: driver(1), point, at, pinged_at: at, accuracy_m: 5 };
+    assert_eq!(supply.entries[0].seen, MonoMs(2));
     assert_eq!(supply.fix(driver(1)), Some(fix), "a late ping confirms the old position");
 }
 
@@ -218,7 +220,7 @@ fn drivers_of_a_new_leader_are_queried_at_once() {
     assert!(supply.drivers_to_verify(MonoMs(1), 9).is_empty());
     supply.mark_for_refresh(MonoMs(1), |it| it == driver(2));
     let requested: Vec<DriverId> =
-        supply.drivers_to_verify(MonoMs(1), 9).into_iter().map(|it| it.0).collect();
+        supply.drivers_to_verify(MonoMs(1), 9).into_iter().map(|it| it.driver).collect();
     assert_eq!(requested, [driver(2)]);
 }
 
@@ -284,6 +286,7 @@ fn only_the_newest_availability_counts_and_coming_free_is_told_once() {
             point,
             at,
             distance_m,
+            inaccuracy_m: 0,
             status,
             version,
             spare,
@@ -430,8 +433,7 @@ fn every_driver_is_queried_in_turn() {
     for id in 1..=10 {
         supply.ping(&ping(id, around(0, 0), 1), MonoMs(0));
     }
-    let named =
-        |requested: Vec<(DriverId, WallMs)>| requested.into_iter().map(|(driver, _)| driver);
+    let named = |requested: Vec<Sighting>| requested.into_iter().map(|it| it.driver);
     let mut requested: Vec<DriverId> = Vec::new();
     for _ in 0..4 {
         requested.extend(named(supply.drivers_to_verify(MonoMs(RETRY_AFTER_MS), 3)));
@@ -461,7 +463,7 @@ fn those_who_came_at_once_are_not_queried_at_once() {
     }
     let mut requested_in = |now: MonoMs| {
         let requested = supply.drivers_to_verify(now, usize::MAX);
-        for (driver, _) in &requested {
+        for Sighting { driver, .. } in &requested {
             supply.update_availability(&availability(driver.to_raw(), DriverStatus::Free, 1), now);
         }
         requested.len()
@@ -517,7 +519,7 @@ fn a_full_supply_takes_no_new_driver_and_serves_the_old() {
 fn an_inaccurate_position_stays_so_when_the_cell_gets_another_owner() {
     let mut supply = Supply::new(VERIFY_MS);
     supply.ping(&Ping { accuracy_m: 900, ..ping(1, around(0, 0), 1) }, MonoMs(0));
-    assert_eq!(supply.positions(MonoMs(0), 10_000)[0].accuracy_m, 120);
+    assert_eq!(supply.positions(MonoMs(0), 10_000)[0].accuracy_m, 900);
 }
 
 #[test]
@@ -525,15 +527,18 @@ fn a_driver_costs_little_memory() {
     let entry = size_of::<Entry>();
     let sweep = size_of::<Reverse<(MonoMs, u32)>>();
     let bucket = 4;
-    let idle = size_of::<u32>();
+    let beside = size_of::<u32>() + size_of::<MonoMs>();
     // A slot of the map is a pair and a byte of tag. Between 7 in 16 and 7 in 8 of the slots are
     // used.
     let place = size_of::<(DriverId, u32)>() + 1;
     let map = (place * 8).div_ceil(7);
     let map_grown = (place * 16).div_ceil(7);
-    assert_eq!((entry, idle, sweep, bucket, map, map_grown), (64, 4, 16, 4, 20, 39));
-    assert!(entry + idle + sweep + bucket + (map + map_grown) / 2 <= 120, "see the module's text");
-    assert!(2 * (entry + idle + sweep + bucket) + map_grown <= 215, "after the vectors doubled");
+    assert_eq!((entry, beside, sweep, bucket, map, map_grown), (64, 12, 16, 4, 20, 39));
+    assert!(
+        entry + beside + sweep + bucket + (map + map_grown) / 2 <= 125,
+        "see the module's text"
+    );
+    assert!(2 * (entry + beside + sweep + bucket) + map_grown <= 231, "after the vectors doubled");
     let stop = size_of::<(u32, NextStop)>() + 1;
     assert_eq!(((stop * 8).div_ceil(7), (stop * 16).div_ceil(7)), (20, 39), "an accepted ride");
 }
@@ -549,4 +554,37 @@ fn the_position_of_a_tracker_stays_fresh_for_30_seconds_also_at_the_next_owner()
     assert!(supply.positions(MonoMs(30_000), 10_000)[0].from_tracker);
     supply.ping(&ping(1, around(0, 0), 3), MonoMs(0));
     assert!(is_fresh(&supply, 10_000) && !is_fresh(&supply, 10_001));
+}
+
+#[test]
+fn an_older_fix_in_a_newer_ping_only_proves_that_the_phone_is_online() {
+    let mut supply = Supply::new(VERIFY_MS);
+    supply.ping(&Ping { fix_age_ms: 1_000, ..ping(1, around(0, 0), 10_000) }, MonoMs(0));
+    supply.ping(&Ping { fix_age_ms: 22_000, ..ping(1, around(2_000, 0), 30_000) }, MonoMs(20_000));
+    let LastPosition { point, at, pinged_at, .. } = supply.fix(driver(1)).unwrap();
+    assert_eq!((point, at, pinged_at), (around(0, 0), WallMs(9_000), WallMs(30_000)));
+    assert!(supply.is_fresh(driver(1), MonoMs(20_000), 0));
+}
+
+#[test]
+fn a_good_fix_outlasts_a_minute_of_coarse_pings_also_at_the_next_owner() {
+    let after_coarse_ping = |supply: &mut Supply, ms| {
+        supply.ping(&Ping { accuracy_m: 3_000, ..ping(1, around(2_000, 0), ms) }, MonoMs(ms));
+        supply.fix(driver(1)).unwrap()
+    };
+    let mut old = free_at(&[around(0, 0)]);
+    after_coarse_ping(&mut old, 50_000);
+    // A repeat of the good fix begins the minute again.
+    old.ping(&Ping { fix_age_ms: 99_999, ..ping(1, around(0, 0), 100_000) }, MonoMs(100_000));
+    let held = after_coarse_ping(&mut old, 130_000);
+    let mut new = Supply::new(VERIFY_MS);
+    for ping in old.positions(MonoMs(130_000), 0) {
+        new.ping(&ping, MonoMs(130_000));
+    }
+    assert_eq!(new.fix(driver(1)), Some(held));
+    for mut supply in [old, new] {
+        assert_eq!(after_coarse_ping(&mut supply, 159_999).point, around(0, 0));
+        assert_eq!(after_coarse_ping(&mut supply, 160_000).point, around(2_000, 0));
+        supply.check_invariants();
+    }
 }

@@ -22,10 +22,9 @@ impl Supply {
         period: Range<MonoMs>,
     ) -> impl Iterator<Item = LastPosition> {
         self.entries.iter().take(slots.end).skip(slots.start).filter_map(move |entry| {
-            let Entry { driver, point, at, seen, known, quality, bucket, .. } = *entry;
+            let Entry { seen, known, bucket, .. } = *entry;
             let is_on_duty = bucket != NO_BUCKET && known?.status != DriverStatus::Offline;
-            let position = LastPosition { driver, point, at, accuracy_m: quality.accuracy_m() };
-            (is_on_duty && period.contains(&seen)).then_some(position)
+            (is_on_duty && period.contains(&seen)).then(|| entry.last_position())
         })
     }
 

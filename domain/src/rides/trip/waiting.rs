@@ -5,6 +5,7 @@
 //! * The last position of the car must be at the place.
 //! * The leader looks for the car while it waits. The time begins again whenever the car is elsewhere or
 //!   sends no position, so it does not help to report the arrival early.
+//! * A coarse fix proves nothing, so the previous verdict stands.
 //!
 //! A step that fails these checks is refused. So it costs the rider nothing, and an honest driver with a
 //! bad signal can try again. Staff need not wait. If the pin of the place is only a guess, nobody knows where
@@ -13,10 +14,13 @@
 //! The same time and the same checks decide what the rider of a private ride pays for the wait.
 
 use super::StepInitiator;
+use crate::geo;
 use crate::pricing::fare;
+use proto::record::positions::is_coarse;
 use proto::record::rides::itinerary::Company;
 use proto::record::{Initiator, Place, Trip, TripState};
-use proto::{Code, WallMs};
+use proto::rpc::LastPosition;
+use proto::{Code, Point, WallMs};
 
 /// The longest wait that a rider pays for, in milliseconds.
 const CHARGED_MAX_MS: u32 = 30 * 60 * 1_000;
@@ -40,6 +44,16 @@ pub fn place(trip: &Trip) -> Option<(&Place, WallMs)> {
 /// Returns true if the position of the car must prove that it is at this place.
 pub(super) const fn needs_position(trip: &Trip, place: &Place) -> bool {
     trip.top_speed_kmh > 0 && !place.is_approximate
+}
+
+/// Returns where a car counts as being. While it waits, a coarse fix leaves it where the `previous`
+/// check found it. Before the first check, it is enough that the place is within the fix's radius.
+pub fn car_position(trip: &Trip, seen: LastPosition, previous: Option<Point>) -> Point {
+    let Some((place, _)) = place(trip).filter(|_| is_coarse(seen.accuracy_m)) else {
+        return seen.point;
+    };
+    let may_be_there = geo::distance_m(place.point, seen.point) <= seen.accuracy_m.into();
+    previous.unwrap_or(if may_be_there { place.point } else { seen.point })
 }
 
 /// Returns from when the driver may give up, if their car stays at the place.

@@ -196,6 +196,7 @@ fn candidate(word: &str) -> Option<Prospect> {
         point: samples::point(),
         at: WallMs(0),
         distance_m,
+        inaccuracy_m: 0,
         status: DriverStatus::Free,
         version: 1,
         spare: 0,

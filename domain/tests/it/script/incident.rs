@@ -47,7 +47,7 @@ impl Stage {
             }
             ["position"] => {
                 let point = Point::from_degrees(1.0, 2.0).unwrap();
-                self.phone(now_ms, EntryKind::Position(Fix { point, accuracy_m: 5 }));
+                self.phone(now_ms, EntryKind::Position(Fix { point, accuracy_m: 5, age_ms: 0 }));
             }
             ["safe"] => self.phone(now_ms, EntryKind::Safe),
             ["token"] => {

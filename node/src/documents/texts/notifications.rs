@@ -222,7 +222,7 @@ const fn english(message: Message) -> [&'static str; 2] {
         ],
         Message::Emergency => [
             "Emergency",
-            "{name} has pressed the emergency button.\nPlace: {?place}.\nCar: {?car}.",
+            "{name} has pressed the emergency button.\nPlace: {?place}.\nAge of this position: {?age}.\nCar: {?car}.",
         ],
         Message::Refund => [
             "Refund: {amount}",
@@ -324,9 +324,10 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         Message::DeliveryCode => {
             ["डिलीवरी", "{sender} की डिलीवरी रास्ते में है। सामान मिलने पर ड्राइवर को कोड {code} बताएँ।"]
         }
-        Message::Emergency => {
-            ["आपात स्थिति", "{name} ने इमरजेंसी बटन दबाया है।\nजगह: {?place}।\nगाड़ी: {?car}।"]
-        }
+        Message::Emergency => [
+            "आपात स्थिति",
+            "{name} ने इमरजेंसी बटन दबाया है।\nजगह: {?place}।\nयह लोकेशन {?age} पुरानी है।\nगाड़ी: {?car}।",
+        ],
         Message::Refund => [
             "रिफ़ंड: {amount}",
             concat!(
@@ -472,7 +473,7 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
         ],
         Message::Emergency => [
             "Emergência",
-            "{name} carregou no botão de emergência.\nLocal: {?place}.\nCarro: {?car}.",
+            "{name} carregou no botão de emergência.\nLocal: {?place}.\nIdade desta localização: {?age}.\nCarro: {?car}.",
         ],
         Message::Refund => [
             "Reembolso: {amount}",

@@ -3,6 +3,7 @@
 use crate::router::NodeRouter;
 use crate::telemetry::metrics::Metrics;
 use actors::deps::Context;
+use domain::positions::quality;
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::envelope::Subject;
@@ -19,7 +20,7 @@ use tokio::sync::{Notify, Semaphore};
 
 /// A queue of this many pings is sent at once, even if no client waits for them.
 const FLUSH_THRESHOLD: usize = 256;
-/// Maximum number of pings in one call. With 28 bytes each, these are 112 KiB, which do not delay
+/// Maximum number of pings in one call. With 32 bytes each, these are 128 KiB, which do not delay
 /// other calls for long.
 const PINGS_PER_CALL_MAX: usize = 4_096;
 /// Maximum number of calls at once: one that is served, one on its way, and two for the responses.
@@ -251,6 +252,13 @@ impl PingQueue {
             let known = &mut self.queue[*place - self.dequeued];
             let older =
                 if new.ping.at > known.ping.at { std::mem::replace(known, new) } else { new };
+            // The cell never sees the older ping, so its fix travels on if it is the one that counts.
+            let Ping { at, from_tracker, .. } = known.ping;
+            if let Some(kept) =
+                quality::keep(older.ping.quality(), known.ping.quality(), at.since(older.ping.at))
+            {
+                known.ping = Ping { at, fix_age_ms: kept.age_ms, from_tracker, ..older.ping };
+            }
             return Some((older, PingResult::Stale));
         }
         if self.queue.len() >= QUEUED_DRIVERS_MAX {
@@ -291,6 +299,7 @@ mod tests {
             speed_cms: 0,
             accuracy_m: 0,
             at: WallMs(at),
+            fix_age_ms: 0,
             from_tracker: false,
         }
     }

@@ -223,7 +223,7 @@ impl Follower {
                     driver_id: fix.driver,
                     lat: fix.point.lat(),
                     lng: fix.point.lng(),
-                    seen_at_ms: fix.at.0,
+                    seen_at_ms: fix.pinged_at.0,
                     eta_sec: eta_s,
                     safety_check: sign.map(safety_check),
                 });

@@ -54,7 +54,7 @@ use tokio_tungstenite::tungstenite;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
 
 /// The largest message from an app, in bytes: a batch of a hundred positions. One with all fields
-/// and digits has 166 bytes, and perhaps further fields, which the node ignores.
+/// and digits has 189 bytes, and perhaps further fields, which the node ignores.
 const MESSAGE_BYTES_MAX: usize = 32 << 10;
 /// The size of a socket's read buffer, in bytes: a few positions. It grows for a longer message. The default of the
 /// library, 128 KiB, needs half a gigabyte for 4,000 phones.
@@ -119,7 +119,7 @@ access!(open: DRIVER | GATEWAY, Driver, unmetered, essential);
 /// positions a second, and 400 at once.
 ///
 /// A binary message is one PINGS frame of the edge protocol, which `proto::edge` describes byte by
-/// byte. It has up to a hundred positions of 28 bytes, all of this driver, and the same limits
+/// byte. It has up to a hundred positions of 32 bytes, all of this driver, and the same limits
 /// apply. The reply is a binary message too: a PINGED frame as soon as searches find the positions,
 /// or a REFUSED frame. The node reads the next message after that. If the message is not a frame,
 /// the reply is an `error`.
@@ -535,6 +535,7 @@ mod tests {
             speed_kmh: Some(43.56000137329102),
             heading_deg: Some(271.1234436035156),
             accuracy_m: Some(12.345999717712402),
+            fix_age_ms: Some(7_200_000.0),
             ts: 1_797_877_123_000,
         };
         let batch = AppMessage::Pings { pings: vec![fix; 100] };

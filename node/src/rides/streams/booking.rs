@@ -147,7 +147,7 @@ impl BookingStream {
     pub(super) fn position(&self, fix: LastPosition, eta_s: Option<u32>) -> Option<RiderUpdate> {
         let trip = self.current.as_ref()?.1.as_ref()?;
         let sign = eta_s
-            .and_then(|eta_s| safety::sign(trip, fix.point, eta_s, fix.at))
+            .and_then(|eta_s| safety::sign(trip, fix.point, eta_s, fix.pinged_at))
             .filter(|_| safety::is_accurate(&fix));
         Some(RiderUpdate::Position { mark: self.after?, car: Car::new(trip, fix), eta_s, sign })
     }
@@ -284,7 +284,13 @@ mod tests {
         // A kilometre from the pickup.
         let point = Point::from_degrees(40.76, -73.98).unwrap();
         let sign = |accuracy_m| {
-            let fix = LastPosition { driver: offer.driver, point, at: WallMs(1), accuracy_m };
+            let fix = LastPosition {
+                driver: offer.driver,
+                point,
+                at: WallMs(1),
+                pinged_at: WallMs(1),
+                accuracy_m,
+            };
             match stream.position(fix, Some(0)) {
                 Some(RiderUpdate::Position { sign, .. }) => sign,
                 other => panic!("{other:?}"),

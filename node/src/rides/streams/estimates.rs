@@ -82,7 +82,13 @@ mod tests {
     /// Returns how many searches an update makes before it yields. All cars are equally far from their goal.
     fn count_searches(estimates: &mut ArrivalEstimates, cars: usize, away_m: i32) -> usize {
         let [goal, point] = [0, away_m].map(|m| Point::from_e7(90 * m, 0).unwrap());
-        let fix = |driver| LastPosition { driver, point, at: WallMs(1), accuracy_m: 0 };
+        let fix = |driver| LastPosition {
+            driver,
+            point,
+            at: WallMs(1),
+            pinged_at: WallMs(1),
+            accuracy_m: 0,
+        };
         let drivers = || (1..).take(cars).map(DriverId::from_raw);
         let ways = drivers().map(|driver| (driver, goal, CityId(1))).collect();
         let positions = drivers().map(|driver| (driver, fix(driver))).collect();

@@ -223,8 +223,11 @@ pub(crate) fn trip_with(
         estimated_distance_m: trip.quote.estimate.map_or(0, |it| it.distance_m),
         estimated_duration_sec: trip.quote.estimate.map_or(0, |it| it.duration_s),
         currency: trip.quote.tariff.currency.to_string(),
-        current_location: position
-            .map(|car| api::LastPosition { at: car.point.into(), at_ms: car.at.0 }),
+        current_location: position.map(|car| api::LastPosition {
+            at: car.point.into(),
+            at_ms: car.at.0,
+            accuracy_m: car.accuracy_m,
+        }),
         eta_sec: details.approach.eta_sec,
         distance_m: domain::pricing::fare::metres(
             domain::pricing::meter::so_far(&trip.meter, trip.top_speed_kmh)

@@ -183,7 +183,7 @@ mod tests {
     #[tokio::test]
     async fn deleted_details_do_not_come_back_from_a_node_that_was_away() {
         let id = IncidentId::from_raw(1);
-        let fix = Fix { point: Point::from_degrees(1.0, 2.0).unwrap(), accuracy_m: 5 };
+        let fix = Fix { point: Point::from_degrees(1.0, 2.0).unwrap(), accuracy_m: 5, age_ms: 0 };
         let entry = |(n, kind)| Entry {
             key: EntryKey { incident: id, source: PHONE, n },
             at: WallMs(1),

@@ -402,7 +402,7 @@ mod tests {
     fn a_flood_stores_little_but_a_token_or_an_agent_makes_room() {
         let full = Incident { positions: ANONYMOUS_QUOTA.positions, ..Incident::default() };
         let (calm, flooded) = (table_with(100, &full), table_with(150, &full));
-        let fix = Fix { point: Point::from_degrees(1.0, 2.0).unwrap(), accuracy_m: 5 };
+        let fix = Fix { point: Point::from_degrees(1.0, 2.0).unwrap(), accuracy_m: 5, age_ms: 0 };
         let stored = |table, known: Option<&Incident>, verifies| {
             let positions = (1..=500).map(|n| entry(1, PHONE, n, EntryKind::Position(fix)));
             fit_request(table, known, positions.collect(), verifies).len()
@@ -456,7 +456,8 @@ mod tests {
         let again = entry(1, PHONE, 200, tap());
         assert_eq!(send(notes(100).chain([again.clone()]).collect()).await, [again]);
         let point = Point::from_degrees(1.0, 2.0).unwrap();
-        let position = entry(1, PHONE, 201, EntryKind::Position(Fix { point, accuracy_m: 5 }));
+        let position =
+            entry(1, PHONE, 201, EntryKind::Position(Fix { point, accuracy_m: 5, age_ms: 0 }));
         assert_eq!(send(vec![position.clone()]).await, [position]);
         store.stop().await;
     }

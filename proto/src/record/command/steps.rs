@@ -77,7 +77,7 @@ pub struct CarLocation {
     pub away_at: Option<WallMs>,
     /// Whether the trip that this one follows is over. Another partition has that trip.
     pub is_clear: bool,
-    /// When the last position was measured.
+    /// The phone's time of the last ping.
     pub seen_at: Option<WallMs>,
     /// What the driver's phone says about the step. Unlike the other fields, it can be a lie.
     pub report: Option<StepReport>,

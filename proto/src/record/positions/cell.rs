@@ -1,6 +1,7 @@
 //! Data about cells that nodes send each other: positions, searches and waiting demand. None of it
 //! is durable.
 
+use super::is_coarse;
 use crate::ids::{BookingId, DriverId};
 use crate::record::rides::booking::Need;
 use crate::record::rides::driver::DriverStatus;
@@ -9,7 +10,7 @@ use crate::units::{Point, WallMs};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// A driver's position at one moment.
+/// A sign that a driver's phone is online, with its last fix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ping {
     pub driver: DriverId,
@@ -21,12 +22,54 @@ pub struct Ping {
     pub speed_cms: u16,
     /// The radius of uncertainty, in metres.
     pub accuracy_m: u16,
-    /// When the phone measured the position. The newest wins.
+    /// The phone's time of the ping.
     pub at: WallMs,
+    /// How long before `at` the phone measured the position, in milliseconds.
+    pub fix_age_ms: u32,
     /// True if a tracker app has sent it from the background. Those send less often, so it stays fresh for longer.
     /// Nodes send it to each other in the format of [`super::pings`].
     #[serde(skip)]
     pub from_tracker: bool,
+}
+
+impl Ping {
+    /// Returns the quality of the fix.
+    pub const fn quality(&self) -> Quality {
+        Quality { age_ms: self.fix_age_ms, accuracy_m: self.accuracy_m, held_ms: 0 }
+    }
+
+    /// Returns what a cell knows after it has applied this ping.
+    pub const fn sighting(&self) -> Sighting {
+        Sighting { driver: self.driver, point: self.point, at: self.at, quality: self.quality() }
+    }
+}
+
+/// The age and accuracy of a fix, at the time of the phone's last ping.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Quality {
+    /// In milliseconds, up to 49 days.
+    pub age_ms: u32,
+    /// The radius of uncertainty in metres; 0 if it is unknown.
+    pub accuracy_m: u16,
+    /// For how long this good fix has been held against coarse pings, in milliseconds.
+    pub held_ms: u16,
+}
+
+impl Quality {
+    /// Returns what dispatch adds to the distance of the car, in metres: 0 unless the fix is coarse.
+    pub const fn inaccuracy_m(self) -> u16 {
+        if is_coarse(self.accuracy_m) { self.accuracy_m } else { 0 }
+    }
+}
+
+/// The fix that a cell has of a driver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sighting {
+    pub driver: DriverId,
+    pub point: Point,
+    /// The phone's time of the last ping.
+    pub at: WallMs,
+    pub quality: Quality,
 }
 
 /// What happened to a ping.
@@ -35,7 +78,7 @@ pub struct Ping {
 pub enum PingResult {
     /// The ping was applied. A search that begins now at the same node finds it.
     Applied = 0,
-    /// The ping is older than the known position, or a repetition.
+    /// The known fix stays, because it is newer or better, or the ping is a repetition.
     Stale = 1,
     /// The ping was rejected: there is no room, or its values are invalid.
     Refused = 2,
@@ -164,10 +207,12 @@ pub struct Candidate {
     pub driver: DriverId,
     /// The last known position.
     pub point: Point,
-    /// When the phone measured the position.
+    /// The phone's time of the last ping.
     pub at: WallMs,
-    /// The straight-line distance from the centre of the search, in metres.
+    /// The straight-line distance from the centre of the search, plus `inaccuracy_m`, in metres.
     pub distance_m: u32,
+    /// [`Quality::inaccuracy_m`] of the position; 0 if the search stated no need.
+    pub inaccuracy_m: u16,
     /// Whether the driver can be matched.
     pub status: DriverStatus,
     /// The version of the driver's record that `status` comes from.

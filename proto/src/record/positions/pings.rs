@@ -1,16 +1,17 @@
 //! Positions as bytes of a fixed size, as sent by edge gateways and phones, and forwarded by nodes.
 //!
-//! A ping is 28 bytes, all numbers little endian:
+//! A ping is 32 bytes, all numbers little endian:
 //!
 //! | bytes | contents | unit, range |
 //! |---|---|---|
 //! | 0..8 | driver, u64 | the number of the driver's id |
 //! | 8..12 | latitude, i32 | 1e-7 degrees, -900,000,000 to 900,000,000 |
 //! | 12..16 | longitude, i32 | 1e-7 degrees, -1,800,000,000 to 1,800,000,000 |
-//! | 16..22 | time of the measurement, u48 | milliseconds since 1970 (until the year 10889) |
+//! | 16..22 | time of the ping, u48 | milliseconds since 1970 (until the year 10889) |
 //! | 22..24 | heading, u16 | degrees clockwise from north, 0 to 359, plus 16,384 from a tracker app; any other value means unknown, and is read as 0 |
 //! | 24..26 | speed, u16 | centimetres per second |
 //! | 26..28 | accuracy, u16 | radius in metres |
+//! | 28..32 | age of the fix, u32 | milliseconds from the measurement to the time of the ping |
 //!
 //! A batch is a sequence of such pings, with nothing between or around them. Its length determines
 //! the number of pings.
@@ -23,7 +24,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
 
 /// The size of one ping, in bytes.
-pub const PING_BYTES: usize = 28;
+pub const PING_BYTES: usize = 32;
 /// The latest time that fits into a ping, in milliseconds since 1970.
 pub const TIMESTAMP_MAX_MS: WallMs = WallMs((1 << 48) - 1);
 /// The upper bound of a heading, exclusive, in degrees.
@@ -31,7 +32,7 @@ const FULL_CIRCLE_DEG: u16 = 360;
 /// The bit of the heading that marks the position of a tracker app.
 const FROM_TRACKER: u16 = 1 << 14;
 
-/// Why 28 bytes are not a valid ping.
+/// Why 32 bytes are not a valid ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadPing {
     /// The position is not on the globe.
@@ -42,7 +43,8 @@ pub enum BadPing {
 /// Appends a ping. A time beyond [`TIMESTAMP_MAX_MS`] is written as [`TIMESTAMP_MAX_MS`]. A heading of 360 degrees or
 /// more is reduced to the same direction below 360.
 pub fn put(ping: &Ping, to: &mut Vec<u8>) {
-    let Ping { driver, point, heading_deg, speed_cms, accuracy_m, at, from_tracker } = *ping;
+    let Ping { driver, point, heading_deg, speed_cms, accuracy_m, at, fix_age_ms, from_tracker } =
+        *ping;
     let heading = heading_deg % FULL_CIRCLE_DEG + u16::from(from_tracker) * FROM_TRACKER;
     let (lat_e7, lng_e7) = point.to_e7();
     let mut bytes = [0; PING_BYTES];
@@ -52,7 +54,8 @@ pub fn put(ping: &Ping, to: &mut Vec<u8>) {
     bytes[16..22].copy_from_slice(&at.min(TIMESTAMP_MAX_MS).0.to_le_bytes()[..6]);
     bytes[22..24].copy_from_slice(&heading.to_le_bytes());
     bytes[24..26].copy_from_slice(&speed_cms.to_le_bytes());
-    bytes[26..].copy_from_slice(&accuracy_m.to_le_bytes());
+    bytes[26..28].copy_from_slice(&accuracy_m.to_le_bytes());
+    bytes[28..].copy_from_slice(&fix_age_ms.to_le_bytes());
     to.extend_from_slice(&bytes);
 }
 
@@ -74,6 +77,7 @@ pub fn get(bytes: &[u8; PING_BYTES]) -> Result<Ping, BadPing> {
         speed_cms: u16::from_le_bytes(part::<24, 2>(bytes)),
         accuracy_m: u16::from_le_bytes(part::<26, 2>(bytes)),
         at,
+        fix_age_ms: u32::from_le_bytes(part::<28, 4>(bytes)),
         from_tracker: heading & FROM_TRACKER != 0,
     })
 }
@@ -168,11 +172,12 @@ mod tests {
             heading_deg in 0..360_u16,
             speed_cms: u16,
             accuracy_m: u16,
+            fix_age_ms: u32,
             from_tracker: bool,
         ) -> Ping {
             let point = Point::from_e7(lat, lng).expect("on the globe");
             let driver = DriverId::from_raw(driver);
-            Ping { driver, point, heading_deg, speed_cms, accuracy_m, at: WallMs(at), from_tracker }
+            Ping { driver, point, heading_deg, speed_cms, accuracy_m, at: WallMs(at), fix_age_ms, from_tracker }
         }
     }
 
@@ -187,7 +192,7 @@ mod tests {
         }
 
         #[test]
-        fn any_28_bytes_are_a_ping_or_refused(bytes: [u8; PING_BYTES]) {
+        fn any_32_bytes_are_a_ping_or_refused(bytes: [u8; PING_BYTES]) {
             if let Ok(ping) = get(&bytes) {
                 let mut again = Vec::new();
                 put(&ping, &mut again);
@@ -209,6 +214,7 @@ mod tests {
             speed_cms: 0x4142,
             accuracy_m: 0x5152,
             at: WallMs(0x2122_2324_2526),
+            fix_age_ms: 0x6162_6364,
             from_tracker: false,
         };
         let mut bytes = Vec::new();
@@ -222,6 +228,7 @@ mod tests {
             0x01, 0x01,
             0x42, 0x41,
             0x52, 0x51,
+            0x64, 0x63, 0x62, 0x61,
         ];
         assert_eq!(bytes, golden);
     }
@@ -239,7 +246,7 @@ mod tests {
     #[test]
     fn a_batch_that_ends_within_a_ping_is_none() {
         let cut = Bytes::from_static(&[0; PING_BYTES - 1]);
-        assert_eq!(PingBatch::new(cut.clone()), Err(BadLength(27)));
+        assert_eq!(PingBatch::new(cut.clone()), Err(BadLength(31)));
         assert!(matches!(decode::<PingBatch>(&encode(&cut)), Err(CodecError::Malformed(_))));
     }
 }

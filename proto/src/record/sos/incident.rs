@@ -126,6 +126,22 @@ pub struct Fix {
     pub point: Point,
     /// The radius of uncertainty in metres; 0 if it is unknown.
     pub accuracy_m: u16,
+    /// How long before the time of its entry the position was measured, in milliseconds.
+    pub age_ms: u32,
+}
+
+impl Fix {
+    /// Returns when the position was measured, given the time of its entry.
+    pub fn measured_at(&self, entry_at: WallMs) -> WallMs {
+        WallMs(entry_at.0.saturating_sub(self.age_ms.into()))
+    }
+}
+
+impl Numbered<Fix> {
+    /// Returns the age of the position in milliseconds, even if the phone's clock is ahead.
+    pub fn age_ms(&self, now: WallMs) -> u64 {
+        now.since(self.at).saturating_add(self.value.age_ms.into())
+    }
 }
 
 /// What the phone knows when the button is pressed.
@@ -327,6 +343,8 @@ pub struct Incident {
     pub bytes: u64,
     /// The last position.
     pub fix: Option<Numbered<Fix>>,
+    /// The last position that was not coarse.
+    pub good_fix: Option<Numbered<Fix>>,
     /// The last acknowledgement.
     pub acknowledged: Decision,
     /// The last closing.

@@ -1,4 +1,4 @@
-//! Cars in a city, as cheap as possible: a ping takes two additions, two comparisons and 28 bytes.
+//! Cars in a city, as cheap as possible: a ping takes two additions, two comparisons and 32 bytes.
 //! So the result measures the nodes and not the cars.
 
 use crate::random::SeededRng;
@@ -189,6 +189,7 @@ impl CarGroup {
                 speed_cms: 1_000,
                 accuracy_m: 5,
                 at: self.at,
+                fix_age_ms: 0,
                 from_tracker: false,
             };
             pings::put(&ping, to);

@@ -161,7 +161,16 @@ impl Cells {
         let accuracy_m = 5;
         let at = WallMs(self.pings);
         supply.ping(
-            &Ping { driver, point, heading_deg, speed_cms, accuracy_m, at, from_tracker: false },
+            &Ping {
+                driver,
+                point,
+                heading_deg,
+                speed_cms,
+                accuracy_m,
+                at,
+                fix_age_ms: 0,
+                from_tracker: false,
+            },
             now,
         );
         let availability = DriverAvailability {

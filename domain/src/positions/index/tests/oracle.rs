@@ -74,6 +74,7 @@ impl Oracle {
                 point,
                 at,
                 distance_m,
+                inaccuracy_m: 0,
                 status,
                 version,
                 spare,
@@ -146,6 +147,7 @@ impl Oracle {
                     point,
                     at,
                     distance_m,
+                    inaccuracy_m: 0,
                     status,
                     version,
                     spare,
@@ -365,7 +367,7 @@ proptest! {
                         prop_assert_eq!(ending, oracle.ending(&query, now));
                     }
                     for candidate in found {
-                        let seen = supply.fix(candidate.driver).map(|fix| fix.seen);
+                        let seen = supply.slot_of.get(&candidate.driver).map(|slot| supply.entries[*slot as usize].seen);
                         let fresh = |seen| now.since(seen) <= u64::from(query.fresh_ms);
                         prop_assert!(seen.is_some_and(fresh), "found a stale driver");
                     }
