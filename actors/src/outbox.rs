@@ -1,5 +1,5 @@
 //! The outbox of a rider: what their partition must tell other partitions. It has a rating and the
-//! paid trips for drivers, and the paid shares for bookers. The leader sends them at once, and again
+//! earnings for drivers, and the paid shares for bookers. The leader sends them at once, and again
 //! with each scan for open work until that succeeds. The receiver ignores repeats.
 
 use crate::peers::Peers;
@@ -30,12 +30,13 @@ impl Outbox {
             let sent = move |is_credited| Command::ShareSent { share, is_credited };
             self.deliver(id, Command::CreditShare { share }, sent);
         }
-        for (trip, driver) in rider.collected {
+        for earning in rider.earnings {
+            let trip = earning.payment.trip();
             // The release creates the hold that this message ends, so it must be first. The trip's
             // actor calls this function again after it.
             if self.store.applied(Key::Trip(trip)).is_none_or(|trip: Trip| !trip.release_due) {
-                let sent = Command::CollectedSent { rider: id, trip };
-                self.deliver(id, Command::Collected { driver, trip }, |_| sent);
+                let sent = Command::EarningSent { rider: id, earning };
+                self.deliver(id, Command::ApplyEarning { earning }, |_| sent);
             }
         }
     }

@@ -362,7 +362,7 @@ api_enum! {
     }
 }
 
-/// The content of `payment.in_review`, `payment.processing`, `payment.failed`, `payment.paid`, `payment.written_off`,
+/// The content of `payment.waiting`, `payment.processing`, `payment.failed`, `payment.paid`, `payment.written_off`,
 /// `payment.refunded` and `payment.corrected`. The last one says that the payment service has other
 /// sums than the cluster had: a refund has failed, one was made there, or a dispute began or ended.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -376,6 +376,18 @@ pub struct PaymentStepped {
     /// The rider who pays.
     #[serde(with = "text")]
     pub rider_id: RiderId,
+    /// True if the payment is a tip that was added after the ride, and not the trip's bill.
+    #[serde(default)]
+    pub tip: bool,
+    /// Why the ride was marked for the office, if it was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub review_reason: Option<crate::ReviewReason>,
+    /// When a waiting bill will be charged, in milliseconds since 1970. Absent if it waits for the office.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub charge_at_ms: Option<u64>,
+    /// True if `payment.waiting` reports the payer's objection.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub objected: bool,
     /// The amount of the payment, tax included, or that of the refund.
     pub amount_minor: u64,
     /// The currency (ISO 4217).

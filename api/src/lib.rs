@@ -56,6 +56,7 @@ pub use matching::travel_times::*;
 pub use matching::zone::*;
 pub use millis::rfc3339;
 pub use notifications::*;
+pub use payments::link::*;
 pub use payments::reports::*;
 pub use payments::totals::*;
 pub use payments::wallet::*;

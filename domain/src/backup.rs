@@ -33,6 +33,7 @@
 
 use crate::rides::trip::ended;
 use proto::record::backup::{Backup, BackupKey, RideCopy, Version};
+use proto::record::payments::AllowanceUsed;
 use proto::record::rides::trail::Meter;
 use proto::record::wallet::Wallet;
 use proto::record::{Booking, BookingState, Driver, OfferState, Rider, Trip};
@@ -170,8 +171,8 @@ pub fn join(ours: &Trip, theirs: &Trip) -> Winner {
 /// codes that it has counted, and who collects the fare here.
 pub fn adopt(ours: &mut Trip, theirs: Trip) {
     let old = std::mem::replace(ours, theirs);
+    ours.quote.is_accepted &= old.quote.is_accepted || ours.collection == old.collection;
     (ours.meter, ours.live, ours.collection) = (old.meter, old.live, old.collection);
-    ours.was_away |= old.was_away;
     if let Some((code, old)) = ours.code.as_mut().zip(old.code) {
         code.wrong = code.wrong.max(old.wrong);
     }
@@ -196,7 +197,9 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
         active: None,
         owed: None,
         unpaid: Vec::new(),
-        collected: Vec::new(),
+        earnings: Vec::new(),
+        allowance_used: AllowanceUsed::default(),
+        tipped: Vec::new(),
         scheduled: Vec::new(),
         beside: Vec::new(),
         wallet: Wallet::default(),
@@ -225,6 +228,7 @@ pub fn driver_copy(driver: Driver) -> Driver {
         rated: VecDeque::new(),
         balances: BTreeMap::new(),
         holds: Vec::new(),
+        tipped: VecDeque::new(),
         adjustments: 0,
         ..driver
     }

@@ -21,7 +21,8 @@ use std::cmp::{Ordering, max_by_key};
 use std::iter::zip;
 
 fn details(external_id: Option<String>, name: String, profile: &Profile) -> Part {
-    let Profile { phone, pin, locale, quiet_ride, account: _ } = profile.clone();
+    let Profile { phone, pin, locale, quiet_ride, account: _, daily_allowance_minor: _ } =
+        profile.clone();
     Part::Details { external_id, name, phone, pin, locale, quiet_ride }
 }
 
@@ -29,7 +30,11 @@ fn details(external_id: Option<String>, name: String, profile: &Profile) -> Part
 pub fn rider_parts(rider: &Rider) -> [Part; 4] {
     [
         details(rider.external_id.clone(), rider.name.clone(), &rider.profile),
-        Part::Standing { account: rider.profile.account, tier: rider.tier },
+        Part::Standing {
+            account: rider.profile.account,
+            daily_allowance_minor: rider.profile.daily_allowance_minor,
+            tier: rider.tier,
+        },
         Part::Card(rider.card.clone()),
         Part::Ban(rider.ban.clone()),
     ]
@@ -120,7 +125,10 @@ pub fn set_in_rider(rider: &mut Rider, part: Part) {
             (rider.external_id, rider.name) = (external_id, name);
             rider.profile = Profile { phone, pin, locale, quiet_ride, ..rider.profile };
         }
-        Part::Standing { account, tier } => (rider.profile.account, rider.tier) = (account, tier),
+        Part::Standing { account, daily_allowance_minor, tier } => {
+            (rider.profile.account, rider.tier) = (account, tier);
+            rider.profile.daily_allowance_minor = daily_allowance_minor;
+        }
         Part::Card(card) => rider.card = card,
         Part::Ban(ban) => rider.ban = ban,
         Part::Vehicle(..)

@@ -74,6 +74,8 @@ pub enum SeededBug {
     StepAgeIgnored,
     /// Each bill is charged at once, whatever its total.
     BillNotChecked,
+    /// Each bill has its payer's whole daily allowance.
+    AllowanceNotCounted,
 }
 
 /// The seeded bugs.
@@ -116,6 +118,7 @@ impl SeededBugs {
         ("trip-actor-panics", SeededBug::TripActorPanics),
         ("step-age-ignored", SeededBug::StepAgeIgnored),
         ("bill-not-checked", SeededBug::BillNotChecked),
+        ("allowance-not-counted", SeededBug::AllowanceNotCounted),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

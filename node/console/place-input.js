@@ -33,6 +33,10 @@ let fields = 0;
 /** @param {Options} options */
 export const placeInput = (options) => new PlaceInput(options);
 
+/** `show` would take a field out of the page to compare it, and it would lose the focus. @param {PlaceInput} field */
+export const kept = ({ element }) =>
+    element.isConnected ? h('div', { key: element.dataset.key, keep: element.dataset.keep }) : element;
+
 class PlaceInput {
     #id = `place-${(fields += 1)}`;
     #options;
@@ -76,7 +80,7 @@ class PlaceInput {
         });
         this.element = h(
             'div',
-            { class: 'place-input', keep: this.#id },
+            { class: 'place-input', key: this.#id, keep: this.#id },
             h('label', { for: this.#id }, label),
             h('div', this.input, this.#list),
             this.#status,

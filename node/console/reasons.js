@@ -1,8 +1,8 @@
 // Why a booking got its driver, and other reasons and causes, in words.
 
-/** @import { Booking, BookingOffer, ConsideredDriver, Explanation, Hold, Payment, Search } from './dev/types' */
+/** @import { Booking, BookingOffer, ConsideredDriver, Explanation, Payment, Search } from './dev/types' */
 
-import { distance, duration, money, sentence, some, words } from './format.js';
+import { distance, duration, sentence, some, time, words } from './format.js';
 
 /** Why no offer was possible. @type {Record<string, string>} */
 const DROPPED = {
@@ -64,50 +64,16 @@ const OWN_REASONS = {
     HOLDS: 'too many of their earnings are held',
 };
 
-/** Why staff must look at a ride. @type {Record<string, string>} */
-const DOUBTS = {
-    TOO_FAST: 'No car drives this way in this time.',
-    STARTED_AWAY: 'The car was not at the pickup when the ride began.',
-    CONTRADICTED: 'The uploaded way is much longer than the live positions show.',
-    BACKDATED: 'The phone reported the start late, and the ride costs more than its quote.',
-    UNMEASURED: 'The phone sent too few positions.',
-    TOO_SHORT: 'The way is much shorter than expected.',
-    TOO_LONG: 'The way is much longer than expected.',
-    TOO_SLOW: 'The ride took much longer than expected.',
-    NO_SHOW: 'The driver says that the rider did not come.',
-    RETURNED: 'The driver says that nobody took the goods.',
-    TAXIMETER: 'The reading of the taximeter does not fit the driven way.',
-    TERMINAL: 'The driver says that the rider paid at the card terminal.',
-    EXTRAS: 'The extras cost more than the ride.',
-    EXCESS: 'The rider has not accepted this amount, and the driven way does not justify it.',
+/** Why a ride is marked for the office. @type {Record<string, string>} */
+const REVIEWS = {
+    ABOVE_QUOTE: 'The bill is more than twice the quote.',
+    UNPROVEN: 'The car was not seen to drive half the quoted distance, or it waited at a guessed pin.',
+    ALLOWANCE: "The bill does not fit into the payer's daily allowance.",
+    LOW_PRICE: 'The price is less than half the measured price.',
 };
 
-/** @param {string} doubt */
-export const doubtText = (doubt) => DOUBTS[doubt] ?? sentence(words(doubt));
-
-/** Returns why a ride waits for staff. @param {Hold} hold */
-export function holdText({
-    doubt,
-    collected,
-    blocks_charge,
-    cash_paid,
-    terminal,
-    total_minor,
-    approved_minor,
-    currency,
-}) {
-    const total = money(total_minor ?? 0, currency);
-    return [
-        doubt && doubtText(doubt),
-        typeof approved_minor === 'number' &&
-            `The bill is ${total}, above the limit of ${money(approved_minor, currency)}.`,
-        terminal && `Check that the terminal has taken ${total}.`,
-        cash_paid && `The driver has got ${total} in cash.`,
-        !collected && (blocks_charge ? 'Nothing is charged until you decide.' : 'The rider has not paid.'),
-    ]
-        .filter(Boolean)
-        .join(' ');
-}
+/** Returns an empty text for a ride that is not marked. @param {string | null} [reason] */
+export const reviewText = (reason) => (reason ? (REVIEWS[reason] ?? sentence(words(reason))) : '');
 
 /** Why a payment failed. @type {Record<string, string>} */
 const FAILURES = {
@@ -118,9 +84,12 @@ const FAILURES = {
     CASH_NOT_PAID: 'the rider did not pay the driver',
 };
 
-/** Returns the status of a payment, and why it failed. @param {Pick<Payment, 'status' | 'reason'>} payment */
-export const paymentText = ({ status, reason }) =>
-    sentence(words(status)) + (reason ? `: ${FAILURES[reason] ?? words(reason)}` : '');
+/** Returns the status of a payment, and what it waits for or why it failed. @param {Pick<Payment, 'status'> & Partial<Payment>} payment */
+export function paymentText({ status, reason, objected, charge_at_ms }) {
+    if (charge_at_ms) return `Waits for the payer until ${time(charge_at_ms)}, and is then charged`;
+    if (status === 'WAITING') return `Waits for the office${objected ? ': the payer has objected' : ''}`;
+    return sentence(words(status)) + (reason ? `: ${FAILURES[reason] ?? words(reason)}` : '');
+}
 
 /** @param {string} actor */
 export const actorText = (actor) => ACTORS[actor] ?? words(actor);

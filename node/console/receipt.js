@@ -78,6 +78,24 @@ export function fareRows({ fare, cancellation_fee_minor, tax_bp = 0, currency })
     return lines.flatMap(([name, minor]) => (minor ? [amountRow(name, minor, currency)] : []));
 }
 
+/** Returns the total of a bill before any reduction. @param {Receipt} receipt */
+export const billedMinor = ({ fare, cancellation_fee_minor }) =>
+    fare?.total_minor ?? cancellation_fee_minor ?? 0;
+
+/** Returns the rows for what has changed since the bill: a settlement, refunds and a tip. @param {Receipt} receipt */
+export function laterRows(receipt) {
+    const { total_minor, settled_minor, refunded_minor, late_tip, currency } = receipt;
+    const isReduced = typeof settled_minor === 'number';
+    const tip = late_tip?.status === 'PAID' ? t('Tip after the ride') : t('Tip after the ride, not paid');
+    return [
+        isReduced && amountRow(t('Reduced by the office'), total_minor - billedMinor(receipt), currency),
+        isReduced && amountRow(t('After the reduction'), total_minor, currency, 'total'),
+        !!refunded_minor && amountRow(t('Refunded'), -refunded_minor, currency),
+        !!refunded_minor && amountRow(t('After the refund'), total_minor - refunded_minor, currency, 'total'),
+        late_tip && late_tip.status !== 'WRITTEN_OFF' && amountRow(tip, late_tip.amount_minor, currency),
+    ];
+}
+
 /** @param {number} bp the rate in basis points */
 const taxName = (bp) => t('Tax {rate} %', { rate: (bp / 100).toLocaleString(locale) });
 
@@ -86,11 +104,11 @@ const taxName = (bp) => t('Tax {rate} %', { rate: (bp / 100).toLocaleString(loca
  * @param {Receipt} receipt
  */
 export function receiptView(receipt) {
-    const { fare, currency, total_minor, refunded_minor = 0, trip_summary: summary } = receipt;
+    const { fare, currency, trip_summary: summary } = receipt;
     const when = dateAndTime(receipt.started_at_ms ?? receipt.ended_at_ms, receipt.time_zone);
     const isPaid = receipt.payment_status === 'PAID';
     const paid = isPaid ? (PAID[receipt.payment_method ?? ''] ?? t('Paid')) : t('Not paid yet');
-    const isCollected = receipt.payment_method && total_minor > 0;
+    const isCollected = receipt.payment_method && billedMinor(receipt) > 0;
     /** @type {[string, Child][]} */
     const facts = [
         [t('Customer'), receipt.rider],
@@ -116,7 +134,7 @@ export function receiptView(receipt) {
             h(
                 'tbody',
                 ...fareRows(receipt),
-                amountRow(t('Total'), total_minor, currency, 'total'),
+                amountRow(t('Total'), billedMinor(receipt), currency, 'total'),
                 fare?.tax_included && fare.tax_minor
                     ? amountRow(
                           t('{name}, included', { name: taxName(receipt.tax_bp ?? 0) }),
@@ -125,12 +143,7 @@ export function receiptView(receipt) {
                           'aside',
                       )
                     : null,
-                ...(refunded_minor
-                    ? [
-                          amountRow(t('Refunded'), -refunded_minor, currency),
-                          amountRow(t('After the refund'), total_minor - refunded_minor, currency, 'total'),
-                      ]
-                    : []),
+                ...laterRows(receipt),
             ),
         ),
         h(

@@ -23,7 +23,7 @@ function offset(from, to) {
 }
 
 /** @param {LatLng} from @param {LatLng} to */
-function distanceM(from, to) {
+export function distanceM(from, to) {
     const { x, y } = offset(from, to);
     return Math.hypot(x, y);
 }

@@ -48,8 +48,8 @@ async function respond(request) {
  * @param {{ title: string, body: string, data: Record<string, string> }} push
  */
 function notify({ title, body, data }) {
-    const tag =
-        data.notice === 'payment_due' ? data.notice : (data.booking_id ?? data.offer_id ?? data.notice);
+    const subject = data.booking_id ?? data.offer_id ?? data.notice;
+    const tag = /^(payment_due|bill_|paid_)/.test(data.notice ?? '') ? `bill ${subject}` : subject;
     return worker.registration.showNotification(title, {
         body,
         tag,

@@ -14,6 +14,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use domain::rides::terms::{self, BookingRequest};
 use proto::record::Place;
+use proto::record::positions::is_coarse;
 use proto::rpc::GetDriver;
 use proto::{DriverId, RiderId};
 
@@ -53,11 +54,10 @@ pub(crate) async fn hail(
     app.documents.current().check_serves_city(driver.city)?;
     let scope = app.tenancy.scope_of(id.slot());
     let rider = RiderId::street(scope, driver.city.0);
-    let car = app.streams.last_position(id).await.map(|car| car.point);
-    let car = car.map(|point| Place {
-        point,
-        address: address_of(&app, scope, point).unwrap_or_default(),
-        is_approximate: false,
+    let car = app.streams.last_position(id).await.map(|car| Place {
+        point: car.point,
+        address: address_of(&app, scope, car.point).unwrap_or_default(),
+        is_approximate: is_coarse(car.accuracy_m),
     });
     // A refusal goes to the partition too. The driver may be busy with the very ride that this request repeats.
     let draft = async {

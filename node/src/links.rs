@@ -2,7 +2,8 @@
 //! to no server and no log.
 //!
 //! A tracking link is a sealed [`TrackingTarget`]. So any node makes one without a log entry, and none is
-//! stored. It is no JWT, so it opens no other endpoint. The key of a tracker app is a sealed [`TrackerGrant`].
+//! stored. It is no JWT, so it opens no other endpoint. The key of a tracker app is a sealed [`TrackerGrant`], and a
+//! payment link is a sealed [`PaymentId`].
 
 use crate::auth::Verifier;
 use crate::backup::SealKeys;
@@ -19,7 +20,7 @@ use proto::record::Booking;
 use proto::record::logins::{Generation, Grant};
 use proto::slot::frozen_hash;
 use proto::units::Clock;
-use proto::{BookingId, DriverId, IncidentId, codec};
+use proto::{BookingId, DriverId, IncidentId, PaymentId, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -30,6 +31,8 @@ use std::sync::{Arc, OnceLock};
 const SEAL_CONTEXT: &str = "links/tracking";
 /// The same for the keys of tracker apps.
 const TRACKER_CONTEXT: &str = "links/tracker";
+/// The same for payment links.
+const PAYMENT_CONTEXT: &str = "links/payment";
 /// The longest token that is opened, in characters. One has 90 to 130.
 const TOKEN_LEN_MAX: usize = 160;
 /// Requests a second with one link. A page polls every three seconds, so 15 people can share it.
@@ -37,6 +40,7 @@ const RATE_PER_LINK: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
 /// Requests per second for all links of one booking or incident together. A rider can make any
 /// number of links.
 const RATE_PER_TARGET: NonZeroU32 = NonZeroU32::new(25).expect("it is not zero");
+const TOO_MANY: &str = "this link has sent too many requests";
 
 /// What a tracking link shows. It is revoked once the record has a higher generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -99,12 +103,22 @@ pub(crate) fn invalid_link() -> Refusal {
     Refusal::new(Code::NoSuchPath, "this link is not valid, or has ended")
 }
 
+/// Removes the details of a refusal to read a link's records, because they may have ids.
+pub(crate) fn without_details(refusal: Refusal) -> Refusal {
+    let code = refusal.code;
+    match code.retryable() || code == Code::WrongRegion {
+        true => Refusal { region: refusal.region, ..code.into() },
+        false => invalid_link(),
+    }
+}
+
 /// Makes and opens links.
 pub(crate) struct Links {
     config: Arc<Config>,
     /// The address of this node for clients, once it listens.
     http: OnceLock<SocketAddr>,
     link_seal: TokenSeal,
+    payment_seal: TokenSeal,
     tracker_seal: TokenSeal,
     rng: Arc<SeededRandom>,
     link_limiter: Limiter<u64>,
@@ -125,6 +139,7 @@ impl Links {
         };
         Self {
             link_seal: seal(SEAL_CONTEXT, fallback.clone()),
+            payment_seal: seal(PAYMENT_CONTEXT, fallback.clone()),
             tracker_seal: seal(TRACKER_CONTEXT, fallback),
             config,
             http: OnceLock::new(),
@@ -171,6 +186,22 @@ impl Links {
         self.config.public_url.as_ref().map(|_| self.tracking(tracked))
     }
 
+    /// Returns a payment link, which belongs only in a message to the payer. `None` without `public_url`.
+    pub(crate) fn payment(&self, payment: PaymentId) -> Option<String> {
+        self.config
+            .public_url
+            .as_ref()
+            .map(|_| self.page_url("pay", &self.payment_seal.seal(&self.rng, &payment)))
+    }
+
+    /// Opens the token of a payment link, and counts the request. The payment says whether the link is still valid.
+    pub(crate) fn open_payment(&self, token: Option<&str>) -> Result<PaymentId, Refusal> {
+        let token = token.ok_or_else(invalid_link)?;
+        let payment = self.payment_seal.open(token).ok_or_else(invalid_link)?;
+        self.link_limiter.admit_one(&frozen_hash(token.as_bytes()), TOO_MANY)?;
+        Ok(payment)
+    }
+
     /// Opens the token of a tracking link, and counts the request. Its record says whether the link is
     /// still valid.
     pub(crate) fn open(
@@ -186,9 +217,8 @@ impl Links {
             }
             tracked = TrackingTarget::Booking(id, generation); // all links share one limit
         }
-        let too_many = "this link has sent too many requests";
-        self.link_limiter.admit_one(&frozen_hash(token.as_bytes()), too_many)?;
-        self.target_limiter.admit_one(&tracked, too_many)?;
+        self.link_limiter.admit_one(&frozen_hash(token.as_bytes()), TOO_MANY)?;
+        self.target_limiter.admit_one(&tracked, TOO_MANY)?;
         Ok(tracked)
     }
 }

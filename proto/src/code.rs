@@ -230,8 +230,12 @@ codes! {
     SplitClosed = 6017, "SPLIT_CLOSED", final;
     /// The trip has no split that names this rider.
     SplitNotFound = 6018, "SPLIT_NOT_FOUND", final;
-    /// Too many of the rider's bills wait for a review by staff; ask the office to decide them.
-    BillsInReview = 6019, "BILLS_IN_REVIEW", final;
+    /// Too many of the rider's bills wait; pay one of them, or book in cash.
+    BillsWaiting = 6019, "BILLS_WAITING", final;
+    /// The bill no longer waits, because its payer, the office or its deadline has decided first; read the payment again.
+    BillDecided = 6020, "BILL_DECIDED", final;
+    /// The ride was not completed in the last 24 hours, or has its tip already.
+    TipClosed = 6021, "TIP_CLOSED", final;
 }
 
 impl fmt::Display for Code {

@@ -20,6 +20,8 @@ use std::str::FromStr;
 
 /// The layout version in the top four bits of every 128-bit id.
 const LAYOUT_VERSION: u128 = 1;
+/// The bit of the version that marks the payment of a tip.
+const TIP_FLAG: u128 = 1 << 127;
 const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
 /// Why a text is not an id of the requested kind.
@@ -81,7 +83,7 @@ fn decode(text: &str, prefix: &'static str, digits: usize, bits: u32) -> Result<
 }
 
 macro_rules! wide_id {
-    ($(#[$doc:meta])* $name:ident, $prefix:literal) => {
+    ($(#[$doc:meta])* $name:ident, $prefix:literal $(, flag = $flag:ident)?) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub struct $name(u128);
@@ -141,7 +143,8 @@ macro_rules! wide_id {
             type Err = IdError;
             fn from_str(text: &str) -> Result<Self, IdError> {
                 let raw = decode(text, $prefix, 26, 128)?;
-                if raw >> 124 != LAYOUT_VERSION { Err(IdError::Layout) } else { Ok(Self(raw)) }
+                let version = (raw $(& !$flag)?) >> 124;
+                if version != LAYOUT_VERSION { Err(IdError::Layout) } else { Ok(Self(raw)) }
             }
         }
     };
@@ -161,8 +164,9 @@ wide_id!(
 );
 
 wide_id!(
-    /// The payment of a trip. It has the bits of the trip's id, so a trip has at most one.
-    PaymentId, "pay_"
+    /// The payment of a trip's bill, or of a tip after the ride. It has the bits of the trip's id, so a trip has at most
+    /// one of each.
+    PaymentId, "pay_", flag = TIP_FLAG
 );
 
 impl PaymentId {
@@ -170,9 +174,17 @@ impl PaymentId {
     pub const fn of(trip: TripId) -> Self {
         Self(trip.0)
     }
+    /// Returns the payment of the tip that is added after a trip.
+    pub const fn of_tip(trip: TripId) -> Self {
+        Self(trip.0 | TIP_FLAG)
+    }
+    /// Returns true for the payment of such a tip.
+    pub const fn is_tip(self) -> bool {
+        self.0 & TIP_FLAG != 0
+    }
     /// Returns the trip that is paid.
     pub const fn trip(self) -> TripId {
-        TripId(self.0)
+        TripId(self.0 & !TIP_FLAG)
     }
 }
 

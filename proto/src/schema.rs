@@ -20,6 +20,8 @@ const DIGIT: &str = "[0-9A-HJKMNP-TV-Za-hjkmnp-tv-z]";
 const ID_64_PATTERN: &str = "[0-9A-Fa-f]DIGIT{12}";
 /// The digits of 128 bits. The first four bits are the layout, 1.
 const ID_128_PATTERN: &str = "0[GHJKMNP-TV-Zghjkmnp-tv-z]DIGIT{24}";
+/// The same, where the first bit marks a tip.
+const PAYMENT_ID_PATTERN: &str = "[04][GHJKMNP-TV-Zghjkmnp-tv-z]DIGIT{24}";
 
 /// The digits of 128 random bits. The first digit has three of them.
 const RANDOM_ID_PATTERN: &str = "[0-7]DIGIT{25}";
@@ -74,7 +76,7 @@ schemas! {
     BookingId: id("bkg", ID_128_PATTERN);
     TripId: id("trp", ID_128_PATTERN);
     OfferId: id("off", ID_128_PATTERN);
-    PaymentId: id("pay", ID_128_PATTERN);
+    PaymentId: id("pay", PAYMENT_ID_PATTERN);
     IncidentId: id("sos", RANDOM_ID_PATTERN);
     EventId: id("evt", "[0-9]+_[0-9]+_[0-9]+");
     NodeId: ObjectBuilder::new().schema_type(Type::String).build();

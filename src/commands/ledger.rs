@@ -159,7 +159,7 @@ fn kind(key: &[u8]) -> &'static str {
         Ok(Key::Stamps(_) | Key::Change(..) | Key::DeferredPersonCopy(_) | Key::CopyCursors(_)) => {
             "records for other regions"
         }
-        Ok(Key::Due(..)) | Err(_) => "unknown",
+        Ok(Key::Due(..) | Key::PaymentDue(..)) | Err(_) => "unknown",
     }
 }
 

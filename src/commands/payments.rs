@@ -396,7 +396,7 @@ impl<'a> ClusterClient<'a> {
 mod tests {
     use super::*;
     use clap::Parser as _;
-    use proto::TripId;
+    use proto::{BookingId, DriverId, RiderId, TripId};
 
     #[derive(clap::Parser)]
     struct Cli {
@@ -409,6 +409,15 @@ mod tests {
         Payment {
             payment_id: PaymentId::of(trip_id),
             trip_id,
+            booking_id: BookingId::from_raw(6),
+            rider_id: RiderId::from_raw(1),
+            driver_id: DriverId::from_raw(2),
+            tip: false,
+            payment_method: "CARD".to_owned(),
+            review_reason: None,
+            charge_at_ms: None,
+            objected: false,
+            billed_minor: 1_186,
             status: PaymentStatus::Paid,
             reason: None,
             total_minor: 1_186,

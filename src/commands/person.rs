@@ -170,5 +170,6 @@ async fn with_trip(
         "receipt": fetch_or_null(session, reader, &path.join("receipt"), None).await?,
         "trail": fetch_all_pages(session, reader, &path.join("trail"), "points").await?,
         "payment": fetch_or_null(session, reader, &url_path!("/v1/payments/{}", PaymentId::of(trip)), None).await?,
+        "late_tip": fetch_or_null(session, reader, &url_path!("/v1/payments/{}", PaymentId::of_tip(trip)), None).await?,
     }))
 }

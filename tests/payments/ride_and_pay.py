@@ -193,7 +193,8 @@ def main(hansom, localstripe):
             eventually("localstripe responds", lambda: send("GET", f"{provider}/v1/customers"))
             eventually("the node is ready", lambda: send("GET", f"http://{http}/v1/cluster")[1].get("ready"))
             policy = cluster.must("GET", "/v1/policy")
-            change = {"version": policy["version"], "set": {"payment_methods": ["CARD"]}}
+            # No car moves here. With a top speed, each bill would wait.
+            change = {"version": policy["version"], "set": {"payment_methods": ["CARD"], "top_speed_kmh": 0}}
             cluster.must("PATCH", "/v1/policy", change)
 
             def accepts_cards():

@@ -81,6 +81,10 @@ const MATRIX: &[(&str, &str)] = &[
     // No token is a link, so all get the same 404.
     ("GET /v1/track", "RrDdGOPSAVB"),
     ("GET /v1/track/stream", "RrDdGOPSAVB"),
+    ("GET /v1/payment-link", "RrDdGOPSAVB"),
+    ("POST /v1/payment-link/pay", "RrDdGOPSAVB"),
+    ("POST /v1/payment-link/look-up", "RrDdGOPSAVB"),
+    ("POST /v1/payment-link/objection", "RrDdGOPSAVB"),
     // This cluster sends no SMS, so the request reveals the link. `node/tests/it/logins.rs` has what
     // dispatchers may do.
     ("POST /v1/invitations", "O"),
@@ -108,6 +112,9 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/payments/{id}", "RrGOPSA"),
     ("POST /v1/payments/{id}/look-up", "RrGOSA"),
     ("POST /v1/payments/{id}/pay", "RrGO"),
+    ("POST /v1/payments/{id}/objection", "RrGOPSA"),
+    ("POST /v1/payments/{id}/settlement", "OSA"),
+    ("POST /v1/trips/{id}/tip", "RGO"),
     ("POST /v1/payments/{id}/refunds", "OS"),
     ("POST /v1/payments/{id}/cash", "OSA"),
     ("POST /v1/payments/{id}/write-off", "OSA"),
@@ -143,7 +150,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/trips/{id}/trail", "RDGOPS"),
     ("GET /v1/trips/{id}/receipt", "RDGOPSA"),
     ("POST /v1/trips/{id}/arrive", "DGO"),
-    ("PUT /v1/trips/{id}/stops", "RGOP"),
+    ("PUT /v1/trips/{id}/stops", "RDGOP"),
     ("POST /v1/trips/{id}/start", "DGOP"),
     ("POST /v1/trips/{id}/no-show", "DGOP"),
     ("POST /v1/trips/{id}/undeliverable", "DGOP"),
@@ -258,6 +265,9 @@ fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value)
         "POST /v1/bookings/{id}/replace" => {
             json!({ "pickup": booking_body(SQUARE)["pickup"], "destination": { "lat": 1, "lng": 1 } })
         }
+        "POST /v1/payments/{id}/settlement" | "POST /v1/trips/{id}/tip" => {
+            json!({ "amount_minor": 1 })
+        }
         "POST /v1/trips/{id}/rating" => json!({ "stars": 5 }),
         "POST /v1/trips/{id}/cash" => json!({ "paid": true }),
         "POST /v1/trips/{id}/safety-check" => json!({ "safe": true }),
@@ -365,7 +375,7 @@ async fn every_operation_is_for_the_roles_of_its_row() {
                 }
                 _ if operation.starts_with("GET") => request,
                 // Requests that move money need a key.
-                _ if ["refunds", "adjustments", "wallet"]
+                _ if ["refunds", "settlement", "adjustments", "wallet"]
                     .iter()
                     .any(|it| operation.ends_with(it)) =>
                 {

@@ -198,6 +198,7 @@ async fn two_tenants_share_a_town_but_no_cars_money_events_or_limits() {
     let issuer = Issuer::new();
     let flags = [
         "--tenants",
+        "--set=policy.top_speed_kmh=0",
         &format!("--auth-keys={}", issuer.keys().display()),
         &table_from("sinks", sinks_file.path()),
         &table_from("payments", providers_file.path()),

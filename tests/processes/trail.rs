@@ -134,8 +134,8 @@ async fn a_driver_who_uploads_nothing_is_paid_by_the_live_positions() {
     let ended = cluster.post(&path, Caller::Driver(&driver), &json!({})).await.expect(200).json;
     let summary = &ended["trip_summary"];
     assert_eq!(
-        (&summary["distance_by"], &summary["doubt"]),
-        (&json!("trail"), &json!("TOO_SHORT"))
+        (&summary["distance_by"], &summary["review_reason"]),
+        (&json!("trail"), &json!("UNPROVEN"))
     );
     // The quote is for several kilometres.
     let driven_m = summary["distance_km"].as_f64().unwrap() * 1_000.0;

@@ -10,6 +10,7 @@ mod manual_offer;
 mod offer;
 mod reassign;
 mod release;
+mod waiting_cars;
 mod yield_request;
 
 use crate::deps::{CityPredicate, Explanations};
@@ -21,7 +22,6 @@ use crate::stages::DispatchPart;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
 use crate::supply::search::SearchPurpose;
-use crate::trip::WaitingCars;
 use candidates::{BookingSearch, Matcher};
 use domain::matching::dispatch::{
     AskedDrivers, Dispatch, Effect, Event, Origin, Prospect, RankedCandidate, Start,
@@ -46,6 +46,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tracing::{debug, warn};
+use waiting_cars::WaitingCars;
 
 /// Time limit for releasing the drivers of ended offers: one release with its timeout of a second,
 /// and a part of another. A cancel that takes longer returns `RETRY`.

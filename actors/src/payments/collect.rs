@@ -1,10 +1,11 @@
 //! The steps of a charge.
 
 use super::{NextPoll, Processor, RetryState};
-use domain::payments::payment::share_intents;
+use domain::payments::payment::{check_settlement, deadline, share_intents};
 use domain::payments::provider::{
     Intent, IntentRef, IntentState, NewIntent, Payer, Provider, ProviderError,
 };
+use domain::pricing::limit::Limit;
 use domain::seeded_bugs::SeededBug;
 use ledger::BoxFuture;
 use proto::RiderId;
@@ -174,7 +175,7 @@ impl Processor {
             Err(why) => {
                 error!(payment = %self.id, error = why, "payment rejected by provider");
                 let why = Failure::ProviderRefused;
-                self.settle(Charge::Failed { attempt, why }).await.map(Progress::done)
+                self.record_charge(Charge::Failed { attempt, why }).await.map(Progress::done)
             }
         }
     }
@@ -187,13 +188,13 @@ impl Processor {
         let attempt = payment.attempt;
         let Some(card) = payment.card.clone() else {
             let why = Failure::CardMissing;
-            return Ok(Progress::done(self.settle(Charge::Failed { attempt, why }).await?));
+            return Ok(Progress::done(self.record_charge(Charge::Failed { attempt, why }).await?));
         };
         let (payment, mut intent) = self.ensure_intent(state, payment, card).await?;
         if intent.state == IntentState::Ready
             && let Some(committed) = intent_of(&payment)
         {
-            // After a failure, the payer asks for the next attempt in the app.
+            // The payer asks for each later attempt in the app.
             let return_url = state.return_url.clone();
             let payer = if attempt == 1 { Payer::Absent } else { Payer::Present { return_url } };
             self.may_move_money()?;
@@ -216,7 +217,7 @@ impl Processor {
                 return Ok(Progress { payment, challenge: None, next_poll });
             }
         };
-        Ok(Progress::done(self.settle(result).await?))
+        Ok(Progress::done(self.record_charge(result).await?))
     }
 
     /// Returns the payment with its committed intent. Creates one if there is none, or if it was
@@ -244,7 +245,7 @@ impl Processor {
             key = format!("{key}-{}", self.env.rng.random());
         }
         let new = NewIntent { payment: self.id, key, minor, currency, card: card.clone() };
-        let created = match self.lost_intent(&new).await? {
+        let created = match self.lost_intent(&payment, &new).await? {
             Some(found) => found,
             None => {
                 self.may_move_money()?;
@@ -269,17 +270,31 @@ impl Processor {
         }
     }
 
-    /// Returns the intent that the cluster created for a payment before it was restored, and has forgotten.
-    /// The provider forgets idempotency keys after a day, so a new intent could charge the rider again.
-    async fn lost_intent(&self, new: &NewIntent) -> Result<Option<Intent>, ProviderError> {
-        let Some(recovered_at) = (self.recovered_at)() else { return Ok(None) };
+    /// Returns an intent for this payment that the ledger does not know, because a new one could charge the rider again.
+    ///
+    /// The cluster may have created it before a restore, or the ride may have ended in another region too. Idempotency
+    /// keys protect only the same attempt on the same day, and a bill may have waited in one of the regions.
+    async fn lost_intent(
+        &self,
+        payment: &Payment,
+        new: &NewIntent,
+    ) -> Result<Option<Intent>, ProviderError> {
         // A trip with a date in the future began under a wrong clock, perhaps before the restore.
-        let created_at = self.id.trip().created_at();
-        if recovered_at < created_at && created_at <= self.env.clock.wall() {
+        let created_at = self.id.created_at();
+        let is_restored = (self.recovered_at)()
+            .is_some_and(|at| created_at <= at || self.env.clock.wall() < created_at);
+        if !is_restored && payment.review.is_none() && self.id.region() == self.env.region {
             return Ok(None);
         }
         let found = self.call(|provider| provider.find(new.clone())).await?;
-        Ok(found.filter(|intent| intent.state != IntentState::Cancelled))
+        Ok(found.filter(|intent| match intent.state {
+            IntentState::Succeeded | IntentState::Processing => true,
+            // It may have the amount from before a settlement.
+            IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating(_) => {
+                payment.total_minor == payment.billed_minor
+            }
+            IntentState::Cancelled => false,
+        }))
     }
 
     /// Fails while an operator has payments off. The payment or refund then waits.
@@ -290,8 +305,8 @@ impl Processor {
         }
     }
 
-    async fn settle(&self, result: Charge) -> Result<Payment, Refusal> {
-        let command = Command::SettlePayment { payment: self.id, result };
+    async fn record_charge(&self, result: Charge) -> Result<Payment, Refusal> {
+        let command = Command::RecordCharge { payment: self.id, result };
         let payment = self.store.propose_payment(self.id, None, command).await?;
         debug!(state = ?payment.state, "payment state changed");
         if payment.state == PaymentState::Paid {
@@ -323,7 +338,7 @@ impl Processor {
                 let (_, next_poll) = self.continue_refund(state, &payment, refunds).await?;
                 Ok(Progress { payment, challenge: None, next_poll })
             }
-            PaymentState::WrittenOff | PaymentState::InReview => Ok(Progress::done(payment)),
+            PaymentState::WrittenOff | PaymentState::Waiting(_) => Ok(Progress::done(payment)),
         }
     }
 
@@ -332,7 +347,7 @@ impl Processor {
         let Some(committed) = intent_of(&payment) else { return Ok(Progress::done(payment)) };
         let intent = self.call(|provider| provider.look_up(committed)).await?;
         match intent.state {
-            IntentState::Succeeded => Ok(Progress::done(self.settle(Charge::Paid).await?)),
+            IntentState::Succeeded => Ok(Progress::done(self.record_charge(Charge::Paid).await?)),
             IntentState::Ready
             | IntentState::Declined(_)
             | IntentState::Authenticating(_)
@@ -341,7 +356,7 @@ impl Processor {
         }
     }
 
-    /// Begins the next attempt at the payer's request, unless one is under way.
+    /// Pays a waiting bill or begins the next attempt at the payer's request, unless one is under way.
     pub(super) async fn pay(
         &self,
         state: &mut RetryState,
@@ -364,18 +379,16 @@ impl Processor {
         if payment.state.is_settled() {
             return Err(Code::PaymentSettled.into());
         }
-        let saved = self.store.rider(rider).await?.card.ok_or(Code::CardMissing)?;
-        match self.prepare_retry(state, &payment, saved).await {
+        let readiness = if matches!(payment.state, PaymentState::Waiting(_)) {
+            Ok(RetryReadiness::Ready { cancelled: None })
+        } else {
+            let saved = self.store.rider(rider).await?.card.ok_or(Code::CardMissing)?;
+            self.prepare_retry(state, &payment, saved).await
+        };
+        match readiness {
             Ok(RetryReadiness::Ready { cancelled }) => {
                 let command = Command::PayAgain { payment: self.id, cancelled };
-                let payment = self.store.propose_payment(self.id, idempotency, command).await?;
-                match payment.state {
-                    PaymentState::Processing => self.collect(state, payment).await,
-                    PaymentState::Failed(_)
-                    | PaymentState::Paid
-                    | PaymentState::WrittenOff
-                    | PaymentState::InReview => Ok(Progress::done(payment)),
-                }
+                self.decide(state, idempotency, command).await
             }
             Ok(RetryReadiness::UnderWay) => self.look_up(state).await,
             Err(StepError::Provider(ProviderError::Refused(why))) => {
@@ -383,6 +396,60 @@ impl Processor {
                 Ok(Progress::done(payment))
             }
             Err(stop) => Err(stop.into()),
+        }
+    }
+
+    /// Stores the office's decision about a waiting or failed bill. An intent for the old amount is cancelled first.
+    pub(super) async fn settle_bill(
+        &self,
+        state: &mut RetryState,
+        minor: u64,
+        idempotency: Option<Idempotency>,
+    ) -> Result<(), Refusal> {
+        let payment = self.store.payment(self.id).await?;
+        if let Some(requested) = idempotency
+            && let Some(first) = self.store.responded_before(payment.payer, requested).await?
+        {
+            return Ok(first.map(drop)?);
+        }
+        check_settlement(&payment, minor).map_err(|code| match code == Code::BadRequest {
+            true => Limit::new(payment.currency, payment.total_minor).refusal("amount_minor"),
+            false => code.into(),
+        })?;
+        self.cancel_intent(state, &payment).await?;
+        let command = Command::SettleBill { payment: self.id, minor, intent: payment.intent };
+        self.store.propose::<Payment>(idempotency, command).await?;
+        self.outbox.flush(payment.payer);
+        Ok(())
+    }
+
+    /// Acts for a payment whose deadline has passed: charges a waiting bill, or writes off a failed tip.
+    pub(super) async fn expire(
+        &self,
+        state: &mut RetryState,
+        payment: Payment,
+    ) -> Result<Progress, Refusal> {
+        if deadline(&payment).is_none_or(|at| self.env.clock.trusted() < at) {
+            Ok(Progress::done(payment))
+        } else if self.id.is_tip() {
+            self.write_off(state, None).await
+        } else {
+            self.decide(state, None, Command::ChargeAfterNotice { payment: self.id }).await
+        }
+    }
+
+    /// Commits the decision of the payer or the deadline, and charges the card if that follows from it.
+    async fn decide(
+        &self,
+        state: &mut RetryState,
+        idempotency: Option<Idempotency>,
+        decision: Command,
+    ) -> Result<Progress, Refusal> {
+        let payment = self.store.propose_payment(self.id, idempotency, decision).await?;
+        self.outbox.flush(payment.payer);
+        match payment.state == PaymentState::Processing {
+            true => self.collect(state, payment).await,
+            false => Ok(Progress::done(payment)),
         }
     }
 
@@ -445,7 +512,7 @@ impl Processor {
         match payment.state {
             PaymentState::Paid => return Err(Code::PaymentSettled.into()),
             PaymentState::WrittenOff => return Ok(Progress::done(payment)),
-            PaymentState::Processing | PaymentState::Failed(_) | PaymentState::InReview => {}
+            PaymentState::Processing | PaymentState::Failed(_) | PaymentState::Waiting(_) => {}
         }
         self.cancel_intent(state, &payment).await?;
         let command = Command::WriteOff { payment: self.id, intent: payment.intent };

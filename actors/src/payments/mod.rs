@@ -64,7 +64,7 @@ const PAGE_SIZE_MAX: usize = 50;
 pub(crate) enum Message {
     /// Read the records and continue what is under way.
     Resume,
-    /// Charge the card again after a failure.
+    /// Pay a waiting bill, or charge the card again after a failure.
     Pay {
         rider: RiderId,
         idempotency: Option<Idempotency>,
@@ -77,6 +77,8 @@ pub(crate) enum Message {
     WriteOff { idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
     /// Cancel the intent and mark the amount as paid in cash.
     RecordCash { idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
+    /// Store the office's decision about a waiting or failed bill.
+    Settle { minor: u64, idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
     /// Refund an amount, or all that is left.
     Refund { minor: Option<u64>, idempotency: Option<Idempotency>, reply: Reply<Refunds> },
 }
@@ -89,6 +91,7 @@ impl Message {
             Self::Pay { reply, .. }
             | Self::LookUp { reply, .. }
             | Self::WriteOff { reply, .. }
+            | Self::Settle { reply, .. }
             | Self::RecordCash { reply, .. } => reply.is_closed(),
             Self::Refund { reply, .. } => reply.is_closed(),
         }
@@ -180,6 +183,15 @@ impl Actor for PaymentActor {
             Message::RecordCash { idempotency, reply } => {
                 processor.respond(reply, Box::pin(processor.record_cash(state, idempotency))).await
             }
+            Message::Settle { minor, idempotency, reply } => {
+                // The response may come before the charge, but not before the decision.
+                let settled = Box::pin(processor.settle_bill(state, minor, idempotency)).await;
+                let work = async {
+                    settled?;
+                    processor.look_up(state).await
+                };
+                processor.respond(reply, Box::pin(work)).await
+            }
             Message::Refund { minor, idempotency, reply } => {
                 processor.respond_to_refund(state, minor, idempotency, reply).await
             }
@@ -212,7 +224,7 @@ impl PaymentActor {
 }
 
 impl Processor {
-    /// Continues the charge or the refund that is under way.
+    /// Continues the charge or the refund that is under way, or acts on a deadline.
     async fn resume(&self, state: &mut RetryState) -> NextPoll {
         let payment = self.store.payment(self.id).await.ok()?;
         match payment.state {
@@ -221,7 +233,10 @@ impl Processor {
                 let refunds = self.store.refunds(self.id).await.ok()??;
                 self.continue_refund(state, &payment, refunds).await.ok()?.1
             }
-            PaymentState::Failed(_) | PaymentState::WrittenOff | PaymentState::InReview => None,
+            PaymentState::Failed(_) | PaymentState::Waiting(_) => {
+                Box::pin(self.expire(state, payment)).await.ok()?.next_poll
+            }
+            PaymentState::WrittenOff => None,
         }
     }
 
@@ -263,7 +278,7 @@ async fn with_refunds(
         PaymentState::Processing
         | PaymentState::Failed(_)
         | PaymentState::WrittenOff
-        | PaymentState::InReview => None,
+        | PaymentState::Waiting(_) => None,
     };
     Ok(PaymentReply { payment, refunds, challenge })
 }
@@ -416,8 +431,14 @@ impl Payments {
         }
         let read = request.trips.into_iter().map(|id| self.store.trip(id));
         let trips: Result<Vec<Trip>, Refusal> = join_all(read).await.into_iter().collect();
-        let total = |trip: Trip| trip.bill.map(|bill| (trip.id, bill.total_minor()));
-        Ok(trips?.into_iter().filter_map(total).collect())
+        let billed = |trip: Trip| trip.bill.map(|bill| (trip.id, bill.total_minor()));
+        // The office may have reduced a bill. The barrier of the trip covers its payment.
+        let settled = |(trip, billed_minor)| {
+            let key = Key::Payment(PaymentId::of(trip));
+            let payment = read_applied::<Payment>(&self.store.partitions, key)?;
+            Ok((trip, payment.map_or(billed_minor, |payment| payment.total_minor)))
+        };
+        trips?.into_iter().filter_map(billed).map(settled).collect()
     }
 }
 
@@ -445,24 +466,7 @@ mod tests {
     fn a_rider_who_pays_a_day_late_does_not_look_like_a_payment_that_waits_for_a_day() {
         let payments = InFlight::new();
         let next_day = WallMs(24 * 60 * 60 * 1_000);
-        payments.track(&Payment {
-            id: PaymentId::from_raw(1),
-            payer: RiderId::from_raw(1),
-            payee: proto::DriverId::from_raw(1),
-            total_minor: 500,
-            currency: "EUR".parse().unwrap(),
-            card: None,
-            intent: None,
-            attempt: 2,
-            state: PaymentState::Processing,
-            opened_at: WallMs(0),
-            tried_at: next_day,
-            settled_at: None,
-            booking: samples::booking_id(1),
-            city: samples::terms().need.city,
-            class: samples::terms().need.kind,
-            collection: proto::record::payments::Collection::Card,
-        });
+        payments.track(&Payment { attempt: 2, tried_at: next_day, ..samples::payment() });
         assert_eq!(payments.open_ms(next_day.plus_ms(2_000)), 2_000);
     }
 

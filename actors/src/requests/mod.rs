@@ -249,6 +249,11 @@ impl Handlers {
                 let message = |reply| payments::Message::RecordCash { idempotency, reply };
                 self.payments.request(rpc.payment, message).await
             },
+            SettleBill(rpc) => {
+                let (minor, idempotency) = (rpc.minor, rpc.idempotency);
+                let message = |reply| payments::Message::Settle { minor, idempotency, reply };
+                self.payments.request(rpc.payment, message).await
+            },
             RefundPayment(rpc) => {
                 let minor = rpc.minor;
                 let idempotency = rpc.idempotency;

@@ -4,7 +4,7 @@ use crate::store::{Store, malformed, read_applied, refusal};
 use domain::payments::daybook;
 use domain::payments::daybook::READ_MAX;
 use proto::code::Refusal;
-use proto::record::daybook::{DaybookRows, Details, Line, Position};
+use proto::record::daybook::{DaybookRows, Details, Line, Position, RowKind};
 use proto::record::{Booking, Key, Payment, Rider};
 use proto::rpc::{DriverAdjustments, DriverTrips, GetStatement, ReadDaybook, Statement};
 use proto::{BookingId, PaymentId, Slot, TripId, WallMs, codec};
@@ -70,7 +70,8 @@ impl Reports {
     fn with_details(&self, line: Line) -> Result<Line, Refusal> {
         let partitions = &self.store.partitions;
         let ride = line.row.ride;
-        let payment = ride.trip.map(|(trip, _)| Key::Payment(PaymentId::of(trip)));
+        let id_of = if line.row.kind == RowKind::Tip { PaymentId::of_tip } else { PaymentId::of };
+        let payment = ride.trip.map(|(trip, _)| Key::Payment(id_of(trip)));
         let payment = payment.map(|key| read_applied::<Payment>(partitions, key)).transpose()?;
         let booking = read_applied::<Booking>(partitions, Key::Booking(ride.booking))?;
         let rider = read_applied::<Rider>(partitions, Key::Rider(ride.rider))?;

@@ -1,15 +1,18 @@
 //! What a rider paid or a driver earned on each day. The partition reads the history, newest first,
-//! until it is past the first day.
+//! until it is past the first day. A reduction of a bill and a late tip count on the day of their ride.
 
 use super::reports::Reports;
+use crate::store::read_applied;
 use domain::payments::totals::{DAYS_MAX, Totals};
+use domain::payments::{accounts, earnings};
 use domain::rides::booking::schedule::DESK_AHEAD_MAX_MS;
 use proto::code::{Code, Refusal};
-use proto::record::Booking;
-use proto::record::payments::DayTotal;
+use proto::record::payments::{AdjustmentKind, DayTotal, PaymentState};
 use proto::record::people::party::Party;
-use proto::rpc::{DriverTrips, GetTotals, RiderBookings};
-use proto::{DriverId, RiderId, TripId, WallMs};
+use proto::record::{Booking, Key, Payment, Refunds};
+use proto::rpc::{DriverAdjustments, DriverTrips, GetTotals, RiderBookings};
+use proto::{DriverId, PaymentId, RiderId, TripId, WallMs};
+use std::collections::BTreeMap;
 
 /// Maximum number of pages in one response: 2,000 rides. A driver has some 20 on a day.
 const PAGES_PER_RESPONSE_MAX: usize = 40;
@@ -45,12 +48,15 @@ impl Reports {
         (first, end): (WallMs, WallMs),
         totals: &mut Totals,
     ) -> Result<(), Refusal> {
+        let revisions = self.revisions_since(driver, first).await?;
         let mut before = Some((end, TripId::from_raw(0)));
         for _ in 0..PAGES_PER_RESPONSE_MAX {
             let page = self.store.trips_of(DriverTrips { driver, before, max: PAGE_SIZE }).await?;
             for driven in &page {
                 if let Some(earned) = driven.earned {
-                    totals.add(days, driven.at, earned.currency, (earned.driver_minor, 0));
+                    let change_minor = revisions.get(&driven.trip).copied().unwrap_or(0);
+                    let minor = earned.driver_minor.saturating_add_signed(change_minor);
+                    totals.add(days, driven.at, earned.currency, (minor, 0));
                 }
             }
             match page.last() {
@@ -61,6 +67,50 @@ impl Reports {
             }
         }
         Err(too_many())
+    }
+
+    /// Returns by how much reductions and late tips have changed a driver's earnings from each trip, in minor units.
+    async fn revisions_since(
+        &self,
+        driver: DriverId,
+        first: WallMs,
+    ) -> Result<BTreeMap<TripId, i64>, Refusal> {
+        let (mut revisions, mut before) = (BTreeMap::new(), None);
+        for _ in 0..PAGES_PER_RESPONSE_MAX {
+            let request = DriverAdjustments { driver, before, max: PAGE_SIZE };
+            let page = self.store.adjustments_of(request).await?;
+            for past in &page {
+                if matches!(past.adjustment.kind, AdjustmentKind::Reduction | AdjustmentKind::Tip)
+                    && let Some(trip) = past.trip
+                {
+                    let (posting, _) = accounts::adjustment_posting(&past.adjustment);
+                    *revisions.entry(trip).or_default() += earnings::owed_by(posting);
+                }
+            }
+            match page.last() {
+                Some(last) if page.len() == usize::from(PAGE_SIZE) && last.at >= first => {
+                    before = Some(last.at);
+                }
+                Some(_) | None => return Ok(revisions),
+            }
+        }
+        Err(too_many())
+    }
+
+    /// Returns what a trip has cost its rider with their late tip, and what was refunded of that. The barrier with which
+    /// the trip was read covers its payments.
+    fn cost_and_refunds(&self, trip: TripId, billed_minor: u64) -> Result<(u64, u64), Refusal> {
+        let partitions = &self.store.partitions;
+        let payment = |id| read_applied::<Payment>(partitions, Key::Payment(id));
+        let Some(fare) = payment(PaymentId::of(trip))? else { return Ok((billed_minor, 0)) };
+        let tip = payment(PaymentId::of_tip(trip))?.filter(|tip| tip.state == PaymentState::Paid);
+        let (mut cost_minor, mut refunded_minor) = (0, 0);
+        for payment in tip.iter().chain([&fare]) {
+            let refunds = read_applied::<Refunds>(partitions, Key::Refunds(payment.id))?;
+            cost_minor += payment.total_minor;
+            refunded_minor += refunds.map_or(0, |refunds| refunds.refunded_minor);
+        }
+        Ok((cost_minor, refunded_minor))
     }
 
     async fn add_bookings(
@@ -82,12 +132,8 @@ impl Reports {
                 let ended_at = trip.transitions.last().map(|last| last.at);
                 if let Some((earned, at)) = domain::rides::trip::earned_amounts(&trip).zip(ended_at)
                 {
-                    let refunds = match domain::payments::payment::is_charged(&trip) {
-                        true => self.store.refunds(proto::PaymentId::of(trip.id)).await?,
-                        false => None,
-                    };
-                    let refunded_minor = refunds.map_or(0, |refunds| refunds.refunded_minor);
-                    totals.add(days, at, earned.currency, (earned.total_minor, refunded_minor));
+                    let amounts = self.cost_and_refunds(trip.id, earned.total_minor)?;
+                    totals.add(days, at, earned.currency, amounts);
                 }
             }
             match page.last() {

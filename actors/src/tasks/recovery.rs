@@ -140,11 +140,11 @@ impl Recovery {
 
     fn recover(&self, group: GroupId, key: &[u8]) {
         let clock = &self.env.clock;
+        let is_due = |at| clock.doubt().is_none() && at <= clock.wall();
         match Key::from_bytes(key) {
             Ok(Key::Booking(id)) => self.dispatcher.recover(id),
-            Ok(Key::Due(at, id)) if clock.doubt().is_none() && at <= clock.wall() => {
-                self.dispatcher.open_scheduled(id)
-            }
+            Ok(Key::Due(at, id)) if is_due(at) => self.dispatcher.open_scheduled(id),
+            Ok(Key::PaymentDue(at, id)) if is_due(at) => self.payments.resume(id),
             Ok(Key::Driver(id)) => self.drivers.actors.send(id, driver::Message::Recover),
             Ok(Key::Trip(id)) => self.trips.actors.send(id, trip::Message::Recover),
             Ok(Key::Queue(id)) => self.queues.actors.send(id, queue::Message::Poll),
@@ -183,7 +183,7 @@ impl Recovery {
             Ok(Key::Trip(id)) => self.trips.is_attended(id),
             Ok(Key::Queue(id)) => self.queues.actors.contains(id),
             // `Payments::resume` skips those that have an actor.
-            Ok(Key::Payment(_) | Key::Refunds(_)) => false,
+            Ok(Key::Payment(_) | Key::Refunds(_) | Key::PaymentDue(..)) => false,
             Ok(_) | Err(_) => true,
         }
     }

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::code::Code;
 use proto::record::command::Command;
-use proto::record::rides::trail::TrailPoint;
+use proto::record::rides::trail::{LivePosition, TrailPoint};
 use proto::record::{Trip, TripState};
 use proto::{DriverId, GroupId, TripId, WallMs};
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ use std::time::Duration;
 /// Interval between requests for the drivers' positions. A car in a city drives 20 m in that time.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Maximum number of positions in one command: 80 KB, below the log's limit for a command.
+/// Maximum number of positions in one command: 100 KB, below the log's limit for a command.
 const POSITIONS_PER_COMMAND_MAX: usize = 2_000;
 
 /// The car of a trip.
@@ -102,21 +102,22 @@ impl Trips {
             }
             let positions = self.peers.locate(trips.values().copied()).await;
             let now = self.env.clock.wall();
-            let mut by_group: BTreeMap<GroupId, Vec<(TripId, TrailPoint)>> = BTreeMap::new();
+            let mut by_group: BTreeMap<GroupId, Vec<(TripId, LivePosition)>> = BTreeMap::new();
             for (trip, driver) in trips {
                 let Some(fix) = positions.get(&driver) else { continue };
                 let point = fix.point;
                 let pinged_at = self.live.pinged_at(trip, fix.pinged_at, now);
                 let recorded_at = WallMs(pinged_at.0.saturating_sub(fix.pinged_at.since(fix.at)));
                 let accuracy_m = fix.accuracy_m;
-                let seen = (trip, TrailPoint { point, recorded_at, accuracy_m });
+                let fix = TrailPoint { point, recorded_at, accuracy_m };
+                let seen = (trip, LivePosition { fix, pinged_at });
                 by_group.entry(self.store.partitions.group(trip.slot())).or_default().push(seen);
             }
             join_all(by_group.values().map(|seen| self.commit_positions(seen))).await;
         }
     }
 
-    async fn commit_positions(&self, seen: &[(TripId, TrailPoint)]) {
+    async fn commit_positions(&self, seen: &[(TripId, LivePosition)]) {
         for seen in seen.chunks(POSITIONS_PER_COMMAND_MAX) {
             let stored = self.store.commit(None, Command::Sighted { seen: seen.to_vec() }).await;
             if matches!(stored, Err(refusal) if refusal.code == Code::NotOwner) {

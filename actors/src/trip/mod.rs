@@ -7,10 +7,7 @@ mod safety;
 pub(crate) mod samples;
 mod steps;
 mod trail;
-mod waiting_cars;
 mod watch;
-
-pub(crate) use waiting_cars::WaitingCars;
 
 use crate::IN_FLIGHT_MAX;
 use crate::deps::Alarms;

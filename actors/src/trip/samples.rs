@@ -3,7 +3,7 @@
 use crate::env::Env;
 use crate::store::Store;
 use domain::matching::travel_times::{driving_ms, sample};
-use domain::pricing::fare::started_at;
+use domain::pricing::measure::started_at;
 use parking_lot::Mutex;
 use proto::record::matching::travel_times::{Sample, TravelTimesId};
 use proto::record::{Booking, Key, Trip};

@@ -7,7 +7,7 @@
 use super::steps::{has_earlier_trip_ended, last_position, step_command};
 use super::{Message, TripActor};
 use crate::supervisor::Context;
-use domain::pricing::fare;
+use domain::pricing::meter;
 use domain::rides::trip::{StepInitiator, waiting};
 use proto::WallMs;
 use proto::record::command::{CarLocation, TripStep};
@@ -92,7 +92,7 @@ impl TripActor {
         if let Some(car) = car {
             cars.insert(self.id, car);
         }
-        if !car.is_some_and(|car| fare::is_at(place.point, car)) {
+        if !car.is_some_and(|car| meter::is_at(place.point, car)) {
             self.watch.away_at = Some(at);
         }
     }

@@ -244,7 +244,7 @@ impl Client {
     /// Reports after a ride in cash whether the driver got the fare. Before that, the driver gets
     /// no other ride.
     pub fn report_cash(&self, driver: DriverId, trip: TripId, paid: bool) -> Call<'_, Trip> {
-        self.step(driver, trip, "cash", &TripCash { paid, terminal_slip: None })
+        self.step(driver, trip, "cash", &TripCash { paid, terminal_slip: None, tip_minor: None })
     }
     /// Cancels a trip, for its driver or its rider. Operators name no party.
     pub fn cancel_trip(

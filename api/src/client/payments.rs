@@ -4,8 +4,8 @@ use super::Client;
 use super::call::{Call, Party, Request};
 use crate::url_path;
 use crate::{
-    Accounts, CardSetup, DriverBalances, Empty, NewAdjustment, NewRefund, NewSplit, Payment,
-    Refund, Rider, RiderBalances, SavedCard, Split, Wallet, WalletChange,
+    Accounts, CardSetup, DriverBalances, Empty, NewAdjustment, NewRefund, NewSettlement, NewSplit,
+    NewTip, Payment, Refund, Rider, RiderBalances, SavedCard, Split, Wallet, WalletChange,
 };
 use proto::ids::{DriverId, PaymentId, RiderId, TripId};
 
@@ -28,8 +28,8 @@ impl Client {
     pub fn payment(&self, payment: PaymentId) -> Call<'_, Payment> {
         self.call(Request::read(url_path!("/v1/payments/{}", payment)).of(payment.slot()))
     }
-    /// Charges the rider's card again after a failure. If the response has a `client_secret`, the
-    /// rider must confirm the payment in the app.
+    /// Pays a waiting bill, or charges the rider's card again after a failure. If the response has a
+    /// `client_secret`, the rider must confirm the payment in the app.
     pub fn pay(&self, rider: RiderId, payment: PaymentId) -> Call<'_, Payment> {
         self.of_payer(rider, payment, "pay")
     }
@@ -37,9 +37,24 @@ impl Client {
     pub fn look_up_payment(&self, rider: RiderId, payment: PaymentId) -> Call<'_, Payment> {
         self.of_payer(rider, payment, "look-up")
     }
+    /// Objects to a waiting bill, which stops its deadline and refers it to the office.
+    pub fn object_to_bill(&self, rider: RiderId, payment: PaymentId) -> Call<'_, Payment> {
+        self.of_payer(rider, payment, "objection")
+    }
     fn of_payer(&self, rider: RiderId, payment: PaymentId, what: &str) -> Call<'_, Payment> {
         let request = Request::change(url_path!("/v1/payments/{}/{}", payment, what), &Empty {});
         self.call(request.of(payment.slot()).by(Party::Rider(rider)))
+    }
+    /// Adds a tip within 24 hours after a ride, and returns the tip's own payment.
+    pub fn add_tip(&self, rider: RiderId, trip: TripId, amount_minor: u32) -> Call<'_, Payment> {
+        let request =
+            Request::change(url_path!("/v1/trips/{}/tip", trip), &NewTip { amount_minor });
+        self.call(request.of(trip.slot()).by(Party::Rider(rider)))
+    }
+    /// Decides what the payer of a waiting or failed bill is to pay, for staff.
+    pub fn settle_bill(&self, payment: PaymentId, settlement: &NewSettlement) -> Call<'_, Payment> {
+        let request = Request::change(url_path!("/v1/payments/{}/settlement", payment), settlement);
+        self.call(request.of(payment.slot()))
     }
     /// Refunds a payment or a part of it, for an operator.
     pub fn refund(&self, payment: PaymentId, refund: &NewRefund) -> Call<'_, Refund> {

@@ -1,5 +1,6 @@
 //! Payments by card and in cash, refunds, and the accounts of the cluster.
 
+pub(crate) mod link;
 pub(crate) mod reports;
 pub(crate) mod totals;
 pub(crate) mod wallet;
@@ -7,7 +8,7 @@ pub(crate) mod wallet;
 use super::schema::api_enum;
 use super::text;
 use crate::input::Line;
-use proto::ids::{DriverId, PaymentId, TripId};
+use proto::ids::{BookingId, DriverId, PaymentId, RiderId, TripId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -27,16 +28,15 @@ api_enum! {
         Failed,
         /// The platform no longer asks for the amount.
         WrittenOff,
-        /// The bill is higher than expected. Nothing is charged until staff have checked it, and the rider can
-        /// book meanwhile.
-        InReview,
+        /// The bill was not charged at once. Its payer can pay it or object, and can book meanwhile.
+        Waiting,
         /// A status that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
     }
 }
 
-/// A payment of a trip. All amounts are in minor units of the currency.
+/// The payment of a trip's bill, or of a tip after the ride. All amounts are in minor units of the currency.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Payment {
     /// The payment.
@@ -45,13 +45,41 @@ pub struct Payment {
     /// The trip that is paid.
     #[serde(with = "text")]
     pub trip_id: TripId,
+    /// The booking of that trip.
+    #[serde(with = "text")]
+    pub booking_id: BookingId,
+    /// The payer.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// The driver of the trip.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// True for a tip that was added after the ride.
+    #[serde(default)]
+    pub tip: bool,
+    /// How the rider pays: `CARD`, `WALLET`, `CASH`, `TERMINAL` or `ACCOUNT`.
+    #[serde(default)]
+    pub payment_method: String,
     /// The status.
     pub status: PaymentStatus,
     /// Why the last attempt failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<PaymentFailure>,
-    /// The amount to pay, tax included.
+    /// Why the ride was marked for the office, or `null`. It stays after the bill is paid.
+    #[serde(default)]
+    pub review_reason: Option<ReviewReason>,
+    /// When a `WAITING` bill will be charged unless its payer objects, in milliseconds since 1970. It is `null` if the
+    /// bill waits for the office, and in every other status.
+    #[serde(default)]
+    pub charge_at_ms: Option<u64>,
+    /// True while the bill waits for the office because its payer has objected.
+    #[serde(default)]
+    pub objected: bool,
+    /// The amount to pay, tax included. It is less than `billed_minor` if the office has reduced the bill.
     pub total_minor: u64,
+    /// The total of the bill when the ride ended.
+    #[serde(default)]
+    pub billed_minor: u64,
     /// What was refunded so far.
     pub refunded_minor: u64,
     /// What the rider's bank has taken back, in disputes that are open or lost.
@@ -63,7 +91,7 @@ pub struct Payment {
     pub card: Option<Card>,
     /// The provider's id of the payment, for support.
     pub provider_reference: Option<String>,
-    /// When the trip ended, in milliseconds since 1970.
+    /// When the trip ended or the tip was added, in milliseconds since 1970.
     pub opened_at_ms: u64,
     /// When the payment was paid or written off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -78,7 +106,39 @@ pub struct Payment {
     pub redirect_url: Option<String>,
 }
 
-/// The payer's request to charge their card.
+/// The office's decision about a waiting or failed bill.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewSettlement {
+    /// What the payer is to pay, in minor units: from 0 to the payment's `total_minor`.
+    pub amount_minor: u64,
+    /// Why, for the log.
+    #[serde(default)]
+    pub reason: Line,
+}
+
+/// A tip after the ride.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewTip {
+    /// The amount, in minor units. It is cut so that all tips together are at most the price of the ride.
+    #[schema(minimum = 1)]
+    pub amount_minor: u32,
+}
+
+/// A tip that was added after the ride, as its receipt shows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LateTip {
+    /// The tip's own payment.
+    #[serde(with = "text")]
+    pub payment_id: PaymentId,
+    /// The amount, in minor units.
+    pub amount_minor: u64,
+    /// The status of that payment.
+    pub status: PaymentStatus,
+}
+
+/// The payer's request to pay a waiting bill, or to try a failed payment again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewPaymentAttempt {
@@ -203,12 +263,12 @@ pub struct Balance {
     pub currency: String,
     /// What the driver can be paid out. Below 0, the driver owes it.
     pub balance_minor: i64,
-    /// Further earnings, which wait for the rider's payment or for staff.
+    /// Further earnings, whose fares are not collected yet.
     #[serde(default)]
     pub held_minor: u64,
 }
 
-/// A trip that waits for its rider's payment, or for a decision by staff.
+/// A driver's earnings from a trip whose fare is not collected yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Hold {
     /// The driver.
@@ -219,32 +279,19 @@ pub struct Hold {
     /// The trip.
     #[serde(with = "text")]
     pub trip_id: TripId,
-    /// The driver's part of the fare, in minor units. It is 0 if they got cash, because nothing is held then.
+    /// The driver's part of the fare, in minor units.
     pub amount_minor: u64,
     /// The currency (ISO 4217).
     pub currency: String,
-    /// True if the rider has paid.
-    pub collected: bool,
-    /// Why staff must decide. Without a doubt, the hold ends when the rider pays.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub doubt: Option<Doubt>,
     /// When the trip ended, in milliseconds since 1970.
     pub since_ms: u64,
-    /// The total of the bill, in minor units. Present if there is a doubt.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub total_minor: Option<u64>,
-    /// What the payer accepted or the driven way justifies, in minor units. Present if the total is more.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub approved_minor: Option<u64>,
-    /// True if the rider's payment is `IN_REVIEW`. `RELEASE` then also charges the total, and `WITHHOLD` writes it off.
+    /// The total of the bill, in minor units.
     #[serde(default)]
-    pub blocks_charge: bool,
-    /// True if the driver got cash. Either decision then only removes the trip from the list.
+    pub total_minor: u64,
+    /// How the rider pays. With `TERMINAL`, the hold waits for staff to confirm the slip, whose number is on the trip's
+    /// receipt. Any other hold ends when the rider pays.
     #[serde(default)]
-    pub cash_paid: bool,
-    /// True if the driver has reported a payment by terminal. The trip's receipt has the slip's number.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub terminal: bool,
+    pub payment_method: String,
 }
 
 /// A page of a list of held earnings.
@@ -270,37 +317,17 @@ pub struct PaymentList {
 }
 
 api_enum! {
-    /// Why staff should look at a ride before its driver is paid.
+    /// Why a ride is marked for the office. With any reason but `LOW_PRICE`, a bill by card or wallet waits.
     #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-    pub enum Doubt {
-        /// The distance needs a mean speed above the policy's `top_speed_kmh`.
-        TooFast,
-        /// The car was more than 500 m from the pickup when the ride was started.
-        StartedAway,
-        /// The uploaded trail is much longer than the quote and than the live positions.
-        Contradicted,
-        /// The phone sent too few positions to measure the distance.
-        Unmeasured,
-        /// The way is less than a quarter of the quoted one.
-        TooShort,
-        /// The way is more than 1.5 times the quoted one and a kilometre.
-        TooLong,
-        /// The ride took more than twice the quoted time and half an hour.
-        TooSlow,
-        /// The driver says that the rider did not come, and gets the cancellation fee.
-        NoShow,
-        /// The driver says that nobody took the goods, and gets the fare twice.
-        Returned,
-        /// The reading of the taximeter is below half or above 1.5 times the measured ride's price.
-        Taximeter,
-        /// The extras cost more than the ride itself.
-        Extras,
-        /// The start arrived late, and the ride costs more than its quote.
-        Backdated,
-        /// The driver says that the firm's card terminal has taken the fare. The receipt has the slip's number.
-        Terminal,
-        /// The total is more than the payer accepted, and more than the driven way justifies.
-        Excess,
+    pub enum ReviewReason {
+        /// The bill is more than twice the quote.
+        AboveQuote,
+        /// The car was not seen to drive half of the quoted distance, or it waited for the rider at a guessed pin.
+        Unproven,
+        /// The bill exceeds what is left of the payer's daily allowance.
+        Allowance,
+        /// The price is under half of the measured one.
+        LowPrice,
         /// A reason that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -342,15 +369,18 @@ api_enum! {
         Payout,
         /// The driver has paid you, such as your share of rides in cash: the balance rises.
         Deposit,
-        /// The driver gets the held earnings of a trip: the balance rises. A payment that is `IN_REVIEW` is charged.
+        /// The driver gets the held earnings of a trip: the balance rises.
         Release,
-        /// The driver does not get the held earnings of a trip: the balance stays. A payment that is `IN_REVIEW` is
-        /// written off.
+        /// The driver does not get the held earnings of a trip: the balance stays.
         Withhold,
+        /// The office has reduced a bill, so the held earnings of its trip fall. Only the cluster posts this.
+        Reduction,
+        /// A tip after the ride was collected: the balance rises. Only the cluster posts this.
+        Tip,
     }
 }
 
-/// An adjustment of a driver's balance that staff have made.
+/// A change of a driver's money, other than by the end of a ride.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Adjustment {
     /// Its number among those of the driver, from 1.
@@ -361,12 +391,12 @@ pub struct Adjustment {
     pub amount_minor: u64,
     /// The currency (ISO 4217).
     pub currency: String,
-    /// The trip, for `RELEASE` and `WITHHOLD`.
+    /// The trip, for `RELEASE`, `WITHHOLD`, `REDUCTION` and `TIP`.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub trip_id: Option<TripId>,
     /// When it was made, in milliseconds since 1970.
     pub at_ms: u64,
-    /// Who made it: the subject of their token. Drivers do not get it.
+    /// Who made it: the subject of their token. Drivers do not get it, and a `REDUCTION` or `TIP` has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
     /// Why; may be empty.

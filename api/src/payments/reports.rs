@@ -1,6 +1,6 @@
 //! Reports: the daybook with its totals, and a driver's statement.
 
-use super::{Doubt, PaymentStatus};
+use super::{PaymentStatus, ReviewReason};
 use crate::schema::api_enum;
 use crate::text;
 use proto::ids::{BookingId, DriverId, RiderId, TripId};
@@ -40,8 +40,11 @@ api_enum! {
         Refund,
         /// Staff have given up an unpaid amount.
         WriteOff,
-        /// The payment service has reported a dispute, or other refunds than the cluster knew.
+        /// The office has reduced the bill, or the payment service has reported a dispute or other refunds than the
+        /// cluster knew.
         Correction,
+        /// A tip after the ride was collected.
+        Tip,
     }
 }
 
@@ -82,7 +85,7 @@ pub struct DaybookRow {
     pub distance_m: Option<u32>,
     /// The currency (ISO 4217).
     pub currency: String,
-    /// What the rider pays, tax included. It is negative for a refund or a write-off.
+    /// What the rider pays, tax included. It is negative for a refund, a reduction or a write-off.
     pub total_minor: i64,
     /// The tax in that amount.
     pub tax_minor: i64,
@@ -92,12 +95,12 @@ pub struct DaybookRow {
     pub driver_minor: i64,
     /// The tip.
     pub tip_minor: i64,
-    /// The status of the ride's payment now. Absent if it has none.
+    /// The status of the ride's payment now, or that of the tip's in a `TIP` row. Absent if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_status: Option<PaymentStatus>,
-    /// Why the ride was doubted when it ended. It stays after staff have decided.
+    /// Why the ride was marked for the office when it ended. It stays after the bill is paid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub doubt: Option<Doubt>,
+    pub review_reason: Option<ReviewReason>,
     /// The driver's name. Absent after their erasure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<String>,
@@ -164,7 +167,7 @@ pub struct DaybookTotal {
     /// The mean time until the car arrived. Absent if none did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mean_wait_sec: Option<u64>,
-    /// What riders pay, tax included, less refunds and write-offs.
+    /// What riders pay, tax included, less refunds, reductions and write-offs.
     pub total_minor: i64,
     /// The tax of the rides.
     pub tax_minor: i64,
@@ -174,7 +177,7 @@ pub struct DaybookTotal {
     pub driver_minor: i64,
     /// The tips.
     pub tip_minor: i64,
-    /// Refunds, write-offs and disputes, as a negative amount.
+    /// Refunds, reductions, write-offs and disputes, as a negative amount.
     pub corrections_minor: i64,
     /// What drivers have collected in cash.
     pub cash_minor: i64,
@@ -207,6 +210,10 @@ api_enum! {
         Release,
         /// Staff have withheld the earnings of a ride.
         Withhold,
+        /// The office has reduced the bill of a ride, and the driver's part with it.
+        Reduction,
+        /// A tip after the ride was collected.
+        Tip,
     }
 }
 
@@ -217,7 +224,7 @@ pub struct StatementEntry {
     pub at_ms: u64,
     /// What it records.
     pub kind: StatementKind,
-    /// The trip, for a `RIDE`, `RELEASE` or `WITHHOLD`.
+    /// The trip, if the entry is about one.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub trip_id: Option<TripId>,
     /// For a ride: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `TERMINAL`, or `EXTERNAL` if others collect the fare and pay the driver.

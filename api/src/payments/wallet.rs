@@ -59,6 +59,8 @@ api_enum! {
         ShareReceived,
         /// A share has come back, because its booker was erased.
         ShareReturned,
+        /// The wallet has paid a tip after the ride.
+        Tip,
         /// A kind that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -78,7 +80,7 @@ pub struct WalletEntry {
     pub balance_minor: i64,
     /// The currency (ISO 4217).
     pub currency: String,
-    /// The trip of a bill, a refund or a share.
+    /// The trip of a bill, a tip, a refund or a share.
     #[serde(default, with = "text::maybe")]
     pub trip_id: Option<TripId>,
     /// Who has made a credit, a debit or a write-off. Riders do not see it.

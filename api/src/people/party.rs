@@ -82,6 +82,10 @@ pub struct RiderChanges {
     /// no strikes. Only operators set it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub account: Option<bool>,
+    /// The rider's own daily allowance in minor units, in place of the tariff's. Only operators set it.
+    #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u32>)]
+    pub daily_allowance_minor: Option<Option<u32>>,
 }
 
 /// New details of a driver. A missing field keeps its value, and `null` removes it.
@@ -150,9 +154,16 @@ pub struct Rider {
     /// The saved card. `null` if there is none.
     #[serde(default)]
     pub card: Option<Card>,
-    /// Payments that are not paid yet, oldest first.
+    /// The bills that are being charged or have failed, oldest first. Tips are not among them.
     #[serde(default, with = "text::list")]
     pub unpaid_payment_ids: Vec<PaymentId>,
+    /// The bills that wait for the rider to pay or object, or for the office, oldest first.
+    #[serde(default, with = "text::list")]
+    pub waiting_payment_ids: Vec<PaymentId>,
+    /// How much is charged automatically in a UTC day beyond the prices that the rider has accepted, in minor units.
+    /// With `null`, the tariff's allowance applies.
+    #[serde(default)]
+    pub daily_allowance_minor: Option<u32>,
     /// What the rider has in their wallet, for each currency in use.
     #[serde(default)]
     pub balances: Vec<crate::WalletBalance>,

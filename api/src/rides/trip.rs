@@ -4,7 +4,7 @@ use super::itinerary::Itinerary;
 use crate::BackupOrders;
 use crate::delivery::Delivery;
 use crate::input::{Line, PinCode, ProofReference};
-use crate::payments::PaymentStatus;
+use crate::payments::{LateTip, PaymentStatus, ReviewReason};
 use crate::people::party::{Initiator, Vehicle};
 use crate::place::{LastPosition, LatLng, Place};
 use crate::route::TripStop;
@@ -49,7 +49,7 @@ impl TripStatus {
 pub struct TripStart {
     /// The four digits that the rider told the driver. Required if the trip has `otp_required`.
     pub otp: Option<PinCode>,
-    /// Where the rider got in. The measured way begins there, if it is within 500 m of the pickup. 0,0 means unknown.
+    /// Where the rider got in. The measured way begins there. 0,0 means unknown.
     pub location: Option<LatLng>,
 }
 
@@ -71,13 +71,18 @@ pub struct TripEnd {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<ProofReference>,
     /// The reading of the taximeter, tax included, in minor units. It is the price if the trip has
-    /// `taximeter`, and is ignored otherwise. Above twice the estimated fare, only staff can end the trip.
+    /// `taximeter`, and is ignored otherwise. Above ten times both the quote and the measured price, it is refused as a
+    /// typing error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meter_minor: Option<u32>,
     /// Tolls and surcharges, each at most once. `GET /v1/trips/{id}/extras` has those that are allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 8)]
     pub extras: Vec<Extra>,
+    /// True if the ride could not go on, for example after a breakdown. It then costs at most the measured price, even
+    /// with a fixed or agreed one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub broken_off: bool,
 }
 
 /// A toll or a surcharge on a bill. The driver receives all of it.
@@ -115,6 +120,10 @@ pub struct TripCash {
     /// The number of the slip, if the rider paid at the firm's card terminal instead. `paid` must then be true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terminal_slip: Option<crate::input::SlipNumber>,
+    /// What the rider has added at that terminal, in minor units. It needs `terminal_slip`, and is cut to the price of
+    /// the ride.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tip_minor: Option<u32>,
 }
 
 /// The cancellation of a trip.
@@ -440,6 +449,16 @@ pub struct TripSummary {
     pub distance_km: f64,
     /// Where that distance comes from.
     pub distance_by: DistanceSource,
+    /// The part of that distance which was only assumed, because the phone was silent, in metres.
+    #[serde(default)]
+    pub assumed_m: u32,
+    /// What the tariff asks for this distance and time, with surge, waiting and tax, in minor units. A fixed, agreed or
+    /// taximeter price replaces it on the bill.
+    #[serde(default)]
+    pub measured_minor: u64,
+    /// True if the ride was ended as broken off.
+    #[serde(default)]
+    pub broken_off: bool,
     /// Driving time with the rider aboard, without pauses.
     pub duration_sec: u64,
     /// Duration of the pauses.
@@ -448,11 +467,11 @@ pub struct TripSummary {
     pub avg_speed_kmh: Option<f64>,
     /// True if the odometer differs from the trail by more than a fifth of the trail and 500 m.
     pub odometer_doubted: bool,
-    /// True if the driver's earnings wait until staff have looked at the ride.
+    /// True if there is a `review_reason`.
     pub for_review: bool,
-    /// Why they do. Present if `for_review` is true.
+    /// Why the ride is marked for the office. Drivers do not see `ALLOWANCE`, which depends on the payer's other rides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub doubt: Option<crate::payments::Doubt>,
+    pub review_reason: Option<ReviewReason>,
 }
 
 api_enum! {
@@ -461,7 +480,7 @@ api_enum! {
     pub enum DistanceSource {
         /// It was measured, from the uploaded trail or from the driver's live positions.
         Trail,
-        /// It is the estimate.
+        /// Some or all of it was assumed from the quote, because the phone was silent.
         Quote,
         /// A source that this version does not know.
         #[serde(other, skip_serializing)]
@@ -505,8 +524,15 @@ pub struct Receipt {
     /// trips.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancellation_fee_minor: Option<u64>,
-    /// The amount that the rider pays, in minor units.
+    /// The amount that the rider pays, in minor units: the total of the bill, or else `settled_minor`.
     pub total_minor: u64,
+    /// The amount to which the office has reduced the bill, or `null` if it has not. The driver's share falls with it,
+    /// while `fare` and `platform_fee_minor` stay as billed.
+    #[serde(default)]
+    pub settled_minor: Option<u64>,
+    /// The tip that was added after the ride, or `null`. No other amount includes it. Drivers see it once it is paid.
+    #[serde(default)]
+    pub late_tip: Option<LateTip>,
     /// What the rider has got back of that amount, in minor units. Drivers get 0.
     #[serde(default)]
     pub refunded_minor: u64,

@@ -387,7 +387,7 @@ impl Stripe {
             tracing::warn!(
                 payment = %new.payment,
                 stripe_amount = amount,
-                "Stripe already has this payment (region failover or restore); reusing it"
+                "Stripe already has this payment (region failover or restore)"
             );
         }
         found.map(|body| intent(&self.settings, body)).transpose()

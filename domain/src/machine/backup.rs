@@ -28,7 +28,6 @@ use proto::record::Reason;
 use proto::record::backup::RideCopy;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::EventKind;
-use proto::record::payments::{Collection, Method};
 use proto::record::people::party::Party;
 use proto::record::rides::trip::Ended;
 use proto::record::{Booking, Driver, Initiator, Key, Offer, Trip, TripState};
@@ -88,20 +87,17 @@ impl Machine {
             erasure::anonymise_trip(&mut trip);
             return self.refuse(stamp, booking, trip, effects);
         }
-        let has_wallet = trip.id.region() == region && self.riders.contains_key(&rider.id);
-        if trip.collection == Collection::Wallet && !has_wallet {
-            // The balance that covered the ride is not here.
-            (trip.collection, booking.method) = (Collection::Card, Method::Card);
-        }
         let is_refused = self.is_refused(at, &booking, &trip);
         if !self.riders.contains_key(&rider.id) {
             self.store_rider(rider, effects);
         }
         if is_refused {
-            self.refuse(stamp, booking, trip, effects)
-        } else {
-            self.store_restored_trip(stamp, booking, trip, effects)
+            return self.refuse(stamp, booking, trip, effects);
         }
+        if self.choose_local_method(at, &mut booking, effects) {
+            (trip.collection, trip.quote) = (booking.method.collection(), booking.quote);
+        }
+        self.store_restored_trip(stamp, booking, trip, effects)
     }
 
     /// Joins a trip under way with the version of a phone. `copy` is the booking that came with it.

@@ -205,15 +205,14 @@ impl Machine {
                     Ok(())
                 })
             }
-            Command::SettlePayment { payment, result } => {
+            Command::RecordCharge { payment, result } => {
                 self.update_payment(payment, effects, |payment, _| {
-                    payment::settle(payment, result, at);
+                    payment::record_charge(payment, result, at);
                     Ok(())
                 })
             }
             Command::PayAgain { payment, cancelled } => {
-                self.update_payment(payment, effects, |payment, rider| {
-                    let card = rider.and_then(|rider| rider.card.as_ref());
+                self.update_payment(payment, effects, |payment, card| {
                     payment::pay_again(payment, card, cancelled.as_deref(), at)
                 })
             }
@@ -222,11 +221,23 @@ impl Machine {
                     payment::write_off(payment, intent.as_deref(), at)
                 })
             }
-            Command::ReviewPayment { payment, is_released } => {
-                self.update_payment(payment, effects, |payment, _| {
-                    payment::review(payment, is_released, at);
+            Command::SettleBill { payment, minor, intent } => {
+                self.update_payment(payment, effects, |payment, card| {
+                    payment::settle_bill(payment, minor, card, intent.as_deref(), at)
+                })
+            }
+            Command::ObjectToBill { payment } => {
+                self.update_payment(payment, effects, |payment, _| payment::object(payment))
+            }
+            Command::ChargeAfterNotice { payment } => {
+                let time = effects.time;
+                self.update_payment(payment, effects, |payment, card| {
+                    payment::charge_after_notice(payment, card, time);
                     Ok(())
                 })
+            }
+            Command::AddTip { payment, fare, minor } => {
+                self.add_tip(at, (&payment, *fare), minor, effects)
             }
             Command::RecordCash { payment, intent } => {
                 self.update_payment(payment, effects, |payment, _| {
@@ -245,9 +256,9 @@ impl Machine {
             Command::AdjustBalance { driver, change, signature } => {
                 self.change_balance(at, driver, change, Some(signature), effects)
             }
-            Command::Collected { driver, trip } => self.collected(at, driver, trip, effects),
-            Command::CollectedSent { rider, trip } => self.update_rider(rider, |rider| {
-                rider.collected.retain(|(paid, _)| *paid != trip);
+            Command::ApplyEarning { earning } => self.apply_earning(at, earning, effects),
+            Command::EarningSent { rider, earning } => self.update_rider(rider, |rider| {
+                rider.earnings.retain(|unsent| *unsent != earning);
                 Ok(())
             }),
             Command::FundWallet { rider, change, currency, key, signature } => {

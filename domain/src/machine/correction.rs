@@ -5,6 +5,7 @@
 
 use super::Machine;
 use proto::record::Trip;
+use proto::record::payments::{PaymentState, Wait};
 use proto::record::rides::trail::Meter;
 use proto::units::Correction;
 
@@ -21,7 +22,11 @@ impl Machine {
             correction.apply(&mut driver.idle_since);
         }
         for payment in self.payments.edit_where(|_| true) {
+            let opened_at = payment.tried_at;
             correction.apply(&mut payment.tried_at);
+            if let PaymentState::Waiting(Wait::Notice { charge_at }) = &mut payment.state {
+                *charge_at = payment.tried_at.plus_ms(charge_at.since(opened_at));
+            }
         }
         self.responses.correct_times(correction);
     }
@@ -35,14 +40,12 @@ fn correct_trip(trip: &mut Trip, correction: Correction) {
             correction.apply(&mut trip.spec.dropoff_by);
         }
     }
-    for Meter { anchor, settled_at, waiting, outliers: astray, .. } in
-        [&mut trip.meter, &mut trip.live]
-    {
-        if anchor.is_some() {
-            correction.apply(settled_at);
-        }
-        for point in anchor.iter_mut().chain(&mut *waiting).chain(astray) {
-            correction.apply(&mut point.recorded_at);
+    for meter in [&mut trip.meter, &mut trip.live] {
+        let Meter { anchor, pending, previous, stop, waiting, heard_at, blackout, .. } = meter;
+        let points = [anchor, pending, previous, stop].into_iter().flatten().chain(&mut *waiting);
+        let silence = blackout.iter_mut().flat_map(|it| [&mut it.since, &mut it.until]);
+        for at in points.map(|point| &mut point.recorded_at).chain(heard_at).chain(silence) {
+            correction.apply(at);
         }
         waiting.sort_by_key(|point| point.recorded_at);
         waiting.dedup_by_key(|point| point.recorded_at);

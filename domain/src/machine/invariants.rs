@@ -1,6 +1,7 @@
 //! Invariants between the records.
 
 use super::Machine;
+use crate::payments::payment;
 use crate::rides::booking::{self, reassign, schedule};
 use crate::rides::itinerary;
 use crate::seeded_bugs::SeededBug;
@@ -107,13 +108,23 @@ impl Machine {
         assert!(unexplained.values().all(|minor| *minor == 0), "wallets differ: {unexplained:?}");
     }
 
-    /// The accounts of each slot are balanced, and its riders owe what is unpaid.
+    /// The accounts of each slot are balanced, and its riders owe what is unpaid. A waiting bill has a deadline
+    /// that the leader will find, or else stays among the live payments, which are the office's list.
     fn check_payments(&self) {
+        let due = self.payments.values().filter_map(|it| Some((payment::deadline(it)?, it.id)));
+        assert_eq!(
+            BTreeSet::from_iter(self.payments_due.iter()),
+            due.collect(),
+            "a deadline is lost"
+        );
         let mut owed: BTreeMap<(Slot, Currency), i64> = BTreeMap::new();
         for payment in self.payments.values() {
             assert!(!payment.state.is_settled(), "{payment:?} has not left the state");
-            let minor = i64::try_from(payment.total_minor).unwrap_or(i64::MAX);
-            *owed.entry((payment.id.slot(), payment.currency)).or_default() += minor;
+            assert!(payment.total_minor <= payment.billed_minor, "{payment:?} is above its bill");
+            if !payment.id.is_tip() {
+                let minor = i64::try_from(payment.total_minor).unwrap_or(i64::MAX);
+                *owed.entry((payment.id.slot(), payment.currency)).or_default() += minor;
+            }
         }
         let mut receivable = BTreeMap::new();
         for (slot, accounts) in self.accounts.iter() {

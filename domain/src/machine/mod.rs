@@ -114,6 +114,8 @@ pub struct Machine {
     /// Bookings for later, in the order in which the leader must attend to them. This too follows from
     /// the other fields.
     due: TimeIndex<BookingId>,
+    /// The payments that have a [deadline](payment::deadline), in its order.
+    payments_due: TimeIndex<PaymentId>,
     /// The payments with refunds in the order in which these move to the archive.
     refunds_by_age: TimeIndex<PaymentId>,
     tenancy: Tenancy,
@@ -235,6 +237,7 @@ impl Machine {
             open: _,
             ended: _,
             due: _,
+            payments_due: _,
             refunds_by_age: _,
             tenancy: _,
             seeded_bugs: _,
@@ -394,11 +397,11 @@ impl Machine {
             }),
             Key::Driver(id) => self.drivers.get(&id).is_some_and(driver::has_open_work),
             Key::Queue(id) => self.queues.contains_key(&id),
-            // The leader sends ratings and paid trips to the drivers' partitions, and shares to the
+            // The leader sends ratings and earnings to the drivers' partitions, and shares to the
             // bookers'.
             Key::Rider(id) => self.riders.get(&id).is_some_and(|rider| {
                 let has_shares = split::unsent(&rider.wallet).next().is_some();
-                rider.owed.is_some() || !rider.collected.is_empty() || has_shares
+                rider.owed.is_some() || !rider.earnings.is_empty() || has_shares
             }),
             // The leader charges the card.
             Key::Payment(id) => {
@@ -413,8 +416,7 @@ impl Machine {
         }
     }
 
-    /// Updates what follows from an entity: `open`, `refunds_by_age`, and `due` and `ended` for its
-    /// booking.
+    /// Updates what follows from an entity: `open`, and the time indexes.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other records are in no time index")]
     fn update_indexes(&mut self, key: Key) {
         match self.is_open(key) {
@@ -424,6 +426,9 @@ impl Machine {
         match key {
             Key::Refunds(id) => {
                 self.refunds_by_age.set(id, self.refunds.get(&id).map(|refunds| refunds.paid_at));
+            }
+            Key::Payment(id) => {
+                self.payments_due.set(id, self.payments.get(&id).and_then(payment::deadline))
             }
             Key::Booking(id) => self.index_booking(id),
             Key::Trip(id) if self.trips.contains_key(&id) => {

@@ -4,8 +4,9 @@
 use super::{Archived, Effects, Machine};
 use crate::payments::accounts::{self, Posting};
 use crate::payments::wallet::{self, Movement};
-use crate::payments::{daybook, earnings, payment};
+use crate::payments::{daybook, earnings, payment, tip};
 use crate::people::erasure::anonymous_payment;
+use crate::pricing::collect::{self, Action};
 use crate::rides::driver;
 use crate::seeded_bugs::SeededBug;
 use proto::record::BanReason;
@@ -13,26 +14,49 @@ use proto::record::command::{Entity, Outcome};
 use proto::record::daybook::RowKind;
 use proto::record::events::event::EventKind;
 use proto::record::payments::{
-    Account, BalanceChange, Collection, HOLDS_MAX, PastAdjustment, PaymentState, Returned, Ride,
-    Signature,
+    Account, Adjustment, BalanceChange, Card, Collection, Earning, HOLDS_MAX, PastAdjustment,
+    PaymentState, Returned, Ride, Signature,
 };
 use proto::record::people::party::Party;
-use proto::record::pricing::fare::Currency;
+use proto::record::pricing::fare::{Currency, Fare};
 use proto::record::rides::driver::Kyc;
 use proto::record::rides::trip::Earned;
 use proto::record::wallet::Cause;
-use proto::record::{Ban, BookingState, Key, Payment, Refunds, Rider, Trip};
+use proto::record::{Ban, BookingState, Driver, Key, Payment, Refunds, Trip};
 use proto::{Code, DriverId, PaymentId, Slot, TripId, WallMs, codec};
 
 impl Machine {
+    /// Decides about the bill of a trip that has just ended, marks the trip, and counts the bill against its payer's
+    /// allowance. `None` if the trip has no bill.
+    pub(super) fn decide_collection(&mut self, at: WallMs, id: TripId) -> Option<Action> {
+        let trip = self.trips.edit(&id)?;
+        let (bill, tariff) = (trip.bill?, trip.quote.tariff);
+        let payer = self.riders.edit(&trip.rider);
+        let left_minor = payer.as_ref().map_or(0, |it| collect::allowance_left(it, &tariff, at));
+        let decision = collect::decide(trip, bill, left_minor);
+        trip.review = decision.review;
+        if let Some(payer) = payer.filter(|_| decision.allowance_minor > 0)
+            && !self.seeded_bugs.has(SeededBug::AllowanceNotCounted)
+        {
+            collect::use_allowance(payer, tariff.currency, decision.allowance_minor, at);
+        }
+        let is_checked = !self.seeded_bugs.has(SeededBug::BillNotChecked);
+        Some(if is_checked { decision.action } else { Action::ChargeNow })
+    }
+
     /// Opens the payment of a trip that has just ended, or whose cash was just reported. A payment
-    /// in cash, on account or from a wallet goes to the archive at once, unless it is in review.
-    pub(super) fn open_payment(&mut self, at: WallMs, trip: &Trip, effects: &mut Effects) {
+    /// in cash, on account or from a wallet goes to the archive at once, unless it waits.
+    pub(super) fn open_payment(
+        &mut self,
+        at: WallMs,
+        trip: &Trip,
+        action: Action,
+        effects: &mut Effects,
+    ) {
         let Some(booking) = self.bookings.get(&trip.booking) else { return };
         let rider = self.riders.get(&trip.rider);
         let card = booking.card.as_ref().or_else(|| rider.as_ref()?.card.as_ref());
-        let Some(payment) = payment::open(trip, booking, card, at) else { return };
-        let is_paid = payment.state.is_settled();
+        let Some(payment) = payment::open(trip, booking, card, action, at) else { return };
         let payer = match trip.collection {
             Collection::Account => Account::Invoiced,
             Collection::CASH_PAID => Account::Transfers,
@@ -43,75 +67,131 @@ impl Machine {
             | Collection::NOT_PAID
             | Collection::Wallet => Account::Receivable,
         };
-        if trip.collection == Collection::Wallet && is_paid {
-            self.debit_wallet(at, &payment, effects);
-        } else if !matches!(payer, Account::Transfers | Account::Terminals) {
-            self.note_debt(&payment);
-        }
         for posting in trip.bill.iter().flat_map(|bill| accounts::bill_postings(bill, payer)) {
             self.post(payment.id.slot(), payment.currency, posting);
         }
-        let changed = EventKind::PaymentChanged { state: payment.state };
-        effects.emit(Key::Payment(payment.id), [changed]);
-        if is_paid {
-            self.mark_paid(trip.id);
-            effects.archived.push(to_archived_payment(&payment));
-            return;
+        if trip.collection == Collection::Account {
+            self.send_earning(&payment);
         }
-        let id = payment.id;
-        self.payments.insert(id, payment);
-        if trip.rider.is_street() {
+        self.store_payment(&payment, payer == Account::Receivable, effects);
+        if trip.rider.is_street() && !payment.state.is_settled() {
             // Nobody knows who owes it.
             let _never_refused =
-                self.update_payment(id, effects, |it, _| payment::write_off(it, None, at));
+                self.update_payment(payment.id, effects, |it, _| payment::write_off(it, None, at));
         }
     }
 
-    fn debit_wallet(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {
-        let Some(rider) = self.riders.edit(&payment.payer) else { return };
-        let movement = wallet::bill(&mut rider.wallet, payment);
-        self.move_money(at, movement, effects);
+    /// Opens the payment of a tip after the ride.
+    pub(super) fn add_tip(
+        &mut self,
+        at: WallMs,
+        ride: (&Payment, Fare),
+        minor: u32,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let payer = self.riders.edit(&ride.0.payer).ok_or(Code::RiderNotFound)?;
+        let payment = tip::open(payer, ride, minor, at)?;
+        self.store_payment(&payment, true, effects);
+        Ok(Entity::Payment(Box::new(payment)))
     }
 
-    /// Changes an unpaid payment. A payment that is settled by that moves to the archive.
+    /// Changes an unpaid payment. `change` also gets the card that its payer has saved now.
     pub(super) fn update_payment(
         &mut self,
         id: PaymentId,
         effects: &mut Effects,
-        change: impl FnOnce(&mut Payment, Option<&Rider>) -> Result<(), Code>,
+        change: impl FnOnce(&mut Payment, Option<&Card>) -> Result<(), Code>,
     ) -> Outcome {
         let payment = self.payments.edit(&id).ok_or(Code::PaymentNotFound)?;
-        let before = payment.state;
+        let Payment { state, total_minor, currency, .. } = *payment;
         let rider = self.riders.get(&payment.payer);
-        change(payment, rider.as_deref())?;
+        change(payment, rider.as_ref().and_then(|rider| rider.card.as_ref()))?;
         let payment = payment.clone();
-        let state = payment.state;
-        let what = (state != before).then_some(EventKind::PaymentChanged { state });
-        effects.emit(Key::Payment(id), what);
-        if state != before {
-            self.note_debt(&payment);
-        }
-        if let Some(at) = payment.settled_at {
-            let paid_from =
-                |account| Posting::new(account, Account::Receivable, payment.total_minor);
-            if state == PaymentState::WrittenOff {
-                let lost_minor = -accounts::signed(payment.total_minor);
-                let row = daybook::correction_row(payment.ride(), RowKind::WriteOff, lost_minor);
-                effects.append_daybook_row(at, &row);
-                self.post(id.slot(), payment.currency, paid_from(Account::Losses));
-            } else {
-                self.mark_paid(id.trip());
-                let is_cash = payment.collection == Collection::CASH_PAID;
-                let collector = if is_cash { Account::Payouts } else { Account::Provider };
-                match payment.collection == Collection::Wallet {
-                    true => self.debit_wallet(at, &payment, effects),
-                    false => self.post(id.slot(), payment.currency, paid_from(collector)),
-                }
+        let reduction_minor = total_minor - payment.total_minor;
+        if reduction_minor > 0 {
+            let posting = Posting::new(Account::Corrections, Account::Receivable, reduction_minor);
+            self.post(id.slot(), currency, posting);
+            let change_minor = -accounts::signed(reduction_minor);
+            let row = daybook::correction_row(payment.ride(), RowKind::Correction, change_minor);
+            effects.append_daybook_row(effects.time.at, &row);
+            if let Some(payer) = self.riders.edit(&payment.payer) {
+                payer.earnings.retain(|earlier| earlier.payment != id);
+                payer.earnings.push(Earning { is_collected: false, ..payment.earning() });
             }
-            self.payments.remove(&id);
-            effects.archived.push(to_archived_payment(&payment));
+        }
+        if reduction_minor > 0 || payment.state != state {
+            self.store_payment(&payment, true, effects);
         }
         Ok(Entity::Payment(Box::new(payment)))
+    }
+
+    /// Stores a payment that is new or has changed. One that is paid or written off moves to the archive.
+    /// `is_receivable` is false for a fare that was paid in the car or goes on an invoice.
+    fn store_payment(&mut self, payment: &Payment, is_receivable: bool, effects: &mut Effects) {
+        let Payment { id, state, total_minor, .. } = *payment;
+        effects.emit(Key::Payment(id), [EventKind::PaymentChanged { state, total_minor }]);
+        if is_receivable && let Some(payer) = self.riders.edit(&payment.payer) {
+            payment::note_debt(payer, payment);
+        }
+        let Some(at) = payment.settled_at else { return self.payments.insert(id, payment.clone()) };
+        if state == PaymentState::WrittenOff {
+            self.post_loss(at, payment, effects);
+        } else if is_receivable {
+            self.post_receipt(at, payment, effects);
+        }
+        if state == PaymentState::Paid && !id.is_tip() {
+            self.mark_paid(id.trip());
+        }
+        self.payments.remove(&id);
+        effects.archived.push(to_archived_payment(payment));
+    }
+
+    /// Posts the money that has come for a payment, and passes the driver's part on.
+    fn post_receipt(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {
+        let Payment { id, total_minor, currency, collection, .. } = *payment;
+        if id.is_tip() {
+            self.post(
+                id.slot(),
+                currency,
+                Posting::new(Account::Receivable, Account::Transfers, total_minor),
+            );
+            effects.append_daybook_row(at, &daybook::tip_row(payment.ride(), total_minor));
+        }
+        if collection != Collection::Wallet {
+            let is_cash = collection == Collection::CASH_PAID;
+            let collector = if is_cash { Account::Payouts } else { Account::Provider };
+            self.post(
+                id.slot(),
+                currency,
+                Posting::new(collector, Account::Receivable, total_minor),
+            );
+            self.send_earning(payment);
+        } else if let Some(payer) = self.riders.edit(&payment.payer) {
+            let movement = wallet::bill(&mut payer.wallet, payment);
+            self.move_money(at, movement, effects);
+        }
+    }
+
+    /// Posts what is written off. Nobody owed a tip, or a bill that the office has reduced to 0.
+    fn post_loss(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {
+        let Payment { id, total_minor, currency, .. } = *payment;
+        if total_minor > 0 && !id.is_tip() {
+            let lost_minor = -accounts::signed(total_minor);
+            let row = daybook::correction_row(payment.ride(), RowKind::WriteOff, lost_minor);
+            effects.append_daybook_row(at, &row);
+            self.post(
+                id.slot(),
+                currency,
+                Posting::new(Account::Losses, Account::Receivable, total_minor),
+            );
+        }
+    }
+
+    /// Puts the driver's part of a paid payment into its payer's outbox.
+    fn send_earning(&mut self, payment: &Payment) {
+        if let Some(payer) = self.riders.edit(&payment.payer) {
+            payer.earnings.push(payment.earning());
+        }
     }
 
     /// Marks the completed booking of a trip as paid, for lists. One in the archive stays as it is.
@@ -144,7 +224,7 @@ impl Machine {
             && let Some(payer) = self.riders.edit(&payment.payer)
         {
             // The refund may end the debt that this trip caused. That pays no driver, so staff decide about the hold.
-            payer.wallet.overdrawn.retain(|overdraft| overdraft.trip != id.trip());
+            payer.wallet.overdrawn.retain(|overdraft| overdraft.payment != id);
         }
         if payment.card.is_none() {
             return self.settle_refund(at, id, refunds.number, true, effects);
@@ -234,7 +314,7 @@ impl Machine {
     ) {
         let Some(driver) = self.drivers.edit(&id) else { return };
         let Some(posting) = earnings::earn(driver, trip, earned, at) else { return };
-        if driver.holds.iter().filter(|hold| !hold.is_cash()).count() >= HOLDS_MAX {
+        if driver.holds.len() >= HOLDS_MAX {
             let ban = Ban { until: at.plus_ms(Kyc::DEFAULT_VALIDITY_MS), reason: BanReason::Holds };
             let mut events = Vec::new();
             driver::ban(driver, Some(ban), at, &mut events);
@@ -246,17 +326,22 @@ impl Machine {
         }
     }
 
-    /// Ends the hold of a trip whose rider has paid, unless staff must decide about it.
-    pub(super) fn collected(
+    /// Applies a message from a payer's outbox. A hold ends when its fare is collected, or when nothing is left of it.
+    pub(super) fn apply_earning(
         &mut self,
         at: WallMs,
-        id: DriverId,
-        trip: TripId,
+        earning: Earning,
         effects: &mut Effects,
     ) -> Outcome {
+        let Earning { payment, driver: id, minor, is_collected, .. } = earning;
         let driver = self.drivers.edit(&id).ok_or(Code::DriverNotFound)?;
-        if earnings::note_collected(driver, trip) {
-            return self.change_balance(at, id, BalanceChange::Release(trip), None, effects);
+        if let Some((adjustment, posting)) = earnings::revise(driver, earning) {
+            effects.list_adjustment(driver, adjustment, Some(payment.trip()), None);
+            self.post(id.slot(), adjustment.currency, posting);
+        }
+        if !payment.is_tip() && (is_collected || minor == 0) {
+            let release = BalanceChange::Release(payment.trip());
+            let _has_ended_before = self.change_balance(at, id, release, None, effects);
         }
         self.update_driver(at, id, effects, |_, _| Ok(()))
     }
@@ -273,19 +358,12 @@ impl Machine {
     ) -> Outcome {
         let driver = self.drivers.edit(&id).ok_or(Code::DriverNotFound)?;
         let (adjustment, posting) = earnings::adjust(driver, change)?;
-        if let Some(signature) = signature {
-            driver.adjustments = driver.adjustments.saturating_add(1);
-            let number = driver.adjustments;
+        if signature.is_some() {
             let trip = match change {
                 BalanceChange::Release(trip) | BalanceChange::Withhold(trip) => Some(trip),
                 BalanceChange::Post { .. } => None,
             };
-            let owed_minor = earnings::balance_with_held_earnings(driver, adjustment.currency);
-            let past = PastAdjustment { number, at, adjustment, trip, signature, owed_minor };
-            effects.archive(
-                Party::Driver(id),
-                (Key::Adjustment(id, at, effects.time.position), codec::encode(&past)),
-            );
+            effects.list_adjustment(driver, adjustment, trip, signature);
         }
         self.post(id.slot(), adjustment.currency, posting);
         self.update_driver(at, id, effects, |_, _| Ok(()))
@@ -303,14 +381,26 @@ impl Machine {
         }
     }
 
-    fn note_debt(&mut self, payment: &Payment) {
-        if let Some(rider) = self.riders.edit(&payment.payer) {
-            payment::note_debt(rider, payment, self.trips.get(&payment.id.trip()));
-        }
-    }
-
     pub(super) fn post(&mut self, slot: Slot, currency: Currency, posting: Posting) {
         accounts::post(self.accounts.edit_or_default(slot), currency, posting);
+    }
+}
+
+impl Effects {
+    /// Enters an adjustment that has been made in its driver's statement.
+    fn list_adjustment(
+        &mut self,
+        driver: &mut Driver,
+        adjustment: Adjustment,
+        trip: Option<TripId>,
+        signature: Option<Signature>,
+    ) {
+        driver.adjustments = driver.adjustments.saturating_add(1);
+        let (number, at) = (driver.adjustments, self.time.at);
+        let owed_minor = earnings::balance_with_held_earnings(driver, adjustment.currency);
+        let past = PastAdjustment { number, at, adjustment, trip, signature, owed_minor };
+        let key = Key::Adjustment(driver.id, at, self.time.position);
+        self.archive(Party::Driver(driver.id), (key, codec::encode(&past)));
     }
 }
 

@@ -3,6 +3,7 @@
 
 use super::{Effects, Machine};
 use crate::people::profile;
+use crate::pricing::collect::Action;
 use crate::pricing::fare;
 use crate::rides::booking::{self, desk, schedule, transfer};
 use crate::rides::trip::{self, Stamp};
@@ -16,7 +17,7 @@ use proto::record::events::event::EventKind;
 use proto::record::payments::PaymentTerms;
 use proto::record::people::party::Party;
 use proto::record::rides::booking::BookingDraft;
-use proto::record::rides::trail::{TrailPiece, TrailPoint};
+use proto::record::rides::trail::{LivePosition, TrailPiece};
 use proto::record::rides::trip::RiderCard;
 use proto::record::sos::safety::Sign;
 use proto::record::{Attempt, Booking, BookingState, Initiator, Key, Profile, Rider, TripState};
@@ -313,18 +314,15 @@ impl Machine {
         if booking.is_some_and(|booking| fare::was_driver_late(trip, booking)) {
             trip.bill = None; // no fee for a driver who does not come
         }
-        // The report about cash decides who pays, so the bill is approved again.
-        let is_billed = ended || matches!(step, TripStep::Cash { .. } | TripStep::Terminal { .. });
-        if is_billed {
-            fare::approval::approve(trip);
-            if self.seeded_bugs.has(SeededBug::BillNotChecked) {
-                trip.approved_minor = Some(u64::MAX);
-            }
-        }
         effects.emit(Key::Trip(id), events);
-        let trip = trip.clone();
-        if is_billed {
-            self.open_payment(at, &trip, effects);
+        let is_reported = matches!(step, TripStep::Cash { .. } | TripStep::Terminal { .. });
+        let action = match ended {
+            true => self.decide_collection(at, id),
+            false => is_reported.then_some(Action::ChargeNow),
+        };
+        let trip = self.trips[&id].clone();
+        if let Some(action) = action {
+            self.open_payment(at, &trip, action, effects);
         }
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
         if !ended && !is_rerouted && !self.bookings.get(&trip.booking).is_some_and(has_pending) {
@@ -488,11 +486,11 @@ impl Machine {
     pub(super) fn add_live_position(
         &mut self,
         at: WallMs,
-        seen: Vec<(TripId, TrailPoint)>,
+        seen: Vec<(TripId, LivePosition)>,
     ) -> Outcome {
-        for (id, point) in seen {
+        for (id, position) in seen {
             if let Some(trip) = self.trips.edit_quietly(&id) {
-                trip::add_live_position(trip, point, at);
+                trip::add_live_position(trip, position, at);
             }
         }
         Ok(Entity::Nothing)

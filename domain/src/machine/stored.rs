@@ -16,7 +16,7 @@ use proto::{Code, WallMs};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// How many bookings for later are among the open work: the first ones, however many there are. The
+/// How many bookings for later, and how many payments with a deadline, are among the open work: the first ones. The
 /// machine has no clock, so the leader decides which of them are due.
 const DUE_MAX: usize = 256;
 
@@ -120,7 +120,8 @@ impl StateMachine for Machine {
             | Key::Daybook(..)
             | Key::OldRiderResponse(..)
             | Key::OldDriverResponse(..)
-            | Key::Due(..) => None,
+            | Key::Due(..)
+            | Key::PaymentDue(..) => None,
         }
     }
 
@@ -169,7 +170,8 @@ impl StateMachine for Machine {
             | Key::Daybook(..)
             | Key::OldRiderResponse(..)
             | Key::OldDriverResponse(..)
-            | Key::Due(..) => {}
+            | Key::Due(..)
+            | Key::PaymentDue(..) => {}
         }
         // A restored record is indexed, but it is no change of the next command.
         self.collect_changes(&mut ChangeSet::default());
@@ -194,7 +196,9 @@ impl StateMachine for Machine {
 
     fn open_work(&self) -> Vec<Vec<u8>> {
         let due = self.due.iter().take(DUE_MAX).map(|(at, id)| Key::Due(at, id));
-        self.open.iter().copied().chain(due).map(Key::to_bytes).collect()
+        let payments =
+            self.payments_due.iter().take(DUE_MAX).map(|(at, id)| Key::PaymentDue(at, id));
+        self.open.iter().copied().chain(due).chain(payments).map(Key::to_bytes).collect()
     }
 
     fn events_wanted(&self) -> Option<(u64, u32)> {

@@ -64,8 +64,9 @@ impl Machine {
         let is_known = known.is_some();
         let mut rider = self.rider_or_street(booking.rider)?;
         rider::finish(&mut rider, id);
-        transfer::adopt(&mut booking, &rider);
+        transfer::adopt(&mut booking);
         self.store_rider(rider, effects);
+        self.choose_local_method(at, &mut booking, effects);
         if is_known {
             self.update_booking(at, id, effects, |known, events| {
                 // Sinks may not have read the events of these offers yet.

@@ -7,10 +7,11 @@ use crate::payments::split;
 use crate::payments::wallet::{self, Movement};
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::Outcome;
+use proto::record::events::event::EventKind;
 use proto::record::payments::Account;
 use proto::record::people::party::Party;
 use proto::record::wallet::{Cause, Share, WalletEntry};
-use proto::record::{Key, Payment, Rider};
+use proto::record::{Booking, Key, Payment, Rider};
 use proto::{Code, RiderId, WallMs, codec};
 
 impl Machine {
@@ -45,6 +46,21 @@ impl Machine {
             Party::Rider(id),
             (Key::WalletEntry(id, at, effects.time.position), codec::encode(&entry)),
         );
+    }
+
+    /// Applies [`wallet::choose_local_method`] to a booking that arrives. Its rider and driver are told of a change.
+    pub(super) fn choose_local_method(
+        &self,
+        at: WallMs,
+        booking: &mut Booking,
+        effects: &mut Effects,
+    ) -> bool {
+        let rider = self.riders.get(&booking.rider);
+        let has_changed =
+            rider.is_some_and(|rider| wallet::choose_local_method(booking, &rider, at));
+        let changed = EventKind::PaymentMethodChanged { booking: booking.id };
+        effects.emit(Key::Rider(booking.rider), has_changed.then_some(changed));
+        has_changed
     }
 
     pub(super) fn split_fare(

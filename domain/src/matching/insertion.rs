@@ -366,47 +366,47 @@ mod tests {
     }
 
     proptest! {
-            #[test]
-            fn one_request_for_all_driving_times_gives_the_same_insertions(
-                ride in (0..2_000, 0..2_000),
-                ways in prop::collection::vec(prop::collection::vec(0..2_000, 2..=7), 0..4),
-            ) {
-                let at = |north: i32| Point::from_e7(north, 1).unwrap();
-                // It takes longer to go south, so that a pair in the wrong order shows.
-                let drive = |from: Point, to: Point| {
-                    u64::from(from.to_e7().0.abs_diff(to.to_e7().0)) * if to < from { 90 } else { 50 }
+        #[test]
+        fn one_request_for_all_driving_times_gives_the_same_insertions(
+            ride in (0..2_000, 0..2_000),
+            ways in prop::collection::vec(prop::collection::vec(0..2_000, 2..=7), 0..4),
+        ) {
+            let at = |north: i32| Point::from_e7(north, 1).unwrap();
+            // It takes longer to go south, so that a pair in the wrong order shows.
+            let drive = |from: Point, to: Point| {
+                u64::from(from.to_e7().0.abs_diff(to.to_e7().0)) * if to < from { 90 } else { 50 }
+            };
+            let stop = |north: &i32| Stop { action: Action::Dropoff, point: at(*north), by: WallMs(500_000) };
+            let car = |way: &Vec<i32>| Sharing {
+                car: proto::record::positions::cell::Candidate {
+                    driver: samples::dee(),
+                    point: at(way[0]),
+                    at: WallMs(0),
+                    distance_m: 0,
+                    inaccuracy_m: 0,
+                    status: proto::record::DriverStatus::Accepted,
+                    version: 1,
+                    spare: 0,
+                    rating_gap: 0,
+                    idle_since: WallMs(0),
+                },
+                stops: way[1..].iter().map(stop).collect(),
+                way_m: 0,
+            };
+            let cars: Vec<Sharing> = ways.iter().map(car).collect();
+            let together = cheapest_of_each(WallMs(0), (at(ride.0), at(ride.1)), &cars, USUAL, |places, pairs| {
+                pairs.iter().map(|(from, to)| drive(places[*from], places[*to])).collect()
+            });
+            for (Sharing { car, stops, .. }, fit) in cars.iter().zip(together) {
+                let point = |waypoint| match waypoint {
+                    Waypoint::Car => car.point,
+                    Waypoint::Stop(index) => stops[index].point,
+                    Waypoint::Pickup => at(ride.0),
+                    Waypoint::Dropoff => at(ride.1),
                 };
-                let stop = |north: &i32| Stop { action: Action::Dropoff, point: at(*north), by: WallMs(500_000) };
-                let car = |way: &Vec<i32>| Sharing {
-                    car: proto::record::positions::cell::Candidate {
-                        driver: samples::dee(),
-                        point: at(way[0]),
-                        at: WallMs(0),
-                        distance_m: 0,
-    inaccuracy_m: 0,
-                        status: proto::record::DriverStatus::Accepted,
-                        version: 1,
-                        spare: 0,
-                        rating_gap: 0,
-                        idle_since: WallMs(0),
-                    },
-                    stops: way[1..].iter().map(stop).collect(),
-                    way_m: 0,
-                };
-                let cars: Vec<Sharing> = ways.iter().map(car).collect();
-                let together = cheapest_of_each(WallMs(0), (at(ride.0), at(ride.1)), &cars, USUAL, |places, pairs| {
-                    pairs.iter().map(|(from, to)| drive(places[*from], places[*to])).collect()
-                });
-                for (Sharing { car, stops, .. }, fit) in cars.iter().zip(together) {
-                    let point = |waypoint| match waypoint {
-                        Waypoint::Car => car.point,
-                        Waypoint::Stop(index) => stops[index].point,
-                        Waypoint::Pickup => at(ride.0),
-                        Waypoint::Dropoff => at(ride.1),
-                    };
-                    let alone = cheapest(WallMs(0), 0, stops, USUAL, |from, to| drive(point(from), point(to)));
-                    prop_assert_eq!(fit, alone);
-                }
+                let alone = cheapest(WallMs(0), 0, stops, USUAL, |from, to| drive(point(from), point(to)));
+                prop_assert_eq!(fit, alone);
             }
         }
+    }
 }

@@ -18,11 +18,11 @@
 //! * All vehicle classes share the factors, and public holidays count as ordinary days.
 
 use crate::geo::cell_of;
-use crate::pricing::fare;
+use crate::pricing::measure::{self, End};
 use h3o::Resolution;
 use proto::Point;
 use proto::record::matching::travel_times::{Ratios, Sample, TravelTimes};
-use proto::record::pricing::fare::{Bill, ONE_BP};
+use proto::record::pricing::fare::ONE_BP;
 use proto::record::rides::itinerary::Company;
 use proto::record::rides::trip::Route;
 use proto::record::{Initiator, Trip};
@@ -46,17 +46,19 @@ const CELLS_PER_CITY_MAX: usize = 4_096;
 /// A shorter ride says more about getting in and out than about the traffic, in milliseconds.
 const RIDE_MIN_MS: u64 = 120_000;
 
-/// Returns the driving time of a trip in milliseconds, if the trip may be learned from. That is a
-/// private ride without stops or doubts, which its driver has ended at its destination.
+/// Returns the driving time of a trip in milliseconds, if the trip may be learned from. That is an unmarked private
+/// ride without stops, long gaps or a large detour, which its driver has ended at its destination.
 pub fn driving_ms(trip: &Trip) -> Option<u64> {
-    let Bill::Ride { moving_ms, paused_ms: 0, doubt: None, .. } = trip.bill? else { return None };
-    let ended = trip.transitions.last()?;
+    let ride = measure::measure(trip, End::of(trip)?);
     let is_direct = trip.spec.company == Company::Alone
         && trip.route == Route::default()
-        && trip.quote.estimate.is_some();
-    let has_arrived =
-        ended.by == Initiator::Driver && !fare::has_ended_away(trip, ended.taken_at());
-    (is_direct && has_arrived && moving_ms >= RIDE_MIN_MS).then_some(moving_ms)
+        && ride.paused_ms == 0
+        && ride.distance_mm <= u64::from(trip.quote.estimate?.distance_m) * 1_500;
+    let is_seen = ride.has_arrived && 2 * ride.gaps_ms <= ride.moving_ms;
+    let is_credible = trip.review.is_none()
+        && trip.transitions.last()?.by == Initiator::Driver
+        && (is_seen || trip.top_speed_kmh == 0);
+    (is_direct && is_credible && ride.moving_ms >= RIDE_MIN_MS).then_some(ride.moving_ms)
 }
 
 /// Returns the r7 cell of a place.

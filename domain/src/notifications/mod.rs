@@ -15,10 +15,13 @@
 //! | a safety check | the rider | push |
 //! | a trip was cancelled | the other party | push; SMS if it is the rider |
 //! | a trip is completed | the rider | push, and a bill by mail |
-//! | a payment has failed | the rider | push |
+//! | the driver or staff have changed stops or destination | the rider | push; the first time, SMS if they have no app |
+//! | a wallet ride is paid in another way | the rider and the driver | push; SMS to a rider without the app |
+//! | a bill waits | the rider | push; SMS and mail with the link to pay or object |
+//! | the payment of a bill has failed, or the office has reduced that bill | the rider | push |
 //! | the ride was paid by card or in cash, or was refunded | the rider | receipt by mail |
 //!
-//! If a booking names a passenger, they get the rider's SMS: see [`to_passenger`].
+//! If a booking names a passenger, they get the rider's SMS, except those that only concern the payer: see [`to_passenger`].
 
 pub mod contact;
 
@@ -26,11 +29,12 @@ use crate::rides::trip;
 use proto::record::Reason;
 use proto::record::command::Command;
 use proto::record::events::event::{Event, EventKind};
-use proto::record::payments::{Card, Collection, PaymentState};
+use proto::record::payments::{Collection, Method, PaymentState, Wait};
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::{Bill, Currency, Fare, money};
 use proto::record::rides::delivery::ProofRule;
 use proto::record::rides::driver::OfferEnd;
+use proto::record::rides::trip::Transition;
 use proto::record::{
     Booking, BookingState, Initiator, Key, Offer, Payment, Phone, Place, Trip, TripState, Vehicle,
 };
@@ -48,8 +52,7 @@ const END_TTL_MS: u64 = 5 * 60_000;
 const DIARY_TTL_MS: u64 = 60 * 60_000;
 /// How long the request for a rating is valid, in milliseconds.
 const RATING_TTL_MS: u64 = 60 * 60_000;
-/// How long the request for a payment is valid, in milliseconds: a day. The rider cannot book until
-/// they have paid.
+/// How long the request for a payment is valid, in milliseconds: a day.
 const PAYMENT_TTL_MS: u64 = 24 * 60 * 60_000;
 /// How long a mail may wait for its server, in milliseconds. The log keeps the events for so long.
 const MAIL_TTL_MS: u64 = 72 * 60 * 60_000;
@@ -115,6 +118,7 @@ const RIDE_VALUES: &[&str] = &[
     "added_tax",
     "extras",
     "tip",
+    "reduction",
 ];
 
 // Apps and documents of operators use these names, so they stay for ever.
@@ -156,7 +160,7 @@ messages! {
     /// The receipt for a ride that was paid in cash.
     CashReceipt = "cash_receipt", [], RIDE_VALUES, SALE_VALUES;
     /// The fee for a cancellation.
-    Fee = "fee", [], SALE_VALUES;
+    Fee = "fee", ["reduction"], SALE_VALUES;
     /// A refund.
     Refund = "refund", ["amount"], SALE_VALUES;
     /// A rider or driver has pressed the emergency button. Their emergency contacts get it by SMS.
@@ -195,6 +199,29 @@ messages! {
     CancelledLater = "cancelled_later", ["date", "time"];
     /// Staff have cancelled a ride for later, and the rest of its series.
     CancelledSeries = "cancelled_series", ["date", "time"];
+    /// A bill will be charged unless its payer objects. The node adds the deadline in the city's time.
+    BillWaiting = "bill_waiting", ["total", "deadline"];
+    /// A bill waits for its payer or the office, and has no deadline.
+    BillReferred = "bill_referred", ["total"];
+    /// The driver or staff have changed the destination or the stops. `total` is the new quote.
+    DestinationChanged = "destination_changed", ["destination", "total"];
+    /// A wallet ride has moved to another region, where the saved card pays for it.
+    PaidByCardInstead = "paid_by_card_instead", [];
+    /// A wallet ride has moved to another region, where it is paid in cash.
+    PaidInCashInstead = "paid_in_cash_instead", [];
+}
+
+impl Message {
+    /// Returns true if the link to pay or object follows the text of an SMS or mail.
+    pub const fn has_payment_link(self) -> bool {
+        matches!(self, Self::BillWaiting | Self::BillReferred)
+    }
+
+    /// Returns true if it is about the payer's money, so that no passenger may get it in their place.
+    const fn is_for_payer(self) -> bool {
+        self.has_payment_link()
+            || matches!(self, Self::DestinationChanged | Self::PaidByCardInstead)
+    }
 }
 
 /// The record that the notifications of an event need.
@@ -227,7 +254,7 @@ impl Records {
             Self::Trip(trip) => trip,
             Self::Payment(paid) => &paid.0,
         };
-        crate::pricing::fare::started_at(trip).or_else(|| Some(trip.transitions.last()?.at))
+        crate::pricing::measure::started_at(trip).or_else(|| Some(trip.transitions.last()?.at))
     }
 
     /// Returns the pickup and the destination of the ride.
@@ -345,7 +372,11 @@ pub fn sources(events: &[Event]) -> Vec<(usize, Source)> {
 fn source(event: &Event) -> Option<Source> {
     match (event.subject, &event.what) {
         (_, EventKind::OfferPut { offer }) => Some(Source::Booking(offer.booking)),
-        (_, EventKind::BookingConfirmed { booking, .. }) => Some(Source::Booking(*booking)),
+        (
+            _,
+            EventKind::BookingConfirmed { booking, .. }
+            | EventKind::PaymentMethodChanged { booking },
+        ) => Some(Source::Booking(*booking)),
         (_, EventKind::OfferEnded { how, .. }) => {
             (*how == OfferEnd::Taken).then_some(Source::Nothing)
         }
@@ -370,12 +401,24 @@ fn source(event: &Event) -> Option<Source> {
             }
             .then_some(Source::Trip(trip))
         }
+        (Key::Trip(trip), EventKind::TripMoved { from: Some(_), by, .. }) => {
+            (*by != Initiator::Rider).then_some(Source::Trip(trip))
+        }
         (Key::Trip(trip), EventKind::SafetyCheck { .. }) => Some(Source::Trip(trip)),
-        (
-            Key::Payment(payment),
-            EventKind::PaymentChanged { state: PaymentState::Paid | PaymentState::Failed(_) },
-        )
-        | (Key::Refunds(payment), EventKind::PaymentRefunded { .. }) => {
+        // The payer of a late tip sees its result in the app, and never owes it.
+        (Key::Payment(payment), EventKind::PaymentChanged { state, .. }) if !payment.is_tip() => {
+            match state {
+                PaymentState::Paid
+                | PaymentState::Failed(_)
+                | PaymentState::Waiting(Wait::Notice { .. } | Wait::Office) => {
+                    Some(Source::Payment(payment))
+                }
+                PaymentState::Processing
+                | PaymentState::WrittenOff
+                | PaymentState::Waiting(Wait::Objected) => None,
+            }
+        }
+        (Key::Refunds(payment), EventKind::PaymentRefunded { .. }) => {
             Some(Source::Payment(payment))
         }
         _ => None,
@@ -421,6 +464,12 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
         (_, EventKind::BookingConfirmed { series, .. }, Records::Booking(booking)) => {
             with_sms(confirmation(booking, *series))
         }
+        (_, EventKind::PaymentMethodChanged { .. }, Records::Booking(booking)) => {
+            on_method_change(booking)
+        }
+        (_, EventKind::TripMoved { from, to, by }, Records::Trip(trip)) if *from == Some(*to) => {
+            on_route_change(trip, *by)
+        }
         (_, EventKind::TripMoved { to, by, .. }, Records::Trip(trip)) => {
             on_trip_transition(trip, *to, *by)
         }
@@ -428,19 +477,11 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
             let driver = ("driver", trip.driver_card.name.clone());
             vec![to_rider(trip, Message::SafetyCheck, RIDE_TTL_MS).with([driver])]
         }
-        (
-            _,
-            EventKind::PaymentChanged { state: PaymentState::Failed(_) },
-            Records::Payment(unpaid),
-        ) => {
-            let (trip, payment) = &**unpaid;
-            payment_due_push(trip, payment).into_iter().collect()
-        }
-        (_, EventKind::PaymentChanged { .. }, Records::Payment(paid)) => {
-            let (trip, payment) = &**paid;
-            bill(trip, payment.card.as_ref(), payment.collection == Collection::CASH_PAID)
-                .into_iter()
-                .collect()
+        // A mail can be hours late. If the payment has moved on by then, nobody is asked to pay.
+        (_, EventKind::PaymentChanged { state, .. }, Records::Payment(both))
+            if both.1.state == *state =>
+        {
+            on_payment_change(&both.0, &both.1)
         }
         (_, EventKind::PaymentRefunded { minor, .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;
@@ -504,9 +545,18 @@ fn with_sms(push: Draft) -> Vec<Draft> {
     vec![push, sms]
 }
 
-/// Returns true if a draft is an SMS to the rider, which [`to_passenger`] may change.
-pub fn is_sms_to_rider(draft: &Draft) -> bool {
-    draft.medium == Medium::Sms && matches!(draft.to, Party::Rider(_)) && draft.phone.is_none()
+/// Returns a push to a rider, and the same as an SMS if they have no device for pushes.
+fn with_sms_if_away(push: Draft) -> Vec<Draft> {
+    let sms = Draft { medium: Medium::Sms, topic: None, if_away: true, ..push.clone() };
+    vec![push, sms]
+}
+
+/// Returns true if a draft is an SMS to the rider that [`to_passenger`] may change.
+pub fn may_go_to_passenger(draft: &Draft) -> bool {
+    draft.medium == Medium::Sms
+        && matches!(draft.to, Party::Rider(_))
+        && draft.phone.is_none()
+        && !draft.message.is_for_payer()
 }
 
 /// Addresses an SMS of the rider to the person who waits for the car: the passenger if the booking has
@@ -514,7 +564,7 @@ pub fn is_sms_to_rider(draft: &Draft) -> bool {
 /// Returns false, and changes nothing, for all other drafts and bookings.
 pub fn to_passenger(draft: &mut Draft, booking: &Booking) -> bool {
     let phone = booking.passenger().and_then(|passenger| passenger.phone.clone());
-    let applies = is_sms_to_rider(draft) && (phone.is_some() || booking.origin.is_call());
+    let applies = may_go_to_passenger(draft) && (phone.is_some() || booking.origin.is_call());
     if applies {
         (draft.phone, draft.if_away) = (phone, false);
     }
@@ -575,13 +625,11 @@ fn on_trip_transition(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
         return Vec::new(); // The region that ended the trip has informed both parties.
     }
     // A payment comes first. The rider then gets a receipt.
-    let mail = || bill(trip, None, false).filter(|_| trip.collection == Collection::External);
+    let mail = || bill(trip, None).filter(|_| trip.collection == Collection::External);
     match to {
         TripState::Assigned | TripState::Paused => Vec::new(),
         TripState::Arrived => {
-            let push = to_rider(trip, Message::Arrived, RIDE_TTL_MS).with_driver(trip);
-            let sms = Draft { medium: Medium::Sms, topic: None, if_away: true, ..push.clone() };
-            vec![push, sms]
+            with_sms_if_away(to_rider(trip, Message::Arrived, RIDE_TTL_MS).with_driver(trip))
         }
         TripState::InProgress => match trip.handover {
             Some(_) => to_recipient(trip).into_iter().collect(),
@@ -634,34 +682,101 @@ fn cancellation_notifications(trip: &Trip, by: Initiator) -> Vec<Draft> {
     }
 }
 
-/// Returns the push about a payment that has failed. `None` after a further attempt: the rider has
-/// started it in the app, and sees there how it ends.
-fn payment_due_push(trip: &Trip, payment: &Payment) -> Option<Draft> {
-    let is_due = payment.attempt == 1 && matches!(payment.state, PaymentState::Failed(_));
-    let total = ("total", amount(payment.total_minor, payment.currency));
-    is_due.then(|| {
-        let push = to_rider(trip, Message::PaymentDue, PAYMENT_TTL_MS).with([total]);
-        // The request for a rating is sent at the same time, and must not replace this push.
-        Draft { topic: Some(payment.id.to_string()), ..push }
-    })
+/// Returns the notifications after a step that has kept the trip's state, if that step has changed the route.
+fn on_route_change(trip: &Trip, by: Initiator) -> Vec<Draft> {
+    let is_change = |step: &&Transition| {
+        step.reason == Some(Reason::StopsChanged) && step.by != Initiator::Rider
+    };
+    let step = trip.transitions.iter().rfind(|step| step.from == Some(step.to) && step.by == by);
+    let Some(destination) = step.filter(is_change).and(trip.destination.as_ref()) else {
+        return Vec::new();
+    };
+    let push = to_rider(trip, Message::DestinationChanged, END_TTL_MS).with([
+        ("destination", address(destination)),
+        ("total", amount(trip.quote.total_minor, trip.quote.tariff.currency)),
+    ]);
+    // With an SMS for each change, a driver could use up the rider's SMS budget, and so suppress the notice of the bill.
+    let is_first = trip.transitions.iter().filter(is_change).count() == 1;
+    if is_first { with_sms_if_away(push) } else { vec![push] }
 }
 
-/// Returns the mail with the charge for a trip. `None` if the trip cost nothing.
-fn bill(trip: &Trip, card: Option<&Card>, is_paid_in_cash: bool) -> Option<Draft> {
+/// Returns the notifications about a ride that its wallet no longer pays. A later driver reads that in their offer.
+fn on_method_change(booking: &Booking) -> Vec<Draft> {
+    let message = match booking.method {
+        Method::Card => Message::PaidByCardInstead,
+        Method::Cash => Message::PaidInCashInstead,
+        Method::External | Method::Wallet | Method::Account => return Vec::new(),
+    };
+    // It has no topic, so that the next push about the ride does not replace it.
+    let mut push = Draft { topic: None, valid_ms: DIARY_TTL_MS, ..about_search(booking, message) };
+    let BookingState::Assigned { driver, trip, .. } = booking.state else {
+        return with_sms_if_away(push);
+    };
+    push.ids.insert("trip_id", trip.to_string());
+    let mut all = with_sms_if_away(push.clone());
+    all.push(Draft { to: Party::Driver(driver), ..push });
+    all
+}
+
+/// Returns what a payer is told about the state of their bill.
+fn on_payment_change(trip: &Trip, payment: &Payment) -> Vec<Draft> {
+    let push = |message| {
+        let total = ("total", amount(payment.total_minor, payment.currency));
+        let mut push = to_rider(trip, message, PAYMENT_TTL_MS).with([total]);
+        push.ids.insert("payment_id", payment.id.to_string());
+        // The request for a rating is sent at the same time, and must not replace this push.
+        Draft { topic: Some(payment.id.to_string()), ..push }
+    };
+    let by_all_media = |message| {
+        let mut all = with_sms(push(message));
+        all.push(Draft {
+            medium: Medium::Mail,
+            topic: None,
+            valid_ms: MAIL_TTL_MS,
+            ..push(message)
+        });
+        all
+    };
+    let is_reduced = payment.total_minor < payment.billed_minor;
+    match payment.state {
+        PaymentState::Waiting(Wait::Notice { .. }) => by_all_media(Message::BillWaiting),
+        PaymentState::Waiting(Wait::Office) => by_all_media(Message::BillReferred),
+        // The payer starts each further attempt, and sees how it ends.
+        PaymentState::Failed(_) if payment.attempt == 1 || is_reduced => {
+            vec![push(Message::PaymentDue)]
+        }
+        PaymentState::Paid => bill(trip, Some(payment)).into_iter().collect(),
+        PaymentState::Waiting(Wait::Objected)
+        | PaymentState::Processing
+        | PaymentState::Failed(_)
+        | PaymentState::WrittenOff => Vec::new(),
+    }
+}
+
+/// Returns the mail with the charge for a trip. `None` if the trip cost nothing. If the office has reduced the bill,
+/// the total is what was `paid`, and the tax in it falls in proportion.
+fn bill(trip: &Trip, paid: Option<&Payment>) -> Option<Draft> {
     let currency = trip.quote.tariff.currency;
     let bill = trip.bill.as_ref().filter(|bill| bill.total_minor() > 0)?;
+    let billed_minor = bill.total_minor();
+    let total_minor = paid.map_or(billed_minor, |paid| paid.total_minor);
     let mail = |message| {
         let rider = Party::Rider(trip.rider);
-        Draft::new(rider, Medium::Mail, message, MAIL_TTL_MS).about(trip).with([
+        let mut mail = Draft::new(rider, Medium::Mail, message, MAIL_TTL_MS).about(trip).with([
             ("rider", trip.rider_card.name.clone()),
-            ("total", amount(bill.total_minor(), currency)),
+            ("total", amount(total_minor, currency)),
             ("trip", trip.id.to_string()),
-        ])
+        ]);
+        if total_minor < billed_minor {
+            mail.values.insert("reduction", amount(billed_minor - total_minor, currency));
+        }
+        mail
     };
     let Bill::Ride { fare, distance_m, moving_ms, paused_ms, .. } = bill else {
         return Some(mail(Message::Fee));
     };
-    let mail = match card {
+    let is_paid_in_cash = paid.is_some_and(|paid| paid.collection == Collection::CASH_PAID);
+    let mail = match paid.and_then(|paid| paid.card.as_ref()) {
         Some(card) => {
             mail(Message::Receipt).with([("card", format!("{} {}", card.brand, card.last4))])
         }
@@ -678,7 +793,7 @@ fn bill(trip: &Trip, card: Option<&Card>, is_paid_in_cash: bool) -> Option<Draft
         ("minutes", minutes((moving_ms + paused_ms) / 1_000)),
         ("pickup", address(&trip.pickup)),
         ("plate", trip.driver_card.vehicle.plate.clone()),
-        ("tax", amount(fare.tax_minor, currency)),
+        ("tax", amount(fare.tax_minor.saturating_mul(total_minor) / billed_minor, currency)),
         ("tax_rate", percent(trip.quote.tariff.tax_bp)),
     ]);
     let lines = lines(fare).into_iter().filter(|(_, minor)| *minor > 0);
@@ -735,6 +850,108 @@ fn address(place: &Place) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::record::payments::Failure;
+
+    const DECLINED: PaymentState = PaymentState::Failed(Failure::CardDeclined);
+
+    fn drafts(subject: Key, what: EventKind, records: &Records) -> Vec<Draft> {
+        let event = Event { subject, what };
+        source(&event).map(|_| notifications(&event, records)).unwrap_or_default()
+    }
+
+    /// Returns the drafts for a change to `state`, if the payment of a fee of 6.42 is now as given.
+    fn of_payment(state: PaymentState, payment: Payment) -> Vec<Draft> {
+        let bill = Some(Bill::NoShow { fee_minor: 642 });
+        let (subject, trip) =
+            (Key::Payment(payment.id), Trip { bill, ..samples::trip(&samples::nth_offer(1)) });
+        drafts(
+            subject,
+            EventKind::PaymentChanged { state, total_minor: 642 },
+            &Records::Payment(Box::new((trip, payment))),
+        )
+    }
+
+    fn payment(state: PaymentState) -> Payment {
+        Payment { state, ..samples::payment() }
+    }
+
+    #[test]
+    fn a_waiting_bill_reaches_its_payer_by_all_media_unless_they_have_answered() {
+        let objected = PaymentState::Waiting(Wait::Objected);
+        for (wait, message) in [
+            (Wait::Notice { charge_at: WallMs(9) }, Message::BillWaiting),
+            (Wait::Office, Message::BillReferred),
+        ] {
+            let state = PaymentState::Waiting(wait);
+            let told = of_payment(state, payment(state));
+            assert!(told.iter().map(|it| it.medium).eq([Medium::Push, Medium::Sms, Medium::Mail]));
+            assert!(told.iter().all(|it| it.message == message && !may_go_to_passenger(it)));
+            for answered in [objected, PaymentState::Paid] {
+                assert_eq!(of_payment(state, payment(answered)), []);
+            }
+        }
+        assert_eq!(of_payment(objected, payment(objected)), []);
+    }
+
+    #[test]
+    fn a_reduced_bill_is_requested_and_confirmed_with_its_new_amount() {
+        let reduced = |state| {
+            of_payment(state, Payment { total_minor: 400, attempt: 2, ..payment(state) })
+                .remove(0)
+                .values
+        };
+        assert_eq!(reduced(DECLINED)["total"], "4.00 EUR");
+        let receipt = reduced(PaymentState::Paid);
+        assert_eq!([&receipt["total"], &receipt["reduction"]], ["4.00 EUR", "2.42 EUR"]);
+    }
+
+    #[test]
+    fn a_late_tip_is_never_due_and_does_not_repeat_the_receipt() {
+        let id = PaymentId::of_tip(samples::trip_id(1));
+        for state in [DECLINED, PaymentState::Paid] {
+            assert_eq!(of_payment(state, Payment { id, ..payment(state) }), []);
+        }
+    }
+
+    #[test]
+    fn a_rider_hears_of_each_route_change_by_others_and_gets_one_sms() {
+        let mut trip = samples::trip(&samples::nth_offer(1));
+        let (from, to) = (Some(TripState::InProgress), TripState::InProgress);
+        for (by, reason, media) in [
+            (Initiator::Rider, Reason::StopsChanged, &[][..]),
+            (Initiator::Driver, Reason::StopsChanged, &[Medium::Push, Medium::Sms]),
+            (Initiator::System, Reason::StopsChanged, &[Medium::Push]),
+            (Initiator::Driver, Reason::Undeliverable, &[]),
+        ] {
+            trip.transitions.push(Transition {
+                sequence: 1,
+                from,
+                to,
+                by,
+                reason: Some(reason),
+                at: WallMs(1),
+                region: trip.region,
+                staff: None,
+                age_ms: None,
+            });
+            let records = Records::Trip(Box::new(trip.clone()));
+            let told = drafts(Key::Trip(trip.id), EventKind::TripMoved { from, to, by }, &records);
+            assert!(told.iter().map(|it| &it.medium).eq(media), "{told:?}");
+        }
+    }
+
+    #[test]
+    fn rider_and_driver_hear_that_a_wallet_ride_is_paid_in_cash() {
+        let Offer { id: offer, driver, .. } = samples::nth_offer(1);
+        let assigned = BookingState::Assigned { offer, driver, trip: samples::trip_id(1) };
+        let booking = Booking { method: Method::Cash, ..samples::booking(assigned) };
+        let (rider, changed) =
+            (booking.rider, EventKind::PaymentMethodChanged { booking: booking.id });
+        let told = drafts(Key::Rider(rider), changed, &Records::Booking(Box::new(booking)));
+        assert!(told.iter().all(|it| it.message == Message::PaidInCashInstead));
+        let pushes = told.iter().filter(|it| it.medium == Medium::Push);
+        assert!(pushes.map(|it| it.to).eq([Party::Rider(rider), Party::Driver(driver)]));
+    }
 
     #[test]
     fn amounts_are_written_for_people() {

@@ -6,8 +6,11 @@
 //! | a trip with a bill ends | receivable | transfers (driver's part), revenue, tax |
 //! | its driver is released | transfers | held |
 //! | a ride on account ends | invoiced | transfers, revenue, tax |
-//! | the rider has paid a ride without a doubt, or staff release it | held | drivers |
-//! | staff withhold the earnings | held | corrections |
+//! | the fare is collected, or staff release the earnings | held | drivers |
+//! | the office reduces a bill | corrections | receivable |
+//! | that reduces the earnings, or staff withhold them | held | corrections |
+//! | a late tip is collected, like a bill | receivable | transfers |
+//! | it reaches the driver | transfers | drivers |
 //! | the driver has got cash | transfers | revenue, tax |
 //! | that driver is released | drivers | transfers |
 //! | a card terminal has taken the fare | terminals | transfers, revenue, tax |
@@ -148,7 +151,10 @@ pub fn adjustment_posting(adjustment: &Adjustment) -> (Posting, i64) {
             (Posting::new(Account::Payouts, Account::Drivers, minor), change)
         }
         AdjustmentKind::Release => (Posting::new(Account::Held, Account::Drivers, minor), change),
-        AdjustmentKind::Withhold => (Posting::new(Account::Held, Account::Corrections, minor), 0),
+        AdjustmentKind::Tip => (Posting::new(Account::Transfers, Account::Drivers, minor), change),
+        AdjustmentKind::Withhold | AdjustmentKind::Reduction => {
+            (Posting::new(Account::Held, Account::Corrections, minor), 0)
+        }
     }
 }
 
@@ -198,14 +204,7 @@ mod tests {
     fn a_driver_with_cash_owes_what_is_not_theirs() {
         let change = |collection| {
             let currency = "EUR".parse().unwrap();
-            let earned = Earned {
-                currency,
-                total_minor: 642,
-                driver_minor: 480,
-                collection,
-                doubt: None,
-                approved_minor: None,
-            };
+            let earned = Earned { currency, total_minor: 642, driver_minor: 480, collection };
             release_posting(&earned).map(|(_, change)| change)
         };
         assert_eq!(

@@ -47,7 +47,7 @@ pub fn booking_row(booking: &Booking, trip: Option<&Trip>) -> Row {
     let bill = trip.and_then(|trip| trip.bill.as_ref());
     let mut row = Row {
         wait_s: trip.filter(|_| !booking.is_hail()).and_then(|trip| wait_s(booking, trip)),
-        doubt: trip.and_then(fare::approval::doubt),
+        review: trip.and_then(|trip| trip.review),
         ..correction_row(ride, kind, 0)
     };
     if let Some(bill) = bill {
@@ -75,15 +75,23 @@ fn wait_s(booking: &Booking, trip: &Trip) -> Option<u32> {
 /// Returns a row that changes what a ride has brought in. `change_minor` is negative for a refund.
 pub fn correction_row(ride: Ride, kind: RowKind, change_minor: i64) -> Row {
     let amounts = Amounts { total_minor: change_minor, ..Amounts::default() };
-    Row { ride, kind, amounts, wait_s: None, distance_m: None, doubt: None }
+    Row { ride, kind, amounts, wait_s: None, distance_m: None, review: None }
+}
+
+/// Returns the row of a tip after the ride.
+pub fn tip_row(ride: Ride, minor: u64) -> Row {
+    let mut row = correction_row(ride, RowKind::Tip, signed(minor));
+    (row.amounts.driver_minor, row.amounts.tip_minor) = (signed(minor), signed(minor));
+    row
 }
 
 /// Returns true if a report has a row. Its time is not compared.
-pub fn matches(filter: &Filter, Row { ride, kind, .. }: &Row) -> bool {
+pub fn matches(filter: &Filter, Row { ride, kind, review, .. }: &Row) -> bool {
     filter.scope.owns(ride.booking.slot())
         && ride.city == filter.city
         && filter.driver.is_none_or(|wanted| ride.trip.is_some_and(|(_, it)| it == wanted))
         && filter.rider.is_none_or(|wanted| wanted == ride.rider)
+        && filter.is_marked.is_none_or(|wanted| wanted == review.is_some())
         && filter.kind.is_none_or(|wanted| wanted == *kind)
         && filter.collections.as_ref().is_none_or(|wanted| wanted.contains(&ride.collection))
 }
@@ -138,6 +146,7 @@ impl Sums {
             RowKind::Cancelled | RowKind::NoShow => self.cancelled += 1,
             RowKind::Expired => self.expired += 1,
             RowKind::Replaced => {}
+            RowKind::Tip => return,
             RowKind::Refund | RowKind::WriteOff | RowKind::Correction => {
                 add(&mut self.corrections_minor, total_minor);
                 return;

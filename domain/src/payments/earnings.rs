@@ -1,64 +1,52 @@
 //! A driver's money: what they can be paid out, and what is held.
 //!
 //! A driver reports their own rides, so a ride alone must not create money that can be paid out.
-//! The earnings of each ride that the cluster charges begin as a [`Hold`]. They move to the balance
-//! in one of two ways:
-//!
-//! * The rider pays, and the bill has no [`Doubt`](proto::record::pricing::fare::Doubt). For a
-//!   plain ride by card, that takes a second.
-//! * Staff release them. Staff can also withhold them for good.
-//!
-//! A doubted ride in cash gets a hold of 0, so that staff find all doubted rides in one list.
+//! The earnings of each ride that the firm collects begin as a [`Hold`], and move to the balance when the fare is
+//! collected. For a plain ride by card, that takes a second. Staff release a hold when they have seen the slip of a card
+//! terminal, or if the firm guarantees an unpaid fare. They can also withhold it for good.
 //!
 //! Each function returns the posting that the caller adds to the accounts.
 
 use crate::payments::accounts::{self, Posting};
 use proto::record::Driver;
-use proto::record::payments::{
-    Account, Adjustment, AdjustmentKind, BalanceChange, Collection, DoubtedBill, Hold,
-};
+use proto::record::payments::{Account, Adjustment, AdjustmentKind, BalanceChange, Earning, Hold};
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::Earned;
 use proto::{Code, TripId, WallMs};
 
-/// How many doubted rides in cash are listed for a driver. The oldest one makes room, because no money waits for
-/// it, and the daybook keeps its doubt.
-const CASH_RIDES_MAX: usize = 32;
+/// How many late tips a driver remembers. An outbox repeats a tip for seconds, or while its partition is down.
+const TIPPED_MAX: usize = 32;
 
 /// Holds what a trip has earned, or subtracts what the driver owes of its cash. `None` if others
 /// collect the fare.
 pub fn earn(driver: &mut Driver, trip: TripId, earned: Earned, at: WallMs) -> Option<Posting> {
     let (posting, change) = accounts::release_posting(&earned)?;
-    let Earned { currency, total_minor, collection, doubt, approved_minor, .. } = earned;
+    let Earned { currency, total_minor, collection, .. } = earned;
     change_balance(driver, currency, change);
-    let is_held = posting.credit == Account::Held;
-    let minor = if is_held { posting.minor } else { 0 };
-    if minor > 0 || doubt.is_some() && total_minor > 0 {
-        let bill = doubt.map(|_| DoubtedBill { total_minor, collection, approved_minor });
-        driver.holds.push(Hold {
-            trip,
-            minor,
-            currency,
-            is_collected: !is_held || collection == Collection::TERMINAL,
-            doubt,
-            since: at,
-            bill,
-        });
-    }
-    if driver.holds.iter().filter(|hold| hold.is_cash()).count() > CASH_RIDES_MAX
-        && let Some(oldest) = driver.holds.iter().position(Hold::is_cash)
-    {
-        driver.holds.remove(oldest);
+    if posting.credit == Account::Held && posting.minor > 0 {
+        let minor = posting.minor;
+        driver.holds.push(Hold { trip, minor, currency, since: at, total_minor, collection });
     }
     Some(posting)
 }
 
-/// Notes that the rider of a trip has paid. Returns true if its hold can end now. A repeat finds no
-/// hold, or changes nothing.
-pub fn note_collected(driver: &mut Driver, trip: TripId) -> bool {
-    let Some(hold) = driver.holds.iter_mut().find(|hold| hold.trip == trip) else { return false };
-    hold.is_collected = true;
-    hold.doubt.is_none()
+/// Credits a late tip, or lowers a hold to the driver's part of a reduced bill. `None` if the earning is a repeat, or
+/// changes no amount.
+pub fn revise(driver: &mut Driver, earning: Earning) -> Option<(Adjustment, Posting)> {
+    let Earning { payment, minor, currency, .. } = earning;
+    let (kind, minor) = if payment.is_tip() {
+        if driver.tipped.contains(&payment.trip()) {
+            return None;
+        }
+        driver.tipped.truncate(TIPPED_MAX - 1);
+        driver.tipped.push_front(payment.trip());
+        (AdjustmentKind::Tip, minor)
+    } else {
+        let hold =
+            driver.holds.iter_mut().find(|it| it.trip == payment.trip() && it.minor > minor)?;
+        (AdjustmentKind::Reduction, std::mem::replace(&mut hold.minor, minor) - minor)
+    };
+    Some(post(driver, Adjustment { kind, minor, currency }))
 }
 
 /// Changes the balance. Returns the amount and its posting.
@@ -75,7 +63,10 @@ pub fn adjust(driver: &mut Driver, change: BalanceChange) -> Result<(Adjustment,
                 AdjustmentKind::Payout if !is_covered && !force => {
                     return Err(Code::PayoutTooLarge);
                 }
-                AdjustmentKind::Release | AdjustmentKind::Withhold => return Err(Code::BadRequest),
+                AdjustmentKind::Release
+                | AdjustmentKind::Withhold
+                | AdjustmentKind::Reduction
+                | AdjustmentKind::Tip => return Err(Code::BadRequest),
                 AdjustmentKind::Credit
                 | AdjustmentKind::Debit
                 | AdjustmentKind::Payout
@@ -85,9 +76,13 @@ pub fn adjust(driver: &mut Driver, change: BalanceChange) -> Result<(Adjustment,
         BalanceChange::Release(trip) => end_hold(driver, trip, AdjustmentKind::Release)?,
         BalanceChange::Withhold(trip) => end_hold(driver, trip, AdjustmentKind::Withhold)?,
     };
+    Ok(post(driver, adjustment))
+}
+
+fn post(driver: &mut Driver, adjustment: Adjustment) -> (Adjustment, Posting) {
     let (posting, change) = accounts::adjustment_posting(&adjustment);
     change_balance(driver, adjustment.currency, change);
-    Ok((adjustment, posting))
+    (adjustment, posting)
 }
 
 /// Returns a driver's balance together with their held earnings. A statement shows this sum, because the
@@ -113,29 +108,4 @@ fn end_hold(driver: &mut Driver, trip: TripId, kind: AdjustmentKind) -> Result<A
 fn change_balance(driver: &mut Driver, currency: Currency, change: i64) {
     let balance = driver.balances.entry(currency).or_default();
     *balance = balance.wrapping_add(change);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::record::pricing::fare::Doubt;
-
-    #[test]
-    fn doubted_rides_in_cash_push_out_only_each_other() {
-        let mut dee = samples::driver(samples::dee(), "dee");
-        let (currency, doubt) = (samples::quote().tariff.currency, Some(Doubt::Unmeasured));
-        for n in 0..100 {
-            let collection = if n == 0 { Collection::Card } else { Collection::CASH_PAID };
-            let earned = Earned {
-                currency,
-                total_minor: 642,
-                driver_minor: 480,
-                collection,
-                doubt,
-                approved_minor: None,
-            };
-            earn(&mut dee, samples::trip_id(n), earned, WallMs(n));
-        }
-        assert!(dee.holds.iter().map(|hold| hold.since.0).eq([0].into_iter().chain(68..100)));
-    }
 }

@@ -9,5 +9,6 @@ pub mod earnings;
 pub mod payment;
 pub mod provider;
 pub mod split;
+pub mod tip;
 pub mod totals;
 pub mod wallet;

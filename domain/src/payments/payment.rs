@@ -1,13 +1,15 @@
 //! Charges and refunds are decided here. A partition has one payment for each charged
 //! trip, and its refunds.
 //!
-//! | state | charged | declined, current attempt | pay again | write off |
-//! |---|---|---|---|---|
-//! | processing | paid | failed | next attempt | written off |
-//! | failed | paid | unchanged | processing, next attempt | written off |
-//! | in review | unchanged | unchanged | unchanged | written off |
+//! | state | charged | declined, current attempt | payer pays | office settles | deadline | write off |
+//! |---|---|---|---|---|---|---|
+//! | waiting | | | processing | processing, for its amount | processing | written off |
+//! | processing | paid | failed | next attempt | refused | | written off |
+//! | failed | paid | | processing, next attempt | failed, for its amount | | written off |
 //!
-//! The payment of a bill above its [approved amount](approval) begins in review. Only staff can start it.
+//! [`collect`](crate::pricing::collect) decides which bills wait. Payer, office and deadline can race for such a bill,
+//! and the first of them in the log wins, because a payment never waits again. A wallet pays at once, so it skips
+//! "processing".
 //!
 //! A charge counts for every attempt, because the payment intent succeeds only once. A payment that
 //! is paid or written off leaves the state, and the archive keeps it as it is.
@@ -16,21 +18,25 @@
 //! released after the report, so the release can move what they owe.
 
 use crate::payments::wallet;
-use crate::pricing::fare::{approval, rounding_step};
+use crate::pricing::collect::Action;
+use crate::pricing::fare::{self, rounding_step};
 use proto::record::payments::{
     Card, Charge, Collection, Failure, Payment, PaymentState, RefundState, Refunds, Returned,
-    UNPAID_MAX, Unpaid,
+    Standing, UNPAID_MAX, Unpaid, Wait,
 };
-use proto::record::pricing::fare::Bill;
+use proto::record::pricing::fare::{Bill, Currency};
 use proto::record::{Booking, Rider, Trip};
+use proto::time::LogTime;
 use proto::{Code, PaymentId, WallMs};
 
 /// How long a payment can be refunded, in milliseconds: 120 days, the limit of most disputes about
 /// cards.
 pub const REFUNDABLE_MS: u64 = 120 * 24 * 60 * 60 * 1_000;
-/// A rider with this many bills in review can't book by card or wallet. Otherwise they could ride on an empty wallet, by booking
-/// short ways and riding far. Bills that involve staff do not count, or a dispatcher could lock a rider out.
-const IN_REVIEW_MAX: usize = 3;
+/// A rider with this many waiting bills can't book by card or wallet. Otherwise they could ride on an empty wallet, by
+/// booking short rides and going far.
+const WAITING_MAX: usize = 3;
+/// How long the payer can try a failed tip again, in milliseconds.
+const FAILED_TIP_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
 
 fn total_minor(trip: &Trip) -> u64 {
     trip.bill.as_ref().map_or(0, Bill::total_minor)
@@ -39,11 +45,6 @@ fn total_minor(trip: &Trip) -> u64 {
 /// Returns true if the trip has a payment.
 pub fn is_charged(trip: &Trip) -> bool {
     !matches!(trip.collection, Collection::External | Collection::CASH_DUE) && total_minor(trip) > 0
-}
-
-/// Returns true if the payment of a trip begins in review.
-pub fn needs_review(trip: &Trip) -> bool {
-    trip.collection.is_by_cluster() && approval::exceeded_limit(trip).is_some()
 }
 
 /// Returns true if the driver must still report whether the rider has paid in cash.
@@ -61,30 +62,42 @@ pub fn report_cash(trip: &mut Trip, paid: bool) -> Result<(), Code> {
 }
 
 /// Stores the driver's report that the firm's card terminal has taken the fare in place of cash. It is final.
-pub fn report_terminal(trip: &mut Trip, slip: &str) -> Result<(), Code> {
+pub fn report_terminal(trip: &mut Trip, slip: &str, tip_minor: u32) -> Result<(), Code> {
+    check_round(trip.quote.tariff.currency, tip_minor.into())?;
     report_cash(trip, true)?;
+    if let Some(Bill::Ride { fare, .. }) = &mut trip.bill {
+        fare::add_tip(fare, tip_minor);
+    }
     (trip.collection, trip.terminal_slip) = (Collection::TERMINAL, Some(slip.to_owned()));
     Ok(())
 }
 
 /// Returns the payment of a trip that has just ended, or whose cash was just reported. `None` if
 /// the trip has no payment.
-pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> Option<Payment> {
-    if !is_charged(trip) {
-        return None;
-    }
+pub fn open(
+    trip: &Trip,
+    booking: &Booking,
+    card: Option<&Card>,
+    action: Action,
+    at: WallMs,
+) -> Option<Payment> {
+    let bill = trip.bill.filter(|_| is_charged(trip))?;
     // Nobody charges a card on the word of a driver. The rider starts that payment.
     let card = card.filter(|_| trip.collection == Collection::Card);
-    let state = if needs_review(trip) {
-        PaymentState::InReview
-    } else {
-        initial_state(trip.collection, card)
+    let charge_at = at.plus_ms(trip.quote.tariff.notice_ms.into());
+    let state = match action {
+        Action::ChargeNow => initial_state(trip.collection, card),
+        Action::ChargeAfterNotice => PaymentState::Waiting(Wait::Notice { charge_at }),
+        Action::ReferToOffice => PaymentState::Waiting(Wait::Office),
     };
     Some(Payment {
         id: PaymentId::of(trip.id),
         payer: trip.rider,
         payee: trip.driver,
-        total_minor: total_minor(trip),
+        total_minor: bill.total_minor(),
+        billed_minor: bill.total_minor(),
+        driver_minor: bill.driver_minor(),
+        review: trip.review,
         currency: trip.quote.tariff.currency,
         card: card.cloned(),
         intent: None,
@@ -100,7 +113,7 @@ pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> 
     })
 }
 
-/// Returns the state in which the payment of an approved or released bill begins.
+/// Returns the state in which a payment is once it may be collected.
 const fn initial_state(collection: Collection, card: Option<&Card>) -> PaymentState {
     match (collection, card) {
         (
@@ -117,15 +130,89 @@ const fn initial_state(collection: Collection, card: Option<&Card>) -> PaymentSt
     }
 }
 
-/// Starts a payment that is in review, or writes it off. The first decision is final.
-pub fn review(payment: &mut Payment, is_released: bool, at: WallMs) {
-    if payment.state == PaymentState::InReview {
-        payment.state = match is_released {
-            true => initial_state(payment.collection, payment.card.as_ref()),
-            false => PaymentState::WrittenOff,
-        };
-        (payment.tried_at, payment.settled_at) = (at, payment.state.is_settled().then_some(at));
+/// Lets a payment that was never tried be collected.
+pub(super) fn begin_collection(payment: &mut Payment, at: WallMs) {
+    payment.state = initial_state(payment.collection, payment.card.as_ref());
+    (payment.tried_at, payment.settled_at) = (at, payment.state.is_settled().then_some(at));
+}
+
+/// Ends the wait of a bill. The payer may have replaced their card in the days since the ride.
+fn end_wait(payment: &mut Payment, saved: Option<&Card>, at: WallMs) {
+    if payment.collection == Collection::Card && saved.is_some() {
+        payment.card = saved.cloned();
     }
+    begin_collection(payment, at);
+}
+
+/// Returns when the leader must act for a payment: to charge a bill after its notice, or to write off a failed tip.
+pub fn deadline(payment: &Payment) -> Option<WallMs> {
+    if let PaymentState::Waiting(Wait::Notice { charge_at }) = payment.state {
+        return Some(charge_at);
+    }
+    let is_failed_tip = payment.id.is_tip() && matches!(payment.state, PaymentState::Failed(_));
+    is_failed_tip.then(|| payment.tried_at.plus_ms(FAILED_TIP_TTL_MS))
+}
+
+/// Begins to collect a bill whose notice period is over by the trusted time. Any other payment stays as it is.
+pub fn charge_after_notice(payment: &mut Payment, saved: Option<&Card>, time: LogTime) {
+    if let PaymentState::Waiting(Wait::Notice { charge_at }) = payment.state
+        && charge_at <= time.trusted
+    {
+        end_wait(payment, saved, time.at);
+    }
+}
+
+/// Refers a waiting bill to the office, or fails with `BILL_DECIDED`.
+pub const fn object(payment: &mut Payment) -> Result<(), Code> {
+    let PaymentState::Waiting(wait) = &mut payment.state else { return Err(Code::BillDecided) };
+    *wait = Wait::Objected;
+    Ok(())
+}
+
+/// Checks that the office can settle a payment for this amount.
+///
+/// # Errors
+/// `BILL_DECIDED` unless it is a waiting or failed bill, `BAD_REQUEST` above the amount due, and `AMOUNT_NOT_ROUND`.
+pub fn check_settlement(payment: &Payment, minor: u64) -> Result<(), Code> {
+    let is_open = matches!(payment.state, PaymentState::Waiting(_) | PaymentState::Failed(_));
+    if !is_open || payment.id.is_tip() {
+        return Err(Code::BillDecided);
+    }
+    if minor > payment.total_minor {
+        return Err(Code::BadRequest);
+    }
+    check_round(payment.currency, minor)
+}
+
+/// Sets what the payer is to pay, and reduces the driver's part in proportion. A waiting bill is then collected, a
+/// failed one remains a debt, and one of 0 is closed. `intent` is as for [`write_off`].
+pub fn settle_bill(
+    payment: &mut Payment,
+    minor: u64,
+    saved: Option<&Card>,
+    intent: Option<&str>,
+    at: WallMs,
+) -> Result<(), Code> {
+    check_settlement(payment, minor)?;
+    if payment.intent.as_deref() != intent {
+        return Err(Code::Retry);
+    }
+    let share =
+        u128::from(payment.driver_minor) * u128::from(minor) / u128::from(payment.total_minor);
+    payment.driver_minor = u64::try_from(share).unwrap_or(minor);
+    (payment.total_minor, payment.intent) = (minor, None);
+    if minor == 0 {
+        return write_off(payment, None, at);
+    }
+    if matches!(payment.state, PaymentState::Waiting(_)) {
+        end_wait(payment, saved, at);
+    }
+    Ok(())
+}
+
+/// Returns `AMOUNT_NOT_ROUND` for an amount that payment services refuse in this currency.
+pub(super) fn check_round(currency: Currency, minor: u64) -> Result<(), Code> {
+    minor.is_multiple_of(rounding_step(currency).into()).then_some(()).ok_or(Code::AmountNotRound)
 }
 
 /// Stores the payment intent. The first one stays, unless `replaces` names it.
@@ -137,7 +224,7 @@ pub fn set_intent(payment: &mut Payment, intent: String, replaces: Option<&str>)
 
 /// Stores the result of an attempt. A late result of an earlier attempt counts only if the card was
 /// charged.
-pub fn settle(payment: &mut Payment, result: Charge, at: WallMs) {
+pub fn record_charge(payment: &mut Payment, result: Charge, at: WallMs) {
     match (payment.state, result) {
         (PaymentState::Processing | PaymentState::Failed(_), Charge::Paid) => {
             (payment.state, payment.settled_at) = (PaymentState::Paid, Some(at));
@@ -157,15 +244,20 @@ pub fn share_intents(one: &Card, other: &Card) -> bool {
     one.provider == other.provider && one.customer == other.customer
 }
 
-/// Begins the next attempt with the saved card. An intent that can't charge it must have been
-/// cancelled before.
+/// Pays a waiting bill, or begins the next attempt with the saved card. An intent that can't charge that card must
+/// have been cancelled before.
 pub fn pay_again(
     payment: &mut Payment,
     card: Option<&Card>,
     cancelled: Option<&str>,
     at: WallMs,
 ) -> Result<(), Code> {
-    if payment.state == PaymentState::InReview {
+    if matches!(payment.state, PaymentState::Waiting(_)) {
+        if payment.collection == Collection::Card && card.is_none() && payment.card.is_none() {
+            return Err(Code::CardMissing); // The bill keeps waiting, so its payer can still object.
+        }
+        payment.attempt += 1; // The first attempt is the one without the payer, who can now authenticate.
+        end_wait(payment, card, at);
         return Ok(());
     }
     let card = card.ok_or(Code::CardMissing)?;
@@ -206,36 +298,40 @@ pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> R
 }
 
 /// Updates the unpaid payments of a rider after a change of one. After a failure, further attempts
-/// do not let the rider book until one succeeds. A payment that is paid enters the rider's outbox
-/// for its driver. A wallet does that by itself, once its balance covers the bill.
-pub fn note_debt(rider: &mut Rider, payment: &Payment, trip: Option<&Trip>) {
-    rider.unpaid.retain(|unpaid| unpaid.payment != payment.id);
-    if payment.state == PaymentState::Paid && payment.collection != Collection::Wallet {
-        rider.collected.push((payment.id.trip(), payment.payee));
-    }
-    if !payment.state.is_settled() {
-        let failed = payment.attempt > 1 || matches!(payment.state, PaymentState::Failed(_));
-        let in_review = (payment.state == PaymentState::InReview)
-            .then(|| !trip.is_some_and(approval::involves_staff));
-        let unpaid =
-            Unpaid { payment: payment.id, opened_at: payment.opened_at, failed, in_review };
-        let place = rider.unpaid.partition_point(|other| other.opened_at <= unpaid.opened_at);
-        rider.unpaid.insert(place, unpaid);
+/// do not let the rider book until one succeeds.
+pub fn note_debt(rider: &mut Rider, payment: &Payment) {
+    let id = payment.id;
+    let known = rider.unpaid.iter_mut().find(|unpaid| unpaid.payment == id);
+    let has_failed = known.as_ref().is_some_and(|known| known.standing == Standing::Debt);
+    let standing = match payment.state {
+        PaymentState::Paid | PaymentState::WrittenOff => {
+            return rider.unpaid.retain(|unpaid| unpaid.payment != id);
+        }
+        _ if id.is_tip() => Standing::Tip,
+        PaymentState::Waiting(_) => Standing::Waiting,
+        PaymentState::Processing if !has_failed => Standing::Charging { since: payment.tried_at },
+        PaymentState::Processing | PaymentState::Failed(_) => Standing::Debt,
+    };
+    match known {
+        Some(known) => known.standing = standing,
+        None => rider.unpaid.push(Unpaid { payment: id, standing }),
     }
 }
 
 /// Returns true if a rider owes a fare. A payment whose result is unknown counts only after `grace_ms`, so that riders
 /// can book while the provider is down.
 pub fn has_debt(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
-    let is_overdue = |unpaid: &Unpaid| {
-        unpaid.in_review.is_none() && (unpaid.failed || now.since(unpaid.opened_at) > grace_ms)
+    let is_overdue = |unpaid: &Unpaid| match unpaid.standing {
+        Standing::Debt => true,
+        Standing::Charging { since } => now.since(since) > grace_ms,
+        Standing::Waiting | Standing::Tip => false,
     };
     rider.unpaid.iter().any(is_overdue) || wallet::has_debt(&rider.wallet)
 }
 
-/// Returns true if staff must decide about a rider's bills before their card or wallet pays for another ride.
-pub fn has_too_many_in_review(rider: &Rider) -> bool {
-    rider.unpaid.iter().filter(|unpaid| unpaid.in_review == Some(true)).count() >= IN_REVIEW_MAX
+/// Returns true if so many of a rider's bills wait that their card or wallet pays for no other ride.
+pub fn has_too_many_waiting(rider: &Rider) -> bool {
+    rider.unpaid.iter().filter(|unpaid| unpaid.standing == Standing::Waiting).count() >= WAITING_MAX
 }
 
 /// Refuses a booking that could take a rider's record beyond [`UNPAID_MAX`] payments.
@@ -243,8 +339,7 @@ pub fn check_unpaid_limit(rider: &Rider) -> Result<(), Code> {
     if rider.unpaid.len() + rider.bookings().count() < UNPAID_MAX {
         return Ok(());
     }
-    let has_reviews = rider.unpaid.iter().any(|unpaid| unpaid.in_review.is_some());
-    Err(if has_reviews { Code::BillsInReview } else { Code::PaymentDue })
+    Err(if has_too_many_waiting(rider) { Code::BillsWaiting } else { Code::PaymentDue })
 }
 
 /// Begins a refund of a payment. `known` are its refunds so far.
@@ -269,9 +364,7 @@ pub fn start_refund(
     if minor == 0 || minor > left_minor {
         return Err(Code::RefundTooLarge);
     }
-    if !minor.is_multiple_of(rounding_step(payment.currency).into()) {
-        return Err(Code::AmountNotRound);
-    }
+    check_round(payment.currency, minor)?;
     Ok(Refunds {
         number: known.number.saturating_add(1),
         minor,
@@ -325,34 +418,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_third_bill_in_review_prevents_a_booking() {
+    fn only_the_third_waiting_bill_prevents_a_booking() {
         let payment = PaymentId::of(samples::trip_id(1));
-        let bill = Unpaid { payment, opened_at: WallMs(0), failed: false, in_review: Some(true) };
+        let bill = Unpaid { payment, standing: Standing::Waiting };
         let rider =
             |count| Rider { unpaid: vec![bill; count], ..samples::rider(samples::ada(), "ada") };
-        assert_eq!([2, 3].map(|count| has_too_many_in_review(&rider(count))), [false, true]);
+        assert_eq!([2, 3].map(|count| has_too_many_waiting(&rider(count))), [false, true]);
         assert!(!has_debt(&rider(3), 0, WallMs(9)));
     }
 
     #[test]
     fn a_refund_of_dinars_is_a_multiple_of_ten() {
         let paid = Payment {
-            id: PaymentId::of(proto::TripId::from_raw(1)),
-            payer: proto::RiderId::from_raw(1),
-            payee: proto::DriverId::from_raw(2),
             total_minor: 2_600,
             currency: "KWD".parse().unwrap(),
-            card: Some(samples::card()),
-            intent: None,
-            attempt: 1,
             state: PaymentState::Paid,
-            opened_at: WallMs(1),
-            tried_at: WallMs(1),
             settled_at: Some(WallMs(1)),
-            booking: samples::booking_id(1),
-            city: samples::terms().need.city,
-            class: samples::terms().need.kind,
-            collection: Collection::Card,
+            ..samples::payment()
         };
         let refund = |minor| start_refund(None, &paid, Some(minor), WallMs(2)).map(|it| it.minor);
         assert_eq!([refund(125), refund(120)], [Err(Code::AmountNotRound), Ok(120)]);

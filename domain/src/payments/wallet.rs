@@ -6,12 +6,12 @@
 //! declined card. Otherwise a rider and a driver could turn an empty wallet into a payout with a large tip.
 
 use crate::payments::accounts::signed;
-use proto::record::payments::{Account, Signature};
+use crate::pricing::collect;
+use proto::record::payments::{Account, Method, Signature};
 use proto::record::pricing::fare::Currency;
-use proto::record::wallet::Overdraft;
 use proto::record::wallet::{Cause, Wallet, WalletChange};
-use proto::record::{Payment, Rider};
-use proto::{Code, RiderId};
+use proto::record::{Booking, Payment, Rider};
+use proto::{Code, RiderId, WallMs};
 
 /// How many idempotency keys of credits and debits a wallet keeps. The rider's own requests can push a key
 /// out of the idempotency table, and a gateway's retry would then credit them twice.
@@ -36,7 +36,7 @@ impl Movement {
         match self.cause {
             Cause::Credit(_) | Cause::Debit(_) => Account::Funding,
             Cause::WriteOff(_) => Account::Losses,
-            Cause::Bill(_) => Account::Receivable,
+            Cause::Bill(_) | Cause::Tip(_) => Account::Receivable,
             Cause::Refund(_) => Account::Corrections,
             Cause::SharePaid(_) | Cause::ShareReceived(_) | Cause::ShareReturned(_) => {
                 Account::Transfers
@@ -108,10 +108,27 @@ pub fn fund(
 /// Notes a trip as overdrawn, and returns the movement that pays it. If the balance covers the bill,
 /// [`apply`] passes the trip on to the outbox at once.
 pub fn bill(wallet: &mut Wallet, payment: &Payment) -> Movement {
-    let Payment { id, payer, payee, total_minor, currency, .. } = *payment;
-    wallet.overdrawn.push(Overdraft { trip: id.trip(), driver: payee, currency });
-    let change_minor = -signed(total_minor);
-    Movement { rider: payer, cause: Cause::Bill(id.trip()), change_minor, currency }
+    let Payment { id, payer, total_minor, currency, .. } = *payment;
+    wallet.overdrawn.push(payment.earning());
+    let cause = if id.is_tip() { Cause::Tip(id.trip()) } else { Cause::Bill(id.trip()) };
+    Movement { rider: payer, cause, change_minor: -signed(total_minor), currency }
+}
+
+/// Chooses how a wallet ride is paid that comes from another region or from a phone, because balances stay in their
+/// region: by the wallet here if that covers it, then by a saved card within the allowance, then in cash. Returns true
+/// if the method has changed.
+pub fn choose_local_method(booking: &mut Booking, rider: &Rider, now: WallMs) -> bool {
+    let quote = &mut booking.quote;
+    let is_reserved = rider.wallet.reserved.iter().any(|it| it.booking == booking.id);
+    let is_covered = covers(&rider.wallet, quote.tariff.currency, booking.reserve_minor).is_ok();
+    if booking.method != Method::Wallet || is_reserved || is_covered {
+        return false;
+    }
+    let is_allowed = quote.total_minor <= collect::allowance_left(rider, &quote.tariff, now);
+    booking.method = if rider.card.is_some() && is_allowed { Method::Card } else { Method::Cash };
+    quote.is_accepted = false; // The rider has accepted no charge to their card.
+    booking.reserve_minor = 0;
+    true
 }
 
 /// Changes a balance, and returns the new one. Unless that is a debt, all trips in its currency are paid,
@@ -125,7 +142,7 @@ pub fn apply(rider: &mut Rider, currency: Currency, change_minor: i64) -> i64 {
     };
     if balance_minor >= 0 {
         let paid = wallet.overdrawn.extract_if(.., |overdraft| overdraft.currency == currency);
-        rider.collected.extend(paid.map(|Overdraft { trip, driver, .. }| (trip, driver)));
+        rider.earnings.extend(paid);
     }
     balance_minor
 }

@@ -37,7 +37,7 @@ pub fn driver_obstacle(driver: &Driver) -> Option<String> {
     if driver.duty == Duty::Online {
         return Some("the driver is online; take them offline".to_owned());
     }
-    if let Some(hold) = driver.holds.iter().find(|hold| !hold.is_cash()) {
+    if let Some(hold) = driver.holds.first() {
         return Some(format!("the earnings of {} are held; release or withhold them", hold.trip));
     }
     let (currency, minor) = driver.balances.iter().find(|(_, minor)| **minor != 0)?;

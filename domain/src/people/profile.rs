@@ -21,13 +21,15 @@ pub fn replaces_phone(new: Option<&Option<Phone>>, profile: &Profile) -> bool {
 
 /// Changes the named details of a rider.
 pub fn change_rider(rider: &mut Rider, changes: RiderChanges) {
-    let RiderChanges { name, phone, pin, locale, quiet_ride, tier, account } = changes;
+    let RiderChanges { name, phone, pin, locale, quiet_ride, tier, account, daily_allowance_minor } =
+        changes;
     let Rider { profile, .. } = rider;
     profile.phone = phone.unwrap_or(profile.phone.take());
     profile.pin = pin.unwrap_or(profile.pin);
     profile.locale = locale.unwrap_or(profile.locale.take());
     profile.quiet_ride = quiet_ride.unwrap_or(profile.quiet_ride);
     profile.account = account.unwrap_or(profile.account);
+    profile.daily_allowance_minor = daily_allowance_minor.unwrap_or(profile.daily_allowance_minor);
     rider.name = name.unwrap_or_else(|| std::mem::take(&mut rider.name));
     rider.tier = tier.unwrap_or(rider.tier);
 }

@@ -363,6 +363,8 @@ impl Default for Policy {
                 taximeter: false,
                 tax_included: false,
                 wait_free_ms: Tariff::usual_wait_free_ms(),
+                daily_allowance_minor: None,
+                notice_ms: Tariff::usual_notice_ms(),
             },
             extras: Vec::new(),
             surge_min_bp: ONE_BP,
@@ -508,6 +510,12 @@ impl Policy {
         }
         if self.tariff.tax_bp > ONE_BP || self.tariff.platform_bp > ONE_BP {
             return refuse("tariff", "must have tax_bp and platform_bp of at most 10000");
+        }
+        if self.tariff.notice_ms == 0 {
+            return refuse(
+                "tariff",
+                "must have a notice_ms above 0, or nobody can object to a bill",
+            );
         }
         let surge = ONE_BP..=SURGE_LIMIT_BP;
         if !surge.contains(&self.surge_min_bp)

@@ -10,106 +10,30 @@
 //!      = subtotal;  + tax on it + extras + tip = total
 //! ```
 //!
-//! A private ride is billed by its measured way and time. A shared ride or a delivery costs its quote,
-//! whatever detours it makes for others. Goods that go back to their sender cost the quote twice.
+//! That is the *measured price*. A *set price* replaces it wherever the ride ends: an agreed or a fixed price, the
+//! reading of a taximeter, or the quote of a shared ride or a delivery. Goods that go back to their sender cost that
+//! twice. A ride that is broken off costs the lower of both prices. The tip is cut to the price of the ride.
 //!
-//! If the prices include the tax, the lines add up to subtotal and tax together. [`charges`] has the
-//! prices that replace the measured one, and those that are added to it.
+//! If the prices include the tax, the lines add up to subtotal and tax together.
 //!
 //! In currencies with three decimals, lines are rounded to ten minor units. Payment services refuse
 //! to charge other amounts. [`chargeable`] does the same to the fixed prices of a tariff.
-//!
-//! # What a driver can't make up
-//!
-//! Steps and positions come from the driver's phone, and a phone can lie. Only the times of the
-//! steps are bounded by the cluster's clock. So a bill has bounds that follow from these times and from the
-//! quote, and a ride that looks wrong gets a [`Doubt`]. The driver's earnings are then held until staff
-//! decide. [`approval`] decides whether the rider is charged before that.
-//!
-//! | | billed at most | doubted above |
-//! |---|---|---|
-//! | distance | what the top speed allows between start and end | the same |
-//! | distance | 3 times the quote, and 5 km | 1.5 times the quote, and 1 km |
-//! | time | 3 times the quote, and 2 hours | 2 times the quote, and 30 minutes |
-//!
-//! A ride without a destination has no quote, so only the first row applies to it.
 
-pub mod approval;
-pub mod charges;
-pub(crate) mod coverage;
-pub mod repricing;
-
-use crate::pricing::meter;
-use charges::Extent;
+use crate::pricing::measure::{self, End, Measurement, metres};
 use proto::record::Reason;
-use proto::record::pricing::fare::{
-    Bill, Consent, Currency, Doubt, Estimate, Fare, Measure, ONE_BP, Quote, Tariff,
-};
+use proto::record::pricing::fare::{Bill, Currency, Estimate, Fare, ONE_BP, Quote, Tariff};
 use proto::record::rides::itinerary::Company;
-use proto::record::rides::trip::{CODE_ATTEMPTS_MAX, Transition, Trip};
+use proto::record::rides::trip::{CODE_ATTEMPTS_MAX, Ending, Trip};
 use proto::record::{Booking, Initiator, TripState};
-use proto::{Point, WallMs};
 
 /// A kilometre in millimetres.
 const KM_MM: u64 = 1_000_000;
 /// A minute in milliseconds.
 const MINUTE_MS: u64 = 60_000;
 /// Tolerance between odometer and trail in metres, on top of a fifth of the trail.
-const ODOMETER_SLACK_M: u64 = 500;
-/// A start that counts from at most so long before its arrival needs no review, in milliseconds. Retries
-/// during the election of a leader take less.
-const BACKDATED_FREELY_MS: u32 = 10_000;
-/// An upload above this share of the quote, in percent, is not used if the live positions
-/// contradict it. The value is a first guess.
-const UPLOAD_MAX_PCT: u64 = 130;
-/// An upload that is longer by a detour around a block is used anyway, in millimetres.
-const DETOUR_SLACK_MM: u64 = 200_000;
-/// Live positions agree with an upload if they reach this share of it, in percent. There are fewer
-/// of them, so they cut corners.
-const CONFIRMED_PCT: u64 = 75;
-
-/// A way below this share of the quote is doubted, in percent.
-const TOO_SHORT_PCT: u64 = 25;
-/// The bounds of the table above: distances in millimetres, times in milliseconds.
-const DISTANCE_REVIEW_THRESHOLD: BoundOverEstimate = BoundOverEstimate { pct: 150, plus: KM_MM };
-const DISTANCE_MAX: BoundOverEstimate = BoundOverEstimate { pct: 300, plus: 5 * KM_MM };
-const TIME_REVIEW_THRESHOLD: BoundOverEstimate =
-    BoundOverEstimate { pct: 200, plus: 30 * MINUTE_MS };
-const TIME_MAX: BoundOverEstimate = BoundOverEstimate { pct: 300, plus: 120 * MINUTE_MS };
-/// A car within this distance of a pickup or destination is there, in millimetres. Riders set their
-/// pins a block away, and a large station has several entrances.
-const ARRIVAL_RADIUS_MM: u64 = 500_000;
-
-/// A driver whose phone has sent no position for so long may have forgotten the ride, in
-/// milliseconds.
-const SILENT_MS: u64 = 600_000;
+const ODOMETER_SLACK_M: u32 = 500;
 /// How late a driver may be before the rider can cancel free of charge, in milliseconds.
 const DRIVER_LATE_MS: u64 = 300_000;
-
-/// A bound that follows from an estimate: a share of it in percent, and an addition in its unit.
-#[derive(Debug, Clone, Copy)]
-struct BoundOverEstimate {
-    pct: u64,
-    plus: u64,
-}
-
-impl BoundOverEstimate {
-    const fn over(self, estimate: u64) -> u64 {
-        estimate * self.pct / 100 + self.plus
-    }
-}
-
-/// Returns the distance and the time that a quote's total pays for. Without a destination, that is none.
-fn quoted(quote: &Quote) -> Estimate {
-    quote.estimate.unwrap_or_default()
-}
-
-/// Returns the distance and the time from which the bounds of a ride follow, in millimetres and milliseconds.
-/// Without a destination, they are too large to bound anything.
-fn bounding_estimates(quote: &Quote) -> [u64; 2] {
-    let estimates = quote.estimate.map_or([u32::MAX; 2], |it| [it.distance_m, it.duration_s]);
-    estimates.map(|it| u64::from(it) * 1_000)
-}
 
 /// Returns the number of minor units of which all amounts in a currency are multiples.
 pub(crate) const fn rounding_step(currency: Currency) -> u32 {
@@ -117,7 +41,8 @@ pub(crate) const fn rounding_step(currency: Currency) -> u32 {
 }
 
 /// Returns a tariff whose base, minimum and fixed prices and cancellation fee can be charged. Operators
-/// set prices without a currency, because that comes from the city.
+/// set prices without a currency, because that comes from the city. The allowance is derived here, so that a later
+/// change of the destination cannot raise it.
 pub fn chargeable(tariff: Tariff) -> Tariff {
     let step = rounding_step(tariff.currency);
     let rounded = |minor: u32| minor.saturating_add(step / 2) / step * step;
@@ -126,8 +51,32 @@ pub fn chargeable(tariff: Tariff) -> Tariff {
         minimum_minor: rounded(tariff.minimum_minor),
         cancel_fee_minor: rounded(tariff.cancel_fee_minor),
         fixed_minor: rounded(tariff.fixed_minor),
+        daily_allowance_minor: Some(daily_allowance_minor(&tariff)),
         ..tariff
     }
+}
+
+/// Returns the allowance of a tariff. Unless it is set, it is the price of ten minimum fares, or of 30 km in an hour if
+/// that is more. So it suits any currency, and is 60.00 for the default tariff.
+pub fn daily_allowance_minor(tariff: &Tariff) -> u32 {
+    tariff.daily_allowance_minor.unwrap_or_else(|| {
+        let long_ride_minor = fare(tariff, ONE_BP, 30 * KM_MM, 60 * MINUTE_MS, 0).lines_minor();
+        u32::try_from(long_ride_minor.max(10 * u64::from(tariff.minimum_minor))).unwrap_or(u32::MAX)
+    })
+}
+
+/// Returns the prices of a ride that has a stop or a detour. A fixed price does not cover that, but
+/// becomes its minimum, or a stop at the corner would be a way around it.
+pub fn without_fixed_price(tariff: Tariff) -> Tariff {
+    let fixed = set_price(&tariff, tariff.fixed_minor, 0);
+    let least_minor = if tariff.tax_included { fixed.total_minor } else { fixed.subtotal_minor };
+    let minimum_minor = tariff.minimum_minor.max(u32::try_from(least_minor).unwrap_or(u32::MAX));
+    Tariff { fixed_minor: 0, minimum_minor, ..tariff }
+}
+
+/// Returns true if the taximeter decides the price of a private ride with this quote.
+pub fn has_taximeter(quote: &Quote) -> bool {
+    quote.tariff.taximeter && quote.set_price_minor().is_none()
 }
 
 /// Returns the fare for a distance in millimetres and times in milliseconds.
@@ -143,12 +92,12 @@ pub fn fare(
 
 /// Returns the fare of a ride that goes as its quote expects.
 pub fn quoted_fare(quote: &Quote) -> Fare {
-    let (distance_mm, moving_ms) =
-        (u64::from(quoted(quote).distance_m) * 1_000, u64::from(quoted(quote).duration_s) * 1_000);
+    let Estimate { distance_m, duration_s } = quote.estimate.unwrap_or_default();
+    let (distance_mm, moving_ms) = (u64::from(distance_m) * 1_000, u64::from(duration_s) * 1_000);
     match quote.set_price_minor() {
         Some(minor) => set_price(&quote.tariff, minor, moving_ms),
         None => fare_with_discount(
-            &quote.tariff,
+            &without_fixed_price(quote.tariff),
             (quote.surge_bp, quote.discount_bp),
             distance_mm,
             moving_ms,
@@ -226,7 +175,9 @@ pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) ->
         discount_bp: 0,
         agreed_minor: None,
         tip_minor: None,
-        consent: Consent::ThisQuote,
+        is_accepted: true,
+        fixed_is_minimum: false,
+        original: None,
     })
 }
 
@@ -235,12 +186,13 @@ pub fn with_total(quote: Quote) -> Quote {
     Quote { total_minor: quoted_fare(&quote).total_minor, ..quote }
 }
 
-/// Returns the bill of a trip that has just ended and whose trail is settled. `None` if the trip is
-/// free of charge.
+/// Returns the bill of a trip that has just ended. `None` if the trip is free of charge.
 pub fn bill(trip: &Trip) -> Option<Bill> {
     let ended = trip.transitions.last()?;
     match trip.state {
-        TripState::Completed => Some(bill_ride(trip, ended.taken_at())),
+        TripState::Completed => {
+            Some(price(trip, trip.ending.as_ref()?, measure::measure(trip, End::of(trip)?)))
+        }
         TripState::Cancelled if is_no_show(trip) => {
             let fee_minor = trip.quote.tariff.cancel_fee_minor.into();
             (fee_minor > 0 && !is_locked(trip)).then_some(Bill::NoShow { fee_minor })
@@ -267,150 +219,70 @@ fn is_locked(trip: &Trip) -> bool {
 }
 
 /// Returns the bill of a completed ride.
-fn bill_ride(trip: &Trip, ended_at: WallMs) -> Bill {
-    let Quote { tariff, surge_bp, discount_bp, .. } = &trip.quote;
-    let duration_s = quoted(&trip.quote).duration_s;
-    let started_at = started_at(trip).unwrap_or(ended_at);
-    let [quoted_mm, quoted_ms] = bounding_estimates(&trip.quote);
-    let seen_at = trip.meter.settled_at.max(trip.live.settled_at).max(started_at);
-    let is_silent = ended_at.since(seen_at) > SILENT_MS;
+fn price(trip: &Trip, ending: &Ending, ride: Measurement) -> Bill {
+    let measured = metered_fare(trip, trip.quote.tariff, ride);
+    let whole = set_fare(trip, ending, ride.moving_ms)
+        .unwrap_or_else(|| metered_fare(trip, without_fixed_price(trip.quote.tariff), ride));
+    let is_reduced = ending.is_broken_off && measured.total_minor < whole.total_minor;
+    let mut fare = if is_reduced { measured } else { whole };
+    fare.extras_minor = ending.extras.iter().map(|extra| u64::from(extra.minor)).sum();
+    fare.total_minor += fare.extras_minor;
+    add_tip(&mut fare, trip.quote.tip_minor.unwrap_or(0));
 
-    // If the phone has no power at the destination, the driver ends the ride hours later. So after
-    // the last position, time counts only up to the quoted time, in a pause as well.
-    let mut until = started_at.plus_ms(TIME_MAX.over(quoted_ms));
-    if is_silent {
-        let (_, paused_ms) = moving_and_paused_ms(trip, seen_at);
-        until =
-            until.min(seen_at.max(started_at.plus_ms(u64::from(duration_s) * 1_000 + paused_ms)));
-    }
-    let (moving_ms, paused_ms) = moving_and_paused_ms(trip, until);
-
-    // A driver who ends a forgotten ride is no longer where the rider got out.
-    let dropoff = trip.ending.as_ref().and_then(|ending| ending.dropoff).filter(|_| !is_silent);
-    let overrun_mm = dropoff.and_then(|dropoff| distance_beyond_quote_mm(trip, dropoff));
-    let quoted_mm = overrun_mm.unwrap_or(quoted_mm);
-    let reach_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at));
-    let estimated_mm = estimated_distance_mm(trip, quoted_mm, dropoff);
-    let (upload_mm, live_mm) =
-        coverage::EndedRide { trip, started_at, ended_at, dropoff, estimated_mm }.distances_mm();
-    let BilledDistance { distance_mm, measure, doubt } = billed_distance(DistanceEvidence {
-        quoted_mm,
-        estimated_mm,
-        reach_mm,
-        upload_mm,
-        live_mm: live_mm.filter(|_| !has_changed_region(trip)),
-    });
-
-    let is_checked = trip.top_speed_kmh > 0;
-    let is_private = trip.spec.company == Company::Alone;
-    let is_metered = is_private && (trip.quote.set_price_minor().is_none() || overrun_mm.is_some());
-    // A destination that is moved far away does not make the driven way too short.
-    let shortest_m = trip.route.shortest_m.unwrap_or(u32::MAX).min(quoted(&trip.quote).distance_m);
-    let is_short = distance_mm < u64::from(shortest_m) * 1_000 / 100 * TOO_SHORT_PCT;
-    let signs = [
-        (trip.was_away, Doubt::StartedAway),
-        (is_short, Doubt::TooShort),
-        (measure == Measure::Quote && !has_changed_region(trip), Doubt::Unmeasured),
-        (
-            is_metered && moving_ms + paused_ms > TIME_REVIEW_THRESHOLD.over(quoted_ms),
-            Doubt::TooSlow,
-        ),
-    ];
-    let sign = signs.into_iter().find_map(|(holds, doubt)| (holds && is_checked).then_some(doubt));
-    let odometer_m = trip.ending.as_ref().and_then(|ending| ending.odometer_m);
-    let metered = |paused_ms| {
-        fare_with_discount(tariff, (*surge_bp, *discount_bp), distance_mm, moving_ms, paused_ms)
-    };
-    let unearned = missed_destination(trip, ended_at);
-    let extent = match (is_checked, doubt == Some(Doubt::TooFast), is_short) {
-        (false, ..) | (true, false, false) => Extent::Whole,
-        (true, false, true) if distance_mm >= KM_MM => Extent::Part,
-        (true, ..) => Extent::Nothing,
-    };
-    let (fare, doubt) = if is_metered {
-        let (fare, misread) = charges::by_taximeter(trip, metered(paused_ms), moving_ms);
-        (fare, doubt.or(misread))
-    } else if is_private && charges::is_ended_by_staff(trip) {
-        (quoted_fare(&trip.quote), unearned)
-    } else if let Some(doubt) = unearned {
-        let least =
-            std::cmp::min_by_key(metered(0), quoted_fare(&trip.quote), |fare| fare.total_minor);
-        (least, Some(doubt))
-    } else if trip.is_returned() {
-        (round_trip_fare(quoted_fare(&trip.quote)), Some(Doubt::Returned))
-    } else {
-        (quoted_fare(&trip.quote), None)
-    };
-    let fare = charges::with_additions(trip, fare, extent, moving_ms);
+    let (distance_m, assumed_m) = (metres(ride.distance_mm), metres(ride.assumed_mm));
+    let disagrees =
+        |odometer_m| distance_m.abs_diff(odometer_m) > distance_m / 5 + ODOMETER_SLACK_M;
     Bill::Ride {
         fare,
-        distance_m: metres(distance_mm),
-        measure,
+        distance_m,
+        assumed_m,
+        measured_minor: measured.total_minor,
+        moving_ms: ride.moving_ms,
+        paused_ms: ride.paused_ms,
+        odometer_doubted: assumed_m == 0 && ending.odometer_m.is_some_and(disagrees),
+    }
+}
+
+/// Returns what a ride and its wait at the pickup cost by the rates of a tariff, without regard to a fixed price.
+pub(super) fn metered_fare(trip: &Trip, tariff: Tariff, ride: Measurement) -> Fare {
+    let Quote { surge_bp, discount_bp, .. } = trip.quote;
+    let Measurement { distance_mm, moving_ms, paused_ms, .. } = ride;
+    let fare =
+        fare_with_discount(&tariff, (surge_bp, discount_bp), distance_mm, moving_ms, paused_ms);
+    with_waiting(trip, fare, moving_ms)
+}
+
+/// Returns the set price of a ride, with the wait at the pickup. `None` if the ride has none.
+fn set_fare(trip: &Trip, ending: &Ending, moving_ms: u64) -> Option<Fare> {
+    let quote = &trip.quote;
+    if trip.spec.company == Company::Alone && quote.set_price_minor().is_none() {
+        // A taximeter also runs while the car waits.
+        let reading = ending.meter_minor.filter(|_| has_taximeter(quote));
+        return reading.map(|minor| set_price(&quote.tariff, minor, moving_ms));
+    }
+    let fare = quoted_fare(quote);
+    Some(with_waiting(
+        trip,
+        if trip.is_returned() { round_trip_fare(fare) } else { fare },
         moving_ms,
-        paused_ms,
-        odometer_doubted: measure == Measure::Trail
-            && odometer_m.is_some_and(|odometer_m| {
-                let trail_m = distance_mm / 1_000;
-                trail_m.abs_diff(odometer_m.into()) > trail_m / 5 + ODOMETER_SLACK_M
-            }),
-        doubt: doubt.or(sign).or(charges::doubt_of_extras(&fare)),
+    ))
+}
+
+fn with_waiting(trip: &Trip, fare: Fare, moving_ms: u64) -> Fare {
+    let tariff = &trip.quote.tariff;
+    let step = rounding_step(tariff.currency).into();
+    match share(trip.waited_ms.into(), tariff.per_paused_minute_minor, MINUTE_MS, step) {
+        0 => fare,
+        waiting_minor => with_totals(tariff, Fare { waiting_minor, ..fare }, moving_ms),
     }
 }
 
-/// Returns the straight line from the pickup to the drop-off, if the rider's changed way is too short to get there.
-/// It then takes the place of the quoted distance. Otherwise a rider could name a place beside the pickup at the end
-/// of a long ride, while the driver's phone sends no positions.
-fn distance_beyond_quote_mm(trip: &Trip, dropoff: Point) -> Option<u64> {
-    let is_changed_by_rider = trip.route.changes > 0 && trip.quote.consent == Consent::ThisQuote;
-    let straight_mm = meter::distance_mm(trip.pickup.point, dropoff);
-    let longest_mm = u64::from(quoted(&trip.quote).distance_m) * 1_000 + ARRIVAL_RADIUS_MM;
-    (is_changed_by_rider && straight_mm > longest_mm).then_some(straight_mm)
-}
-
-/// Returns why a car has not earned the price of its quoted way: no car gets that far in the time of the ride, or
-/// it ended far from the destination.
-fn missed_destination(trip: &Trip, ended_at: WallMs) -> Option<Doubt> {
-    let ride_ms = ended_at.since(started_at(trip).unwrap_or(ended_at));
-    let legs = 1 + u64::from(trip.is_returned());
-    if u64::from(quoted(&trip.quote).distance_m) * 1_000 * legs
-        > meter::reach_mm(trip.top_speed_kmh, ride_ms)
-    {
-        return Some(Doubt::TooFast);
-    }
-    (trip.top_speed_kmh > 0 && has_ended_away(trip, ended_at)).then_some(Doubt::TooShort)
-}
-
-/// Returns true if the car was not at the drop-off at the end: by its driver's report, or because it cannot have got
-/// there since its last position.
-pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
-    let Some(goal) = trip.dropoff().map(|place| place.point) else { return false };
-    let known =
-        [&trip.meter, &trip.live].map(|meter| meter.waiting.last().or(meter.anchor.as_ref()));
-    // If the end arrived late, the car may have driven on. It can then only be so far from the drop-off again.
-    let apart_ms = |at: WallMs| match coverage::is_after_late_end(trip, at) {
-        true => at.since(ended_at),
-        false => ended_at.since(at),
-    };
-    let nearest = known
-        .into_iter()
-        .flatten()
-        .min_by_key(|seen| (apart_ms(seen.recorded_at), std::cmp::Reverse(seen.recorded_at)));
-    let is_too_far = nearest.is_some_and(|seen| {
-        let since_mm = meter::reach_mm(trip.top_speed_kmh, apart_ms(seen.recorded_at));
-        meter::distance_mm(seen.point, goal) > ARRIVAL_RADIUS_MM.saturating_add(since_mm)
-    });
-    is_too_far
-        || trip.ending.as_ref().and_then(|ending| ending.dropoff).is_some_and(|at| !is_at(goal, at))
-}
-
-/// Returns how far and how long a trip under way has come, in metres and seconds. A new quote builds on that, so it
-/// counts only as far as the old quote makes it believable.
-pub fn distance_and_time_so_far(trip: &Trip, now: WallMs) -> (u32, u32) {
-    let driven_mm = meter::so_far(&trip.meter, trip.top_speed_kmh).max(trip.live.settled_mm);
-    let [quoted_mm, quoted_ms] = bounding_estimates(&trip.quote);
-    let most_mm = DISTANCE_REVIEW_THRESHOLD.over(quoted_mm);
-    let moving_ms = moving_ms(trip, now).min(TIME_REVIEW_THRESHOLD.over(quoted_ms));
-    (metres(driven_mm.min(most_mm)), u32::try_from(moving_ms / 1_000).unwrap_or(u32::MAX))
+/// Adds a tip to a fare, as far as all its tips stay within the price of the ride. Returns what was added.
+pub fn add_tip(fare: &mut Fare, minor: u32) -> u64 {
+    let added_minor = fare.price_minor().saturating_sub(fare.tip_minor).min(minor.into());
+    fare.tip_minor += added_minor;
+    fare.total_minor += added_minor;
+    added_minor
 }
 
 /// Returns the fare of a way there and back.
@@ -430,44 +302,6 @@ const fn round_trip_fare(fare: Fare) -> Fare {
         agreed_minor: 2 * fare.agreed_minor,
         ..fare
     }
-}
-
-/// Returns true if a car is at a place.
-pub fn is_at(place: Point, car: Point) -> bool {
-    meter::distance_mm(place, car) <= ARRIVAL_RADIUS_MM
-}
-
-/// Returns true if a car is at the pickup of a trip. `slack_mm` is how far it may be beyond that,
-/// because its position is inexact or was recorded later.
-pub(crate) fn is_at_pickup(trip: &Trip, car: Point, slack_mm: u64) -> bool {
-    meter::distance_mm(trip.pickup.point, car) <= ARRIVAL_RADIUS_MM.saturating_add(slack_mm)
-}
-
-/// Returns the part of the quoted distance up to the place where the rider got out, in millimetres. Without a
-/// destination, it is the straight line to that place, or else to the car's last position.
-fn estimated_distance_mm(trip: &Trip, quoted_mm: u64, dropoff: Option<Point>) -> u64 {
-    let pickup = trip.pickup.point;
-    let Some(destination) = trip.destination_point() else {
-        let seen = [trip.meter.anchor, trip.live.anchor]
-            .into_iter()
-            .flatten()
-            .max_by_key(|it| it.recorded_at);
-        return dropoff
-            .or(seen.map(|it| it.point))
-            .map_or(0, |end| meter::distance_mm(pickup, end));
-    };
-    let Some(dropoff) = dropoff else { return quoted_mm };
-    let whole_mm = meter::distance_mm(pickup, destination);
-    let part_mm = meter::distance_mm(pickup, dropoff);
-    let has_stops = !trip.route.stops.is_empty();
-    if has_stops
-        || part_mm >= whole_mm
-        || meter::distance_mm(dropoff, destination) <= ARRIVAL_RADIUS_MM
-    {
-        return quoted_mm;
-    }
-    let scaled = u128::from(quoted_mm) * u128::from(part_mm) / u128::from(whole_mm);
-    u64::try_from(scaled).unwrap_or(quoted_mm)
 }
 
 /// Returns the fee for cancelling a trip this long after its driver was assigned.
@@ -498,113 +332,6 @@ pub fn was_driver_late(trip: &Trip, booking: &Booking) -> bool {
     was_on_the_way
         && ended.at.since(assigned.at) > late_after_ms
         && ended.at.since(trip.spec.pickup_by) > DRIVER_LATE_MS
-}
-
-/// What is known about the distance of a trip, in millimetres.
-#[derive(Debug, Clone, Copy)]
-struct DistanceEvidence {
-    quoted_mm: u64,
-    /// The quote, or its part up to the dropoff. It is billed if no trail is usable.
-    estimated_mm: u64,
-    /// The longest way that the time between start and end allows.
-    reach_mm: u64,
-    /// The trail that the phone uploaded, if it covers enough of the trip.
-    upload_mm: Option<u64>,
-    /// The live positions, in the same way.
-    live_mm: Option<u64>,
-}
-
-/// The distance that is billed.
-#[derive(Debug, PartialEq, Eq)]
-struct BilledDistance {
-    distance_mm: u64,
-    measure: Measure,
-    doubt: Option<Doubt>,
-}
-
-/// Selects the distance of a trip. The phone's upload and the live positions are two measures of
-/// it. Both are too short where positions are missing, so the longer one counts. They come from one
-/// phone, so they can contradict each other, but never confirm each other. A trail that is
-/// contradicted or impossible is no evidence, and the estimate takes its place.
-fn billed_distance(evidence: DistanceEvidence) -> BilledDistance {
-    let DistanceEvidence { quoted_mm, estimated_mm, reach_mm, upload_mm, live_mm } = evidence;
-    let estimate = |doubt: Option<Doubt>| BilledDistance {
-        distance_mm: estimated_mm.min(reach_mm),
-        measure: Measure::Quote,
-        doubt: doubt.or((estimated_mm > reach_mm).then_some(Doubt::TooFast)),
-    };
-    let is_contradicted = upload_mm.zip(live_mm).is_some_and(|(upload_mm, live_mm)| {
-        upload_mm > quoted_mm / 100 * UPLOAD_MAX_PCT + DETOUR_SLACK_MM
-            && live_mm < upload_mm / 100 * CONFIRMED_PCT
-    });
-    match upload_mm.max(live_mm) {
-        None => estimate(None),
-        Some(trail_mm) if trail_mm > reach_mm => estimate(Some(Doubt::TooFast)),
-        Some(_) if is_contradicted => estimate(Some(Doubt::Contradicted)),
-        Some(trail_mm) => BilledDistance {
-            distance_mm: trail_mm.min(DISTANCE_MAX.over(quoted_mm)),
-            measure: Measure::Trail,
-            doubt: (trail_mm > DISTANCE_REVIEW_THRESHOLD.over(quoted_mm)).then_some(Doubt::TooLong),
-        },
-    }
-}
-
-/// Returns true if a ride counts from well before its start arrived. That rests on the driver's word, so the
-/// ride may cost more than its quote only after a review.
-pub fn is_start_backdated(trip: &Trip) -> bool {
-    let start = trip.transitions.iter().find(|step| step.to == TripState::InProgress);
-    trip.top_speed_kmh > 0
-        && start.and_then(|step| step.age_ms).is_some_and(|ms| ms > BACKDATED_FREELY_MS)
-}
-
-/// Returns true if another region has started the ride than the one that ends it. The latter has no
-/// live positions from before it took the ride back.
-fn has_changed_region(trip: &Trip) -> bool {
-    let started = trip.transitions.iter().find(|step| step.to == TripState::InProgress);
-    let both = started.zip(trip.transitions.last());
-    both.is_some_and(|(started, ended)| started.region != ended.region)
-}
-
-/// Returns the transitions without the changes of the stops. A rider may make those while the driver's earlier
-/// step is still on its way.
-pub(crate) fn state_changes(trip: &Trip) -> impl DoubleEndedIterator<Item = &Transition> {
-    trip.transitions.iter().filter(|step| step.from != Some(step.to))
-}
-
-/// Returns how long a trip was moving and how long it was paused before `until`, in milliseconds.
-fn moving_and_paused_ms(trip: &Trip, until: WallMs) -> (u64, u64) {
-    let mut moving_ms = 0;
-    let mut paused_ms = 0;
-    for (from, to) in state_changes(trip).zip(state_changes(trip).skip(1)) {
-        let lasted_ms = to.taken_at().min(until).since(from.taken_at());
-        match from.to {
-            TripState::InProgress => moving_ms += lasted_ms,
-            TripState::Paused => paused_ms += lasted_ms,
-            TripState::Assigned
-            | TripState::Arrived
-            | TripState::Completed
-            | TripState::Cancelled => {}
-        }
-    }
-    (moving_ms, paused_ms)
-}
-
-/// Returns how long a trip under way has been moving, in milliseconds.
-pub(crate) fn moving_ms(trip: &Trip, now: WallMs) -> u64 {
-    let moves = |last: &&Transition| last.to == TripState::InProgress;
-    let last_ms =
-        state_changes(trip).next_back().filter(moves).map_or(0, |last| now.since(last.taken_at()));
-    moving_and_paused_ms(trip, WallMs(u64::MAX)).0 + last_ms
-}
-
-/// Returns when a trip was started.
-pub fn started_at(trip: &Trip) -> Option<WallMs> {
-    trip.transitions.iter().find(|step| step.to == TripState::InProgress).map(Transition::taken_at)
-}
-
-/// Converts millimetres into metres, rounded.
-pub fn metres(mm: u64) -> u32 {
-    u32::try_from((mm + 500) / 1_000).unwrap_or(u32::MAX)
 }
 
 /// Returns `amount` times `rate` over `whole`, rounded half up to a multiple of `step`.

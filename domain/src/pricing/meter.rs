@@ -3,37 +3,42 @@
 //! time of arrival.
 //!
 //! The newest [`REORDER_BUFFER_MAX`] points wait in order of time. When another one arrives, the oldest of
-//! them is settled. So the distance does not depend on the order of arrival, unless a point arrives
+//! them is processed. So the distance does not depend on the order of arrival, unless a point arrives
 //! after that many newer ones.
+//!
+//! Coarse fixes and exact repeats of the previous coordinates show only that the phone is alive. Any other fix is
+//! settled one step late, because only its successor can expose it as wrong: if no car gets from one to the other in
+//! time, the one that is nearer to the trail so far stays.
 //!
 //! Distances are on a sphere that is treated as flat between two points. They are computed in
 //! integers, so that replicas on different processors agree to the millimetre. Compared with the
 //! great circle, a step of a kilometre is wrong by less than 0.01 % up to 70 degrees of latitude.
 
-use proto::record::rides::trail::{Meter, REORDER_BUFFER_MAX, TrailPoint};
+use proto::record::positions::is_coarse;
+use proto::record::rides::trail::{Blackout, LivePosition, Meter, REORDER_BUFFER_MAX, TrailPoint};
 use proto::{Point, WallMs};
+use std::cmp::min_by_key;
 
-/// A point with a worse accuracy than this is not used, in metres.
-pub(crate) const ACCURACY_MAX_M: u16 = 100;
 /// For a moment, a car may be this much faster than the top speed of a whole ride, in percent: 252
 /// km/h for the default of 150. A point that needs more is wrong.
 const PEAK_SPEED_PCT: u64 = 168;
 /// The top speed for the trails of trips that have none, in km/h.
 pub const TOP_SPEED_KMH: u32 = 150;
-/// Number of successive points that replace the trail so far, if they agree with each other but not
-/// with it.
-const OUTLIERS_MAX: usize = 3;
 /// Maximum number of points of one trip: a day with one every two seconds. Further ones count as
 /// late.
 const POINTS_MAX: u32 = 43_200;
 /// The shortest step that counts, in millimetres, because the position of a parked car drifts. A
 /// step also does not count if the accuracies of both positions explain it.
 const STEP_MIN_MM: u64 = 10_000;
-/// A longer time between two points is a gap in the trail, in milliseconds.
-pub(crate) const GAP_MS: u64 = 30_000;
-/// A straight line across a gap counts as measured up to this length, in millimetres. Some phones record
-/// by distance, and so send little from a traffic jam.
-const SHORT_STEP_MM: u64 = 100_000;
+/// A longer time without a usable fix is a gap, and a longer time without any message is silence, in milliseconds.
+pub(super) const GAP_MS: u64 = 30_000;
+/// A longer silence is a [`Blackout`], in milliseconds.
+pub(super) const BLACKOUT_MS: u64 = 600_000;
+/// A car that stays within this distance has stopped, in millimetres.
+const STOP_RADIUS_MM: u64 = 100_000;
+/// A car within this distance of a pickup or destination is there, in millimetres. Riders set their
+/// pins a block away, and a large station has several entrances.
+const ARRIVAL_RADIUS_MM: u64 = 500_000;
 /// The length of 1e-7 degrees of latitude, in micrometres, on H3's sphere.
 const E7_UM: i64 = 11_119;
 /// The fraction of that length, in billionths of a micrometre.
@@ -41,62 +46,142 @@ const E7_UM_FRACTION: i64 = 505_197_523;
 /// The factor of cosines in integers.
 const COS_ONE: i64 = 1 << 30;
 
-/// Adds a point that was recorded during the trip. Returns true if it is new and plausible.
-pub fn add(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> bool {
-    if point.accuracy_m > ACCURACY_MAX_M {
-        meter.doubted = meter.doubted.saturating_add(1);
-        return false;
-    }
-    if point.recorded_at <= meter.settled_at || meter.taken >= POINTS_MAX {
+/// What a meter must know about its ride.
+#[derive(Debug, Clone, Copy)]
+pub struct Setup {
+    pub pickup: Point,
+    /// Whether the pickup is a guessed pin, at which the car may never have been.
+    pub is_pickup_approximate: bool,
+    pub started_at: WallMs,
+    /// The highest mean speed of the ride; 0 for no limit.
+    pub top_speed_kmh: u32,
+}
+
+/// Lets the trail begin where the driver pressed "start".
+pub(crate) fn begin_at(meter: &mut Meter, point: Point, recorded_at: WallMs) {
+    meter.pending = Some(TrailPoint { point, recorded_at, accuracy_m: 0 });
+}
+
+/// Adds a point that was recorded during the trip. Returns true if it is new and not coarse.
+pub fn add(meter: &mut Meter, point: TrailPoint, setup: Setup) -> bool {
+    if is_late(meter, point) {
         meter.late = meter.late.saturating_add(1);
         return false;
     }
-    match meter.waiting.binary_search_by_key(&point.recorded_at, |known| known.recorded_at) {
-        Ok(_) => {
-            meter.repeated = meter.repeated.saturating_add(1);
-            return false;
-        }
-        Err(place) => {
-            meter.waiting.insert(place, point);
-            meter.taken += 1;
-        }
-    }
+    let known = meter.waiting.binary_search_by_key(&point.recorded_at, |known| known.recorded_at);
+    let Err(place) = known else {
+        meter.repeated = meter.repeated.saturating_add(1);
+        return false;
+    };
+    meter.waiting.insert(place, point);
     if meter.waiting.len() > REORDER_BUFFER_MAX {
         let oldest = meter.waiting.remove(0);
-        settle(meter, oldest, top_speed_kmh);
+        hear(meter, oldest.recorded_at, setup);
+        process(meter, oldest, setup);
     }
-    true
+    let is_taken = !is_coarse(point.accuracy_m);
+    let count = if is_taken { &mut meter.taken } else { &mut meter.doubted };
+    *count = count.saturating_add(1);
+    is_taken
 }
 
-/// Adds a live position. Returns true if it is newer than the last one. Live positions arrive in
-/// order, so each is settled at once.
-pub fn add_live(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> bool {
-    let newer = point.recorded_at > meter.settled_at;
-    if !newer || point.accuracy_m > ACCURACY_MAX_M || meter.taken >= POINTS_MAX {
-        return false;
+/// Adds a live position. These arrive in order, so none waits.
+pub fn add_live(meter: &mut Meter, LivePosition { fix, pinged_at }: LivePosition, setup: Setup) {
+    hear(meter, pinged_at, setup);
+    if fix.recorded_at >= setup.started_at && !is_late(meter, fix) {
+        process(meter, fix, setup);
     }
-    meter.taken += 1;
-    settle(meter, point, top_speed_kmh);
-    true
 }
 
-/// Lets the way begin at a point that is no part of the trail: the place where the driver pressed "start".
-pub(crate) fn begin_at(meter: &mut Meter, point: TrailPoint) {
-    meter.anchor = Some(point);
-    meter.settled_at = WallMs(point.recorded_at.0.saturating_sub(1));
+fn is_late(meter: &Meter, point: TrailPoint) -> bool {
+    meter.taken >= POINTS_MAX
+        || meter.previous.is_some_and(|it| point.recorded_at <= it.recorded_at)
 }
 
-/// Settles the waiting points and returns the whole distance, in millimetres.
-pub fn finish(meter: &mut Meter, top_speed_kmh: u32) -> u64 {
+/// Processes the waiting points, and drops those from after `until`.
+pub(crate) fn flush(meter: &mut Meter, until: Option<WallMs>, setup: Setup) {
     for point in std::mem::take(&mut meter.waiting) {
-        settle(meter, point, top_speed_kmh);
+        if until.is_none_or(|until| point.recorded_at <= until) {
+            hear(meter, point.recorded_at, setup);
+            process(meter, point, setup);
+        }
     }
-    meter.settled_mm
+}
+
+/// Extends a flushed trail to the time and the place at which the ride ends, and settles its last fix.
+pub(super) fn close(meter: &mut Meter, at: WallMs, point: Option<Point>, setup: Setup) {
+    hear(meter, at, setup);
+    let last = point.map(|point| TrailPoint { point, recorded_at: at, accuracy_m: 0 });
+    if let Some(last) = last.filter(|last| !is_late(meter, *last)) {
+        process(meter, last, setup);
+    }
+    settle_pending(meter, setup);
+    meter.gaps_ms += gap_ms(meter.anchor.map_or(setup.started_at, |it| it.recorded_at), at);
 }
 
 /// Returns the distance so far, in millimetres.
-pub fn so_far(meter: &Meter, top_speed_kmh: u32) -> u64 {
-    finish(&mut meter.clone(), top_speed_kmh)
+pub fn so_far(meter: &Meter, setup: Setup) -> u64 {
+    let mut meter = meter.clone();
+    flush(&mut meter, None, setup);
+    settle_pending(&mut meter, setup);
+    meter.settled_mm
+}
+
+/// Returns the length of an interval, or 0 if it is too short to count as a gap or as silence.
+fn gap_ms(from: WallMs, to: WallMs) -> u64 {
+    if to.since(from) > GAP_MS { to.since(from) } else { 0 }
+}
+
+/// Notes that the phone was alive at this time.
+fn hear(meter: &mut Meter, at: WallMs, setup: Setup) {
+    let since = meter.heard_at.unwrap_or(setup.started_at);
+    meter.silent_ms += gap_ms(since, at);
+    meter.heard_at = Some(at.max(since));
+    if at.since(since) > BLACKOUT_MS {
+        settle_pending(meter, setup);
+        meter.pending = meter.anchor;
+        let point = meter.anchor.map_or(setup.pickup, |anchor| anchor.point);
+        meter.blackout = Some(Blackout { since, until: at, distance_mm: meter.settled_mm, point });
+    }
+}
+
+/// Compares the next fix with the pending one, and settles or drops that.
+fn process(meter: &mut Meter, fix: TrailPoint, setup: Setup) {
+    let previous = meter.previous.replace(fix).or(meter.pending);
+    let is_repeat = previous.is_some_and(|it| it.point == fix.point && !is_coarse(it.accuracy_m));
+    if is_repeat || is_coarse(fix.accuracy_m) {
+        return;
+    }
+    if let Some(pending) = meter.pending.filter(|it| is_jump(it, &fix, setup.top_speed_kmh)) {
+        let settled = meter.anchor.map_or(setup.pickup, |anchor| anchor.point);
+        meter.pending = Some(min_by_key(pending, fix, |it| distance_mm(settled, it.point)));
+        meter.doubted = meter.doubted.saturating_add(1);
+    } else {
+        settle_pending(meter, setup);
+        meter.pending = Some(fix);
+    }
+}
+
+/// Extends the trail to the pending fix. A trail whose first fix comes after a gap begins at the pickup, if that is exact.
+fn settle_pending(meter: &mut Meter, setup: Setup) {
+    let Some(fix) = meter.pending.take() else { return };
+    let pickup = TrailPoint { point: setup.pickup, recorded_at: setup.started_at, accuracy_m: 0 };
+    let is_bridged = gap_ms(setup.started_at, fix.recorded_at) > 0 && !setup.is_pickup_approximate;
+    let first =
+        TrailPoint { recorded_at: setup.started_at, ..if is_bridged { pickup } else { fix } };
+    let anchor = meter.anchor.get_or_insert(first);
+    meter.gaps_ms += gap_ms(anchor.recorded_at, fix.recorded_at);
+    anchor.recorded_at = fix.recorded_at;
+
+    let step_mm = distance_mm(anchor.point, fix.point);
+    let drift_mm = 1_000 * (u64::from(anchor.accuracy_m) + u64::from(fix.accuracy_m));
+    if step_mm >= drift_mm.max(STEP_MIN_MM) {
+        meter.settled_mm = meter.settled_mm.saturating_add(step_mm);
+        *anchor = fix;
+    }
+    if meter.stop.is_none_or(|stop| distance_mm(stop.point, anchor.point) > STOP_RADIUS_MM) {
+        meter.stop = Some(fix);
+    }
 }
 
 /// Returns how far a car gets at the top speed in a time, in millimetres. A top speed of 0 is no
@@ -116,49 +201,9 @@ fn is_jump(from: &TrailPoint, to: &TrailPoint, top_speed_kmh: u32) -> bool {
     distance_mm(from.point, to.point) > reach_mm(top_speed_kmh, peak_ms) / 100
 }
 
-/// Extends the way to a point, unless no car can have got there.
-pub(super) fn settle(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
-    meter.settled_at = point.recorded_at;
-    let Some(anchor) = meter.anchor else {
-        meter.anchor = Some(point);
-        return;
-    };
-    if is_jump(&anchor, &point, top_speed_kmh) {
-        skip_outlier(meter, point, top_speed_kmh);
-        return;
-    }
-    let step_mm = distance_mm(anchor.point, point.point);
-    meter.outliers.clear();
-    let step_ms = point.recorded_at.since(anchor.recorded_at);
-    let coverage = meter.coverage.get_or_insert_default();
-    if step_ms <= GAP_MS {
-        coverage.covered_ms = coverage.covered_ms.saturating_add(step_ms);
-    }
-    let explained_mm = 1_000 * (u64::from(anchor.accuracy_m) + u64::from(point.accuracy_m));
-    if step_mm >= explained_mm.max(STEP_MIN_MM) {
-        if step_ms > GAP_MS && step_mm > SHORT_STEP_MM {
-            coverage.bridged_mm = coverage.bridged_mm.saturating_add(step_mm);
-        }
-        meter.settled_mm = meter.settled_mm.saturating_add(step_mm);
-        meter.anchor = Some(point);
-    } else {
-        // The car has not moved. The time for the next step starts now.
-        meter.anchor = Some(TrailPoint { recorded_at: point.recorded_at, ..anchor });
-    }
-}
-
-/// Skips a point that is too far away. If several in a row agree with each other, the anchor was
-/// wrong, and the trail continues from the last of them.
-fn skip_outlier(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
-    meter.doubted = meter.doubted.saturating_add(1);
-    if meter.outliers.last().is_some_and(|last| is_jump(last, &point, top_speed_kmh)) {
-        meter.outliers.clear();
-    }
-    meter.outliers.push(point);
-    if meter.outliers.len() == OUTLIERS_MAX {
-        meter.anchor = Some(point);
-        meter.outliers.clear();
-    }
+/// Returns true if a car is at a place.
+pub fn is_at(place: Point, car: Point) -> bool {
+    distance_mm(place, car) <= ARRIVAL_RADIUS_MM
 }
 
 /// Returns the distance of two near points, in millimetres.
@@ -195,10 +240,9 @@ fn cos(lat_e7: i64) -> i64 {
     sum.max(0)
 }
 
-/// Returns true if a point belongs to a trip with this start: it is not older, and not from a clock
-/// that is far ahead of `now`.
-pub fn is_within_trip(point: &TrailPoint, started_at: WallMs, now: WallMs) -> bool {
-    point.recorded_at >= started_at && point.recorded_at.since(now) <= CLOCK_AHEAD_MAX_MS
+/// Returns true if a phone's time belongs to a trip with this start: it is not earlier, and not far ahead of `now`.
+pub fn is_within_trip(at: WallMs, started_at: WallMs, now: WallMs) -> bool {
+    at >= started_at && at.since(now) <= CLOCK_AHEAD_MAX_MS
 }
 
 /// How far a phone's clock may be ahead of the cluster's, in milliseconds.

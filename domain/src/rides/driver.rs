@@ -77,6 +77,7 @@ pub fn new_driver(details: Registration) -> Driver {
         strikes: 0,
         balances: BTreeMap::new(),
         holds: Vec::new(),
+        tipped: VecDeque::new(),
         adjustments: 0,
     }
 }

@@ -42,9 +42,7 @@ pub fn lacks_driver(trip: &Trip) -> bool {
 /// Returns a trip as the archive has it. The vehicle stays, because a receipt must name it.
 pub fn to_archived_trip(mut trip: Trip) -> Trip {
     (trip.driver_card.name, trip.driver_card.phone) = (String::new(), None);
-    for meter in [&mut trip.meter, &mut trip.live] {
-        (meter.waiting, meter.outliers) = (Vec::new(), Vec::new());
-    }
+    trip.meter.waiting = Vec::new();
     trip
 }
 

@@ -12,7 +12,7 @@
 use crate::payments::{payment, wallet};
 use crate::rides::street;
 use proto::record::events::event::EventKind;
-use proto::record::payments::{Method, PaymentTerms};
+use proto::record::payments::{AllowanceUsed, Method, PaymentTerms};
 use proto::record::people::party::{Rating, is_banned};
 use proto::record::rides::booking::Origin;
 use proto::record::rides::booking::{DESK_SCHEDULED_MAX, SCHEDULED_MAX};
@@ -42,7 +42,9 @@ pub fn new_rider(
         owed: None,
         card: None,
         unpaid: Vec::new(),
-        collected: Vec::new(),
+        earnings: Vec::new(),
+        allowance_used: AllowanceUsed::default(),
+        tipped: Vec::new(),
         scheduled: Vec::new(),
         beside: Vec::new(),
         wallet: Wallet::default(),
@@ -123,7 +125,7 @@ pub fn check_admission(rider: &Rider, booking: &Booking, now: WallMs) -> Result<
 /// Checks that a rider can pay for a new booking.
 ///
 /// # Errors
-/// `WALLET_TOO_LOW`, `CARD_MISSING`, `PAYMENT_DUE`, `BILLS_IN_REVIEW`, and `UNAUTHORIZED` for an invoice without an account.
+/// `WALLET_TOO_LOW`, `CARD_MISSING`, `PAYMENT_DUE`, `BILLS_WAITING`, and `UNAUTHORIZED` for an invoice without an account.
 pub fn check_money(
     rider: &Rider,
     booking: &Booking,
@@ -150,7 +152,7 @@ fn check_credit(
     match terms.method {
         Method::Account if !rider.profile.account => Err(Code::Unauthorized),
         _ if debt_counts && payment::has_debt(rider, terms.grace_ms, now) => Err(Code::PaymentDue),
-        _ if is_charged && payment::has_too_many_in_review(rider) => Err(Code::BillsInReview),
+        _ if is_charged && payment::has_too_many_waiting(rider) => Err(Code::BillsWaiting),
         Method::Card if rider.card.is_none() => Err(Code::CardMissing),
         Method::Cash | Method::Card | Method::External | Method::Wallet | Method::Account => Ok(()),
     }
@@ -199,7 +201,7 @@ pub fn finish(rider: &mut Rider, booking: BookingId) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::record::payments::Unpaid;
+    use proto::record::payments::{Standing, Unpaid};
     use proto::{PaymentId, TripId};
 
     #[test]
@@ -210,11 +212,11 @@ mod tests {
         let may = |rider: &Rider, now| can_book(rider, terms(Method::External), WallMs(now));
         assert_eq!(can_book(&rider, terms(Method::Card), WallMs(0)), Err(Code::CardMissing));
         let payment = PaymentId::of(TripId::from_raw(7));
-        let unpaid = Unpaid { payment, opened_at: WallMs(100), failed: false, in_review: None };
+        let unpaid = Unpaid { payment, standing: Standing::Charging { since: WallMs(100) } };
         rider.unpaid = vec![unpaid];
         assert_eq!(may(&rider, 1_100), Ok(()));
         assert_eq!(may(&rider, 1_101), Err(Code::PaymentDue));
-        rider.unpaid = vec![Unpaid { failed: true, ..unpaid }];
+        rider.unpaid = vec![Unpaid { standing: Standing::Debt, ..unpaid }];
         assert_eq!(may(&rider, 101), Err(Code::PaymentDue));
     }
 }

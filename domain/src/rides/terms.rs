@@ -22,7 +22,7 @@ use crate::rides::booking::{desk, schedule};
 use crate::rides::driver;
 use proto::code::{Code, Refusal};
 use proto::record::payments::{Method, PaymentTerms};
-use proto::record::pricing::fare::{Consent, ONE_BP, Quote};
+use proto::record::pricing::fare::{ONE_BP, Quote};
 use proto::record::rides::booking::{
     BookingDetails, BookingDraft, Need, Origin, Promise, Schedule, Terms,
 };
@@ -201,9 +201,7 @@ pub fn decide(plan: &Plan, facts: &Facts) -> Result<BookingDraft, Refusal> {
     if origin.is_call() && *method == Method::Cash || request.rider.is_street() {
         quote.tariff.cancel_fee_minor = 0;
     }
-    if origin != Origin::App || request.is_sent_by_staff {
-        quote.consent = Consent::NotGiven;
-    }
+    quote.is_accepted = origin == Origin::App && !request.is_sent_by_staff;
     let quote = desk::reprice_quote(quote, Some(request.agreed_minor), Some(request.tip_minor))?;
     // A wallet sets aside the highest price that the rider was shown, and the tip.
     let highest_minor =

@@ -29,8 +29,8 @@ pub mod waiting;
 pub use crate::pricing::fare::is_no_show;
 
 use crate::payments::payment;
-use crate::pricing::fare::approval;
-use crate::pricing::fare::charges::{self, Limit};
+use crate::pricing::limit::Limit;
+use crate::pricing::measure;
 use crate::pricing::{fare, meter};
 use proto::record::Initiator;
 use proto::record::Reason;
@@ -40,10 +40,10 @@ use proto::record::payments::Collection;
 use proto::record::people::party::Pin;
 use proto::record::rides::booking::{Booking, Offer, OfferState};
 use proto::record::rides::delivery::{Handover, Proof, ProofRule};
-use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
+use proto::record::rides::trail::{LivePosition, Meter, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{
-    CODE_ATTEMPTS_MAX, DriverCard, Earned, Edit, Ended, Ending, RiderCard, Route, StartCode,
-    StopState, Transition, Trip, TripState,
+    CODE_ATTEMPTS_MAX, DriverCard, Earned, Edit, Ended, RiderCard, Route, StartCode, StopState,
+    Transition, Trip, TripState,
 };
 use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
 
@@ -125,7 +125,7 @@ pub fn create(
         region: id.region(),
         last_edit: None,
         terminal_slip: None,
-        approved_minor: None,
+        review: None,
         handover: booking.delivery.clone().map(|delivery| {
             Box::new(Handover {
                 delivery: *delivery,
@@ -196,7 +196,7 @@ pub struct Stamp {
     pub region: RegionId,
 }
 
-/// Moves a trip. Only its own driver drives it, only its rider changes its way, and only these two
+/// Moves a trip. Only its own driver drives it, and only its driver and its rider change its way or
 /// cancel it. Staff may take each step.
 ///
 /// A refused step changes nothing, except that a wrong code uses up one try.
@@ -213,8 +213,8 @@ pub fn step(
     if let TripStep::Cash { paid } = step {
         return payment::report_cash(trip, *paid);
     }
-    if let TripStep::Terminal { slip } = step {
-        return payment::report_terminal(trip, slip);
+    if let TripStep::Terminal { slip, tip_minor } = step {
+        return payment::report_terminal(trip, slip, *tip_minor);
     }
     if to == from && *step == TripStep::Arrive {
         return Ok(());
@@ -249,14 +249,15 @@ pub fn step(
 }
 
 fn authorize(trip: &Trip, step: &TripStep, mover: StepInitiator) -> Result<(), Code> {
-    let is_riders = matches!(step, TripStep::Reroute(_));
     match mover.by {
         Initiator::System => Ok(()),
         Initiator::Driver if mover.driver != Some(trip.driver) => Err(Code::UnauthorizedDriver),
-        Initiator::Driver if is_riders || *step == TripStep::Replace => Err(Code::Unauthorized),
+        Initiator::Driver if *step == TripStep::Replace => Err(Code::Unauthorized),
         Initiator::Driver => Ok(()),
         Initiator::Rider if mover.rider != Some(trip.rider) => Err(Code::Unauthorized),
-        Initiator::Rider if is_riders || matches!(step, TripStep::Cancel { .. }) => Ok(()),
+        Initiator::Rider if matches!(step, TripStep::Reroute(_) | TripStep::Cancel { .. }) => {
+            Ok(())
+        }
         Initiator::Rider => Err(Code::UnauthorizedDriver),
     }
 }
@@ -275,24 +276,31 @@ fn apply_step(
     at: WallMs,
     age_ms: Option<u32>,
 ) -> Result<Option<Reason>, Code> {
+    let taken_at = WallMs(at.0.saturating_sub(age_ms.map_or(0, u64::from)));
     match step {
         TripStep::Start { pin } => {
             if mover.by == Initiator::Driver {
                 check_start_code(trip, *pin)?;
             }
-            let taken_at = WallMs(at.0.saturating_sub(age_ms.map_or(0, u64::from)));
             trip.waited_ms = waiting::charged_ms(trip, mover, taken_at).unwrap_or(0);
             backdating::begin_meters(trip, mover.car.report.unwrap_or_default(), at);
         }
         TripStep::Cancel { reason } => {
-            let is_there = mover.car.at.is_some_and(|car| fare::is_at_pickup(trip, car, 0));
+            let is_there = mover.car.at.is_some_and(|car| meter::is_at(trip.pickup.point, car));
             trip.was_away = trip.state == TripState::Arrived
                 && waiting::needs_position(trip, &trip.pickup)
                 && !is_there;
+
             return Ok(reason.clone());
         }
         TripStep::End(ending) => {
-            check_meter(trip, ending, mover.by)?;
+            let end =
+                measure::End { at: taken_at, point: ending.dropoff, is_late: age_ms.is_some() };
+            if fare::has_taximeter(&trip.quote)
+                && !Limit::of_meter(trip, end).allows(ending.meter_minor)
+            {
+                return Err(Code::BadRequest);
+            }
             let reason = hand_over(trip, None, mover.by)?;
             trip.ending = Some(ending.clone());
             return Ok(reason);
@@ -324,13 +332,6 @@ fn apply_step(
         | TripStep::Terminal { .. } => {}
     }
     Ok(None)
-}
-
-/// Refuses a reading of the taximeter above its limit.
-fn check_meter(trip: &Trip, ending: &Ending, by: Initiator) -> Result<(), Code> {
-    let is_fine = !charges::has_taximeter(&trip.quote)
-        || Limit::of_meter(&trip.quote, by).allows(ending.meter_minor);
-    if is_fine { Ok(()) } else { Err(Code::BadRequest) }
 }
 
 /// Checks the proof that ends a delivery. Goods that went back need none. Returns the reason of the end.
@@ -400,39 +401,25 @@ fn try_code(pin: Pin, given: Option<Pin>, wrong: &mut u8) -> Result<(), Code> {
 /// Adds the positions that the driver's phone recorded to a trip's distance. Returns the new ones.
 /// Positions from before the start do not count, nor do those for a trip that is over.
 pub fn trail(trip: &mut Trip, driver: DriverId, piece: &TrailPiece, at: WallMs) -> Vec<TrailPoint> {
-    let Some(started_at) = fare::started_at(trip) else { return Vec::new() };
+    let Some(setup) = measure::meter_setup(trip) else { return Vec::new() };
     if driver != trip.driver || trip.state.is_over() {
         return Vec::new();
     }
-    let is_first = trip.meter.taken == 0;
     let mut points = piece.points();
     points.retain(|point| {
-        meter::is_within_trip(point, started_at, at)
-            && meter::add(&mut trip.meter, *point, trip.top_speed_kmh)
+        meter::is_within_trip(point.recorded_at, setup.started_at, at)
+            && meter::add(&mut trip.meter, *point, setup)
     });
-    if let Some(first) = points.iter().min_by_key(|point| point.recorded_at).filter(|_| is_first) {
-        check_start(trip, first, at.since(started_at));
-    }
     points
-}
-
-/// Notes if the first position of a trail is too far from the pickup. `since_ms` bounds how far the
-/// car has come since the start. It is the log's time, because the phone's is the driver's word.
-fn check_start(trip: &mut Trip, first: &TrailPoint, since_ms: u64) {
-    let driven_mm = meter::reach_mm(trip.top_speed_kmh, since_ms);
-    let slack_mm = driven_mm.saturating_add(u64::from(first.accuracy_m) * 1_000);
-    trip.was_away |= !fare::is_at_pickup(trip, first.point, slack_mm);
 }
 
 /// Adds a live position of the driver to a trip's distance.
 /// Positions from before the start do not count, nor do those for a trip that is over.
-pub fn add_live_position(trip: &mut Trip, point: TrailPoint, at: WallMs) {
-    let Some(started_at) = fare::started_at(trip) else { return };
-    let is_added = !trip.state.is_over()
-        && meter::is_within_trip(&point, started_at, at)
-        && meter::add_live(&mut trip.live, point, trip.top_speed_kmh);
-    if is_added && trip.live.taken == 1 {
-        check_start(trip, &point, at.since(started_at));
+pub fn add_live_position(trip: &mut Trip, seen: LivePosition, at: WallMs) {
+    if let Some(setup) = measure::meter_setup(trip).filter(|_| !trip.state.is_over())
+        && meter::is_within_trip(seen.pinged_at, setup.started_at, at)
+    {
+        meter::add_live(&mut trip.live, seen, setup);
     }
 }
 
@@ -464,14 +451,7 @@ pub fn earned_amounts(trip: &Trip) -> Option<Earned> {
     let total_minor = bill.total_minor();
     let driver_minor = bill.driver_minor();
     let currency = trip.quote.tariff.currency;
-    Some(Earned {
-        currency,
-        total_minor,
-        driver_minor,
-        collection: trip.collection,
-        doubt: approval::doubt(trip),
-        approved_minor: approval::exceeded_limit(trip),
-    })
+    Some(Earned { currency, total_minor, driver_minor, collection: trip.collection })
 }
 
 fn note(

@@ -16,7 +16,7 @@
 //! answer is reported to support.
 
 use crate::geo;
-use crate::pricing::fare;
+use crate::pricing::measure;
 use proto::record::Trip;
 use proto::record::positions::is_coarse;
 use proto::record::pricing::fare::Estimate;
@@ -57,7 +57,7 @@ pub const fn is_accurate(car: &LastPosition) -> bool {
 /// is heading, and `at` is when the car was there.
 pub fn sign(trip: &Trip, car: Point, left_s: u32, at: WallMs) -> Option<Sign> {
     let away_m = geo::distance_m(car, trip.heading().filter(|_| trip.handover.is_none())?);
-    let takes_s = fare::moving_ms(trip, at) / 1_000 + u64::from(left_s);
+    let takes_s = measure::time_in(trip, TripState::InProgress, at) / 1_000 + u64::from(left_s);
     compare(trip.state, away_m, takes_s, expected_distance_and_time(trip))
 }
 

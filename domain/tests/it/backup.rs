@@ -21,13 +21,15 @@ use domain::seeded_bugs::SeededBugs;
 use exchange::Phone;
 use proto::record::backup::{Backup, RideCopy};
 use proto::record::command::{Command, OfferEndCause, Outcome, TripStep};
-use proto::record::payments::{Method, Payment, PaymentState, Unpaid};
-use proto::record::pricing::fare::{Bill, Measure};
+use proto::record::payments::{Method, Payment, PaymentState, Standing, Unpaid};
+use proto::record::pricing::fare::Bill;
 use proto::record::rides::booking::BookingState;
-use proto::record::rides::trail::TrailPoint;
+use proto::record::rides::trail::{LivePosition, TrailPoint};
 use proto::record::rides::trip::{Ended, Ending, Trip};
 use proto::record::{Booking, Initiator, Key, Rider, TripState};
-use proto::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, WallMs, codec};
+use proto::{
+    BookingId, DriverId, OfferId, PaymentId, Point, RegionId, RiderId, TripId, WallMs, codec,
+};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use region::Region;
@@ -379,19 +381,21 @@ fn a_restored_trip_is_charged_where_it_ends() {
 
 /// The region that ends a ride has not seen the way from before the loss of the other one.
 #[test]
-fn the_live_positions_of_the_rest_of_a_ride_are_not_its_distance() {
+fn the_part_of_a_ride_before_its_restore_is_bridged_from_the_pickup() {
     let mut model = Model::new(0, SeededBugs::default());
     let trip = model.assigned(ada(), Method::External);
     model.take(0, trip, TripStep::Start { pin: None });
     model.carry(trip);
+    let point = Point::from_degrees(samples::point().lat() + 0.01, samples::point().lng()).unwrap();
     for _ in 0..2 {
         model.now = model.now.plus_ms(60_000);
-        let seen = TrailPoint { point: samples::point(), recorded_at: model.now, accuracy_m: 5 };
+        let fix = TrailPoint { point, recorded_at: model.now, accuracy_m: 5 };
+        let seen = LivePosition { fix, pinged_at: model.now };
         model.commit(1, Command::Sighted { seen: vec![(trip, seen)] }).unwrap().unwrap();
     }
-    model.take(1, trip, TripStep::End(Ending::default()));
+    model.take(1, trip, TripStep::End(Ending { dropoff: Some(point), ..Ending::default() }));
     let bill = model.regions[1].trip(trip).unwrap().bill;
-    assert!(matches!(bill, Some(Bill::Ride { measure: Measure::Quote, .. })), "{bill:?}");
+    assert!(matches!(bill, Some(Bill::Ride { distance_m: 1_112, .. })), "{bill:?}");
 }
 
 /// Balances and debts belong to the accounts of their region. In another one, the driver would be
@@ -408,7 +412,7 @@ fn a_copy_takes_no_money_to_another_region() {
     assert!(driver_copy(*driver).balances.is_empty());
     let RideCopy { mut rider, booking, trip } = *copy;
     let payment = PaymentId::of(trip.id);
-    rider.unpaid.push(Unpaid { payment, opened_at: model.now, failed: true, in_review: None });
+    rider.unpaid.push(Unpaid { payment, standing: Standing::Debt });
     assert_eq!(ride_copy(rider, booking, trip).rider.unpaid, []);
 }
 

@@ -135,14 +135,14 @@ impl Partition {
         self.repeats(&samples::release(dee(), offer.id, Some(ended)));
         self.repeats(&Command::Released { trip });
         if method == Method::Card {
-            self.repeats(&Command::SettlePayment { payment, result: Charge::Paid });
+            self.repeats(&Command::RecordCharge { payment, result: Charge::Paid });
         }
         if !paid {
             self.repeats(&Command::WriteOff { payment, intent: None });
         }
-        for (trip, driver) in self.read::<Rider>(Key::Rider(ada())).collected {
-            self.repeats(&Command::Collected { driver, trip });
-            self.does(Command::CollectedSent { rider: ada(), trip });
+        for earning in self.read::<Rider>(Key::Rider(ada())).earnings {
+            self.repeats(&Command::ApplyEarning { earning });
+            self.does(Command::EarningSent { rider: ada(), earning });
         }
     }
 

@@ -76,7 +76,7 @@ impl Hotel {
         let method = if debt == Debt::OverdrawnWallet { Method::Wallet } else { Method::Card };
         let book = samples::create_booking(booking_id(1), ada(), samples::terms_paid_by(method, 0));
         let result = Charge::Failed { attempt: 1, why: Failure::CardDeclined };
-        let declined = Command::SettlePayment { payment: PaymentId::of(trip_id(1)), result };
+        let declined = Command::RecordCharge { payment: PaymentId::of(trip_id(1)), result };
         let ride = [book].into_iter().chain(samples::ride(&nth_offer(1), trip_id(1)));
         for command in ride.chain((debt == Debt::DeclinedCard).then_some(declined)) {
             self.apply(command).unwrap();

@@ -6,10 +6,10 @@ use domain::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, StepReport, TripStep};
-use proto::record::pricing::fare::{Bill, Doubt, Measure, ONE_BP, Tariff};
+use proto::record::pricing::fare::{Bill, ONE_BP, ReviewReason, Tariff};
 use proto::record::rides::booking::Terms;
 use proto::record::rides::itinerary::Company;
-use proto::record::rides::trail::{TrailPiece, TrailPoint};
+use proto::record::rides::trail::{LivePosition, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{Ending, StopState};
 use proto::record::{Key, Place, Trip};
 use proto::{Point, WallMs, codec};
@@ -40,8 +40,8 @@ struct Ride {
 struct Billed {
     distance_m: u32,
     duration_s: u64,
-    measure: Measure,
-    doubt: Option<Doubt>,
+    assumed_m: u32,
+    review: Option<ReviewReason>,
 }
 
 fn time(second: u32) -> WallMs {
@@ -155,7 +155,8 @@ impl Ride {
             trail.push(position);
             if arrival(second) == second {
                 seen_at = Some(time(second));
-                apply(second, Command::Sighted { seen: vec![(trip, position)] });
+                let seen = LivePosition { fix: position, pinged_at: time(second) };
+                apply(second, Command::Sighted { seen: vec![(trip, seen)] });
             }
         }
         apply(
@@ -170,10 +171,10 @@ impl Ride {
 
     fn bill(&self, seeded_bugs: SeededBugs) -> Billed {
         let trip = self.play(seeded_bugs);
-        let Some(Bill::Ride { distance_m, measure, moving_ms, doubt, .. }) = trip.bill else {
+        let Some(Bill::Ride { distance_m, assumed_m, moving_ms, .. }) = trip.bill else {
             panic!("{trip:?}")
         };
-        Billed { distance_m, duration_s: moving_ms / 1_000, measure, doubt }
+        Billed { distance_m, duration_s: moving_ms / 1_000, assumed_m, review: trip.review }
     }
 }
 
@@ -199,10 +200,7 @@ fn check_billed_as_driven(ride: &Ride, seeded_bugs: SeededBugs) -> Result<(), Te
         "{billed:?}"
     );
     prop_assert!(billed.duration_s.abs_diff(ride.duration_s().into()) <= 1, "{billed:?}");
-    prop_assert_eq!(billed.measure, Measure::Trail);
-    if ride.quoted_pct > 105 {
-        prop_assert_eq!(billed.doubt, None);
-    }
+    prop_assert_eq!((billed.assumed_m, billed.review), (0, None));
     Ok(())
 }
 
@@ -212,19 +210,24 @@ proptest! {
         check_billed_as_driven(&ride, SeededBugs::default())?;
     }
 
+    #[test]
+    fn a_complete_trail_measures_the_same_under_any_quote(ride in any_ride(), quoted_pct in 1..1_000_u32) {
+        let [one, other] = [ride.clone(), Ride { quoted_pct, ..ride }].map(|it| it.bill(SeededBugs::default()));
+        prop_assert_eq!((one.distance_m, one.duration_s), (other.distance_m, other.duration_s));
+    }
+
     /// The cluster can only guess the way in a gap from the quote, so that must be about right.
     #[test]
-    fn a_ride_with_most_of_its_way_unknown_is_billed_by_the_quote(
+    fn a_ride_whose_phone_is_mostly_silent_is_billed_by_the_quote(
         ride in any_ride(),
-        quoted_pct in 95..130_u32,
+        quoted_pct in 101..130_u32,
         unknown_pct in 55..=100_u32,
         before_pct in 0..=100_u32,
     ) {
         let unknown_s = ride.duration_s() * unknown_pct / 100;
         let from_s = START_S + (ride.duration_s() - unknown_s) * before_pct / 100;
         let ride = Ride { no_gps: from_s..from_s + unknown_s + 1, quoted_pct, is_careless: false, ..ride };
-        let Billed { distance_m, measure, doubt, .. } = ride.bill(SeededBugs::default());
-        prop_assert_eq!((distance_m, measure, doubt), (ride.quoted(ride.distance_m()), Measure::Quote, Some(Doubt::Unmeasured)));
+        prop_assert_eq!(ride.bill(SeededBugs::default()).distance_m, ride.quoted(ride.distance_m()));
     }
 }
 
@@ -252,17 +255,9 @@ fn neither_a_late_end_nor_a_late_start_changes_the_bill() {
 }
 
 #[test]
-fn a_late_start_is_reviewed_if_the_ride_costs_more_than_its_quote() {
-    let doubt = |no_network| {
-        Ride { no_network, quoted_pct: 90, ..Ride::plain() }.bill(SeededBugs::default()).doubt
-    };
-    assert_eq!([doubt(59..65), doubt(59..150)], [None, Some(Doubt::Backdated)]);
-}
-
-#[test]
 fn a_page_that_is_hidden_until_the_destination_is_not_billed_by_the_straight_line() {
     let billed = Ride { no_gps: 65..218, ..Ride::plain() }.bill(SeededBugs::default());
-    assert_eq!((billed.distance_m, billed.doubt), (1_760, Some(Doubt::Unmeasured)));
+    assert_eq!((billed.distance_m, billed.review), (1_760, None));
 }
 
 #[test]
@@ -276,11 +271,9 @@ fn a_stop_without_a_network_counts_from_its_press_although_the_car_has_left() {
     for no_network in [0..0, 99..200, 105..200, 1..381] {
         let ride = Ride { no_network, stop_s: Some(100), ..Ride::plain() };
         let trip = ride.play(SeededBugs::default());
-        let Some(Bill::Ride { moving_ms, paused_ms, doubt, .. }) = trip.bill else {
-            panic!("{trip:?}")
-        };
+        let Some(Bill::Ride { moving_ms, paused_ms, .. }) = trip.bill else { panic!("{trip:?}") };
         assert_eq!(
-            (trip.route.stops[0].1, moving_ms, paused_ms, doubt),
+            (trip.route.stops[0].1, moving_ms, paused_ms, trip.review),
             (StopState::Reached, 150_000, 10_000, None),
             "{ride:?}"
         );
@@ -292,11 +285,7 @@ fn a_shared_ride_without_a_network_costs_its_quote_although_the_car_drives_on() 
     for no_network in [219..381, 59..150, 1..381] {
         let ride =
             Ride { no_network, company: Company::Riders, is_careless: true, ..Ride::plain() };
-        let Trip { bill, quote, approved_minor, .. } = ride.play(SeededBugs::default());
-        assert_eq!(
-            (approved_minor, bill.unwrap().doubt()),
-            (Some(quote.total_minor), None),
-            "{ride:?}"
-        );
+        let Trip { bill, quote, review, .. } = ride.play(SeededBugs::default());
+        assert_eq!((bill.unwrap().total_minor(), review), (quote.total_minor, None), "{ride:?}");
     }
 }

@@ -114,11 +114,11 @@ impl Model {
                 if open.card.is_none() {
                     return; // there is nothing to charge
                 }
-                Command::SettlePayment { payment: payment_id, result: Charge::Paid }
+                Command::RecordCharge { payment: payment_id, result: Charge::Paid }
             }
             10 => {
                 let result = Charge::Failed { attempt: number, why: Failure::CardDeclined };
-                Command::SettlePayment { payment: payment_id, result }
+                Command::RecordCharge { payment: payment_id, result }
             }
             11 => Command::PayAgain { payment: payment_id, cancelled: None },
             12 => Command::WriteOff { payment: payment_id, intent: None },
@@ -207,7 +207,7 @@ fn a_card_of_a_new_customer_is_charged_by_a_new_intent() {
     let new = Card { customer: "cus_2".into(), method: "pm_2".into(), ..card() };
     for command in [
         Command::SetIntent { payment: id, intent: "pi_1".into(), replaces: None },
-        Command::SettlePayment { payment: id, result },
+        Command::RecordCharge { payment: id, result },
         Command::SetCard { rider: ada(), card: None },
         Command::SetCard { rider: ada(), card: Some(new.clone()) },
     ] {

@@ -4,7 +4,7 @@ use domain::machine::{Machine, system};
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, TripStep};
 use proto::record::rides::booking::{Schedule, Terms};
-use proto::record::rides::trail::TrailPoint;
+use proto::record::rides::trail::{LivePosition, TrailPoint};
 use proto::record::rides::trip::Ending;
 use proto::record::{Key, Trip};
 use proto::time::LogTime;
@@ -38,7 +38,8 @@ fn ride_from(mut base: WallMs) -> Trip {
         let since_ms = u64::from(second) * 1_000;
         let point = Point::from_e7(lat + i32::from(second) * 2_000, lng).unwrap();
         let at = base.plus_ms(since_ms);
-        let seen = vec![(trip, TrailPoint { point, recorded_at: at, accuracy_m: 0 })];
+        let fix = TrailPoint { point, recorded_at: at, accuracy_m: 0 };
+        let seen = vec![(trip, LivePosition { fix, pinged_at: at })];
         apply(machine, at, [Command::Sighted { seen }]);
         if second == 45 {
             machine.correct(Correction { since: base, from: at, to: TODAY.plus_ms(since_ms) });
@@ -56,7 +57,7 @@ fn ride_from(mut base: WallMs) -> Trip {
 #[test]
 fn a_ride_across_a_correction_has_the_bill_and_dates_of_any_other() {
     let right = ride_from(TODAY);
-    assert!(right.bill.is_some() && right.live.taken == 90, "{right:?}");
+    assert!(right.bill.is_some() && right.live.settled_mm > 1_900_000, "{right:?}");
     for wrong in [WallMs(DAY_MS), TODAY.plus_ms(30_000), WallMs(365 * DAY_MS)].map(ride_from) {
         assert_eq!((wrong.bill, &wrong.live), (right.bill, &right.live));
         assert_eq!(wrong.transitions, right.transitions);

@@ -7,7 +7,7 @@ use domain::machine::{Machine, system};
 use domain::payments::{accounts, split, wallet};
 use proptest::prelude::*;
 use proto::machine::StateMachine;
-use proto::record::command::{Command, Outcome};
+use proto::record::command::{Command, Outcome, RiderChanges};
 use proto::record::payments::Collection;
 use proto::record::payments::{Account, Accounts, Method, Signature};
 use proto::record::people::party::{Party, Tombstone};
@@ -158,10 +158,10 @@ fn a_debt_blocks_bookings_and_holds_the_earnings_until_it_is_paid() {
     {
         let mut world = World::new(600);
         world.ride(600);
-        assert_eq!((world.balance(ada()), world.rider(ada()).collected), (600 - FARE, Vec::new()));
+        assert_eq!((world.balance(ada()), world.rider(ada()).earnings), (600 - FARE, Vec::new()));
         assert_eq!(world.book(2, Method::Cash, 0), Err(Code::PaymentDue));
         world.fund(ada(), change).unwrap();
-        assert_eq!(world.rider(ada()).collected.len(), usize::from(is_collected));
+        assert_eq!(world.rider(ada()).earnings.len(), usize::from(is_collected));
         assert_eq!(world.account(Account::Losses), if is_collected { 0 } else { 42 });
         assert_eq!(world.book(2, Method::Cash, 0), Ok(()));
     }
@@ -181,7 +181,7 @@ fn a_refund_that_ends_a_debt_releases_no_earnings() {
     let mut world = World::new(600);
     let payment = Box::new(world.ride(600));
     world.does(Command::StartRefund { payment, minor: None });
-    assert_eq!((world.balance(ada()), world.rider(ada()).collected), (600, Vec::new()));
+    assert_eq!((world.balance(ada()), world.rider(ada()).earnings), (600, Vec::new()));
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn an_erasure_loses_no_money_unnoticed() {
 }
 
 #[test]
-fn a_phone_has_no_balance_and_another_region_charges_the_card() {
+fn a_phone_has_no_balance_and_another_region_uses_its_wallet_then_the_card_then_cash() {
     let mut home = World::new(1_000);
     home.does(Command::SetCard { rider: ada(), card: Some(samples::card()) });
     home.book(1, Method::Wallet, 700).unwrap();
@@ -241,13 +241,27 @@ fn a_phone_has_no_balance_and_another_region_charges_the_card() {
     let copy = ride_copy(home.rider(ada()), home.read(Key::Booking(booking_id(1))), trip);
     assert_eq!(copy.rider.wallet, Wallet::default());
 
-    let mut other = World::new(5_000);
-    other.now = home.now.max(trip_id(1).created_at().0);
-    other.does(Command::Restore { copy: Box::new(copy), region: RegionId::new(2).unwrap() });
-    other.does(end);
-    let payment: Payment = other.read(Key::Payment(PaymentId::of(trip_id(1))));
-    assert_eq!((payment.collection, payment.card), (Collection::Card, Some(samples::card())));
-    assert_eq!(other.balance(ada()), 5_000);
+    // The balance there, whether a card is saved, and the allowance => who collects the fare, the balance after it
+    for (funds, has_card, allowance, collection, balance) in [
+        (5_000, true, None, Collection::Wallet, 5_000 - FARE),
+        (100, true, None, Collection::Card, 100),
+        (100, true, Some(641), Collection::CASH_DUE, 100),
+        (100, false, None, Collection::CASH_DUE, 100),
+    ] {
+        let mut other = World::new(funds);
+        other.now = home.now.max(trip_id(1).created_at().0);
+        let changes =
+            RiderChanges { daily_allowance_minor: Some(allowance), ..RiderChanges::default() };
+        other.does(Command::ChangeRider { rider: ada(), changes });
+        other.does(Command::SetCard { rider: ada(), card: has_card.then(samples::card) });
+        other.does(Command::Restore {
+            copy: Box::new(copy.clone()),
+            region: RegionId::new(2).unwrap(),
+        });
+        other.does(end.clone());
+        let trip: Trip = other.read(Key::Trip(trip_id(1)));
+        assert_eq!((trip.collection, other.balance(ada())), (collection, balance));
+    }
 }
 
 proptest! {

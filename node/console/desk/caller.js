@@ -151,6 +151,8 @@ export class Caller {
         if (!rider)
             return [this.input.value.trim().length > 3 && 'No rider matches. Enter the whole number.'];
         const open = bookings.filter(({ status }) => ['PENDING', 'ASSIGNED', 'SCHEDULED'].includes(status));
+        const owes = !!rider.unpaid_payment_ids?.length || rider.balances?.some((it) => it.balance_minor < 0);
+        const waiting = rider.waiting_payment_ids?.length ?? 0;
         const banned = (rider.banned_until_ms ?? 0) > Date.now();
         return [
             h('strong', rider.name),
@@ -158,7 +160,8 @@ export class Caller {
             rider.account && h('em', 'account'),
             open.length > 0 && h('em', some(open.length, 'open booking')),
             banned && h('span', { class: 'bad' }, `banned until ${time(rider.banned_until_ms ?? 0)}`),
-            Boolean(rider.unpaid_payment_ids?.length) && h('span', { class: 'bad' }, 'has an unpaid ride'),
+            owes && h('span', { class: 'bad' }, 'has an unpaid ride: book in cash or on account'),
+            waiting > 0 && h('span', { class: 'bad' }, `has ${some(waiting, 'waiting bill')}`),
         ];
     }
 

@@ -19,7 +19,7 @@ const PAYMENTS = {
     PENDING: 'due',
     PROCESSING: 'charging',
     FAILED: 'not paid',
-    IN_REVIEW: 'in review',
+    WAITING: 'bill waits',
 };
 
 export class JobList {

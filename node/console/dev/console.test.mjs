@@ -384,14 +384,14 @@ test('an operator acts for a driver whose phone is dead', async () => {
     });
     const trip = { trip_id: 'trp_1', driver_id: 'drv_1', driver: { name: 'Dee' } };
     const end = await endOf({ ...trip, currency: 'EUR' }, 'Ada');
-    await end.run({ meter: '21.50', 'extra toll': '2' });
+    await end.run({ meter: '21.50', 'extra toll': '2', ending: 'broken off' });
     await anotherDriver(trip, 'Ada').run({ reason: 'dead phone' });
     assert.deepEqual(requests, [
         ['/v1/trips/trp_1/extras', undefined, undefined],
         [
             '/v1/trips/trp_1/end',
             undefined,
-            '{"meter_minor":2150,"extras":[{"name":"toll","amount_minor":200}]}',
+            '{"meter_minor":2150,"extras":[{"name":"toll","amount_minor":200}],"broken_off":true}',
         ],
         ['/v1/trips/trp_1/cancel', 'drv_1', '{"reason":"dead phone"}'],
     ]);

@@ -215,7 +215,7 @@ test('an operator does not cancel a booking in the name of its rider, who would 
     assert.deepEqual(sent, [['/v1/bookings/bkg_1/cancel', undefined]]);
 });
 
-test('an ended ride can be refunded, written off, or reported as paid in cash', async () => {
+test('an ended ride can be refunded, settled, written off, or reported as paid in cash', async () => {
     const buttons = (trip, payment = null) => {
         const booking = { booking_id: 'bkg_1', rider_id: 'rdr_1', status: 'COMPLETED' };
         const known = { booking, trip: { status: 'COMPLETED', ...trip }, payment };
@@ -224,7 +224,9 @@ test('an ended ride can be refunded, written off, or reported as paid in cash', 
     assert.deepEqual(buttons({}, PAYMENT), ['Refund']);
     assert.deepEqual(buttons({}, { ...PAYMENT, refunded_minor: 1_234 }), []);
     assert.deepEqual(buttons({}, { ...PAYMENT, card: null }), ['Refund']);
-    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'FAILED' }), ['Paid in cash', 'Write off']);
+    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'FAILED' }), ['Settle', 'Paid in cash', 'Write off']);
+    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WAITING' }), ['Settle', 'Record objection']);
+    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WAITING', objected: true }), ['Settle']);
     assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WRITTEN_OFF' }), []);
     const cash = { trip_id: 'trp_1', driver: { name: 'Dee' }, payment_method: 'CASH', currency: 'EUR' };
     assert.deepEqual(buttons({ ...cash, payment_status: 'PENDING' }), ['Report the cash']);

@@ -16,7 +16,7 @@ const NOT_WORDS = /^.(Bearer|Enter|Escape|Tab|Hansom|Visitor)(['"]| \$)/;
 /** The longest key that a document may have, without its prefix `page.`. */
 const KEY_BYTES_MAX = 395;
 
-/** The modules that the three pages import, without comments. */
+/** The modules that the four pages import, without comments. */
 const sources = new Map();
 function load(url) {
     if (sources.has(url.href)) return;
@@ -24,7 +24,7 @@ function load(url) {
     sources.set(url.href, source);
     for (const [, path] of source.matchAll(/from '(\..+?)'/g)) load(new URL(path, url));
 }
-for (const page of ['ride', 'drive', 'track']) load(new URL(`${page}/app.js`, ROOT));
+for (const page of ['ride', 'drive', 'track', 'pay']) load(new URL(`${page}/app.js`, ROOT));
 
 const calls = [...sources.values()].flatMap((source) => [...source.matchAll(CALL)]);
 const english = new Set([...FROM_NODES, ...calls.map(([, , text]) => text)]);

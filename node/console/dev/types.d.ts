@@ -28,6 +28,7 @@ export type Statement = Schemas['Statement'];
 export type StatementEntry = Schemas['StatementEntry'];
 export type Fare = Schemas['Fare'];
 export type Payment = Schemas['Payment'];
+export type LinkedBill = Schemas['LinkedBill'];
 export type Rider = Schemas['Rider'];
 export type Driver = Schemas['Driver'];
 export type DriverMeta = Schemas['DriverMeta'];

@@ -88,6 +88,7 @@ function tick(ticks) {
         localStorage.removeItem(LAST_SENT);
         return hangUp();
     }
+    // A hidden page gets no fixes. It stays silent, or its ride would be billed as a straight line.
     if (document.hidden) return;
     if (!socket) connect();
     else if (Date.now() - heardAt > SILENCE_MS) hangUp();

@@ -2,7 +2,9 @@
 
 import { h } from '../dom.js';
 import { distance, minorOf, money, sentence, typed, words } from '../format.js';
+import { newPlace } from '../geo.js';
 import { isPending, pendingSteps, send, stalledSteps } from '../phone/commands.js';
+import { patiently } from '../phone/network.js';
 import {
     actions,
     avatar,
@@ -28,11 +30,12 @@ import {
     when,
     who,
 } from '../phone/parts.js';
-import { here, point } from '../phone/position.js';
+import { exactPlace, here, point } from '../phone/position.js';
 import { ask, closePanel, openPanel, say } from '../phone/shell.js';
+import { kept, placeInput } from '../place-input.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
-import { ACCURACY_MAX_M, amountDue, isPredictable, stepsOf } from './offline.js';
+import { amountDue, isPredictable, stepsOf } from './offline.js';
 import {
     dismiss,
     hasBegun,
@@ -59,6 +62,9 @@ import { trailOf } from './trail.js';
  * @typedef {{ title: string, place: Place, label: string, act: () => unknown, other?: Child }} Next
  */
 
+/** How long a new destination is sent again without a connection, in milliseconds. */
+const CHANGE_MS = 60_000;
+const AMOUNT = { inputmode: 'decimal', pattern: '[0-9]+([.,][0-9]+)?' };
 const CODE = { inputmode: 'numeric', pattern: '[0-9]{4}', maxlength: 4, required: true };
 
 /** @param {Trip} trip @param {string} name the last part of the path @param {object} [body] */
@@ -66,9 +72,6 @@ const step = ({ trip_id }, name, body) => send('step', 'POST', url`/v1/trips/${t
 
 /** Returns true while the next step must wait for the result of the last one. */
 const isSending = () => pendingSteps().length > stalledSteps().filter(isPredictable).length;
-
-/** The measured way begins and ends at the place of a press, so an inexact one is not sent. */
-const exactPlace = () => (here.now && here.now.accuracy_m <= ACCURACY_MAX_M ? point(here.now) : null);
 
 /** @param {number} ms */
 const countdown = (ms) =>
@@ -84,14 +87,18 @@ export async function start(trip) {
 }
 
 /** Asks for all that `end` needs. It always asks, because a touch by mistake cannot be undone. @param {Job} job */
-async function end({ trip, extras = [] }) {
+async function end({ trip, extras = [] }, broken_off = false) {
     const { currency, taximeter, delivery } = trip;
     const proof = !delivery?.returned && delivery?.proof;
-    const amount = { inputmode: 'decimal', pattern: '[0-9]+([.,][0-9]+)?' };
     const fields = () => [
-        h('p', nameOf(delivery?.returned ? trip.pickup : trip.destination)),
+        h(
+            'p',
+            broken_off
+                ? t('The rider pays at most for the distance and time so far.')
+                : nameOf(delivery?.returned ? trip.pickup : trip.destination),
+        ),
         !!taximeter &&
-            field(t('Taximeter ({currency})', { currency }), 'meter', { ...amount, required: true }),
+            field(t('Taximeter ({currency})', { currency }), 'meter', { ...AMOUNT, required: true }),
         proof === 'CODE' && field(t("The recipient's code"), 'otp', CODE),
         proof === 'REFERENCE' &&
             field(t('Who took it, or where it is'), 'reference', { required: true, maxlength: 200 }),
@@ -102,12 +109,16 @@ async function end({ trip, extras = [] }) {
                     amount: money(max_minor, currency),
                 }),
                 `extra${n}`,
-                { ...amount, placeholder: typed(0, currency) },
+                { ...AMOUNT, placeholder: typed(0, currency) },
             ),
         ),
     ];
     const answer = await ask(
-        delivery ? t('Hand over the parcel?') : t('End the ride here?'),
+        broken_off
+            ? t('Break off the ride')
+            : delivery
+              ? t('Hand over the parcel?')
+              : t('End the ride here?'),
         fields,
         t('Confirm'),
     );
@@ -121,6 +132,7 @@ async function end({ trip, extras = [] }) {
         );
     await step(trip, 'end', {
         dropoff: exactPlace(),
+        broken_off,
         otp: answer.otp,
         reference: answer.reference,
         meter_minor: minor('meter'),
@@ -228,6 +240,23 @@ function nextOf(job) {
     };
 }
 
+/** @param {Trip} trip */
+async function changeDestination({ trip_id, pickup, stops = [], stops_version = 0 }) {
+    const place = placeInput({
+        label: t('Destination'),
+        required: true,
+        search: (body, signal) => patiently('POST', url`/v1/places/search`, { body, signal }),
+        near: () => point(here.last ?? pickup),
+    });
+    const fields = () => [h('p', t('The price may change, and the rider is told.')), kept(place)];
+    if (!(await ask(t('Change the destination'), fields, t('Confirm')))) return;
+    const destination = await place.settled();
+    if (!destination) return say(t('No place has this name.'));
+    const ahead = stops.filter(({ status }) => status === 'AHEAD').map(newPlace);
+    const body = { stops: ahead, destination, stops_version };
+    await send('stops', 'PUT', url`/v1/trips/${trip_id}/stops`, body, CHANGE_MS);
+}
+
 /** @param {Job} job */
 function openMore(job) {
     const { trip } = job;
@@ -239,7 +268,8 @@ function openMore(job) {
         ask(t('Cancel this ride?'), effect, t('Yes, cancel'), 'bad').then(
             (body) => body && step(trip, 'cancel', body),
         );
-    const mayWait = trip.status === 'IN_PROGRESS' && !trip.share && !trip.delivery;
+    const isPrivate = !trip.share && !trip.delivery;
+    const mayWait = trip.status === 'IN_PROGRESS' && isPrivate;
     openPanel(t('This ride'), () => [
         rows(
             mayWait &&
@@ -249,9 +279,22 @@ function openMore(job) {
                     detail: t('The rider pays for the time'),
                     onclick: () => step(trip, 'pause').then(closePanel),
                 }),
+            isPrivate &&
+                row({
+                    icon: 'search',
+                    title: t('Change the destination'),
+                    onclick: () => changeDestination(trip),
+                }),
             hasBegun(trip)
                 ? row({ icon: 'pin', title: t('End here'), onclick: () => end(job) })
                 : row({ icon: 'close', title: t('Cancel the ride'), onclick: cancel }),
+            hasBegun(trip) &&
+                row({
+                    icon: 'close',
+                    title: t('Break off the ride'),
+                    detail: t('For example, after a breakdown'),
+                    onclick: () => end(job, true),
+                }),
         ),
     ]);
 }
@@ -366,11 +409,21 @@ function cash(trip, amount = total(money(trip.fare?.total_minor ?? 0, trip.curre
     const name = firstName(trip.rider.name);
     const report = (/** @type {boolean} */ paid, slip = {}) =>
         send('cash', 'POST', url`/v1/trips/${trip.trip_id}/cash`, { paid, ...slip });
-    const slipField = () => [
+    const { currency } = trip;
+    const slipFields = () => [
         field(t('Number on the slip'), 'terminal_slip', { required: true, maxlength: 24 }),
+        field(t('Tip added at the terminal'), 'tip', { ...AMOUNT, placeholder: typed(0, currency) }),
     ];
-    const byTerminal = () =>
-        ask(t('Paid by terminal'), slipField, t('Confirm')).then((slip) => slip && report(true, slip));
+    const byTerminal = async () => {
+        const answer = await ask(t('Paid by terminal'), slipFields, t('Confirm'));
+        if (!answer) return;
+        const tip_minor = answer.tip ? minorOf(answer.tip, currency) : undefined;
+        if (tip_minor === null)
+            return say(
+                t('Write amounts as in {amount}. Nothing was reported.', { amount: typed(1_250, currency) }),
+            );
+        await report(true, { terminal_slip: answer.terminal_slip, tip_minor });
+    };
     const effect = () => [
         h(
             'p',
@@ -414,6 +467,14 @@ function endedOffline(job) {
     ];
 }
 
+/** A driver's pay is held until the fare is collected. @param {Trip} trip */
+function shareText({ payment_method, payment_status }) {
+    if (payment_method === 'TERMINAL') return t('Your share, once the office has confirmed the slip');
+    return payment_method && payment_status !== 'PAID'
+        ? t('Your share, once the bill is paid')
+        : t('Your share');
+}
+
 /** @param {Job} job @returns {Child[]} */
 function ended(job) {
     const { trip, earned_minor } = job;
@@ -424,14 +485,7 @@ function ended(job) {
         void save();
         return send('rating', 'POST', url`/v1/trips/${trip.trip_id}/rating`, { stars: count });
     };
-    const share =
-        !!earned_minor &&
-        total(
-            money(earned_minor, trip.currency),
-            trip.trip_summary?.for_review
-                ? t('Your share, once the office has checked this ride')
-                : t('Your share'),
-        );
+    const share = !!earned_minor && total(money(earned_minor, trip.currency), shareText(trip));
     const done = button(t('Done'), () => dismiss(job), 'main');
     if (trip.status === 'CANCELLED') {
         const why =

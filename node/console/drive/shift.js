@@ -150,6 +150,7 @@ export async function applied(command, response) {
     if (command.name === 'accept' || command.name === 'step') await keepCopy(response);
     changes += 1;
     if (command.name === 'duty') shift.driver = response;
+    if (command.name === 'stops' && jobOf(response.trip_id)) take(response);
     if (['accept', 'step', 'cash'].includes(command.name)) {
         // The socket may have brought this step already, and a newer note with it.
         const known = command.name !== 'cash' && jobOf(response.trip_id);
@@ -157,6 +158,8 @@ export async function applied(command, response) {
             known && known.trip.transitions.length >= response.transitions.length ? known : take(response);
         if (command.name === 'step') job.steps.push({ ...command, sequence: response.transitions.length });
         if (command.name === 'cash') job.cash = command;
+        // A tip at the terminal raises the driver's share, so that is read again.
+        if (response.payment_method === 'TERMINAL') delete job.earned_minor;
         if (response.status !== 'DRIVER_ARRIVED' && response.status !== 'PAUSED') shift.chosen = null;
         shift.stops = response.itinerary?.stops ?? shift.stops;
     }

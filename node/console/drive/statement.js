@@ -19,11 +19,15 @@ const KINDS = {
     DEPOSIT: t('Paid in by you'),
     RELEASE: t('Earnings released'),
     WITHHOLD: t('Earnings withheld'),
+    REDUCTION: t('Reduced by the office'),
+    TIP: t('Tip after the ride'),
 };
 
 /** @param {Statement['balances'][number]} balance */
 function balanceView({ balance_minor, held_minor, currency }) {
-    const held = !!held_minor && t('{amount} is held', { amount: money(held_minor, currency) });
+    const held =
+        !!held_minor &&
+        t('{amount} is held until the fares are collected', { amount: money(held_minor, currency) });
     const detail = dotted(balance_minor < 0 ? t('You owe the firm') : t('The firm owes you'), held);
     return total(money(Math.abs(balance_minor), currency), detail);
 }

@@ -10,6 +10,11 @@ import { url } from '../url.js';
 /** The most positions of a request. They stay below the 64 KiB that a node reads. */
 const PIECE_MAX = 400;
 
+/** An older fix no longer says where the car is, in milliseconds. */
+const STALE_MS = 10_000;
+/** The accuracy of such a fix. It is coarse, so no meter counts its distance. */
+const STALE_ACCURACY_M = 1_000;
+
 /** The key is the trip and the time. */
 const table = new Table('trail');
 /** The time of the last position that the region has, by trip. After a reload, all are sent again. @type {Map<string, number>} */
@@ -19,11 +24,13 @@ const uploaded = new Map();
 const range = (trip, after = 0) => IDBKeyRange.bound([trip, after], [trip, Infinity], true);
 
 /**
- * Stores a fix under its own time, so a repeat adds nothing. If the disk is full, the live positions still
- * measure the way.
+ * Stores a fix under its own time, so a repeat adds nothing. A stale fix is stored as a coarse one of now, because
+ * without a network nothing else shows that the phone of a parked car was alive. If the disk is full, the live positions
+ * still measure the way.
  * @param {string} trip @param {Position} position
  */
 export function record(trip, { lat, lng, accuracy_m, measured_ms: recorded_at_ms }) {
+    if (Date.now() - recorded_at_ms > STALE_MS) [accuracy_m, recorded_at_ms] = [STALE_ACCURACY_M, Date.now()];
     return table.set([trip, recorded_at_ms], { lat, lng, accuracy_m, recorded_at_ms }).catch(() => {});
 }
 

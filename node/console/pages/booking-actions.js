@@ -1,7 +1,7 @@
 // What staff can do with a booking and its trip.
 
 /** @import { Child } from '../dom.js' */
-/** @import { Booking, ListedDriver, Nearby, Payment, Trip } from '../dev/types' */
+/** @import { Booking, ListedDriver, Nearby, Payment, Receipt, Trip } from '../dev/types' */
 /** What {@link change} asks. @typedef {Parameters<typeof change>[0]} Question */
 
 import { claims, get, Refusal, request } from '../api.js';
@@ -9,6 +9,7 @@ import { restOfSeries } from '../desk/diary.js';
 import { h } from '../dom.js';
 import { distance, minorOf, money, sentence, short, typed, words } from '../format.js';
 import { loadNames, nameOf } from '../names.js';
+import { reviewText } from '../reasons.js';
 import { change, copied, REASON, say } from '../ui.js';
 import { url } from '../url.js';
 
@@ -22,6 +23,11 @@ import { url } from '../url.js';
 
 /** Drivers within this distance are proposed with their distance, in metres. */
 const NEAR_M = 10_000;
+/** @type {[string, string][]} */
+const ENDINGS = [
+    ['completed', 'Completed'],
+    ['broken off', 'Broken off, and costs at most the measured price'],
+];
 
 /**
  * Returns the buttons for the changes that are possible now.
@@ -31,13 +37,21 @@ const NEAR_M = 10_000;
  */
 export function actions(known, again) {
     const { passenger, rider_id } = known.booking;
-    return changes(known, passenger?.name || nameOf(rider_id) || 'the rider').map((wanted) => {
+    return buttonsFor(changes(known, passenger?.name || nameOf(rider_id) || 'the rider'), again);
+}
+
+/** @param {Change[]} possible @param {() => void} again is called after a change */
+export function buttonsFor(possible, again) {
+    return possible.map((wanted) => {
         const onclick = async () => {
             if (await ask(wanted)) again();
         };
         return h('button', { type: 'button', class: wanted.look, onclick }, wanted.label);
     });
 }
+
+/** @type {(label: string, key: string, question: Change['question'], look?: string) => Change} */
+const button = (label, key, question, look = '') => ({ label, key, question, look });
 
 /** True while a question is being prepared, so that a second click or key opens no second dialog. */
 let isPreparing = false;
@@ -64,8 +78,6 @@ export async function ask({ question }) {
  */
 export function changes({ booking, trip, payment }, name) {
     const path = url`/v1/bookings/${booking.booking_id}`;
-    /** @type {(label: string, key: string, question: Change['question'], look?: string) => Change} */
-    const button = (label, key, question, look = '') => ({ label, key, question, look });
     const cancel = (/** @type {string} */ effect) =>
         button('Cancel booking', 'C', () => cancelOf(booking, name, effect));
     const search = button('Search again', 'S', () => ({
@@ -106,17 +118,75 @@ export function changes({ booking, trip, payment }, name) {
     if (trip?.payment_method === 'CASH' && trip.payment_status === 'PENDING') {
         return [button('Report the cash', 'P', () => cashOf(trip, name))];
     }
-    if (payment?.status === 'PROCESSING' || payment?.status === 'FAILED') {
-        return [
-            button('Paid in cash', 'P', () => recordCash(payment, name)),
-            button('Write off', 'W', () => writeOff(payment, name)),
-        ];
-    }
     if (payment?.status === 'PAID' && payment.refunded_minor < payment.total_minor) {
         return [button('Refund', 'U', () => refundOf(payment, name, trip))];
     }
-    return [];
+    return payment ? billChanges(payment, name) : [];
 }
+
+/** Returns what staff can do with an unpaid bill. @param {Payment} payment @param {string} name of the rider @returns {Change[]} */
+export function billChanges(payment, name) {
+    const settle = button('Settle', 'S', () => settlementOf(payment, name));
+    const cash = button('Paid in cash', 'P', () => recordCash(payment, name));
+    const giveUp = button('Write off', 'W', () => writeOff(payment, name));
+    const mayObject = payment.status === 'WAITING' && !payment.objected;
+    const object = mayObject ? [button('Record objection', 'O', () => objectionOf(payment, name))] : [];
+    /** @type {Record<string, Change[]>} */
+    const byStatus = {
+        WAITING: [settle, ...object],
+        FAILED: [settle, cash, giveUp],
+        PROCESSING: [cash, giveUp],
+    };
+    return claims().role === 'dispatcher' ? object : (byStatus[payment.status] ?? []);
+}
+
+/** @param {Payment} payment @param {string} name of the rider @returns {Question} */
+function objectionOf({ payment_id, total_minor, currency }, name) {
+    return {
+        title: `Does ${name} object to ${money(total_minor, currency)}?`,
+        text: 'Nothing is then charged until they pay the bill, or the office settles it.',
+        button: 'Record the objection',
+        run: () => request('POST', url`/v1/payments/${payment_id}/objection`, { body: {} }),
+    };
+}
+
+/** Returns the question what a payer is to pay, with the facts that the user may read. @param {Payment} payment @param {string} name @returns {Promise<Question>} */
+async function settlementOf(payment, name) {
+    const { payment_id, booking_id, trip_id, status, total_minor, currency } = payment;
+    /** @type {[Booking | null, Receipt | null]} */
+    const [booking, receipt] = await Promise.all([
+        get(url`/v1/bookings/${booking_id}`).catch(() => null),
+        get(url`/v1/trips/${trip_id}/receipt`).catch(() => null),
+    ]);
+    const facts = [
+        reviewText(payment.review_reason),
+        booking && !booking.destination.unknown && `Latest estimate: ${estimateText(booking)}.`,
+        receipt?.trip_summary && `Measured price: ${measuredText(receipt.trip_summary, currency)}.`,
+    ];
+    const effect = status === 'WAITING' ? 'It is charged at once' : 'The rider then owes it';
+    const hint = `0 to ${money(total_minor, currency)}. ${effect}, and the driver's held share falls in proportion.`;
+    return {
+        title: `Settle the bill of ${name}?`,
+        text: facts.filter(Boolean).join(' '),
+        button: 'Settle the bill',
+        fields: [{ name: 'amount', label: `Amount in ${currency}`, hint }, REASON],
+        run: async ({ amount, reason }, key) => {
+            const body = { amount_minor: amountOf(amount, currency), reason };
+            if (body.amount_minor === null || body.amount_minor > total_minor)
+                throw new Refusal({ detail: `Enter an amount from 0 to ${typed(total_minor, currency)}.` });
+            await request('POST', url`/v1/payments/${payment_id}/settlement`, { body, key });
+        },
+    };
+}
+
+/** Unlike the payer's quote, the estimate follows changes by staff and drivers. @param {Booking} booking */
+export const estimateText = ({ estimated_fare_minor, estimated_distance_m, currency }) =>
+    `${money(estimated_fare_minor, currency)} for ${distance(estimated_distance_m)}`;
+
+/** @param {NonNullable<Trip['trip_summary']>} summary @param {string} currency */
+export const measuredText = ({ measured_minor = 0, distance_km, assumed_m }, currency) =>
+    `${money(measured_minor, currency)} for ${distance(distance_km * 1_000)}` +
+    (assumed_m ? `, of which ${distance(assumed_m)} are assumed` : '');
 
 /** @param {{ booking_id: string }} booking @param {string | undefined} reason @param {string} key */
 const sendCancel = ({ booking_id }, reason, key) =>
@@ -336,12 +406,17 @@ export async function endOf({ trip_id, delivery, taximeter, currency }, name) {
         fields: [
             ...(taximeter ? [{ name: 'meter', label: `Taximeter in ${currency}` }] : []),
             ...allowed.extras.map(extra),
+            { name: 'ending', label: 'The ride was', value: 'completed', options: ENDINGS },
         ],
         run: async (values, key) => {
             const extras = allowed.extras
                 .map(({ name }) => ({ name, amount_minor: amountOf(values[`extra ${name}`], currency) }))
                 .filter(({ amount_minor }) => amount_minor);
-            const body = { meter_minor: amountOf(values.meter, currency) ?? undefined, extras };
+            const body = {
+                meter_minor: amountOf(values.meter, currency) ?? undefined,
+                extras,
+                broken_off: values.ending === 'broken off',
+            };
             await request('POST', url`/v1/trips/${trip_id}/end`, { body, key });
         },
     };

@@ -18,21 +18,21 @@ import {
     actorText,
     decided,
     distinct,
-    doubtText,
     droppedText,
     happened,
     paymentText,
     reasonText,
+    reviewText,
     summary,
     winner,
 } from '../reasons.js';
 import { isSeen, seen, whileSeen } from '../sight.js';
-import { amountRow, fareRows } from '../receipt.js';
+import { amountRow, billedMinor, fareRows, laterRows } from '../receipt.js';
 import { smallMap } from '../small-map.js';
 import { chart, foundAt, rideBars, searchBars } from '../timeline.js';
 import { asCurl, call, card, copy, facts, head, link, nodeLink, outdated, state, table } from '../ui.js';
 import { url } from '../url.js';
-import { actions } from './booking-actions.js';
+import { actions, estimateText, measuredText } from './booking-actions.js';
 
 /** Changes that come together lead to one update. */
 const TOGETHER_MS = 120;
@@ -95,7 +95,7 @@ export async function open({ main, signal, id }) {
     let late = 0;
     const path = url`/v1/bookings/${booking_id}/stream?state=true`;
     // The card is charged after the ride.
-    while (known && (!ended(known) || known.payment?.status === 'PROCESSING')) {
+    while (known && (!ended(known) || ['WAITING', 'PROCESSING'].includes(known.payment?.status ?? ''))) {
         await seen(signal);
         try {
             for await (const { event, data } of events(path, { signal: whileSeen(signal) })) {
@@ -459,9 +459,8 @@ function candidates(search, booking) {
 
 /** @param {Receipt} receipt @param {Booking} booking @param {Payment | null} payment */
 function bill(receipt, booking, payment) {
-    const { fare, currency, total_minor, payment_status, trip_summary } = receipt;
+    const { fare, currency, payment_status, trip_summary } = receipt;
     const { driver_minor, platform_fee_minor } = receipt;
-    const expected = `${money(booking.estimated_fare_minor, currency)} for ${distance(booking.estimated_distance_m)}`;
     return card(
         'Receipt',
         h(
@@ -472,27 +471,23 @@ function bill(receipt, booking, payment) {
                 h(
                     'tbody',
                     ...fareRows(receipt),
-                    amountRow('The rider pays', total_minor, currency, 'total'),
+                    amountRow('Billed', billedMinor(receipt), currency, 'total'),
                     fare?.tax_included ? amountRow('Tax, included', fare.tax_minor, currency) : null,
-                    driver_minor ? amountRow('Driver gets', driver_minor, currency) : null,
                     platform_fee_minor ? amountRow('Platform fee', platform_fee_minor, currency) : null,
+                    ...laterRows(receipt),
+                    driver_minor ? amountRow('Driver gets', driver_minor, currency) : null,
                 ),
             ),
             facts([
-                ['Expected', fare ? expected : null],
+                ['Latest estimate', fare && estimateText(booking)],
+                ['Measured price', trip_summary && measuredText(trip_summary, currency)],
+                ['Marked', reviewText((payment ?? trip_summary)?.review_reason)],
+                ['Broken off', trip_summary?.broken_off && 'yes'],
                 ['Payment', paymentText(payment ?? { status: payment_status })],
                 ['Card', payment?.card ? `${payment.card.brand} ending in ${payment.card.last4}` : null],
-                ['Refunded', payment?.refunded_minor ? money(payment.refunded_minor, currency) : null],
                 ['Disputed', payment?.disputed_minor ? money(payment.disputed_minor, currency) : null],
                 ['Reference', payment?.provider_reference],
-                [
-                    'Distance',
-                    trip_summary
-                        ? `${trip_summary.distance_km.toFixed(1)} km, by ${trip_summary.distance_by === 'trail' ? 'the recorded way' : 'the quote'}`
-                        : null,
-                ],
                 ['Driving time', trip_summary ? duration(trip_summary.duration_sec) : null],
-                ['Review', trip_summary?.doubt ? doubtText(trip_summary.doubt) : null],
                 ['To print', h('a', { href: `#/reports/receipt/${receipt.trip_id}` }, 'Printable receipt')],
                 ['Odometer', trip_summary?.odometer_doubted ? 'It differs from the recorded way.' : null],
             ]),

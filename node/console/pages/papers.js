@@ -30,6 +30,8 @@ const KINDS = {
     DEPOSIT: 'Paid in',
     RELEASE: 'Earnings released',
     WITHHOLD: 'Earnings withheld',
+    REDUCTION: 'Bill reduced',
+    TIP: 'Tip after the ride',
 };
 
 /** Returns the sums below a table. @param {Child[]} rows */
@@ -47,6 +49,8 @@ function statementSums(entries, currency) {
     const changes = [
         ['Earned with rides', earned],
         ['Cash kept by the driver', change('RIDE') - earned],
+        ['Tips after rides', change('TIP')],
+        ['Reduced bills', change('REDUCTION')],
         ['Credits and debits', change('CREDIT', 'DEBIT', 'WITHHOLD')],
         ['Paid out', change('PAYOUT')],
         ['Paid in', change('DEPOSIT')],

@@ -9,7 +9,7 @@
 
 import { claims, get, Refusal, request } from '../api.js';
 import { h, show } from '../dom.js';
-import { ago, duration, money, percent, sentence, short, time, words } from '../format.js';
+import { ago, duration, money, percent, sentence, short, time, typed, words } from '../format.js';
 import { pointOf } from '../geo.js';
 import { loadNames, nameOf, remember, zoneOf } from '../names.js';
 import { paymentText, reasonText } from '../reasons.js';
@@ -34,6 +34,7 @@ import {
 } from '../ui.js';
 import { url } from '../url.js';
 import { amountOf } from './booking-actions.js';
+import { readCities } from './report-parts.js';
 
 /** How often the position of a driver is read, in milliseconds. */
 const AGAIN_MS = 2_000;
@@ -139,6 +140,40 @@ function fund(path, { name, balances }, again) {
         if (done) again();
     };
     return h('button', { type: 'button', onclick }, 'Wallet');
+}
+
+/**
+ * Returns the button that sets a payer's own allowance. `null` for all but operators.
+ * @param {Url} path of the rider
+ * @param {Rider} rider
+ * @param {string} currency
+ * @param {() => void} again
+ */
+function allowance(path, { name, daily_allowance_minor: own }, currency, again) {
+    if ((claims().role ?? 'operator') !== 'operator') return null;
+    const value = typeof own === 'number' ? typed(own, currency) : '';
+    const onclick = async () => {
+        const done = await change({
+            title: `Change the daily allowance of ${name}?`,
+            text: "So much is charged in a day without their approval, beyond the prices that they have accepted. Without an amount, the tariff's allowance applies.",
+            button: 'Save',
+            fields: [{ name: 'amount', label: `Amount in ${currency}`, value, optional: true }],
+            run: ({ amount }, key) =>
+                request('PATCH', path, { body: { daily_allowance_minor: amountOf(amount, currency) }, key }),
+        });
+        if (done) again();
+    };
+    return h('button', { type: 'button', onclick }, 'Allowance');
+}
+
+/** Returns the currency of a rider's last booking, or else of the first city. @param {Url} path @param {AbortSignal} signal @returns {Promise<string>} */
+async function currencyOf(path, signal) {
+    const [last] = (await get(url`${path}/bookings?limit=1`, { signal })).bookings;
+    return (
+        last?.currency ??
+        (await readCities(signal))[0].currency ??
+        (await get(url`/v1/policy`, { signal })).policy.tariff.currency
+    );
 }
 
 /** @param {Rider} rider */
@@ -312,16 +347,17 @@ async function rider({ main, signal, id }) {
         ),
     );
     const draw = async () => {
-        /** @type {[Rider, Eligibility]} */
-        const [person, eligibility] = await Promise.all([
+        /** @type {[Rider, Eligibility, string | null]} */
+        const [person, eligibility, currency] = await Promise.all([
             get(path, { signal }),
             get(url`${path}/can_book`, { signal }),
+            currencyOf(path, signal).catch(() => null),
         ]);
-        const { rider_id, name, active_booking_id } = person;
+        const { rider_id, name, active_booking_id, daily_allowance_minor: own_minor } = person;
         remember(rider_id, name);
         /** @type {(Payment | null)[]} */
         const unpaid = await Promise.all(
-            (person.unpaid_payment_ids ?? []).map((id) =>
+            [...(person.unpaid_payment_ids ?? []), ...(person.waiting_payment_ids ?? [])].map((id) =>
                 get(url`/v1/payments/${id}`, { signal, retry_timeout_ms: 0 }).catch(() => null),
             ),
         );
@@ -338,6 +374,7 @@ async function rider({ main, signal, id }) {
                 actions: [
                     toSettings(`accounts?edit=${id}`, 'Edit or invite'),
                     fund(path, person, () => void draw()),
+                    currency && allowance(path, person, currency, () => void draw()),
                     ban(path, person, () => void draw()),
                     asCurl(path, url`${path}/bookings`),
                 ],
@@ -361,6 +398,7 @@ async function rider({ main, signal, id }) {
                         ['Phone', call(person.phone) ?? 'unknown'],
                         ['Card', person.card ? `${person.card.brand} ending in ${person.card.last4}` : null],
                         ['Rating', stars(person.rating)],
+                        ['Daily allowance', typeof own_minor === 'number' && money(own_minor, currency)],
                         ['Language', person.locale],
                         ['Level', person.tier ? String(person.tier) : null],
                         ['Wish', person.quiet_ride ? 'a quiet ride' : null],

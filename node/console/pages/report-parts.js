@@ -4,7 +4,7 @@
 /** @import { Child } from '../dom.js' */
 /** @import { Cell } from '../csv.js' */
 /** @import { DaybookRow, Seller } from '../dev/types' */
-/** @typedef {{ id: string, name: string, time_zone: string, seller?: Seller }} City */
+/** @typedef {{ id: string, name: string, time_zone: string, currency?: string, seller?: Seller }} City */
 
 import { get } from '../api.js';
 import { csv, download } from '../csv.js';
@@ -37,6 +37,7 @@ export const OUTCOMES = {
     REFUND: 'Refund',
     WRITE_OFF: 'Write-off',
     CORRECTION: 'Dispute or correction',
+    TIP: 'Tip after the ride',
 };
 
 /**
@@ -186,11 +187,13 @@ export async function replaceWith(place, signal, load, again) {
  */
 export async function readPages(path, field, signal, { cursor, enough = Infinity } = {}) {
     const entries = [];
+    let partial = false;
     for (;;) {
         const page = await get(cursor ? url`${path}&cursor=${cursor}` : path, { signal });
         entries.push(...page[field]);
+        partial ||= page.partial;
         cursor = page.next_cursor;
-        if (!cursor || entries.length >= enough) return { ...page, [field]: entries };
+        if (!cursor || entries.length >= enough) return { ...page, partial, [field]: entries };
     }
 }
 
@@ -247,7 +250,7 @@ export function rowsCsv(rows, timeZone) {
         ),
         ...plainColumns('currency'),
         ...amountColumns('total', 'tax', 'platform', 'driver', 'tip'),
-        ...plainColumns('booking_id', 'trip_id', 'rider_id', 'driver_id', 'doubt'),
+        ...plainColumns('booking_id', 'trip_id', 'rider_id', 'driver_id', 'review_reason'),
     };
     return csv(columns, [...rows].reverse());
 }

@@ -7,7 +7,8 @@
 import { claims, get } from '../api.js';
 import { csv } from '../csv.js';
 import { h, show } from '../dom.js';
-import { dateAndTime, distance, duration, money, number, some } from '../format.js';
+import { dateAndTime, distance, duration, money, number, some, words } from '../format.js';
+import { reviewText } from '../reasons.js';
 import { card, empty, failure, head, link, single, table } from '../ui.js';
 import { url } from '../url.js';
 import * as parts from './report-parts.js';
@@ -17,7 +18,13 @@ const { byCurrency, dateText, METHODS, OUTCOMES, readPages, sum } = parts;
 /** The views by the value of `by`. @type {Record<string, string>} */
 const VIEWS = { '': 'Rides', day: 'By day', driver: 'By driver', account: 'By account' };
 /** The parameters of the address that go to the API. */
-const FILTERS = ['city', 'from', 'to', 'driver_id', 'outcome', 'payment_method'];
+const FILTERS = ['city', 'from', 'to', 'driver_id', 'outcome', 'payment_method', 'for_review'];
+/** @type {[string, string][]} */
+const MARKS = [
+    ['', 'All rides'],
+    ['true', 'Marked rides'],
+    ['false', 'Other rides'],
+];
 /** The fewest rows that are shown at first, and that "Show more" adds. */
 const SHOWN = 50;
 /** The most drivers to choose from. In a larger fleet, a driver's rides are opened from "By driver". */
@@ -57,15 +64,15 @@ function figures(totals, hasAll) {
 }
 
 /** @param {DaybookRow} row */
-function paymentOf({ payment_method, payment_status, cash_paid, total_minor, doubt }) {
-    if (total_minor === 0) return null;
-    const isOpen = payment_status === 'FAILED' || payment_status === 'PROCESSING';
+function paymentOf({ payment_method, payment_status, cash_paid, total_minor, review_reason }) {
+    if (total_minor === 0 && !review_reason) return null;
+    const isOpen = ['WAITING', 'PROCESSING', 'FAILED'].includes(payment_status ?? '');
     return h(
         'span',
         METHODS[payment_method] ?? payment_method,
         isOpen ? h('small', { class: 'bad' }, 'not paid yet') : null,
         payment_status === 'WRITTEN_OFF' ? h('small', 'written off') : null,
-        doubt ? h('small', payment_status === 'IN_REVIEW' ? 'in review' : 'doubted') : null,
+        review_reason && h('small', { title: reviewText(review_reason) }, `marked: ${words(review_reason)}`),
         payment_status === 'PAID' && cash_paid === false ? h('small', 'paid later by card') : null,
     );
 }
@@ -270,6 +277,7 @@ export async function open({ main, signal, query }) {
         ['driver_id', 'Driver', [['', 'All drivers'], ...drivers]],
         ['outcome', 'Outcome', [['', 'All outcomes'], ...Object.entries(OUTCOMES)]],
         ['payment_method', 'Payment', [['', 'All methods'], ...Object.entries(METHODS)]],
+        ['for_review', 'Marked', MARKS],
     ]);
     main.replaceChildren(head({ title: 'Reports', actions: [save] }), controls, report);
     await draw();

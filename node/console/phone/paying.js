@@ -5,10 +5,11 @@
 import { newKey, sleep } from '../api.js';
 import { isRetryable } from './network.js';
 
-/** @import { Payment } from '../dev/types' */
+/** @typedef {{ status: string, client_secret?: string | null, redirect_url?: string | null }} Attempt */
 /**
  * Sends a request about one payment.
- * @typedef {(action: 'pay' | 'look-up', options: { body: object, key?: string }) => Promise<Payment>} Post
+ * @template T
+ * @typedef {(action: 'pay' | 'look-up', options: { body: object, key?: string }) => Promise<T>} Post
  */
 
 /** The backoff between look-ups, in milliseconds. A rider may send twelve a minute. */
@@ -28,7 +29,8 @@ export function leaveFor(address) {
 /**
  * Charges the saved card, and returns the payment. It is `PROCESSING` only if the bank waits for the payer, and the
  * browser then leaves for the bank's page.
- * @param {Post} post
+ * @template {Attempt} T
+ * @param {Post<T>} post
  */
 export async function payWithBank(post) {
     const begun = await post('pay', { body: { return_url: returnUrl() }, key: newKey() });
@@ -39,7 +41,8 @@ export async function payWithBank(post) {
 
 /**
  * Returns the payment after a visit to the bank. It is `PROCESSING` only if the payer has given no answer there.
- * @param {Post} post
+ * @template {Attempt} T
+ * @param {Post<T>} post
  */
 export function lookUpOnReturn(post) {
     // Stripe puts the payment's secret into the query.
@@ -47,10 +50,14 @@ export function lookUpOnReturn(post) {
     return pollResult(post);
 }
 
-/** Returns true if the attempt has ended, or only the payer can continue it. @param {Payment} payment */
-const hasResult = ({ status, client_secret }) => status !== 'PROCESSING' || !!client_secret;
+/** Returns true if the attempt has ended, or only the payer can continue it. @param {Attempt} payment */
+const hasResult = ({ status, client_secret, redirect_url }) =>
+    status !== 'PROCESSING' || !!client_secret || !!redirect_url;
 
-/** @param {Post} post */
+/**
+ * @template {Attempt} T
+ * @param {Post<T>} post
+ */
 async function pollResult(post) {
     for (let delayMs = DELAY_MIN_MS; ; delayMs = Math.min(2 * delayMs, DELAY_MAX_MS)) {
         try {

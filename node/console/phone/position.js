@@ -1,11 +1,10 @@
 // Where the phone is. Browsers tell that only to a page that is on the screen.
 
+import { GOOD_ACCURACY_M, isCurrent } from './fix.js';
 import { render } from './shell.js';
 
 /** @typedef {{ lat: number, lng: number, accuracy_m: number, measured_ms: number, heading_deg?: number, speed_kmh?: number }} Position */
 
-/** A fix with a larger radius is coarse, in metres. */
-const GOOD_ACCURACY_M = 100;
 /** How long a good fix outlasts coarse ones, in milliseconds. */
 const GOOD_FIX_HOLD_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -20,6 +19,7 @@ export const here = { now: null, last: null, isDenied: false };
 /** @type {Position | null} */
 let lastGood = null;
 let watch = 0;
+let watchedSince = 0;
 /** @type {(value?: unknown) => void} */
 let announce;
 /** Resolves with the first position. */
@@ -54,6 +54,7 @@ function restart() {
     navigator.geolocation.clearWatch(watch);
     here.now = null;
     if (document.hidden) return;
+    watchedSince = Date.now();
     watch = navigator.geolocation.watchPosition(found, lost, { enableHighAccuracy: true });
 }
 
@@ -68,6 +69,10 @@ export function asPing({ measured_ms, ...fix }) {
     const ts = Date.now();
     return { ...fix, ts, fix_age_ms: Math.max(0, ts - measured_ms) };
 }
+
+/** Returns the place at which a ride starts or ends now. It is `null` if unsure, because a wrong one changes the fare. */
+export const exactPlace = () =>
+    here.now && isCurrent(here.now, watchedSince, Date.now()) ? point(here.now) : null;
 
 /** Returns the best fix for an emergency, however old it is. `null` if there has never been one. */
 export function bestFix() {

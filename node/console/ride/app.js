@@ -20,14 +20,15 @@ import { follow, isOpen, journey, readJourney, startJourney, take } from './jour
 import { editPlaces, placesScreen, recentPlaces } from './places.js';
 import { askParcel, askTime, pricesScreen } from './prices.js';
 import {
+    billNotes,
     cardName,
-    debtNote,
     hasManyRides,
     openWallet,
     readRider,
     rider,
     riderChanges,
     startRider,
+    takePayment,
 } from './rider.js';
 
 /** @import { Command } from '../phone/commands.js' */
@@ -61,7 +62,7 @@ function homeScreen() {
         frame: [here.last, cars[0]],
         sheet: [
             lead(t('Hello, {name}', { name: firstName(rider.record?.name ?? me.name) })),
-            debtNote(),
+            billNotes(),
             button([icon('search'), t('Where to?')], () => editPlaces({ places }), 'where'),
             actions(
                 button([icon('clock'), t('Ride later')], later),
@@ -125,6 +126,7 @@ async function applied({ name }, response) {
     if (name === 'stops' && response.stops_version !== journey?.trip?.stops_version) take({ trip: response });
     if (name === 'book' || name === 'stops') await setDraft(null);
     if (name === 'card') rider.record = response;
+    if (name === 'objection' || name === 'late-tip') await takePayment(response);
     if (name === 'unshare') say(t('Earlier links no longer work.'));
     if (name === 'safety' && response.incident_id && !emergency.open) new Incident(response.incident_id, 1);
     if (name === 'contacts') readContacts();

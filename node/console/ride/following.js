@@ -19,8 +19,6 @@ import {
     note,
     pinsOf,
     progress,
-    row,
-    rows,
     stars,
     stopList,
     total,
@@ -28,22 +26,20 @@ import {
     who,
 } from '../phone/parts.js';
 import { openEmergency } from '../phone/safety.js';
-import { ask, closePanel, complain, openPanel, openWhenRead, say } from '../phone/shell.js';
+import { ask, closePanel, complain, openWhenRead, say } from '../phone/shell.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 import { setDraft } from './draft.js';
 import { openReceipt } from './history.js';
 import { follow, isLost, isOpen, update } from './journey.js';
 import { editPlaces } from './places.js';
-import { debtNote, hasManyRides, rider } from './rider.js';
+import { billNotes, hasManyRides, rider } from './rider.js';
+import { askTip, lateTipButton } from './tip.js';
 
 /** @import { Child } from '../dom.js' */
 /** @import { Screen } from '../phone/shell.js' */
 /** @import { Booking, SosCaller, Trip } from '../dev/types' */
 /** @import { Journey } from './journey.js' */
-
-/** The tips to choose from, in percent of the price. */
-const TIPS = [0, 5, 10, 15, 20];
 
 /** @param {Trip} trip */
 const hasBegun = ({ status }) => status === 'IN_PROGRESS' || status === 'PAUSED';
@@ -78,32 +74,6 @@ function share({ booking_id }) {
         h('label', { class: 'entry' }, h('span', t('Link')), h('input', { readonly: true, value: url })),
         button([icon('share'), t('Send the link')], () => pass(url), 'main'),
         button(t('Stop sharing'), () => send('unshare', 'DELETE', path).then(closePanel), 'bad'),
-    ]);
-}
-
-/** A tip is a multiple of ten minor units, which all currencies can be charged in. @param {Trip} trip */
-function askTip({ booking_id, estimated_fare_minor, fixed_minor, tip_minor, currency }) {
-    const amounts = new Set(
-        TIPS.map((percent) => 10 * Math.round(((fixed_minor ?? estimated_fare_minor) * percent) / 1_000)),
-    );
-    const option = (/** @type {number} */ minor) => {
-        const onclick = () =>
-            send('tip', 'PATCH', url`/v1/bookings/${booking_id}`, { tip_minor: minor || null }).then(
-                closePanel,
-            );
-        return row({
-            title: minor ? money(minor, currency) : t('No tip'),
-            chosen: minor === (tip_minor ?? 0),
-            onclick,
-        });
-    };
-    openPanel(t('Add a tip'), () => [
-        h(
-            'p',
-            { class: 'muted' },
-            t('All of it goes to your driver. You can change it until the ride ends.'),
-        ),
-        rows(...[...amounts].map(option)),
     ]);
 }
 
@@ -251,6 +221,7 @@ function safetyQuestion({ trip_id }, caller) {
 /** @param {Journey} journey @param {Trip} trip @param {() => SosCaller} caller @returns {Child[]} */
 function underWay(journey, trip, caller) {
     const { name, vehicle } = trip.driver;
+    const routeChange = trip.delivery ? null : trip.transitions.findLast(({ from, to }) => from === to);
     return [
         h('div', { 'aria-live': 'polite' }, headline(journey, trip)),
         journey.safety === 'asked' && safetyQuestion(trip, caller),
@@ -263,6 +234,7 @@ function underWay(journey, trip, caller) {
         ),
         codeNote(t('Tell your driver this code'), trip.otp),
         codeNote(t('Handover code'), journey.booking.delivery?.code),
+        routeChange?.by === 'DRIVER' && note(t('Your driver has changed the destination.')),
         stopList(trip),
         priceLine(journey),
         tools(journey),
@@ -275,8 +247,8 @@ function paymentText({ payment_id, payment_status, payment_method }) {
         return rider.debt?.payment_id === payment_id ? t('Not paid yet') : t('Charging your card…');
     if (payment_status === 'PENDING')
         return payment_method === 'CASH' ? t('Please pay your driver in cash') : '';
-    if (payment_status === 'FAILED') return t('Not paid yet');
-    if (payment_status === 'IN_REVIEW') return t('We check this amount before you are charged');
+    if (payment_status === 'FAILED' || payment_status === 'WAITING') return t('Not paid yet');
+    if (payment_status === 'WRITTEN_OFF') return t('The office has waived this bill.');
     if (payment_status !== 'PAID') return '';
     if (payment_method === 'WALLET') return t('Paid from your wallet');
     return payment_method === 'ACCOUNT'
@@ -290,7 +262,7 @@ function paymentText({ payment_id, payment_status, payment_method }) {
 const amountDue = (trip, minor) => total(money(minor, trip.currency), paymentText(trip));
 
 /** @param {Journey} journey @param {Trip} trip @returns {Child[]} */
-function completed({ stars: given = 0, was_unpaid }, trip) {
+function completed({ stars: given = 0, was_unpaid, payment }, trip) {
     const { trip_id, delivery, fare } = trip;
     const title = delivery
         ? delivery.returned
@@ -303,9 +275,13 @@ function completed({ stars: given = 0, was_unpaid }, trip) {
     };
     return [
         lead(title, nameOf(delivery?.returned ? trip.pickup : trip.destination)),
-        amountDue(was_unpaid ? { ...trip, payment_method: 'CARD' } : trip, fare?.total_minor ?? 0),
-        debtNote(),
+        amountDue(
+            was_unpaid ? { ...trip, payment_method: 'CARD' } : trip,
+            (payment ?? fare)?.total_minor ?? 0,
+        ),
+        billNotes(trip_id),
         stars(t('How was {name}?', { name: firstName(trip.driver.name) }), given, rate),
+        lateTipButton(trip, trip.transitions.at(-1)?.at_ms ?? 0),
         actions(
             button([icon('receipt'), t('Receipt')], () => openReceipt(trip_id)),
             button(t('Done'), () => follow(null), 'main'),
@@ -342,15 +318,16 @@ function failed(journey) {
                   t('Booking cancelled'),
                   booking.cancelled_by === 'RIDER' ? '' : t('We could not serve this booking.'),
               );
-    const fee = trip?.cancellation_fee_minor;
+    const fee = trip && (journey.payment?.total_minor ?? trip.cancellation_fee_minor);
     return [
         head,
-        !!fee &&
+        trip &&
+            !!fee &&
             note(
                 h('strong', t('Cancellation fee: {amount}.', { amount: money(fee, trip.currency) }), ' '),
                 paymentText(trip),
             ),
-        debtNote(),
+        billNotes(),
         actions(
             button(t('Book again'), again),
             button(t('Done'), () => follow(null), 'main'),

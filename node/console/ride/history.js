@@ -9,6 +9,8 @@ import { receiptView } from '../receipt.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 import { follow, isOpen } from './journey.js';
+import { pay } from './rider.js';
+import { lateTipButton } from './tip.js';
 
 /** @import { Booking } from '../dev/types' */
 
@@ -26,6 +28,9 @@ export function openReceipt(trip) {
     const reading = patiently('GET', url`/v1/trips/${trip}/receipt`);
     openWhenRead(t('Receipt'), reading, (receipt) => [
         receiptView(receipt),
+        !receipt.late_tip && lateTipButton(receipt, receipt.ended_at_ms),
+        receipt.late_tip?.status === 'FAILED' &&
+            button(t('Pay the tip'), () => pay(receipt.late_tip.payment_id).then(closePanel)),
         button(t('Print or save'), () => print()),
     ]);
 }

@@ -11,7 +11,7 @@ import { url } from '../url.js';
 import { readRider } from './rider.js';
 
 /** @import { Route } from '../route.js' */
-/** @import { Booking, BookingEvent, LatLng, Trip } from '../dev/types' */
+/** @import { Booking, BookingEvent, LatLng, Payment, Trip } from '../dev/types' */
 /**
  * @typedef {object} Journey
  * @property {Booking} booking
@@ -23,6 +23,7 @@ import { readRider } from './rider.js';
  * @property {string} [cursor]
  * @property {'asked' | 'answered'} [safety] the question whether the rider is safe
  * @property {boolean} [was_unpaid] true if the payment has failed, so that only a card can settle it
+ * @property {Payment} [payment] is read only if the bill has waited or failed, because the office may then reduce it
  * @property {number} [stars] the rider's rating
  * @property {number} [missing_since_ms] since when the region has not known the booking
  */
@@ -55,7 +56,8 @@ function mayChange({ booking, trip }) {
     if (!trip) return !!booking.trip_id;
     const { status, payment_status, payment_method } = trip;
     const isSettled =
-        !payment_method || ['PAID', 'NOTHING_TO_PAY'].includes(payment_status ?? 'NOTHING_TO_PAY');
+        !payment_method ||
+        ['PAID', 'WRITTEN_OFF', 'NOTHING_TO_PAY'].includes(payment_status ?? 'NOTHING_TO_PAY');
     return !['COMPLETED', 'CANCELLED'].includes(status) || !isSettled;
 }
 
@@ -99,12 +101,12 @@ export function take({ booking, trip }) {
         Object.assign(journey, { trip: null, car: undefined, eta_sec: null, stops_before: null });
     const steps = journey.trip?.transitions.length ?? 0;
     if (trip && trip.trip_id === journey.booking.trip_id && trip.transitions.length >= steps) {
-        // The rider's record has the debt.
         const [before, now] = [journey.trip?.payment_status, trip.payment_status];
         journey.was_unpaid ||= now === 'FAILED';
-        if (journey.was_unpaid && before !== now) readRider();
+        const mayWait = [before, now].includes('WAITING') || trip.trip_summary?.for_review;
         if (trip.transitions.length > steps) journey.stops_before = null;
         journey.trip = trip;
+        if (before !== now && (journey.was_unpaid || journey.payment || mayWait)) readBill();
     }
     readRoute();
     void update({});
@@ -171,6 +173,15 @@ function moveCar(own, { lat, lng }) {
     delete own.route.leg;
     readRoute();
 }
+
+/** Reads the payment of the ride, and the rider's record, which lists it while it is unpaid. */
+const readBill = background(async () => {
+    const own = journey;
+    if (!own?.trip?.payment_id) return;
+    readRider();
+    own.payment = await call('GET', url`/v1/payments/${own.trip.payment_id}`);
+    await update({});
+});
 
 /** Reads the route, unless the page has that of the current leg. */
 const readRoute = background(async () => {

@@ -6,7 +6,7 @@ import { patiently } from '../phone/network.js';
 import { actions, button, icon, lead, roundButton } from '../phone/parts.js';
 import { here, point } from '../phone/position.js';
 import { map, render } from '../phone/shell.js';
-import { placeInput } from '../place-input.js';
+import { kept, placeInput } from '../place-input.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 import { choose, draft, revise, setDraft, wayOf } from './draft.js';
@@ -43,7 +43,6 @@ function fieldFor(label, place) {
         onpin: () => pin(field),
     });
     field.value = place;
-    field.element.dataset.key = field.element.dataset.keep;
     return field;
 }
 
@@ -86,10 +85,6 @@ function rearrange(next) {
     void revise({ places: fields.map(({ value }) => value) });
     focusNext();
 }
-
-/** `show` would take an element out of the page to compare it, and it would lose the focus. @param {Field} field */
-const kept = ({ element }) =>
-    element.isConnected ? h('div', { key: element.dataset.key, keep: element.dataset.keep }) : element;
 
 /** @param {Draft} draft */
 function save(draft) {

@@ -39,7 +39,7 @@ import {
     wayOf,
 } from './draft.js';
 import { editPlaces } from './places.js';
-import { addCard, cardName, debtNote } from './rider.js';
+import { addCard, billNotes, cardName } from './rider.js';
 
 /** @import { Screen } from '../phone/shell.js' */
 /** @import { NewDelivery, RideQuote } from '../dev/types' */
@@ -253,7 +253,7 @@ export function pricesScreen(draft) {
                 stopList(way),
                 button(t('Edit'), () => editPlaces(draft), 'chip'),
             ),
-            debtNote(),
+            billNotes(),
             quotes?.rides.length === 0 && warning(t('No car has so many seats.')),
             problem
                 ? warning(problem)

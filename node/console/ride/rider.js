@@ -3,15 +3,18 @@
 import { h } from '../dom.js';
 import { money, sentence } from '../format.js';
 import { me } from '../phone/account.js';
+import { OBJECTION_EFFECT, unpaidText } from '../phone/bill.js';
 import { isPending, send } from '../phone/commands.js';
-import { background, call, patiently } from '../phone/network.js';
-import { actions, button, note, row, rows, warning } from '../phone/parts.js';
+import { background, call, patiently, unlessRetryable } from '../phone/network.js';
+import { actions, button, note, row, rows, warning, when } from '../phone/parts.js';
 import { leaveFor, lookUpOnReturn, payWithBank, returnUrl } from '../phone/paying.js';
-import { complain, openPanel, render, say } from '../phone/shell.js';
+import { ask, complain, openPanel, render, say } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 
+/** @import { Child } from '../dom.js' */
+/** @import { Post } from '../phone/paying.js' */
 /** @import { Booking, CardCheckout, Payment, Rider } from '../dev/types' */
 
 /** How many bookings the first screen looks at. A sender can have 50 open ones. */
@@ -31,11 +34,30 @@ let pollDelayMs = POLL_DELAY_MIN_MS;
 const attempt = { id: '', isRunning: false };
 
 /** Returns true if a payment has failed, or the rider's own attempt is unfinished. @param {Payment} payment */
-const isDebt = ({ payment_id, status }) =>
+const needsPayer = ({ payment_id, status }) =>
     status === 'FAILED' || (status === 'PROCESSING' && payment_id === attempt.id);
 
-/** `debt` blocks the next booking. @type {{ record?: Rider, bookings: Booking[], debt?: Payment }} */
-export const rider = { bookings: [] };
+/**
+ * `debt` blocks the next booking. The rider can pay the `waiting` bills, or object. `tip` is their last one after a ride.
+ * @type {{ record?: Rider, bookings: Booking[], debt?: Payment, waiting: Payment[], tip?: Payment | null }}
+ */
+export const rider = { bookings: [], waiting: [] };
+
+/** @param {string} id @returns {Promise<Payment>} */
+const readPayment = (id) => call('GET', url`/v1/payments/${id}`);
+
+/** @param {Payment[]} unpaid */
+function setBills(unpaid) {
+    rider.debt = unpaid.find(needsPayer);
+    rider.waiting = unpaid.filter(({ status }) => status === 'WAITING');
+}
+
+/** Takes the new state of a bill or a tip. @param {Payment} payment */
+export async function takePayment(payment) {
+    const known = rider.debt ? [rider.debt, ...rider.waiting] : rider.waiting;
+    if (payment.tip) await setTip(payment);
+    else setBills(known.map((bill) => (bill.payment_id === payment.payment_id ? payment : bill)));
+}
 
 /** Returns true if the rider has an account, or staff have booked them a second car. */
 export const hasManyRides = () =>
@@ -51,16 +73,18 @@ export const readRider = background(async () => {
         call('GET', me.path),
         call('GET', url`${me.path}/bookings?limit=${BOOKINGS}`),
     ]);
-    /** @type {Payment[]} */
-    const unpaid = await Promise.all(
-        (record.unpaid_payment_ids ?? []).map((/** @type {string} */ id) =>
-            call('GET', url`/v1/payments/${id}`),
-        ),
-    );
-    Object.assign(rider, { record, bookings, debt: unpaid.find(isDebt) });
+    const ids = [...(record.unpaid_payment_ids ?? []), ...(record.waiting_payment_ids ?? [])];
+    const unpaid = await Promise.all(ids.map(readPayment));
+    const { tip } = rider;
+    if (tip && !tip.settled_at_ms) {
+        const current = await readPayment(tip.payment_id).catch(unlessRetryable);
+        if (rider.tip === tip) rider.tip = current;
+    }
+    Object.assign(rider, { record, bookings });
+    setBills(unpaid);
     // A charge may still fail after the rider has left the screen of its ride.
     clearTimeout(nextPoll);
-    const isCharging = unpaid.some(({ status }) => status === 'PROCESSING');
+    const isCharging = [...unpaid, rider.tip].some((payment) => payment?.status === 'PROCESSING');
     if (isCharging) nextPoll = setTimeout(readRider, pollDelayMs);
     pollDelayMs = isCharging ? Math.min(2 * pollDelayMs, POLL_DELAY_MAX_MS) : POLL_DELAY_MIN_MS;
     void remember('rider', rider);
@@ -79,7 +103,7 @@ export async function startRider() {
     readRider();
 }
 
-/** Pays one of the rider's payments with their saved card. The page may leave for the bank. @param {string} id */
+/** Pays one of the rider's payments, by card or from the wallet. The page may leave for the bank. @param {string} id */
 export const pay = (id) => runAttempt(id, payWithBank);
 
 /** Shows an attempt and its result. Until there is one, a later page continues it. @param {string} id @param {typeof payWithBank} step */
@@ -88,12 +112,12 @@ async function runAttempt(id, step) {
     Object.assign(attempt, { id, isRunning: true });
     render();
     await remember('paying', id);
-    const payment = await step((action, options) =>
-        patiently('POST', url`/v1/payments/${id}/${action}`, options),
-    ).catch(complain);
+    /** @type {Post<Payment>} */
+    const post = (action, options) => patiently('POST', url`/v1/payments/${id}/${action}`, options);
+    const payment = await step(post).catch(complain);
     if (payment?.status !== 'PROCESSING') await remember('paying', null);
     if (payment?.status === 'FAILED') say(t('The payment has failed.'));
-    if (payment && rider.debt?.payment_id === id) rider.debt = isDebt(payment) ? payment : undefined;
+    if (payment) await takePayment(payment);
     attempt.isRunning = false;
     render();
     readRider();
@@ -123,7 +147,7 @@ export function openWallet() {
                 disabled: isPending('card'),
             });
         return [
-            debtNote(),
+            billNotes(),
             rows(
                 card && row({ icon: 'card', title: card, end: remove() }),
                 ...(rider.record?.balances ?? []).map(({ balance_minor, currency }) =>
@@ -149,35 +173,69 @@ export function openWallet() {
     });
 }
 
-/** @type {Record<string, string>} */
-const FAILURES = {
-    CARD_MISSING: t('You have no card.'),
-    CARD_DECLINED: t('Your card was declined.'),
-    CASH_NOT_PAID: t('The driver got no cash.'),
-    AUTHENTICATION_REQUIRED: t('Your bank wants you to confirm the payment.'),
-};
+/** @param {Payment} payment */
+const amountOf = ({ total_minor, currency }) => ({ amount: money(total_minor, currency) });
 
-/** Asks for an unpaid ride, if there is one. */
-export function debtNote() {
-    const { debt } = rider;
-    if (!debt) return null;
-    if (attempt.isRunning) return note(t('Waiting for your bank…'));
+/** @param {Payment} bill */
+async function object({ payment_id }) {
+    if (await ask(t('Object to this bill?'), () => [h('p', OBJECTION_EFFECT)], t('Yes, object')))
+        await send('objection', 'POST', url`/v1/payments/${payment_id}/objection`);
+}
+
+/** Follows a tip after the ride, or with `null` none. @param {Payment | null} tip */
+function setTip(tip) {
+    rider.tip = tip;
+    render();
+    return remember('rider', rider);
+}
+
+/** Asks the rider to pay. @param {Payment} payment @param {string} title @param {Child} [refuse] the other answer */
+function paymentRequest(payment, title, refuse) {
+    const { payment_id, status, payment_method } = payment;
+    if (attempt.isRunning && attempt.id === payment_id) return note(t('Paying…'));
     const card = cardName();
+    const label =
+        payment_method === 'WALLET' ? t('Pay from your wallet') : card && t('Pay with {card}', { card });
+    const waits = { disabled: attempt.isRunning || isPending('card') };
     return h(
         'div',
-        { class: 'stack' },
-        warning(
-            h('strong', t('{amount} is unpaid.', { amount: money(debt.total_minor, debt.currency) }), ' '),
-            debt.status === 'FAILED'
-                ? (FAILURES[debt.reason ?? ''] ?? t('The payment has failed.'))
-                : t('The payment is not confirmed yet.'),
-        ),
+        { key: payment_id, class: 'stack' },
+        (status === 'WAITING' ? note : warning)(h('strong', title, ' '), unpaidText(payment)),
         actions(
-            card &&
-                button(t('Pay with {card}', { card }), () => pay(debt.payment_id), '', {
-                    disabled: isPending('card'),
-                }),
-            button(card ? t('Use another card') : t('Add a card'), addCard),
+            label ? button(label, () => pay(payment_id), '', waits) : button(t('Add a card'), addCard),
+            card && status !== 'WAITING' && button(t('Use another card'), addCard),
+            refuse,
         ),
     );
+}
+
+/** @param {Payment} bill */
+function waitingNote(bill) {
+    const title = t('Your bill of {amount} ({time}) is waiting.', {
+        ...amountOf(bill),
+        time: when(bill.opened_at_ms),
+    });
+    const refuse = button(t('Object'), () => object(bill), '', { disabled: isPending('objection') });
+    return paymentRequest(bill, title, !bill.objected && refuse);
+}
+
+/** @param {Payment} tip @param {string} [trip_id] */
+function tipNote(tip, trip_id) {
+    const forget = button(t('No tip'), () => setTip(null));
+    if (needsPayer(tip))
+        return paymentRequest(tip, t('Your tip of {amount} is not paid.', amountOf(tip)), forget);
+    if (tip.status === 'PROCESSING') return note(t('Charging your tip of {amount}…', amountOf(tip)));
+    const isShown = tip.status === 'PAID' && tip.trip_id === trip_id;
+    return isShown && note(t('Your tip of {amount} is paid. Thank you.', amountOf(tip)));
+}
+
+/** Shows a debt, the waiting bills, and the state of a late tip. @param {string} [trip_id] the ride on the screen */
+export function billNotes(trip_id) {
+    const { debt, waiting, tip } = rider;
+    const notes = [
+        debt && paymentRequest(debt, t('{amount} is unpaid.', amountOf(debt))),
+        ...waiting.map(waitingNote),
+        tip && tipNote(tip, trip_id),
+    ];
+    return notes.some(Boolean) && h('div', { class: 'stack' }, ...notes);
 }

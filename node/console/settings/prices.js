@@ -138,7 +138,7 @@ function tariffGroups({ base, currency }, isRule) {
     const about = (/** @type {string} */ name, /** @type {string} */ label) => ({
         name,
         label,
-        ...(isRule && { optional: true, usual: base.tariff[name] }),
+        ...(isRule && { optional: true, usual: base.tariff[name] ?? undefined }),
     });
     const price = (/** @type {string} */ name, /** @type {string} */ label, hint = '') =>
         amount({ ...about(name, label), currency, hint });
@@ -184,6 +184,17 @@ function tariffGroups({ base, currency }, isRule) {
             fields: [
                 price('cancel_fee_minor', 'Cancellation fee'),
                 minutes('cancel_free_ms', 'Free to cancel for', 'From when a driver accepts.'),
+            ],
+        },
+        {
+            title: 'Cards and wallets',
+            fields: [
+                amount({
+                    ...about('daily_allowance_minor', 'Daily allowance'),
+                    optional: true,
+                    currency,
+                    hint: 'The most that one payer is charged in a day beyond the prices that they have accepted. By default it is ten minimum fares, or an hour with 30 km if that costs more.',
+                }),
             ],
         },
     ];

@@ -1,5 +1,5 @@
 //! The web pages that each node serves: the console for staff, the pages for riders and drivers, and
-//! the page of a tracking link. Their files are part of the binary. They contain no data, so they
+//! those of tracking and payment links. Their files are part of the binary. They contain no data, so they
 //! need no token. A page reads everything through the API.
 //!
 //! | path | file in `node/console` |
@@ -34,7 +34,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// The paths of all pages.
-pub(crate) const PAGES: [&str; 4] = ["console", "ride", "drive", "track"];
+pub(crate) const PAGES: [&str; 5] = ["console", "ride", "drive", "track", "pay"];
 /// The files by their paths, as `build.rs` has listed them.
 const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console_files.rs"));
 /// The first script. It loads the page again if the others are of another build, so each build

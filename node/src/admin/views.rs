@@ -2,13 +2,12 @@
 
 use crate::admin::live::jobs::job;
 use crate::http::reader::{DataKind, Reader};
-use crate::payments::views::{doubt, payment};
+use crate::payments::views::bare_payment;
 use crate::people::views::driver_status;
 use crate::rides::views::destination;
 use crate::rides::views::{booking_status, place, trip_status};
 use proto::code::Refusal;
 use proto::record::admin::list::{BookingRow, DriverRow, HoldsRow, ListRow, TripRow};
-use proto::rpc::PaymentReply;
 
 pub(crate) fn listed_bookings(
     reader: Reader,
@@ -87,16 +86,9 @@ pub(crate) fn listed_holds(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api
             trip_id: hold.trip,
             amount_minor: hold.minor,
             currency: hold.currency.to_string(),
-            collected: hold.is_collected,
-            doubt: hold.doubt.map(doubt),
             since_ms: hold.since.0,
-            total_minor: hold.bill.map(|bill| bill.total_minor),
-            approved_minor: hold.bill.and_then(|bill| bill.approved_minor),
-            blocks_charge: hold.blocks_charge(),
-            cash_paid: hold.is_cash(),
-            terminal: hold.bill.is_some_and(|bill| {
-                bill.collection == proto::record::payments::Collection::TERMINAL
-            }),
+            total_minor: hold.total_minor,
+            payment_method: hold.collection.name().to_owned(),
         })
     };
     let of_kind = |row| if let ListRow::Holds(row) = row { Some(holds(row)) } else { None };
@@ -107,8 +99,7 @@ pub(crate) fn listed_payments(
     reader: Reader,
     rows: Vec<ListRow>,
 ) -> Result<Vec<api::Payment>, Refusal> {
-    let unpaid =
-        |unpaid| payment(reader, PaymentReply { payment: unpaid, refunds: None, challenge: None });
+    let unpaid = |payment| bare_payment(reader, payment);
     let of_kind = |row| if let ListRow::Payment(row) = row { Some(unpaid(row)) } else { None };
     rows.into_iter().filter_map(of_kind).collect()
 }

@@ -1,6 +1,7 @@
 //! Converts events to messages for other systems. The content comes from the event and from record
-//! fields that never change later, so a repeat has the same content. The one exception is
-//! `booking.created`: if the rider changes the destination, a repeat has the new one and its estimate.
+//! fields that never change later, so a repeat has the same content. There are two exceptions. If the destination
+//! changes, a repeat of `booking.created` has the new one and its estimate. If a tip is reported from a card
+//! terminal, a repeat of `trip.completed` includes it.
 
 use crate::payments::views;
 use crate::people::views::{initiator, names};
@@ -11,7 +12,7 @@ use crate::rides::views::{dispatch, trail_point};
 use ledger::{LoggedEvent, Refused};
 use proto::codec::{self, CodecError};
 use proto::record::events::event::{Event, EventKind, OfferCloseReason};
-use proto::record::payments::{PaymentState, Refunds};
+use proto::record::payments::{PaymentState, Refunds, Wait};
 use proto::record::pricing::fare::{Bill, ONE_BP};
 use proto::record::pricing::surge::SurgeTable;
 use proto::record::rides::itinerary::Company;
@@ -114,7 +115,9 @@ pub(crate) fn message(
             let content = json_fields(&source.trip_step(&trip, to, step)?);
             (source.find(Key::Booking(trip.booking))?, topic, content)
         }
-        EventKind::PaymentChanged { state } => return source.payment(state).map(Some),
+        EventKind::PaymentChanged { state, total_minor } => {
+            return source.payment(state, total_minor).map(Some);
+        }
         EventKind::PaymentRefunded { number, minor, refunded_minor } => {
             return source
                 .money_returned("payment.refunded", |stepped| api::PaymentStepped {
@@ -153,6 +156,7 @@ pub(crate) fn message(
         | EventKind::OfferAccepted { .. }
         | EventKind::BookingOverdue
         | EventKind::BookingConfirmed { .. }
+        | EventKind::PaymentMethodChanged { .. }
         | EventKind::SafetyCheck { .. } => return Ok(None),
     };
     Ok(Some(Message::new(topic, Some(&booking), content)))
@@ -280,25 +284,21 @@ impl Source<'_> {
         })
     }
 
-    fn payment(&self, state: PaymentState) -> Result<Message, ConversionError> {
+    fn payment(&self, state: PaymentState, amount_minor: u64) -> Result<Message, ConversionError> {
         let payment: Payment = self.find(self.subject)?;
         let (topic, reason) = match state {
             PaymentState::Processing => ("payment.processing", None),
             PaymentState::Failed(why) => ("payment.failed", Some(views::failure(why))),
             PaymentState::Paid => ("payment.paid", None),
             PaymentState::WrittenOff => ("payment.written_off", None),
-            PaymentState::InReview => ("payment.in_review", None),
+            PaymentState::Waiting(_) => ("payment.waiting", None),
         };
         let content = json_fields(&api::PaymentStepped {
-            payment_id: payment.id,
-            trip_id: payment.id.trip(),
-            rider_id: payment.payer,
-            amount_minor: payment.total_minor,
-            currency: payment.currency.to_string(),
+            amount_minor,
+            charge_at_ms: views::charge_at_ms(state),
+            objected: state == PaymentState::Waiting(Wait::Objected),
             reason,
-            refund: None,
-            refunded_minor: None,
-            disputed_minor: None,
+            ..payment_stepped(&payment)
         });
         Ok(Message::new(topic, self.booking_of_payment(&payment)?.as_ref(), content))
     }
@@ -320,17 +320,7 @@ impl Source<'_> {
     ) -> Result<Message, ConversionError> {
         let refunds: Refunds = self.find(self.subject)?;
         let payment: Payment = self.find(Key::Payment(refunds.payment))?;
-        let content = json_fields(&complete(api::PaymentStepped {
-            payment_id: refunds.payment,
-            trip_id: payment.id.trip(),
-            rider_id: payment.payer,
-            amount_minor: refunds.paid_minor,
-            currency: refunds.currency.to_string(),
-            reason: None,
-            refund: None,
-            refunded_minor: None,
-            disputed_minor: None,
-        }));
+        let content = json_fields(&complete(payment_stepped(&payment)));
         Ok(Message::new(topic, self.booking_of_payment(&payment)?.as_ref(), content))
     }
 }
@@ -340,6 +330,25 @@ pub(super) fn json_fields(content: &impl Serialize) -> BTreeMap<String, Value> {
     match serde_json::to_value(content) {
         Ok(Value::Object(members)) => members.into_iter().collect(),
         Ok(_) | Err(_) => BTreeMap::new(),
+    }
+}
+
+/// Returns what all messages about a payment have in common.
+fn payment_stepped(payment: &Payment) -> api::PaymentStepped {
+    api::PaymentStepped {
+        payment_id: payment.id,
+        trip_id: payment.id.trip(),
+        rider_id: payment.payer,
+        tip: payment.id.is_tip(),
+        review_reason: payment.review.map(views::review_reason),
+        charge_at_ms: None,
+        objected: false,
+        amount_minor: payment.total_minor,
+        currency: payment.currency.to_string(),
+        reason: None,
+        refund: None,
+        refunded_minor: None,
+        disputed_minor: None,
     }
 }
 

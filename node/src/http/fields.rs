@@ -26,6 +26,8 @@ pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Ref
     rules! {
         NewRider(it) if it.account => OPERATOR, "set account";
         RiderChanges(it) if it.account.is_some() => OPERATOR, "set account";
+        RiderChanges(it) if it.daily_allowance_minor.is_some()
+            => OPERATOR, "set daily_allowance_minor";
         RiderChanges(it) if it.tier.is_some() => DISPATCHER | SUPPORT, "set tier";
         NewDriver(it) if it.kyc_verified => GATEWAY, "set kyc_verified";
         DriverChanges(it) if it.city_id.is_some() => GATEWAY, "change city_id; ask an operator";

@@ -147,6 +147,9 @@ endpoints! {
     ReadPayment: PaymentNotFound WrongRegion;
     Pay: PaymentNotFound Unauthorized PaymentSettled CardMissing KeyReused WrongRegion;
     RefundPayment: PaymentNotFound RefundTooLarge RefundProcessing RefundTooLate AmountNotRound KeyReused WrongRegion;
+    ObjectToBill: PaymentNotFound BillDecided KeyReused WrongRegion;
+    SettleBill: PaymentNotFound BillDecided AmountNotRound KeyReused WrongRegion;
+    AddTip: TripNotFound Unauthorized TipClosed AmountNotRound CardMissing WalletTooLow KeyReused WrongRegion;
     RecordCashPayment: PaymentNotFound PaymentSettled KeyReused WrongRegion;
     WriteOffPayment: PaymentNotFound PaymentSettled KeyReused WrongRegion;
     AdjustBalance: DriverNotFound PayoutTooLarge HoldNotFound KeyReused;
@@ -171,13 +174,13 @@ endpoints! {
     Locate: BadCoordinate;
     Nearby: BadCoordinate;
     Supply: BadCoordinate;
-    Book: UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy TooManyBookings PaymentDue BillsInReview CardMissing WalletTooLow KeyReused WrongRegion;
+    Book: UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderNotFound RiderBanned RiderBusy TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow KeyReused WrongRegion;
     ReadBooking: BookingNotFound WrongRegion;
     Explain: BookingNotFound WrongRegion;
     FollowBooking: BookingNotFound WrongRegion;
     OfferBooking: BookingNotFound BookingScheduled BookingAssigned BookingEnded DriverNotFound DriverNotSeen DriverUnsuitable DriverBusy DriverOffline DriverBanned KycRequired KeyReused WrongRegion;
     ChangeBooking: BookingNotFound Unauthorized BookingEnded KeyReused WrongRegion;
-    ReplaceBooking: BookingNotFound BookingAssigned BookingEnded CannotCancelInProgress UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderBanned TooManyBookings PaymentDue BillsInReview CardMissing WalletTooLow KeyReused WrongRegion;
+    ReplaceBooking: BookingNotFound BookingAssigned BookingEnded CannotCancelInProgress UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderBanned TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow KeyReused WrongRegion;
     SearchAgain: BookingNotFound BookingScheduled BookingAssigned BookingEnded RiderBusy KeyReused WrongRegion;
     CancelBooking: BookingNotFound Unauthorized CannotCancelInProgress BookingEnded KeyReused WrongRegion;
     Decline: DriverNotFound OfferNotFound OfferExpired OfferTaken OfferAlreadyAccepted KeyReused;
@@ -191,8 +194,8 @@ endpoints! {
     End: BadCoordinate TripNotFound UnauthorizedDriver InvalidOtp OtpTriesExceeded TripNotStarted TripAlreadyEnded TripCancelled KeyReused WrongRegion;
     NoShow: TripNotFound UnauthorizedDriver WaitLonger NotAtPlace TripAlreadyStarted TripAlreadyEnded TripCancelled KeyReused WrongRegion;
     Undeliverable: TripNotFound UnauthorizedDriver WaitLonger NotAtPlace StopsFixed TripNotStarted TripNotPaused TripAlreadyEnded TripCancelled KeyReused WrongRegion;
-    Reroute: BadCoordinate NotServed RideTooLong TripNotFound Unauthorized StopsChanged StopsFixed TripAlreadyEnded TripCancelled KeyReused WrongRegion;
-    ReportCash: TripNotFound UnauthorizedDriver CashNotDue KeyReused WrongRegion;
+    Reroute: BadCoordinate NotServed RideTooLong TripNotFound Unauthorized UnauthorizedDriver StopsChanged StopsFixed TripAlreadyEnded TripCancelled KeyReused WrongRegion;
+    ReportCash: TripNotFound UnauthorizedDriver CashNotDue AmountNotRound KeyReused WrongRegion;
     CancelTrip: BadCoordinate TripNotFound UnauthorizedDriver Unauthorized CannotCancelInProgress TripAlreadyCompleted TripCancelled KeyReused WrongRegion;
     AnswerSafetyCheck: TripNotFound Unauthorized WrongRegion;
     RateTrip: TripNotFound Unauthorized UnauthorizedDriver RatingClosed KeyReused WrongRegion;
@@ -221,6 +224,9 @@ endpoints! {
     Revoke: TooManyRevocations;
     RevokeLinks: BookingNotFound BookingEnded WrongRegion;
     Track: NoSuchPath WrongRegion;
+    ReadLinkedBill: NoSuchPath WrongRegion;
+    PayLinkedBill: NoSuchPath PaymentSettled CardMissing WrongRegion;
+    ObjectToLinkedBill: NoSuchPath BillDecided WrongRegion;
     ReadIncident: IncidentNotFound;
     CloseIncident: IncidentNotFound IncidentRaisedAgain;
     Events: ;

@@ -56,7 +56,7 @@ pub const fn status(code: Code) -> StatusCode {
         Code::BadRequest | Code::BadCoordinate | Code::InvalidOtp | Code::BadSignature => {
             StatusCode::BAD_REQUEST
         }
-        Code::PaymentDue | Code::BillsInReview | Code::CardMissing | Code::WalletTooLow => {
+        Code::PaymentDue | Code::BillsWaiting | Code::CardMissing | Code::WalletTooLow => {
             StatusCode::PAYMENT_REQUIRED
         }
         Code::WrongRegion => StatusCode::MISDIRECTED_REQUEST,
@@ -120,6 +120,8 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::DriverUnsuitable
         | Code::CardNotReady
         | Code::PaymentSettled
+        | Code::BillDecided
+        | Code::TipClosed
         | Code::RefundTooLarge
         | Code::RefundProcessing
         | Code::IncidentRaisedAgain

@@ -157,11 +157,20 @@ impl RateLimits {
         if principal.token().is_none() {
             return Ok(());
         }
+        self.admit_provider_call_of(principal.identity().party(), principal.holder())
+    }
+
+    /// Counts such a request without a principal, as for a payment link.
+    pub(crate) fn admit_provider_call_of(
+        &self,
+        party: Option<Party>,
+        holder: Holder,
+    ) -> Result<(), Refusal> {
         let detail = "too many requests about cards and payments; nothing was changed";
-        if let Some(party) = principal.identity().party() {
+        if let Some(party) = party {
             self.provider_calls.admit_one(&party, detail)?;
         }
-        let spent = self.all_provider_calls.lock().try_spend(principal.holder(), self.clock.mono());
+        let spent = self.all_provider_calls.lock().try_spend(holder, self.clock.mono());
         spent.map_err(|wait_ms| rate_limited(detail, wait_ms))
     }
 

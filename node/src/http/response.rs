@@ -40,7 +40,7 @@ needs_no_reader! {
 // Backups, and credentials that the request itself has created.
 needs_no_reader! { BackupBegun BackupObject CardCheckout CardSetup Invitation IssuedToken TrackerKey TrackingLink }
 // Each of these is made for one kind of reader, who may have no token: a caller in an emergency, and a link's holder.
-needs_no_reader! { SosReceipt Tracking }
+needs_no_reader! { LinkedBill SosReceipt Tracking }
 // Streams make these from a `Car`, which gives its position only to a reader.
 needs_no_reader! { CarApproach DriverPosition TrackedPosition }
 

@@ -132,7 +132,9 @@ access!(set_rider_device: RIDER | GATEWAY, Rider);
 /// one. The names are `assigned`, `reassigned`, `arrived`, `started`, `safety_check`, `completed`,
 /// `payment_due`, `expired`, `driver_cancelled`, `searches_again`, `cancelled`, `opened`,
 /// `overdue`, `no_show` and `driver_delayed`. Rides for later and the desk's edits add `booked`,
-/// `booked_series`, `changed`, `changed_to_now`, `cancelled_later` and `cancelled_series`.
+/// `booked_series`, `changed`, `changed_to_now`, `cancelled_later` and `cancelled_series`. Changes by others add
+/// `destination_changed`, `paid_by_card_instead` and `paid_in_cash_instead`. `bill_waiting`, `bill_referred` and
+/// `payment_due` also have the `payment_id`.
 #[utoipa::path(
     put,
     path = "/v1/riders/{id}/devices/{device}",
@@ -250,7 +252,8 @@ access!(set_driver_device: DRIVER | GATEWAY, Driver);
 ///
 /// The data of a push has its name in `notice`. `offer` and `offer_taken` have an `offer_id`, and
 /// come only while the driver's stream is closed. `rider_cancelled`, `taken_over` and `cancelled`
-/// have `booking_id` and `trip_id`.
+/// have `booking_id` and `trip_id`. So do `paid_by_card_instead` and `paid_in_cash_instead`, after which the trip has
+/// another `payment_method`.
 #[utoipa::path(
     put,
     path = "/v1/drivers/{id}/devices/{device}",

@@ -15,11 +15,10 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
-use proto::record::Payment;
 use proto::record::command::Command;
-use proto::record::payments::{BalanceChange, PastAdjustment, Signature};
-use proto::rpc::{DriverAdjustments, GetAccounts, GetDriver};
-use proto::{DriverId, GroupId, PaymentId, WallMs};
+use proto::record::payments::{PastAdjustment, Signature};
+use proto::rpc::{DriverAdjustments, GetAccounts};
+use proto::{DriverId, GroupId, WallMs};
 
 /// Number of partitions that are queried at the same time.
 const CONCURRENCY: usize = 64;
@@ -67,7 +66,7 @@ access!(adjust: SUPPORT | ACCOUNTANT, Driver);
 /// For accountants and operators: a credit, a debit, or money that was paid out or paid in. Support
 /// may `RELEASE` and `WITHHOLD` the earnings in `GET /v1/holds`. The `Idempotency-Key` is required.
 ///
-/// If a hold has `blocks_charge`, `RELEASE` also charges the rider, and `WITHHOLD` writes their bill off.
+/// No adjustment changes what the rider pays. For that, use `POST /v1/payments/{id}/settlement`.
 #[utoipa::path(
     post,
     path = "/v1/drivers/{id}/adjustments",
@@ -88,7 +87,6 @@ pub(crate) async fn adjust(
 ) -> Reply {
     let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
     let (change, reason) = validate::adjustment(sent.value)?;
-    review_payment(&app, &call, driver, change).await?;
     let signature = Signature { by: call.author().to_owned(), reason };
     let command = Command::AdjustBalance { driver, change, signature };
     call.respond(
@@ -130,29 +128,4 @@ pub(crate) async fn adjustments(
             })
         },
     )
-}
-
-/// Applies the decision about a hold to the rider's payment, if that waits for it. The payment is in another
-/// partition, and goes first: after a failure the hold is still listed, and a repeat completes the decision.
-async fn review_payment(
-    app: &App,
-    call: &RequestContext,
-    driver: DriverId,
-    change: BalanceChange,
-) -> Result<(), Refusal> {
-    let (trip, is_released) = match change {
-        BalanceChange::Release(trip) => (trip, true),
-        BalanceChange::Withhold(trip) => (trip, false),
-        BalanceChange::Post { .. } => return Ok(()),
-    };
-    let holds = app.router.send(GetDriver { driver }, call.context()).await.result?.holds;
-    if !holds.iter().any(|hold| hold.trip == trip && hold.blocks_charge()) {
-        return Ok(());
-    }
-    let command = Command::ReviewPayment { payment: PaymentId::of(trip), is_released };
-    match app.router.submit::<Payment>(command, None, call.context()).await.result {
-        // A settled payment is in the archive, where a command does not find it.
-        Err(refusal) if refusal.code != Code::PaymentNotFound => Err(refusal),
-        Ok(_) | Err(_) => Ok(()),
-    }
 }

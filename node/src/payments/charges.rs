@@ -9,10 +9,12 @@ use crate::http::reader::DataKind;
 use crate::http::response::Reply;
 use crate::payments::{validate, views};
 use crate::router::Served;
+use actors::deps::Context;
 use api::{Empty, NewPaymentAttempt, NewRefund, Payment, PaymentStatus, Refund};
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::payment::is_charged;
+use proto::code::Refusal;
 use proto::record::command::Idempotency;
 use proto::record::payments::{Method, PaymentState};
 use proto::record::{Booking, BookingState, Trip};
@@ -28,7 +30,7 @@ pub(crate) const PROVIDER_TIMEOUT_MS: u32 = 9_000;
 
 /// Sends a request for which the payment's owner may call the payment service. It counts against the caller's quota
 /// of such calls, and waits long enough for one.
-async fn send_to_provider<A: Rpc>(
+pub(super) async fn send_to_provider<A: Rpc>(
     app: &App,
     call: &RequestContext,
     request: A,
@@ -46,7 +48,11 @@ pub(crate) fn require_idempotency_key(
 }
 
 /// Reads a payment, if the caller may see it.
-async fn read(app: &App, call: &RequestContext, payment: PaymentId) -> Served<PaymentReply> {
+pub(super) async fn read(
+    app: &App,
+    call: &RequestContext,
+    payment: PaymentId,
+) -> Served<PaymentReply> {
     let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
     app.router.send(request, call.context()).await.and_then(|found| {
         let found = found.into_iter().next().ok_or(Code::PaymentNotFound)?;
@@ -58,7 +64,8 @@ async fn read(app: &App, call: &RequestContext, payment: PaymentId) -> Served<Pa
 access!(payment: RIDER | GATEWAY | STAFF, Payment);
 /// Returns a payment.
 ///
-/// The payment of a trip has the trip's id, with `pay_` instead of `trp_`.
+/// The payment of a trip has the trip's id, with `pay_` instead of `trp_`. A tip after the ride has an id of its own,
+/// which is on the trip's receipt.
 #[utoipa::path(
     get,
     path = "/v1/payments/{id}",
@@ -75,7 +82,9 @@ pub(crate) async fn payment(
 }
 
 access!(pay: RIDER | GATEWAY, Payment);
-/// Charges the rider's card again after a failure.
+/// Pays a waiting bill, or charges the rider's card again after a failure.
+///
+/// A waiting bill is paid by card or from the wallet, as the ride was booked, also after an objection.
 ///
 /// The response comes after the payment service has responded, or after 8 seconds. If it has a
 /// `client_secret`, the bank wants the payer to confirm the payment. The app gives the secret to
@@ -180,8 +189,8 @@ pub(crate) async fn write_off(
 access!(record_cash: SUPPORT | ACCOUNTANT, Payment);
 /// Records that the office has received an unpaid amount in cash.
 ///
-/// The payment becomes `PAID`, the rider can book again, and no card will be charged. The driver gets their share,
-/// unless the ride is doubted. A repeat changes nothing.
+/// The payment becomes `PAID`, the rider can book again, and no card will be charged. The driver gets their share.
+/// A repeat changes nothing.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/cash",
@@ -200,19 +209,38 @@ pub(crate) async fn record_cash(
     call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)
 }
 
-/// Returns the current status of a trip's payment, and what was refunded of it. `None` if the
-/// cluster does not charge the rider, or if the payment can't be read now.
+/// Reads a payment that may not exist. The caller checks who may see it.
+pub(crate) async fn find(
+    app: &App,
+    context: Context,
+    payment: PaymentId,
+) -> Result<Option<PaymentReply>, Refusal> {
+    let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
+    Ok(app.router.send(request, context).await.result?.pop())
+}
+
+/// Reads the payment of a trip's bill and that of its late tip, as far as they exist.
+pub(crate) async fn of_trip(
+    app: &App,
+    context: Context,
+    trip: &Trip,
+) -> Result<Vec<PaymentReply>, Refusal> {
+    if !is_charged(trip) {
+        return Ok(Vec::new());
+    }
+    let payments = vec![PaymentId::of(trip.id), PaymentId::of_tip(trip.id)];
+    app.router.send(GetPayments { slot: trip.id.slot(), payments }, context).await.result
+}
+
+/// Returns the current status of the payment of a trip's bill. `None` if the cluster does not charge the rider, or if
+/// the payment can't be read now.
 pub(crate) async fn status_of(
     app: &App,
-    context: actors::deps::Context,
+    context: Context,
     trip: Option<&Trip>,
-) -> Option<(PaymentStatus, u64)> {
+) -> Option<PaymentStatus> {
     let payment = PaymentId::of(trip.filter(|trip| is_charged(trip))?.id);
-    let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
-    let found = app.router.send(request, context).await.result.ok()?;
-    let PaymentReply { payment, refunds, .. } = found.first()?;
-    let status = views::payment_status(payment.state);
-    Some((status, refunds.map_or(0, |refunds| refunds.refunded_minor)))
+    Some(views::payment_status(find(app, context, payment).await.ok()??.payment.state))
 }
 
 /// Marks the completed bookings of one rider that are paid. If their payments can't be read now,

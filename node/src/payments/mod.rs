@@ -2,10 +2,13 @@
 //! calls the payment service.
 
 pub(crate) mod balances;
+pub(crate) mod bills;
 pub(crate) mod cards;
 pub(crate) mod charges;
+pub(crate) mod link;
 pub(crate) mod provider_events;
 pub(crate) mod splits;
+pub(crate) mod tips;
 pub(crate) mod totals;
 pub(crate) mod validate;
 pub(crate) mod views;
@@ -27,6 +30,13 @@ pub(crate) fn routes() -> Routes {
         charges::refund,
         charges::write_off,
         charges::record_cash,
+        bills::object,
+        bills::settle,
+        tips::add,
+        link::read,
+        link::pay,
+        link::look_up,
+        link::object,
         balances::accounts,
         balances::adjust,
         balances::adjustments,

@@ -6,7 +6,7 @@ use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
-use crate::payments::{views, wallets};
+use crate::payments::{charges, views, wallets};
 use crate::people::views as people;
 use api::{Empty, NewSplit, Rider, Split};
 use axum::extract::State;
@@ -16,7 +16,7 @@ use domain::payments::split;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::{self, wallet};
-use proto::rpc::{GetPayments, GetRider, GetTrip};
+use proto::rpc::{GetRider, GetTrip};
 use proto::{PaymentId, RiderId, TripId};
 
 access!(create: RIDER | GATEWAY, Trip);
@@ -54,8 +54,7 @@ pub(crate) async fn create(
     if app.router.send(GetTrip { trip }, call.context()).await.value()?.rider != booker {
         return Err(Refusal::from(Code::Unauthorized).into());
     }
-    let request = GetPayments { slot: trip.slot(), payments: vec![PaymentId::of(trip)] };
-    let found = app.router.send(request, call.context()).await.value()?.pop();
+    let found = charges::find(&app, call.context(), PaymentId::of(trip)).await?;
     let found = found.ok_or_else(|| Refusal::new(Code::SplitClosed, "the trip has no payment"))?;
     let command = Command::SplitFare { payment: Box::new(found.payment), friends };
     let served = app.router.submit::<record::Rider>(command, idempotency, call.context()).await;

@@ -64,6 +64,9 @@ pub(crate) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), 
         api::AdjustmentKind::Deposit => post(AdjustmentKind::Deposit)?,
         api::AdjustmentKind::Release => BalanceChange::Release(trip()?),
         api::AdjustmentKind::Withhold => BalanceChange::Withhold(trip()?),
+        api::AdjustmentKind::Reduction | api::AdjustmentKind::Tip => {
+            return Err(Problem::bad_request("kind", "only the cluster posts REDUCTION and TIP"));
+        }
     };
     Ok((change, reason.check("reason")?))
 }

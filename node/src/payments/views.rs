@@ -6,10 +6,11 @@ use domain::policy::city::Seller;
 use jiff::tz::TimeZone;
 use proto::code::{Code, Refusal};
 use proto::record::payments::{
-    Accounts, AdjustmentKind, DayTotal, Failure, PastAdjustment, PaymentState, RefundState, Refunds,
+    Accounts, AdjustmentKind, DayTotal, Failure, PastAdjustment, PaymentState, RefundState,
+    Refunds, Wait,
 };
 use proto::record::people::party::Party;
-use proto::record::pricing::fare::Doubt;
+use proto::record::pricing::fare::ReviewReason;
 use proto::record::wallet::{Cause, Split, WalletEntry};
 use proto::record::{Driver, Payment};
 use proto::rpc::PaymentReply;
@@ -24,9 +25,18 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
     Ok(api::Payment {
         payment_id: id,
         trip_id: id.trip(),
+        booking_id: payment.booking,
+        rider_id: payment.payer,
+        driver_id: payment.payee,
+        tip: id.is_tip(),
+        payment_method: payment.collection.name().to_owned(),
         status: payment_status(state),
         reason: if let PaymentState::Failed(why) = state { Some(failure(why)) } else { None },
+        review_reason: payment.review.map(review_reason),
+        charge_at_ms: charge_at_ms(state),
+        objected: state == PaymentState::Waiting(Wait::Objected),
         total_minor,
+        billed_minor: payment.billed_minor,
         refunded_minor: refunds.map_or(0, |refunds| refunds.refunded_minor),
         disputed_minor: refunds.map_or(0, |refunds| refunds.disputed_minor),
         currency: currency.to_string(),
@@ -39,13 +49,24 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
     })
 }
 
+/// Converts a payment that is new or unpaid, and so has no refunds.
+pub(crate) fn bare_payment(reader: Reader, payment: Payment) -> Result<api::Payment, Refusal> {
+    self::payment(reader, PaymentReply { payment, refunds: None, challenge: None })
+}
+
+/// Returns when a bill will be charged after its notice, in milliseconds since 1970.
+pub(crate) const fn charge_at_ms(state: PaymentState) -> Option<u64> {
+    let PaymentState::Waiting(Wait::Notice { charge_at }) = state else { return None };
+    Some(charge_at.0)
+}
+
 pub(crate) const fn payment_status(state: PaymentState) -> api::PaymentStatus {
     match state {
         PaymentState::Processing => api::PaymentStatus::Processing,
         PaymentState::Failed(_) => api::PaymentStatus::Failed,
         PaymentState::Paid => api::PaymentStatus::Paid,
         PaymentState::WrittenOff => api::PaymentStatus::WrittenOff,
-        PaymentState::InReview => api::PaymentStatus::InReview,
+        PaymentState::Waiting(_) => api::PaymentStatus::Waiting,
     }
 }
 
@@ -73,28 +94,19 @@ pub(crate) fn refund(reader: Reader, refunds: Refunds) -> Result<api::Refund, Re
     })
 }
 
-pub(crate) const fn doubt(doubt: Doubt) -> api::Doubt {
-    match doubt {
-        Doubt::TooFast => api::Doubt::TooFast,
-        Doubt::StartedAway => api::Doubt::StartedAway,
-        Doubt::Contradicted => api::Doubt::Contradicted,
-        Doubt::Unmeasured => api::Doubt::Unmeasured,
-        Doubt::TooShort => api::Doubt::TooShort,
-        Doubt::TooLong => api::Doubt::TooLong,
-        Doubt::TooSlow => api::Doubt::TooSlow,
-        Doubt::NoShow => api::Doubt::NoShow,
-        Doubt::Returned => api::Doubt::Returned,
-        Doubt::Taximeter => api::Doubt::Taximeter,
-        Doubt::Extras => api::Doubt::Extras,
-        Doubt::Backdated => api::Doubt::Backdated,
-        Doubt::Terminal => api::Doubt::Terminal,
-        Doubt::Excess => api::Doubt::Excess,
+pub(crate) const fn review_reason(reason: ReviewReason) -> api::ReviewReason {
+    match reason {
+        ReviewReason::AboveQuote => api::ReviewReason::AboveQuote,
+        ReviewReason::Unproven => api::ReviewReason::Unproven,
+        ReviewReason::Allowance => api::ReviewReason::Allowance,
+        ReviewReason::LowPrice => api::ReviewReason::LowPrice,
     }
 }
 
 /// Converts an adjustment. Only staff see who has made it.
 pub(crate) fn adjustment(reader: Reader, past: PastAdjustment) -> api::Adjustment {
     let PastAdjustment { number, at, adjustment, trip, signature, .. } = past;
+    let (by, reason) = signature.map(|signature| (signature.by, signature.reason)).unzip();
     api::Adjustment {
         number,
         kind: match adjustment.kind {
@@ -104,13 +116,15 @@ pub(crate) fn adjustment(reader: Reader, past: PastAdjustment) -> api::Adjustmen
             AdjustmentKind::Deposit => api::AdjustmentKind::Deposit,
             AdjustmentKind::Release => api::AdjustmentKind::Release,
             AdjustmentKind::Withhold => api::AdjustmentKind::Withhold,
+            AdjustmentKind::Reduction => api::AdjustmentKind::Reduction,
+            AdjustmentKind::Tip => api::AdjustmentKind::Tip,
         },
         amount_minor: adjustment.minor,
         currency: adjustment.currency.to_string(),
         trip_id: trip,
         at_ms: at.0,
-        by: reader.is_office(DataKind::Accounts).then_some(signature.by),
-        reason: signature.reason,
+        by: by.filter(|_| reader.is_office(DataKind::Accounts)),
+        reason: reason.unwrap_or_default(),
     }
 }
 
@@ -122,6 +136,7 @@ pub(crate) fn wallet_entry(reader: Reader, entry: WalletEntry) -> api::WalletEnt
         Cause::Debit(signature) => (Kind::Debit, None, Some(signature)),
         Cause::WriteOff(signature) => (Kind::WriteOff, None, Some(signature)),
         Cause::Bill(trip) => (Kind::Bill, Some(trip), None),
+        Cause::Tip(trip) => (Kind::Tip, Some(trip), None),
         Cause::Refund(trip) => (Kind::Refund, Some(trip), None),
         Cause::SharePaid(trip) => (Kind::SharePaid, Some(trip), None),
         Cause::ShareReceived(trip) => (Kind::ShareReceived, Some(trip), None),

@@ -29,6 +29,7 @@ pub(crate) fn rider(new: api::NewRider) -> Result<NewPerson, Problem> {
         locale: language_tag(locale)?,
         quiet_ride,
         account,
+        daily_allowance_minor: None,
     };
     let external_id = external_id.check("external_id")?;
     Ok(NewPerson { external_id, name: name.check("name")?, profile })
@@ -43,7 +44,16 @@ fn language_tag(locale: Option<String>) -> Result<Option<String>, Problem> {
 
 /// Checks new details of a rider.
 pub(crate) fn rider_changes(new: api::RiderChanges) -> Result<RiderChanges, Problem> {
-    let api::RiderChanges { name, phone, pin, locale, quiet_ride, tier, account } = new;
+    let api::RiderChanges {
+        name,
+        phone,
+        pin,
+        locale,
+        quiet_ride,
+        tier,
+        account,
+        daily_allowance_minor,
+    } = new;
     Ok(RiderChanges {
         name: name.check("name")?,
         phone: phone.check("phone")?,
@@ -52,6 +62,7 @@ pub(crate) fn rider_changes(new: api::RiderChanges) -> Result<RiderChanges, Prob
         quiet_ride,
         tier: tier.map(ride::tier).transpose()?,
         account,
+        daily_allowance_minor,
     })
 }
 

@@ -4,7 +4,7 @@ use crate::http::reader::{DataKind, Reader};
 use domain::payments::wallet::reserved_amount;
 use proto::Code;
 use proto::code::Refusal;
-use proto::record::payments::Card;
+use proto::record::payments::{Card, Standing};
 use proto::record::people::party::{Party, Rating, is_banned};
 use proto::record::people::vehicle::Capabilities;
 use proto::record::pricing::fare::{Currency, ONE_BP};
@@ -32,6 +32,9 @@ pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal>
     let balances = wallet_balances(&rider.wallet);
     let Rider { id, external_id, name, active, profile, ban, tier, rating, card, unpaid, .. } =
         rider;
+    let payment_ids = |is_wanted: fn(Standing) -> bool| {
+        unpaid.iter().filter(|it| is_wanted(it.standing)).map(|it| it.payment).collect()
+    };
     Ok(api::Rider {
         rider_id: id,
         external_id,
@@ -45,11 +48,11 @@ pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal>
         banned_until_ms: ban.map(|ban| ban.until.0),
         active_booking_id: active,
         card: card.map(self::card),
-        unpaid_payment_ids: unpaid
-            .iter()
-            .filter(|unpaid| unpaid.in_review.is_none())
-            .map(|unpaid| unpaid.payment)
-            .collect(),
+        unpaid_payment_ids: payment_ids(|it| {
+            matches!(it, Standing::Charging { .. } | Standing::Debt)
+        }),
+        waiting_payment_ids: payment_ids(|it| it == Standing::Waiting),
+        daily_allowance_minor: profile.daily_allowance_minor,
         balances,
     })
 }

@@ -209,7 +209,7 @@ pub(crate) fn quote_view(
         vehicle_type: option.need.kind,
         seats: option.seats,
         fixed: range.is_none(),
-        taximeter: fare::charges::has_taximeter(quote),
+        taximeter: fare::has_taximeter(quote),
         expected_minor: quote.total_minor,
         low_minor: range.as_ref().map_or(quote.total_minor, |range| *range.start()),
         high_minor: range.as_ref().map_or(quote.total_minor, |range| *range.end()),

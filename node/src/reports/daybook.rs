@@ -69,6 +69,8 @@ pub(crate) struct FilterQuery {
     outcome: Option<DaybookOutcome>,
     /// Only rows with this method: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `EXTERNAL` or `TERMINAL`.
     payment_method: Option<String>,
+    /// With `true`, only rows that have a `review_reason`. With `false`, only the others.
+    for_review: Option<bool>,
 }
 
 /// The requested page.
@@ -166,6 +168,7 @@ impl Report {
             rider: parse_optional("rider_id", wanted.rider_id.as_deref())?,
             kind: wanted.outcome.map(views::kind),
             collections,
+            is_marked: wanted.for_review,
         };
         let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
         let slots = match filter.rider {

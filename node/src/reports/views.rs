@@ -1,7 +1,7 @@
 //! Converts rows of the daybook, their sums, and entries of statements.
 
 use crate::http::reader::{DataKind, Reader};
-use crate::payments::views::payment_status;
+use crate::payments::views::{payment_status, review_reason};
 use crate::people::views::balances_of;
 use api::{DaybookOutcome, StatementKind};
 use domain::payments::daybook::Sums;
@@ -23,6 +23,7 @@ pub(super) const fn kind(outcome: DaybookOutcome) -> RowKind {
         DaybookOutcome::Refund => RowKind::Refund,
         DaybookOutcome::WriteOff => RowKind::WriteOff,
         DaybookOutcome::Correction => RowKind::Correction,
+        DaybookOutcome::Tip => RowKind::Tip,
     }
 }
 
@@ -36,6 +37,7 @@ const fn outcome(kind: RowKind) -> DaybookOutcome {
         RowKind::Refund => DaybookOutcome::Refund,
         RowKind::WriteOff => DaybookOutcome::WriteOff,
         RowKind::Correction => DaybookOutcome::Correction,
+        RowKind::Tip => DaybookOutcome::Tip,
     }
 }
 
@@ -50,7 +52,7 @@ pub(super) fn row(
     driver: Option<String>,
 ) -> Result<api::DaybookRow, Refusal> {
     reader.require_office(DataKind::Accounts)?;
-    let Line { at, row: Row { ride, kind, amounts, wait_s, distance_m, doubt }, details, payment } =
+    let Line { at, row: Row { ride, kind, amounts, wait_s, distance_m, review }, details, payment } =
         line;
     let Amounts { total_minor, tax_minor, platform_minor, driver_minor, tip_minor } = amounts;
     let details = details.as_deref();
@@ -73,7 +75,7 @@ pub(super) fn row(
         driver_minor,
         tip_minor,
         payment_status: payment.map(payment_status),
-        doubt: doubt.map(crate::payments::views::doubt),
+        review_reason: review.map(review_reason),
         driver,
         rider: details.map(|it| it.rider_name.clone()),
         passenger: details.and_then(|it| it.passenger.clone()),
@@ -152,12 +154,14 @@ pub(super) fn adjustment_entry(past: PastAdjustment) -> api::StatementEntry {
             AdjustmentKind::Deposit => StatementKind::Deposit,
             AdjustmentKind::Release => StatementKind::Release,
             AdjustmentKind::Withhold => StatementKind::Withhold,
+            AdjustmentKind::Reduction => StatementKind::Reduction,
+            AdjustmentKind::Tip => StatementKind::Tip,
         },
         trip_id: trip,
         payment_method: None,
         total_minor: None,
         driver_minor: None,
-        reason: non_empty(&signature.reason),
+        reason: signature.and_then(|signature| non_empty(&signature.reason)),
         change_minor: earnings::owed_by(accounts::adjustment_posting(&adjustment).0),
         balance_minor: owed_minor,
         currency: adjustment.currency.to_string(),

@@ -2,7 +2,7 @@
 //! the reading of a taximeter.
 
 use crate::App;
-use crate::http::access::access;
+use crate::http::access::{STAFF, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
@@ -14,11 +14,13 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::policy::AllowedExtra;
-use domain::pricing::fare::charges::{self, Limit};
+use domain::pricing::fare;
+use domain::pricing::limit::Limit;
+use domain::pricing::measure::End;
 use domain::rides::booking::desk;
+use proto::record;
 use proto::record::command::Command;
 use proto::record::rides::itinerary::Company;
-use proto::record::{self, Initiator};
 use proto::rpc::{GetBooking, GetTrip, SearchAgain};
 use proto::{BookingId, Code, TripId};
 
@@ -127,24 +129,21 @@ async fn allowed_extras(
 pub(super) async fn check_amounts(
     app: &App,
     call: &RequestContext,
-    (trip, by): (TripId, Initiator),
+    trip: TripId,
     end: &TripEnd,
 ) -> Result<(), Problem> {
     if end.extras.is_empty() && end.meter_minor.is_none() {
         return Ok(());
     }
     let trip = app.router.send(GetTrip { trip }, call.context()).await.value()?;
-    let is_stranger = by == Initiator::Driver && call.driver()? != trip.driver;
+    let is_stranger = !call.has_role(STAFF) && call.driver()? != trip.driver;
     if is_stranger || trip.state.is_over() {
         return Ok(()); // The step is refused, or is a repeat that gets its first response.
     }
-    let limit = Limit::of_meter(&trip.quote, by);
-    if charges::has_taximeter(&trip.quote) && !limit.allows(end.meter_minor) {
-        let mut refusal = limit.refusal("meter_minor");
-        if by == Initiator::Driver {
-            refusal.detail.push_str("; above that, the office must end the trip");
-        }
-        return Err(refusal.into());
+    let point = validate::optional_point("dropoff", end.dropoff)?;
+    let limit = Limit::of_meter(&trip, End { at: app.clock.wall(), point, is_late: false });
+    if fare::has_taximeter(&trip.quote) && !limit.allows(end.meter_minor) {
+        return Err(limit.refusal("meter_minor").into());
     }
     if end.extras.is_empty() {
         return Ok(());

@@ -17,11 +17,11 @@ use api::{BookingsPage, TripsPage};
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::rides::booking::transfer;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use proto::record::rides::trip::PastTrip;
-use proto::record::{Booking, Trip};
+use proto::record::{Booking, Payment, Trip};
 use proto::rpc::{DriverTrips, GetTrip, RiderBookings};
-use proto::{BookingId, DriverId, RiderId, TripId, WallMs};
+use proto::{BookingId, DriverId, PaymentId, RiderId, TripId, WallMs};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
@@ -100,14 +100,23 @@ pub(crate) async fn driven(
     let before = before.map(|TripCursor(at, trip)| (at, trip));
     let request = DriverTrips { driver, before, max };
     let served = app.router.send(request, call.context()).await;
-    let reads = served.result.iter().flatten().map(|past| recent_trip(&app, &call, past));
+    let read = |past| join(recent_trip(&app, &call, past), reducible_payment(&app, &call, past));
+    let reads = served.result.iter().flatten().map(read);
     let trips = join_all(reads.collect::<Vec<_>>()).await;
     call.respond(StatusCode::OK, served, |reader, found: Vec<PastTrip>| {
         let last = found.last().filter(|_| found.len() == usize::from(max));
         let next_cursor = last.map(|past| format!("{}.{}", past.at.0, past.trip));
-        let view = |(past, trip)| views::past_trip(reader, past, trip);
+        let view = |(past, (trip, payment))| views::past_trip(reader, past, trip, payment);
         Ok(TripsPage { next_cursor, bookings: found.into_iter().zip(trips).map(view).collect() })
     })
+}
+
+/// Reads the payment of a trip whose bill the office may have reduced. `None` for any other, or if the read fails.
+async fn reducible_payment(app: &App, call: &RequestContext, past: &PastTrip) -> Option<Payment> {
+    if !past.earned?.collection.is_by_cluster() {
+        return None;
+    }
+    Some(charges::find(app, call.context(), PaymentId::of(past.trip)).await.ok()??.payment)
 }
 
 /// Reads a trip whose exact places its driver still sees. `None` for an older one, or if the read fails.

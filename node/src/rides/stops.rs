@@ -1,31 +1,35 @@
-//! A rider changes the stops or the destination of their trip.
+//! The rider, the driver or staff change the stops or the destination of a trip.
 
 use crate::App;
-use crate::http::access::access;
+use crate::http::access::{STAFF, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::response::Reply;
 use crate::input::place;
 use crate::pricing::quotes;
-use crate::rides::trips::{ForDriver, respond};
+use crate::rides::trips::{ForDriver, driver_or_staff_step, respond};
 use axum::extract::State;
 use domain::policy::rules::RuleInput;
-use domain::pricing::fare::{self, repricing};
+use domain::pricing::{measure, repricing};
 use domain::rides::terms::{self, Journey};
 use proto::code::Refusal;
 use proto::record::command::{NewRoute, TripStep};
+use proto::record::people::party::Party;
 use proto::record::pricing::fare::{Estimate, Quote};
 use proto::record::rides::trip::StopState;
-use proto::record::{Booking, Trip};
-use proto::rpc::{GetBooking, GetTrip, OperatorStep, RiderStep};
+use proto::record::{Booking, Trip, TripState};
+use proto::rpc::{GetBooking, GetTrip, RiderStep};
 use proto::{Code, Point, TripId};
 
-access!(reroute: RIDER | GATEWAY | DISPATCHER, Trip);
+access!(reroute: RIDER | DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Replaces the remaining stops and the destination of a private ride.
 ///
-/// The rider or an operator can do this ten times, until the trip ends. The surge stays, and the estimate is
-/// made again. The tariff stays too, unless a booking to the new destination would have another one, such as a fixed
-/// price. The driver gets a `trip` message with the reason `STOPS_CHANGED`, and the new itinerary.
+/// The rider, the driver and staff can do this ten times in all, until the trip ends. Only staff can if the price was
+/// agreed. The driver gets a `trip` message with the reason `STOPS_CHANGED`, and the new itinerary.
+///
+/// The change is priced as a new booking would be, with the old surge. Once the car has driven half of the quoted
+/// distance, the rates stay, and a fixed price becomes the minimum. Only the rider's own change moves the quote with
+/// which the bill is compared before it is charged.
 ///
 /// If the driver has reached a stop meanwhile, or the stops were changed from another phone, the response is
 /// `STOPS_CHANGED`. It has the current ones as `route`.
@@ -33,7 +37,7 @@ access!(reroute: RIDER | GATEWAY | DISPATCHER, Trip);
     put,
     path = "/v1/trips/{id}/stops",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
+    params(("id" = TripId, Path), openapi::PartyHeaders, openapi::IdempotencyHeader, openapi::BackupHeader),
     request_body = api::NewRoute,
     responses((status = 200, description = "The trip", body = api::Trip), openapi::Reroute),
 )]
@@ -43,41 +47,40 @@ pub(crate) async fn reroute(
     Id(trip): Id<TripId>,
     sent: JsonBody<api::NewRoute>,
 ) -> Reply {
-    let rider = call.rider_or_staff()?;
+    let party = if call.has_role(STAFF) { None } else { Some(call.party()?) };
     let idempotency = call.idempotency(&sent);
     let api::NewRoute { stops, destination, stops_version: version } = sent.value;
     let (stops, destination) = (place::stops(stops)?, place::place("destination", destination)?);
     let before = app.router.send(GetTrip { trip }, call.context()).await.value()?;
     // The errors of the estimate would tell a stranger where the trip begins.
-    if rider.is_some_and(|rider| rider != before.rider) {
-        return Err(Refusal::from(Code::Unauthorized).into());
-    }
+    check_party(&before, party)?;
     let ahead = stops.iter().map(|stop| stop.point).collect();
     let ahead = Journey { stops: ahead, ..Journey::direct(before.pickup.point, destination.point) };
     let booking =
         app.router.send(GetBooking { booking: before.booking }, call.context()).await.value()?;
-    let quote = estimate(&app, (&booking, &before), ahead, rider.is_none()).await?;
+    let quote = estimate(&app, (&booking, &before), ahead, party.is_none()).await?;
     let step = TripStep::Reroute(Box::new(NewRoute { version, stops, destination, quote }));
-    let served = match rider {
-        Some(rider) => {
-            app.router
-                .send(
-                    RiderStep { trip, rider, step, staff: call.staff(), idempotency },
-                    call.context(),
-                )
-                .await
-        }
-        None => {
-            app.router
-                .send(OperatorStep { trip, step, staff: call.staff(), idempotency }, call.context())
-                .await
-        }
+    let Some(Party::Rider(rider)) = party else {
+        return driver_or_staff_step(&app, &call, trip, step, None, idempotency).await;
     };
+    let request = RiderStep { trip, rider, step, staff: call.staff(), idempotency };
+    let served = app.router.send(request, call.context()).await;
     respond(&app, &call, trip, served, ForDriver::default()).await
 }
 
-/// Returns the quote of a whole trip whose way goes on as `ahead` does. The bill has bounds that follow from the quote,
-/// so a change never forgets the way that was driven.
+/// Refuses a rider or driver who has no part in a trip.
+fn check_party(trip: &Trip, party: Option<Party>) -> Result<(), Refusal> {
+    match party {
+        Some(Party::Rider(rider)) if rider != trip.rider => Err(Code::Unauthorized.into()),
+        Some(Party::Driver(driver)) if driver != trip.driver => {
+            Err(Code::UnauthorizedDriver.into())
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Returns the quote of a whole trip whose way goes on as `ahead` does. The bill is compared with the quote, so a change
+/// never forgets the way that was driven.
 async fn estimate(
     app: &App,
     (booking, trip): (&Booking, &Trip),
@@ -86,7 +89,7 @@ async fn estimate(
 ) -> Result<Quote, Refusal> {
     let book = app.documents.current().policy.load_full();
     let city = terms::serving_city(&book, book.scope_of(trip.id.slot()), &ahead, by_dispatcher)?;
-    let car = match fare::started_at(trip) {
+    let car = match measure::started_at(trip) {
         Some(_) => app.streams.last_position(trip.driver).await,
         None => None,
     };
@@ -102,8 +105,11 @@ async fn estimate(
         &Journey { stops, ..Journey::direct(ahead.pickup, here) },
     );
     let ahead = quotes::estimate_drive(app, &book, city, &Journey { pickup: here, ..ahead });
-    let (driven_m, driven_s) = fare::distance_and_time_so_far(trip, app.clock.wall());
-    let distance_m = behind.road_m.max(driven_m).saturating_add(ahead.road_m);
+    let now = app.clock.wall();
+    let driven_ms = measure::time_in(trip, TripState::InProgress, now);
+    let driven_s = u32::try_from(driven_ms / 1_000).unwrap_or(u32::MAX);
+    let known_m = behind.road_m.max(measure::driven_m(trip)).saturating_add(ahead.road_m);
+    let distance_m = known_m.max(measure::progress_m(trip, now));
     let duration_s = behind.seconds().max(driven_s).saturating_add(ahead.seconds());
     book.cities().allows(city, distance_m, by_dispatcher)?;
 
@@ -116,7 +122,6 @@ async fn estimate(
     let direct_m = quotes::estimate_drive(app, &book, city, &direct).road_m;
     let is_direct = !has_stops && repricing::is_direct(distance_m, direct_m);
     let current = [trip.destination_point(), direct.destination].map(tariff_to);
-    let tariff = repricing::changed_tariff(trip.quote.tariff, current, is_direct);
     let estimate = Some(Estimate { distance_m, duration_s });
-    Ok(fare::with_total(Quote { tariff, estimate, ..trip.quote }))
+    Ok(repricing::with_new_tariff(Quote { estimate, ..trip.quote }, current, is_direct))
 }

@@ -20,7 +20,7 @@ use crate::router::Served;
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::payment::awaits_cash;
-use domain::pricing::{fare, meter};
+use domain::pricing::{measure, meter};
 use domain::rides::history;
 use proto::code::Refusal;
 use proto::record::people::party::Party;
@@ -80,10 +80,10 @@ async fn add_trail(
         app.pings.apply_without_waiting(current);
     }
     call.respond(StatusCode::ACCEPTED, served, |_, trip: Trip| {
-        let started_at = if trip.state.is_over() { None } else { fare::started_at(&trip) };
+        let started_at = if trip.state.is_over() { None } else { measure::started_at(&trip) };
         let now = app.clock.wall();
         let counted = |point: &&TrailPoint| {
-            started_at.is_some_and(|at| meter::is_within_trip(point, at, now))
+            started_at.is_some_and(|at| meter::is_within_trip(point.recorded_at, at, now))
         };
         let processed = points.iter().filter(counted).count();
         Ok(api::TrailReceived { processed, trip_status: trip_status(trip.state) })
@@ -143,12 +143,13 @@ pub(crate) async fn receipt(
     Id(trip): Id<TripId>,
 ) -> Reply {
     let served = app.router.send(GetTrip { trip }, call.context()).await;
-    let paid = charges::status_of(&app, call.context(), served.result.as_ref().ok()).await;
-    let booking = match &served.result {
+    let related = match &served.result {
         // The leader has just been confirmed for the trip, which is in the same partition.
         Ok(trip) => {
             let request = GetRide { booking: trip.booking, linearizable: false };
-            app.router.send(request, call.context()).await.result.map(|(booking, _)| booking)
+            let ride = app.router.send(request, call.context()).await.result;
+            let payments = charges::of_trip(&app, call.context(), trip).await;
+            ride.and_then(|(booking, _)| Ok((booking, payments?)))
         }
         Err(refusal) => Err(refusal.clone()),
     };
@@ -156,7 +157,8 @@ pub(crate) async fn receipt(
     call.respond(StatusCode::OK, served, |reader, trip| {
         call.reader().relation(DataKind::Accounts, trip.rider, Some(trip.driver))?;
         redirect::check_receipt_region(&app, &trip)?;
-        views::receipt(reader, trip, &booking?, paid, book.cities())
+        let (booking, payments) = related?;
+        views::receipt(reader, trip, &booking, &payments, book.cities())
     })
 }
 

@@ -17,7 +17,7 @@ use api::{
 };
 use axum::extract::State;
 use axum::http::StatusCode;
-use domain::pricing::fare;
+use domain::pricing::measure;
 use domain::rides::trip::waiting;
 use proto::code::Refusal;
 use proto::record::command::{Idempotency, StepReport, TripStep};
@@ -147,8 +147,8 @@ driver_steps! {
     ///
     /// The car must have stayed within 500 m of the pickup from `arrive` until the trip's
     /// `wait_until_ms`: five minutes by default, and two for a shared ride. No other car is sent.
-    /// The rider pays the cancellation fee and gets a strike. The driver's earnings are held until
-    /// staff release them, so that a rider can object.
+    /// The rider pays the cancellation fee and gets a strike. If the pickup is a guessed pin, the fee
+    /// waits for the notice period, so that the rider can object.
     ///
     /// `WAIT_LONGER` has the time left as `retry_after_ms`. Try again with a new
     /// `Idempotency-Key`. An operator need not wait, and sends no `X-Driver-ID`.
@@ -235,8 +235,7 @@ pub(crate) async fn end(
     sent: JsonBody<TripEnd>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    let by = if call.has_role(STAFF) { Initiator::System } else { Initiator::Driver };
-    Box::pin(desk::check_amounts(&app, &call, (trip, by), &sent.value)).await?;
+    Box::pin(desk::check_amounts(&app, &call, trip, &sent.value)).await?;
     let step = validate::end(sent.value)?;
     driver_or_staff_step(&app, &call, trip, step, age.report(None), idempotency).await
 }
@@ -250,7 +249,7 @@ access!(report_cash: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// (`POST /v1/payments/{id}/cash`). A dispatcher or an operator can report it too.
 ///
 /// With `terminal_slip`, the rider has paid at the firm's card terminal. The `payment_method` becomes `TERMINAL`, and
-/// the driver's earnings are held until staff release them.
+/// the driver's earnings are held until staff have confirmed the slip.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/cash",
@@ -322,7 +321,7 @@ pub(crate) async fn cancel(
 }
 
 /// Takes a step of the driver, also for an operator who names no party.
-async fn driver_or_staff_step(
+pub(super) async fn driver_or_staff_step(
     app: &App,
     call: &RequestContext,
     trip: TripId,
@@ -391,9 +390,14 @@ async fn add_refusal_details(
     if refusal.code == Code::StopsChanged {
         problem.route =
             read().await.and_then(|trip| views::route(call.reader(), trip).ok()).map(Box::new);
-    } else if *refusal == Code::BadRequest.into() {
-        "this delivery needs its proof: otp for CODE, or reference for REFERENCE"
-            .clone_into(&mut refusal.detail);
+    } else if *refusal == Code::BadRequest.into()
+        && let Some(trip) = read().await
+    {
+        let why = match trip.handover {
+            Some(_) => "this delivery needs its proof: otp for CODE, or reference for REFERENCE",
+            None => "meter_minor is above ten times both the quote and the measured price",
+        };
+        why.clone_into(&mut refusal.detail);
     } else if refusal.code == Code::CashNotDue {
         "staff record a later payment with POST /v1/payments/{id}/cash"
             .clone_into(&mut refusal.detail);
@@ -402,7 +406,7 @@ async fn add_refusal_details(
             .clone_into(&mut refusal.detail);
     } else if refusal.code == Code::InvalidOtp
         && let Some(trip) = read().await
-        && let Some(goods) = trip.handover.as_ref().filter(|_| fare::started_at(&trip).is_some())
+        && let Some(goods) = trip.handover.as_ref().filter(|_| measure::started_at(&trip).is_some())
     {
         refusal.detail = format!(
             "the recipient has another code; {} tries are left",

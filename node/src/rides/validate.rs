@@ -57,6 +57,7 @@ fn trip_end_report(end: TripEnd) -> Result<Ending, Problem> {
             .map(|it| Extra { name: it.name, minor: it.amount_minor })
             .collect(),
         meter_minor: end.meter_minor,
+        is_broken_off: end.broken_off,
     })
 }
 
@@ -277,8 +278,13 @@ pub(crate) fn end(mut end: TripEnd) -> Result<TripStep, Problem> {
 /// Returns the step that reports what the driver has collected.
 pub(crate) fn cash(report: api::TripCash) -> Result<TripStep, Problem> {
     match (report.terminal_slip.check("terminal_slip")?, report.paid) {
+        (None, _) if report.tip_minor.is_some() => {
+            Err(Problem::bad_request("tip_minor", "needs terminal_slip; drivers keep tips in cash"))
+        }
         (None, paid) => Ok(TripStep::Cash { paid }),
-        (Some(slip), true) => Ok(TripStep::Terminal { slip }),
+        (Some(slip), true) => {
+            Ok(TripStep::Terminal { slip, tip_minor: report.tip_minor.unwrap_or(0) })
+        }
         (Some(_), false) => Err(Problem::bad_request("terminal_slip", "needs paid to be true")),
     }
 }

@@ -1,12 +1,17 @@
-//! Bills that a dispatcher, a driver or a rider has manipulated, on a node with tokens. The rider pays from a
-//! wallet, whose balance shows at once what was charged. `payments` has the same for a card.
+//! Who can pay, object to and settle a bill, on a node with tokens. The rider pays from a wallet, whose balance shows
+//! at once what was charged. `payments` has the same for a card, and `domain/tests/it/bills` has the rules.
 
 use crate::firm::Firm;
 use serde_json::{Value, json};
-use testkit::{Client, eventually, merged, north_of, place};
+use testkit::{Client, Response, column, merged, north_of, place, until};
 
 const PICKUP: (f64, f64) = (40.7501, -73.98);
 const FUNDS_MINOR: i64 = 200_000;
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+
+fn amount(minor: u64) -> Value {
+    json!({ "amount_minor": minor })
+}
 
 fn north(metres: u32) -> Value {
     place(north_of(PICKUP, metres.into()))
@@ -50,7 +55,7 @@ impl Scenario {
         }
     }
 
-    /// Books a ride, by default of 900 m for 6.42, and lets the driver accept it.
+    /// Books a ride, by default of 900 m for 6.42, and lets the driver accept it. Their share of that is 4.80.
     async fn book(&mut self, by: Client, fields: Value) {
         let body = merged(json!({ "pickup": north(0), "destination": north(900) }), fields);
         self.booking = format!("/v1/bookings/{}", by.book_with(&self.ada, &body).await);
@@ -61,9 +66,13 @@ impl Scenario {
         format!("/v1/trips/{}{rest}", self.trip)
     }
 
-    async fn reroute(&self, by: &Client, north_m: u32) -> Value {
+    fn payment(&self, rest: &str) -> String {
+        format!("/v1/payments/{}{rest}", self.trip.replace("trp_", "pay_"))
+    }
+
+    async fn reroute(&self, by: &Client, north_m: u32) -> Response {
         let route = json!({ "stops": [], "destination": north(north_m), "stops_version": 0 });
-        by.put(&self.path("/stops"), &route).await.ok()
+        by.put(&self.path("/stops"), &route).await
     }
 
     /// Starts the ride, and drives north at 15 m/s.
@@ -88,55 +97,109 @@ impl Scenario {
         FUNDS_MINOR - ada["balances"][0]["balance_minor"].as_i64().unwrap()
     }
 
-    async fn hold(&self) -> Value {
+    /// Books a ride that ends as soon as it has started. Returns the ended trip.
+    async fn instant_ride(&mut self, by: Client) -> Value {
+        self.book(by, json!({})).await;
+        self.driver.step(&self.dee, &self.trip, &["start"]).await;
+        let trip = self.end(json!({})).await;
+        self.driver.wait_until_free(&self.dee).await;
+        trip
+    }
+
+    async fn office_list(&self, name: &str) -> Value {
         let support = self.firm.user("support", "sue");
-        eventually("the ride is listed", async || {
-            support.read("/v1/holds").await["holds"].get(0).cloned()
-        })
-        .await
+        support.complete(&format!("GET /v1/{name}"), &Value::Null).await[name].take()
     }
 
-    /// Checks that a bill waits for staff, that no money has moved, and that the rider can book meanwhile.
-    async fn assert_in_review(&self, total_minor: u64) {
-        let (hold, trip) = (self.hold().await, self.rider.read(&self.path("")).await);
-        assert_eq!(json!([hold["total_minor"], hold["blocks_charge"]]), json!([total_minor, true]));
-        assert_eq!(
-            json!([trip["payment_status"], trip["trip_summary"]["for_review"]]),
-            json!(["IN_REVIEW", true])
-        );
-        assert_eq!(self.charged_minor().await, 0);
-        let dee = self.driver.read(&format!("/v1/drivers/{}", self.dee)).await;
-        assert_eq!(dee["balances"][0]["balance_minor"], 0);
-        let eligibility = self.rider.read(&format!("/v1/riders/{}/can_book", self.ada)).await;
-        assert!(eligibility["code"].is_null(), "{eligibility}");
+    /// Checks that the bill waits, is on the office's list, and is no debt. Returns its payment.
+    async fn waiting_bill(&self, total_minor: u64, reason: &str) -> Value {
+        let bill = self.rider.read(&self.payment("")).await;
+        let shown = ["status", "total_minor", "review_reason"].map(|field| &bill[field]);
+        assert_eq!(json!(shown), json!(["WAITING", total_minor, reason]));
+        let ids = json!([bill["payment_id"]]);
+        assert_eq!(column(&self.office_list("payments").await, "payment_id"), ids);
+        let ada = self.rider.read(&format!("/v1/riders/{}", self.ada)).await;
+        assert_eq!(ada["waiting_payment_ids"], ids);
+        assert!(ada["unpaid_payment_ids"][0].is_null(), "{ada}");
+        bill
     }
 
-    /// Sends a decision about the hold, and returns the HTTP status.
-    async fn decide(&self, role: &str, kind: &str) -> u16 {
-        let (path, body) = (
-            format!("/v1/drivers/{}/adjustments", self.dee),
-            json!({ "kind": kind, "trip_id": self.trip }),
-        );
-        self.firm.user(role, role).with_key(kind).post(&path, &body).await.status
+    /// Settles the bill. The same amount has the same idempotency key.
+    async fn settle(&self, role: &str, minor: u64) -> Response {
+        let clerk = self.firm.user(role, role).with_key(&format!("settle for {minor}"));
+        clerk.post(&self.payment("/settlement"), &amount(minor)).await
+    }
+
+    async fn wait_for_earnings(&self, balance_minor: u64, held_minor: u64) {
+        let euros =
+            json!({ "currency": "EUR", "balance_minor": balance_minor, "held_minor": held_minor });
+        let path = format!("/v1/drivers/{}", self.dee);
+        self.driver.wait_for_field(&path, "balances", json!([euros])).await;
+    }
+
+    /// Returns the amounts of one kind of entry in the driver's statement.
+    async fn statement_changes(&self, kind: &str) -> Vec<i64> {
+        let statement = self.driver.read(&format!("/v1/drivers/{}/statement", self.dee)).await;
+        let entries = statement["entries"].as_array().unwrap().iter();
+        entries
+            .filter(|it| it["kind"] == kind)
+            .map(|it| it["change_minor"].as_i64().unwrap())
+            .collect()
     }
 }
 
 #[tokio::test]
-async fn a_dispatcher_and_a_driver_cannot_charge_a_long_ride_for_a_short_one() {
+async fn only_its_payer_pays_a_waiting_bill_and_that_pays_the_driver() {
     let mut it = Scenario::new("").await;
-    let passenger = json!({ "name": "Bo", "phone": "+12025550143" });
-    it.book(it.dispatcher.clone(), json!({ "destination": north(71_000), "passenger": passenger }))
-        .await;
-    let agreed_minor =
-        10 * it.rider.read(&it.path("")).await["estimated_fare_minor"].as_u64().unwrap();
-    it.dispatcher.patch(&it.booking, &json!({ "agreed_minor": agreed_minor })).await.expect(200);
-    it.reroute(&it.dispatcher, 300).await;
-    it.drive(300).await;
-    it.end(json!({})).await;
-    it.assert_in_review(agreed_minor).await;
-    assert_eq!(it.decide("dispatcher", "RELEASE").await, 403);
-    assert_eq!(it.decide("support", "WITHHOLD").await, 201);
-    assert_eq!(it.rider.read(&it.path("")).await["payment_status"], "WRITTEN_OFF");
+    it.book(it.rider.clone(), json!({})).await;
+    it.drive(900).await;
+    // The rider moves the pin far away, which delays the toll but does not remove it.
+    it.reroute(&it.rider, 31_000).await.expect(200);
+    it.end(json!({ "extras": [{ "name": "Toll", "amount_minor": 500 }] })).await;
+    let bill = it.waiting_bill(1_142, "UNPROVEN").await;
+    assert_eq!(bill["charge_at_ms"], bill["opened_at_ms"].as_u64().unwrap() + 3 * DAY_MS);
+    it.wait_for_earnings(0, 980).await;
+
+    let (pay, none) = (it.payment("/pay"), json!({}));
+    let (support, stranger) = (it.firm.user("support", "sue"), it.firm.user("rider", "eve"));
+    for other in [support.as_rider(&it.ada), it.dispatcher.as_rider(&it.ada), stranger] {
+        other.post(&pay, &none).await.expect(403);
+    }
+    assert_eq!(it.charged_minor().await, 0);
+    assert_eq!(it.rider.post(&pay, &none).await.ok()["status"], "PAID");
+    it.settle("support", 100).await.problem(409, "BILL_DECIDED");
+    assert_eq!(it.charged_minor().await, 1_142);
+    it.wait_for_earnings(980, 0).await;
+    it.firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_bill_is_charged_when_its_notice_period_ends() {
+    let mut it = Scenario::new("--set=policy.tariff.notice_ms=1000").await;
+    assert_eq!(it.instant_ride(it.rider.clone()).await["payment_status"], "WAITING");
+    let paid = it.rider.wait_for_field(&it.payment(""), "status", "PAID").await;
+    let time = |field: &str| paid[field].as_u64().unwrap();
+    assert!(time("settled_at_ms") >= time("opened_at_ms") + 1_000, "{paid}");
+    assert_eq!(it.charged_minor().await, 642);
+    it.rider.post(&it.payment("/objection"), &json!({})).await.problem(409, "BILL_DECIDED");
+    it.firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn an_objection_ends_the_deadline_and_the_office_can_drop_the_bill() {
+    let mut it = Scenario::new("").await;
+    it.instant_ride(it.rider.clone()).await;
+    let (objection, none) = (it.payment("/objection"), json!({}));
+    it.firm.user("rider", "eve").post(&objection, &none).await.expect(403);
+    assert_eq!(it.waiting_bill(642, "UNPROVEN").await["objected"], false);
+    it.rider.post(&objection, &none).await.expect(200);
+    let bill = it.waiting_bill(642, "UNPROVEN").await;
+    assert!(bill["objected"] == true && bill["charge_at_ms"].is_null(), "{bill}");
+
+    it.wait_for_earnings(0, 480).await;
+    assert_eq!(it.settle("support", 0).await.ok()["status"], "WRITTEN_OFF");
+    let has_no_holds = async || it.office_list("holds").await == json!([]);
+    until("the hold has ended", has_no_holds).await;
     assert_eq!(it.charged_minor().await, 0);
     it.firm.node.stop().await;
 }
@@ -155,36 +218,62 @@ async fn a_dispatcher_cannot_backdate_a_step_in_the_drivers_name() {
 }
 
 #[tokio::test]
-async fn a_dispatcher_cannot_charge_a_ride_that_took_no_time() {
-    let mut it = Scenario::new("").await;
-    it.book(it.dispatcher.clone(), json!({ "destination": north(71_000), "agreed_minor": 90_000 }))
-        .await;
-    for step in ["/start", "/end"] {
-        it.dispatcher.post(&it.path(step), &json!({})).await.expect(200);
+async fn desk_bookings_are_charged_within_the_allowance_that_an_operator_gives_their_payer() {
+    let mut it = Scenario::new("--set=policy.top_speed_kmh=0").await;
+    let (ada, own) = (format!("/v1/riders/{}", it.ada), json!({ "daily_allowance_minor": 1_000 }));
+    for other in [&it.rider, &it.dispatcher, &it.firm.user("support", "sue")] {
+        other.patch(&ada, &own).await.expect(403);
     }
-    it.assert_in_review(90_000).await;
-    assert_eq!(it.hold().await["approved_minor"], 0);
+    assert_eq!(it.firm.operator().patch(&ada, &own).await.ok()["daily_allowance_minor"], 1_000);
+    let (desk, app) = (it.dispatcher.clone(), it.rider.clone());
+    for (by, status) in [(&desk, "PAID"), (&app, "PAID"), (&desk, "WAITING")] {
+        let for_driver = it.instant_ride(by.clone()).await;
+        assert_ne!(
+            for_driver["payment_status"], "WAITING",
+            "a driver learns nothing of the allowance"
+        );
+        assert_eq!(it.rider.read(&it.payment("")).await["status"], status);
+    }
+    assert_eq!(it.waiting_bill(642, "ALLOWANCE").await["charge_at_ms"], Value::Null);
+    assert_eq!(it.charged_minor().await, 2 * 642);
     it.firm.node.stop().await;
 }
 
 #[tokio::test]
-async fn a_price_that_a_dispatcher_has_raised_is_charged_only_after_its_release() {
+async fn the_office_settles_a_raised_price_and_all_that_follows_uses_its_amount() {
     let mut it = Scenario::new("").await;
     it.book(it.rider.clone(), json!({})).await;
     it.drive(900).await;
     it.dispatcher.patch(&it.booking, &json!({ "agreed_minor": 6_420 })).await.expect(200);
-    it.end(json!({})).await;
-    it.assert_in_review(6_420).await;
+    assert_eq!(it.end(json!({})).await["trip_summary"]["measured_minor"], 642);
+    assert_eq!(it.waiting_bill(6_420, "ABOVE_QUOTE").await["charge_at_ms"], Value::Null);
+    it.wait_for_earnings(0, 4_800).await;
+
+    it.settle("dispatcher", 6_420).await.expect(403);
+    it.settle("support", 6_421).await.refused(400, "amount_minor: must be 0 to 6420");
+    let support = it.firm.user("support", "sue");
+    let without_key = support.request(&format!("POST {}", it.payment("/settlement")));
+    without_key.json(&amount(1)).send_as_is().await.refused(400, "Idempotency-Key");
     for _ in 0..2 {
-        assert_eq!(it.decide("accountant", "RELEASE").await, 201);
-        assert_eq!(it.charged_minor().await, 6_420);
+        let paid = it.settle("accountant", 1_284).await.ok();
+        assert_eq!([&paid["total_minor"], &paid["billed_minor"]], [1_284, 6_420]);
+        assert_eq!(it.charged_minor().await, 1_284);
     }
+    it.wait_for_earnings(960, 0).await;
+    assert_eq!(it.statement_changes("REDUCTION").await, [-3_840]);
+    assert_eq!(it.rider.read(&it.path("/receipt")).await["settled_minor"], 1_284);
+
+    support.post(&it.payment("/refunds"), &amount(1_285)).await.problem(409, "REFUND_TOO_LARGE");
+    support.post(&it.payment("/refunds"), &amount(284)).await.expect(201);
+    let friends = json!({ "rider_ids": [it.firm.operator().rider("bo").await] });
+    let split = it.rider.post(&it.path("/split"), &friends).await.ok();
+    assert_eq!(column(&split["shares"], "amount_minor"), json!([500, 500]));
     it.firm.node.stop().await;
 }
 
 #[tokio::test]
-async fn a_new_destination_has_the_fixed_price_of_its_zone() {
-    let mut it = Scenario::new("").await;
+async fn a_new_destination_has_its_fixed_price_which_waits_if_the_driver_has_named_it() {
+    let mut it = Scenario::new("--set=policy.top_speed_kmh=0").await;
     let (operator, (lat, lng)) = (it.firm.operator(), north_of(PICKUP, 900.0));
     let ring =
         [(-0.002, -0.003), (-0.002, 0.003), (0.002, 0.0)].map(|(y, x)| place((lat + y, lng + x)));
@@ -196,71 +285,85 @@ async fn a_new_destination_has_the_fixed_price_of_its_zone() {
         json!([{ "where": { "to": ["Airport"] }, "set": { "tariff": { "fixed_minor": 2_500 } } }]);
     operator.set_document("policy", 2, &policy).await.expect(200);
 
-    it.book(it.rider.clone(), json!({ "destination": north(500) })).await;
-    it.drive(900).await;
-    assert_eq!(it.reroute(&it.rider, 900).await["estimated_fare_minor"], 2_500);
-    it.end(json!({})).await;
+    for (by, status) in [(it.rider.clone(), "PAID"), (it.driver.clone(), "WAITING")] {
+        it.book(it.rider.clone(), json!({ "destination": north(500) })).await;
+        it.drive(900).await;
+        it.reroute(&it.firm.user("driver", "eve"), 900).await.expect(403);
+        assert_eq!(it.reroute(&by, 900).await.ok()["estimated_fare_minor"], 2_500);
+        assert_eq!(it.end(json!({})).await["payment_status"], status);
+        it.driver.wait_until_free(&it.dee).await;
+    }
+    it.waiting_bill(2_500, "ABOVE_QUOTE").await;
     assert_eq!(it.charged_minor().await, 2_500);
     it.firm.node.stop().await;
 }
 
 #[tokio::test]
-async fn a_rider_who_moves_the_destination_far_away_still_pays_the_toll() {
+async fn a_ride_that_is_broken_off_costs_its_measured_price_instead_of_the_agreed_one() {
     let mut it = Scenario::new("").await;
-    it.book(it.rider.clone(), json!({})).await;
-    it.drive(900).await;
-    it.reroute(&it.rider, 31_000).await;
-    let trip = it.end(json!({ "extras": [{ "name": "Toll", "amount_minor": 500 }] })).await;
-    assert_eq!(trip["trip_summary"]["for_review"], false, "{trip}");
-    assert_eq!(it.charged_minor().await, 1_142);
+    it.book(it.dispatcher.clone(), json!({ "agreed_minor": 2_500 })).await;
+    it.drive(750).await;
+    assert_eq!(it.end(json!({ "broken_off": true })).await["trip_summary"]["broken_off"], true);
+    assert_eq!(it.charged_minor().await, 642);
     it.firm.node.stop().await;
 }
 
 #[tokio::test]
-async fn the_margins_of_taximeter_and_extras_do_not_add_up() {
-    let mut it = Scenario::new("--set=policy.tariff.taximeter=true").await;
-    it.book(it.rider.clone(), json!({})).await;
-    it.drive(900).await;
-    it.end(json!({ "meter_minor": 963, "extras": [{ "name": "Toll", "amount_minor": 963 }] }))
-        .await;
-    it.assert_in_review(1_926).await;
+async fn only_the_payer_adds_a_late_tip_and_it_reaches_the_driver_once() {
+    let mut it = Scenario::new("--set=policy.top_speed_kmh=0").await;
+    it.instant_ride(it.rider.clone()).await;
+    let path = it.path("/tip");
+    for other in [it.dispatcher.as_rider(&it.ada), it.firm.user("rider", "eve")] {
+        other.post(&path, &amount(200)).await.expect(403);
+    }
+    for _ in 0..2 {
+        let tip = it.rider.with_key("tip").post(&path, &amount(200)).await.expect(201).json;
+        let shown =
+            json!({ "payment_id": tip["payment_id"], "amount_minor": 200, "status": "PAID" });
+        assert_eq!(it.rider.read(&it.path("/receipt")).await["late_tip"], shown);
+    }
+    it.rider.post(&path, &amount(100)).await.problem(409, "TIP_CLOSED");
+    assert_eq!(it.charged_minor().await, 642 + 200);
+    it.wait_for_earnings(480 + 200, 0).await;
+    assert_eq!(it.statement_changes("TIP").await, [200]);
     it.firm.node.stop().await;
 }
 
 #[tokio::test]
-async fn a_doubted_ride_in_cash_is_listed_and_marked_in_the_daybook() {
+async fn a_low_reading_in_cash_is_only_marked_and_the_daybook_filters_by_that() {
     let mut it = Scenario::new("--set=policy.tariff.taximeter=true").await;
-    it.book(it.rider.clone(), json!({ "payment_method": "CASH" })).await;
-    it.drive(900).await;
-    it.end(json!({ "meter_minor": 1 })).await;
-    let trip = it.driver.post(&it.path("/cash"), &json!({ "paid": true })).await.ok();
-    assert_eq!(trip["payment_status"], "PAID");
-    let hold = it.hold().await;
-    let shown = ["doubt", "amount_minor", "cash_paid", "blocks_charge"].map(|field| &hold[field]);
-    assert_eq!(json!(shown), json!(["TAXIMETER", 0, true, false]));
-    let first_row = async || it.dispatcher.read("/v1/daybook?city=1").await["rows"].get(0).cloned();
-    assert_eq!(eventually("the daybook has the ride", first_row).await["doubt"], "TAXIMETER");
-    assert_eq!(it.decide("support", "RELEASE").await, 201);
-    assert_eq!(it.firm.operator().read("/v1/holds").await["holds"], json!([]));
-    it.firm.node.stop().await;
-}
-
-#[tokio::test]
-async fn a_rider_with_three_bills_in_review_is_told_why_they_cannot_book() {
-    let mut it = Scenario::new("--set=policy.tariff.taximeter=true").await;
-    for _ in 0..3 {
-        it.book(it.rider.clone(), json!({})).await;
-        it.driver.step(&it.dee, &it.trip, &["start"]).await;
-        assert_eq!(it.end(json!({ "meter_minor": 1_200 })).await["payment_status"], "IN_REVIEW");
+    for meter_minor in [1, 700] {
+        it.book(it.rider.clone(), json!({ "payment_method": "CASH" })).await;
+        it.drive(900).await;
+        it.end(json!({ "meter_minor": meter_minor })).await;
+        let trip = it.driver.post(&it.path("/cash"), &json!({ "paid": true })).await.ok();
+        assert_eq!(trip["payment_status"], "PAID");
         it.driver.wait_until_free(&it.dee).await;
     }
+    assert_eq!(it.office_list("holds").await, json!([]));
+    let reasons = async |filter: &str| {
+        let page = it.dispatcher.read(&format!("/v1/daybook?city=1{filter}")).await;
+        column(&page["rows"], "review_reason")
+    };
+    until("the daybook has both", async || reasons("").await == json!([null, "LOW_PRICE"])).await;
+    assert_eq!(reasons("&for_review=true").await, json!(["LOW_PRICE"]));
+    assert_eq!(reasons("&for_review=false").await, json!([null]));
+    it.firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_rider_with_three_waiting_bills_is_told_why_they_cannot_book() {
+    let mut it = Scenario::new("").await;
+    for _ in 0..3 {
+        assert_eq!(it.instant_ride(it.rider.clone()).await["payment_status"], "WAITING");
+    }
     let body = json!({ "pickup": north(0), "destination": north(900) });
-    it.rider.try_book(&it.ada, &body).await.problem(402, "BILLS_IN_REVIEW");
+    it.rider.try_book(&it.ada, &body).await.problem(402, "BILLS_WAITING");
     let in_cash =
         json!({ "pickup": north(0), "destination": north(900), "payment_method": "CASH" });
     let booking = it.rider.try_book(&it.ada, &in_cash).await.expect(201).text("booking_id");
     it.rider.post(&format!("/v1/bookings/{booking}/cancel"), &json!({})).await.expect(200);
-    assert_eq!(it.decide("support", "WITHHOLD").await, 201);
+    it.rider.post(&it.payment("/pay"), &json!({})).await.expect(200);
     it.rider.try_book(&it.ada, &body).await.expect(201);
     it.firm.node.stop().await;
 }

@@ -104,15 +104,6 @@ impl Scenario {
         self.node.stop().await;
         trip
     }
-
-    /// Lets time pass, uploads a way, and ends the ride. Returns the billed metres and the doubt.
-    async fn billed(seconds: u64, way: &[Fix]) -> (f64, Value) {
-        let scene = Self::started().await;
-        scene.clock.pass(seconds);
-        scene.upload(way).await;
-        let trip = scene.end(json!({})).await;
-        (billed_m(&trip), trip["trip_summary"]["doubt"].clone())
-    }
 }
 
 fn billed_m(trip: &Value) -> f64 {
@@ -125,61 +116,25 @@ fn distance_at_top_speed_m(trip: &Value) -> f64 {
 }
 
 #[tokio::test]
-async fn a_ride_that_did_not_happen_costs_what_its_time_allows() {
-    let trip = Scenario::started().await.end(json!({})).await;
-    assert!(billed_m(&trip) <= distance_at_top_speed_m(&trip), "{trip}");
-    assert_eq!(trip["trip_summary"]["for_review"], true);
-
-    // The car has not moved, and the driver says so.
-    let scene = Scenario::started().await;
-    scene.clock.pass(180);
-    let trip = scene
-        .end(json!({ "dropoff": { "lat": PICKUP.0, "lng": PICKUP.1 }, "odometer_km": 0 }))
-        .await;
-    assert_eq!((billed_m(&trip), &trip["trip_summary"]["doubt"]), (0.0, &json!("TOO_SHORT")));
-}
-
-#[tokio::test]
-async fn an_invented_way_is_cut_to_the_top_speed_and_held() {
-    // 217 km/h for a minute.
-    let scene = Scenario::started().await;
-    scene.clock.pass(60);
-    scene.upload(&line((0, 0.0, 0.0), (60, 3_620.0, 0.0))).await;
-    let trip = scene.end(json!({})).await;
-    assert!(billed_m(&trip) <= distance_at_top_speed_m(&trip), "{trip}");
-    assert_eq!(trip["trip_summary"]["for_review"], true, "{trip}");
-
-    // A way whose times have not come yet.
+async fn a_way_whose_times_have_not_come_yet_is_cut_to_the_top_speed() {
     let scene = Scenario::started().await;
     scene.upload(&line((0, 0.0, 0.0), (55, 2_200.0, 0.0))).await;
     let trip = scene.end(json!({})).await;
     assert!(billed_m(&trip) <= distance_at_top_speed_m(&trip), "{trip}");
-    assert_eq!(trip["trip_summary"]["doubt"], "TOO_FAST");
+    assert_eq!(trip["trip_summary"]["review_reason"], "UNPROVEN");
 }
 
 #[tokio::test]
-async fn an_uploaded_way_must_begin_at_the_pickup() {
-    let elsewhere = line((0, 90_000.0, 0.0), (300, 90_000.0 + RIDE_M, 0.0));
-    assert_eq!(Scenario::billed(300, &elsewhere).await.1, "STARTED_AWAY");
-}
-
-#[tokio::test]
-async fn a_tunnel_and_a_detour_are_billed_as_driven() {
-    let near = |(billed_m, doubt): (f64, Value), driven_m: f64| {
-        assert!((billed_m - driven_m).abs() < 30.0, "{billed_m} m for {driven_m} m");
-        doubt
-    };
-    let before = line((0, 0.0, 0.0), (90, 700.0, 0.0));
-    let tunnel = [before, line((210, 1_600.0, 0.0), (300, RIDE_M, 0.0))].concat();
-    assert_eq!(near(Scenario::billed(300, &tunnel).await, RIDE_M), Value::Null);
-
-    let around = |east_m| {
-        let turn = (300, RIDE_M / 2.0, east_m);
-        [line((0, 0.0, 0.0), turn), line(turn, (600, RIDE_M, 0.0))].concat()
-    };
-    assert_eq!(near(Scenario::billed(600, &around(1_500.0)).await, 3_734.0), Value::Null);
-    // A closed bridge is billed as well, but staff look at the ride.
-    assert_eq!(near(Scenario::billed(600, &around(3_500.0)).await, 7_345.0), "TOO_LONG");
+async fn a_detour_through_a_tunnel_is_billed_as_driven() {
+    let scene = Scenario::started().await;
+    scene.clock.pass(600);
+    // The tunnel is the second half of the way to the turn.
+    scene.upload(&line((0, 0.0, 0.0), (150, RIDE_M / 4.0, 750.0))).await;
+    scene.upload(&line((300, RIDE_M / 2.0, 1_500.0), (600, RIDE_M, 0.0))).await;
+    let trip = scene.end(json!({})).await;
+    assert!((billed_m(&trip) - 3_734.0).abs() < 30.0, "{trip}");
+    let summary = &trip["trip_summary"];
+    assert!(summary["distance_by"] == "trail" && summary["for_review"] == false, "{summary}");
 }
 
 #[tokio::test]
@@ -219,7 +174,9 @@ async fn a_ride_whose_phone_dies_costs_its_quote() {
     scene.clock.pass(2 * 3_600);
     let trip = scene.end(json!({})).await;
     assert_eq!(trip["fare"]["total_minor"], trip["estimated_fare_minor"], "{trip}");
-    assert_eq!(trip["trip_summary"]["doubt"], "UNMEASURED");
+    let summary = &trip["trip_summary"];
+    assert_eq!([&summary["distance_by"], &summary["review_reason"]], ["quote", "UNPROVEN"]);
+    assert_eq!(summary["assumed_m"], trip["estimated_distance_m"].as_u64().unwrap() - 200);
 }
 
 #[tokio::test]
@@ -275,26 +232,18 @@ fn extra(name: &str, amount_minor: u32) -> Value {
 }
 
 #[tokio::test]
-async fn an_agreed_price_with_its_additions_is_earned_by_driving_only() {
+async fn an_agreed_price_of_a_ride_that_took_no_time_keeps_its_additions_and_is_marked() {
     let fields = json!({ "agreed_minor": 2_500, "tip_minor": 200 });
     let with_toll = json!({ "extras": [extra("Toll", 310)] });
-    let honest = Scenario::booked(0.0, extras(), fields.clone()).await.start().await;
-    honest.drive().await;
-    let trip = honest.end(with_toll.clone()).await;
+    let scene = Scenario::booked(0.0, extras(), fields).await.start().await;
+    let trip = scene.end(with_toll.clone()).await;
     assert_eq!(trip["fare"]["total_minor"], 2_500 + 310 + 200, "{trip}");
-    assert_eq!(
-        (&trip["extras"], &trip["trip_summary"]["doubt"]),
-        (&with_toll["extras"], &Value::Null)
-    );
-
-    // The ride takes no time, so it costs the minimum, without toll and tip.
-    let trip = Scenario::booked(0.0, extras(), fields).await.start().await.end(with_toll).await;
-    assert_eq!((&trip["fare"]["total_minor"], &trip["extras"]), (&json!(642), &Value::Null));
-    assert_eq!(trip["trip_summary"]["doubt"], "TOO_FAST");
+    assert_eq!(trip["extras"], with_toll["extras"]);
+    assert_eq!(trip["trip_summary"]["review_reason"], "UNPROVEN");
 }
 
 #[tokio::test]
-async fn extras_are_those_of_the_policy_and_large_ones_are_held() {
+async fn extras_are_those_of_the_policy_and_large_ones_mark_the_ride() {
     let scene = Scenario::booked(0.0, extras(), json!({})).await.start().await;
     scene.drive().await;
     let allowed = scene.node.read(&format!("/v1/trips/{}/extras", scene.ride.trip)).await;
@@ -308,24 +257,19 @@ async fn extras_are_those_of_the_policy_and_large_ones_are_held() {
         assert!(detail.contains(says), "{detail}");
     }
     let trip = scene.end(json!({ "extras": [extra("Ferry", 9_000)] })).await;
-    assert_eq!(trip["trip_summary"]["doubt"], "EXTRAS", "{trip}");
+    assert_eq!(trip["trip_summary"]["review_reason"], "ABOVE_QUOTE", "{trip}");
 }
 
 #[tokio::test]
-async fn only_staff_end_a_ride_whose_taximeter_shows_over_twice_the_quote() {
+async fn a_high_taximeter_reading_is_marked_and_only_a_typing_error_is_refused() {
     let set = json!({ "tariff": Tariff { taximeter: true, ..samples::quote().tariff } });
     let scene = Scenario::booked(0.0, set, json!({})).await.start().await;
     scene.drive().await;
-    let reading = json!({ "meter_minor": 3_900 });
-    let detail = scene.refused_end(reading.clone()).await;
+    let detail = scene.refused_end(json!({ "meter_minor": 39_000 })).await;
     assert!(detail.starts_with("meter_minor: must be 0 to "), "{detail}");
-    let path = format!("/v1/trips/{}/end", scene.ride.trip);
-    let absurd = json!({ "meter_minor": 4_000_000_000_u32 });
-    scene.node.post(&path, &absurd).await.expect(400);
-    let trip = scene.node.post(&path, &reading).await.json;
+    let trip = scene.end(json!({ "meter_minor": 3_900 })).await;
     assert_eq!(trip["fare"]["total_minor"], 3_900, "{trip}");
-    assert_eq!(trip["trip_summary"]["doubt"], "TAXIMETER");
-    scene.node.stop().await;
+    assert_eq!(trip["trip_summary"]["review_reason"], "ABOVE_QUOTE");
 }
 
 #[tokio::test]
@@ -347,37 +291,31 @@ async fn a_rider_pays_for_half_an_hour_of_waiting_at_most_and_only_if_the_car_is
 }
 
 #[tokio::test]
-async fn a_ride_on_account_pays_its_driver_only_if_it_is_not_doubted() {
-    for is_driven in [true, false] {
-        let on_account = json!({ "payment_method": "ACCOUNT" });
-        let scene = Scenario::booked(0.0, json!({}), on_account).await.start().await;
-        let (node, dee) = (&scene.node, &scene.ride.driver);
-        if is_driven {
-            scene.drive().await;
-        }
-        let trip = scene.ride.by_driver("end").send().await.ok();
-        assert_eq!(
-            (&trip["payment_method"], &trip["payment_status"]),
-            (&json!("ACCOUNT"), &json!("PAID"))
-        );
-        let earned =
-            node.read(&format!("/v1/trips/{}/receipt", scene.ride.trip)).await["driver_minor"]
-                .clone();
-        let (place, path) =
-            (if is_driven { "balance_minor" } else { "held_minor" }, format!("/v1/drivers/{dee}"));
-        until("the driver has the earnings", async || {
-            node.read(&path).await["balances"][0][place] == earned
-        })
-        .await;
-        let books = node.complete("GET /v1/books", &Value::Null).await;
-        let sums = books["partitions"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .flat_map(|it| it["sums"].as_array().unwrap());
-        let invoiced: Vec<&Value> =
-            sums.filter(|it| it["account"] == "invoiced").map(|it| &it["sum_minor"]).collect();
-        assert_eq!(invoiced, [&trip["fare"]["total_minor"]], "{books}");
-        scene.node.stop().await;
-    }
+async fn a_marked_ride_on_account_is_invoiced_and_pays_its_driver() {
+    let on_account = json!({ "payment_method": "ACCOUNT" });
+    let scene = Scenario::booked(0.0, json!({}), on_account).await.start().await;
+    let (node, dee) = (&scene.node, &scene.ride.driver);
+    let trip = scene.ride.by_driver("end").send().await.ok();
+    assert_eq!(trip["trip_summary"]["review_reason"], "UNPROVEN");
+    assert_eq!(
+        (&trip["payment_method"], &trip["payment_status"]),
+        (&json!("ACCOUNT"), &json!("PAID"))
+    );
+    let earned =
+        node.read(&format!("/v1/trips/{}/receipt", scene.ride.trip)).await["driver_minor"].clone();
+    let path = format!("/v1/drivers/{dee}");
+    until("the driver has the earnings", async || {
+        node.read(&path).await["balances"][0]["balance_minor"] == earned
+    })
+    .await;
+    let books = node.complete("GET /v1/books", &Value::Null).await;
+    let sums = books["partitions"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|it| it["sums"].as_array().unwrap());
+    let invoiced: Vec<&Value> =
+        sums.filter(|it| it["account"] == "invoiced").map(|it| &it["sum_minor"]).collect();
+    assert_eq!(invoiced, [&trip["fare"]["total_minor"]], "{books}");
+    scene.node.stop().await;
 }

@@ -49,7 +49,7 @@ async fn the_page_names_files_that_browsers_may_keep_and_may_load_nothing_else()
 #[tokio::test]
 async fn each_page_has_its_files_below_its_own_path() {
     let node = solo("").await;
-    for page in ["ride", "drive", "track"] {
+    for page in ["ride", "drive", "track", "pay"] {
         let config = node.get(&format!("/{page}/config.json")).await.json;
         let (build, files) = (config["build"].as_str().unwrap(), config["files"].to_string());
         assert!(files.contains("\"session.js\"") && !files.contains("dev/"), "{files}");

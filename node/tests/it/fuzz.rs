@@ -302,10 +302,15 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     );
     let payment = trip.replace("trp_", "pay_");
     let back = json!({ "return_url": "https://taxi.example/ride/" });
+    add("POST", "/v1/payment-link/pay".into(), &nobody, back.clone());
+    add("POST", format!("/v1/payments/{payment}/pay"), &r, back.clone());
     add("POST", format!("/v1/riders/{rider}/card/checkout"), &r, back);
     add("PUT", format!("/v1/riders/{rider}/card"), &r, json!({ "setup": "seti_1" }));
     let refund = json!({ "amount_minor": 5, "reason": "late" });
+    add("POST", format!("/v1/payments/{payment}/settlement"), &nobody, refund.clone());
     add("POST", format!("/v1/payments/{payment}/refunds"), &nobody, refund);
+    add("POST", format!("/v1/payments/{payment}/objection"), &r, json!({}));
+    add("POST", format!("/v1/trips/{trip}/tip"), &r, json!({ "amount_minor": 5 }));
     let credit =
         json!({ "kind": "CREDIT", "amount_minor": 5, "currency": "EUR", "reason": "gift" });
     add("POST", format!("/v1/riders/{rider}/wallet"), &nobody, credit.clone());

@@ -181,11 +181,12 @@ async fn a_hail_never_goes_to_another_car() {
 }
 
 #[tokio::test]
-async fn earnings_by_terminal_are_held_until_staff_confirm_the_slip() {
+async fn earnings_and_tip_by_terminal_are_held_until_staff_confirm_the_slip() {
     let firm = Firm::new(json!({})).await;
     let trip = firm.hailed_ride("one", json!({})).await;
     let report = async |paid: bool, slip: &str| {
-        firm.step(&trip, "cash", json!({ "paid": paid, "terminal_slip": slip })).await
+        let body = json!({ "paid": paid, "terminal_slip": slip, "tip_minor": 200 });
+        firm.step(&trip, "cash", body).await
     };
     for (paid, slip) in [(false, "0042"), (true, " "), (true, "4242 4242 4242 4242")] {
         report(paid, slip).await.refused(400, "terminal_slip");
@@ -194,9 +195,11 @@ async fn earnings_by_terminal_are_held_until_staff_confirm_the_slip() {
     report(true, "0043").await.problem(409, "CASH_NOT_DUE");
     let receipt = firm.node.read(&format!("/v1/trips/{}/receipt", text(&trip["trip_id"]))).await;
     assert!(receipt["terminal_slip"] == "0042" && receipt["payment_status"] == "PAID", "{receipt}");
+    assert_eq!(receipt["total_minor"], trip["fare"]["total_minor"].as_u64().unwrap() + 200);
 
     let hold = firm.first("/v1/holds", "holds").await;
-    assert!(hold["doubt"] == "TERMINAL" && hold["terminal"] == true, "{hold}");
+    assert_eq!(hold["payment_method"], "TERMINAL");
+    assert_eq!(hold["total_minor"], receipt["total_minor"]);
     assert_eq!(firm.books("drivers").await, 0);
     let release = json!({ "kind": "RELEASE", "trip_id": trip["trip_id"] });
     let path = format!("/v1/drivers/{}/adjustments", firm.dee);
@@ -212,7 +215,7 @@ async fn the_street_rider_has_no_debts_no_limit_and_no_details() {
     let firm = Firm::new(json!({})).await;
     let trip = firm.hailed_ride("one", json!({})).await;
     firm.step(&trip, "cash", json!({ "paid": false })).await.ok();
-    assert_eq!(firm.first("/v1/holds", "holds").await["collected"], false);
+    assert_eq!(firm.first("/v1/holds", "holds").await["trip_id"], trip["trip_id"]);
     assert_eq!(trip["fare"]["total_minor"], firm.books("losses").await);
 
     let (node, rider) = (&firm.node, text(&trip["rider_id"]));
@@ -228,7 +231,7 @@ async fn the_street_rider_has_no_debts_no_limit_and_no_details() {
 }
 
 #[tokio::test]
-async fn without_a_destination_only_staff_can_charge_what_is_not_paid_in_the_car() {
+async fn without_a_destination_the_desk_books_in_cash_or_on_account_even_for_a_debtor() {
     let firm = Firm::new(json!({})).await;
     let node = &firm.node;
     let hotel = node.register_rider("hotel", json!({ "account": true })).await.text("rider_id");
@@ -245,13 +248,16 @@ async fn without_a_destination_only_staff_can_charge_what_is_not_paid_in_the_car
     assert!(offer["no_destination"] == true && offer["estimated_fare_minor"].is_null(), "{offer}");
     let trip = firm.drive(&firm.start().await, json!({})).await;
     let unpaid = firm.step(&trip, "cash", json!({ "paid": false })).await.ok();
-    assert_eq!(unpaid["payment_status"], "IN_REVIEW");
+    let payment =
+        format!("/v1/payments/{}", unpaid["trip_id"].as_str().unwrap().replace("trp_", "pay_"));
+    assert_eq!(node.read(&payment).await["status"], "FAILED");
 
     firm.clock.pass(600);
     firm.return_to_square().await;
     node.book_with(&hotel, &without_destination(json!({ "payment_method": "ACCOUNT" }))).await;
     let trip = firm.drive(&firm.start().await, json!({})).await;
-    assert_eq!(trip["trip_summary"]["doubt"], "EXCESS");
+    assert_eq!(trip["payment_status"], "PAID");
+    assert_eq!(trip["trip_summary"]["for_review"], false);
     firm.node.stop().await;
 }
 
@@ -279,12 +285,12 @@ async fn the_top_speed_bounds_a_hail_and_the_measured_way_its_taximeter() {
         proto::record::pricing::fare::Tariff { taximeter: true, ..samples::quote().tariff };
     let firm = Firm::new(json!({ "tariff": tariff })).await;
     firm.hail("one").await.expect(201);
-    let lie = json!({ "dropoff": place(north_of(SQUARE, 90_000.0)), "meter_minor": 12_000 });
-    let trip = firm.step(&firm.start().await, "end", lie).await.ok();
-    assert!(
-        trip["fare"]["total_minor"] == 642 && trip["trip_summary"]["doubt"] == "TOO_FAST",
-        "{trip}"
-    );
+    let far = place(north_of(SQUARE, 90_000.0));
+    let lie = |minor: u32| json!({ "dropoff": far, "meter_minor": minor });
+    let trip = firm.start().await;
+    firm.step(&trip, "end", lie(12_000)).await.refused(400, "meter_minor: must be 0 to 6420");
+    let ended = firm.step(&trip, "end", lie(2_300)).await.ok();
+    assert_eq!(ended["trip_summary"]["review_reason"], "ABOVE_QUOTE", "{ended}");
     firm.step(&trip, "cash", json!({ "paid": true })).await.ok();
 
     firm.return_to_square().await;

@@ -195,11 +195,8 @@ async fn riders_share_a_car_pay_their_quotes_and_learn_nothing_of_each_other() {
     town.clock.pass(900);
     let short =
         town.node.try_step(&dee, &second, "end", &json!({ "dropoff": north(2_000) })).await.json;
-    assert!(
-        short["fare"]["total_minor"].as_u64() <= short["estimated_fare_minor"].as_u64(),
-        "{short}"
-    );
-    assert_eq!(short["trip_summary"]["doubt"], "TOO_SHORT", "far from its destination");
+    assert_eq!(short["fare"]["total_minor"], short["estimated_fare_minor"], "{short}");
+    assert_eq!(short["trip_summary"]["review_reason"], "UNPROVEN", "far from its destination");
 
     let ended = town.node.try_step(&dee, &first, "end", &json!({})).await.json;
     assert_eq!(ended["fare"]["total_minor"], ended["estimated_fare_minor"], "{ended}");
@@ -346,7 +343,7 @@ async fn a_stop_and_a_no_show_count_only_where_the_car_is_and_after_the_wait() {
     town.move_driver(&dee, 2_000).await;
     let paused = town.node.try_step(&dee, &trip, "pause", &json!({ "stop": 2 })).await.json;
     assert_eq!(column(&paused["stops"], "status"), json!(["SKIPPED", "REACHED"]), "{paused}");
-    // A change keeps the way that was driven, because the quote bounds the bill.
+    // A change keeps the way that was driven, because the bill is compared with the quote.
     let home = json!({ "destination": north(100), "stops_version": 1 });
     let changed =
         town.node.as_rider(&ada).put(&format!("/v1/trips/{trip}/stops"), &home).await.ok();
@@ -471,7 +468,6 @@ async fn a_delivery_ends_with_its_proof_or_goes_back_for_twice_the_quote() {
         back["fare"]["total_minor"].as_u64(),
         back["estimated_fare_minor"].as_u64().map(|minor| 2 * minor)
     );
-    assert_eq!(back["trip_summary"]["doubt"], "RETURNED");
     town.node.stop().await;
 }
 

@@ -35,6 +35,7 @@ mod map;
 mod names;
 mod offers;
 mod openapi;
+mod payment_link;
 mod payments;
 mod peers;
 mod prices;

@@ -98,7 +98,7 @@ impl Provider for FakeProvider {
         now(Ok(Intent { reference, state: IntentState::Ready }))
     }
     fn find(&self, _: NewIntent) -> Reply<'_, Option<Intent>> {
-        unreachable!("these tests restore no backup")
+        now(Ok(None)) // These tests have one region, and restore no backup.
     }
     fn set_card(&self, intent: IntentRef, card: Card) -> Reply<'_, Intent> {
         let number: usize = intent.intent.parse().unwrap();
@@ -190,7 +190,7 @@ impl City {
         let bank = Arc::new(FakeProvider::default());
         let provider = Some(Arc::clone(&bank) as Arc<dyn Provider>);
         let node = solo_in("", NodeDeps { provider, ..environment(&Disks::default(), 1) }).await;
-        // Rides end as soon as they begin, which staff would have to review.
+        // Rides end as soon as they begin. With a top speed, their bills would wait.
         let set = json!({ "payment_methods": ["CARD", "CASH"], "top_speed_kmh": 0 });
         let set = json!({ "version": 0, "set": set });
         node.patch("/v1/policy", &set).await.expect(200);
@@ -270,24 +270,67 @@ async fn a_rider_whose_card_the_service_refuses_is_not_asked_to_try_again() {
 }
 
 #[tokio::test]
-async fn a_card_is_not_charged_an_excess_before_its_release() {
+async fn a_waiting_bill_is_charged_when_its_payer_pays_and_not_when_the_earnings_are_released() {
     let city = City::start().await;
     let City { node, bank, dee, .. } = &city;
     city.save_card().await;
     let booking = format!("/v1/bookings/{}", city.book().await.text("booking_id"));
     node.patch(&booking, &json!({ "agreed_minor": 6_420 })).await.expect(200);
     let trip = city.drive().await;
-    for action in ["pay", "look-up"] {
-        let path = format!("/v1/payments/{}/{action}", text(&trip["payment_id"]));
-        assert_eq!(city.as_ada.post(&path, &json!({})).await.ok()["status"], "IN_REVIEW");
-    }
-    until("the ride is listed", async || node.read("/v1/holds").await["holds"][0].is_object())
+    let (payment, _) = city.payment(&trip, "WAITING").await;
+    until("the earnings are held", async || node.read("/v1/holds").await["holds"][0].is_object())
         .await;
-    assert!(bank.0.lock().charges.is_empty());
     let release = json!({ "kind": "RELEASE", "trip_id": trip["trip_id"] });
     node.with_key("1").post(&format!("/v1/drivers/{dee}/adjustments"), &release).await.expect(201);
+    let shown = city.as_ada.post(&format!("{payment}/look-up"), &json!({})).await.ok();
+    assert_eq!(shown["status"], "WAITING");
+    assert!(bank.0.lock().intents.is_empty());
+
+    city.as_ada.post(&format!("{payment}/pay"), &json!({})).await.expect(200);
     city.payment(&trip, "PAID").await;
     assert_eq!(bank.0.lock().charges, [6_420]);
+    city.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_declined_bill_that_the_office_reduces_is_paid_at_the_lower_amount() {
+    let city = City::start().await;
+    city.save_card().await;
+    city.bank.0.lock().declines = true;
+    let trip = city.ride().await;
+    let (payment, _) = city.payment(&trip, "FAILED").await;
+    let lower = json!({ "amount_minor": 300, "reason": "a detour" });
+    let settled = city.node.post(&format!("{payment}/settlement"), &lower).await.ok();
+    assert!(settled["status"] == "FAILED" && settled["total_minor"] == 300, "{settled}");
+    assert_eq!(city.bank.0.lock().intents[0].1, IntentState::Cancelled);
+    city.book().await.problem(402, "PAYMENT_DUE");
+
+    city.bank.0.lock().declines = false;
+    city.as_ada.post(&format!("{payment}/pay"), &json!({})).await.expect(200);
+    city.payment(&trip, "PAID").await;
+    assert_eq!(city.bank.0.lock().charges, [300]);
+    city.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_declined_tip_is_no_debt_and_can_be_tried_again() {
+    let city = City::start().await;
+    city.save_card().await;
+    let trip = city.ride_in_cash().await;
+    city.report_cash(&trip, true).await.expect(200);
+    city.bank.0.lock().declines = true;
+    let path = format!("/v1/trips/{}/tip", text(&trip["trip_id"]));
+    let tip = city.as_ada.post(&path, &json!({ "amount_minor": 200 })).await.expect(201).json;
+    let (payment, failed) = city.payment(&tip, "FAILED").await;
+    assert_eq!(failed["tip"], true);
+    let ada = city.node.read(&format!("/v1/riders/{}", city.ada)).await;
+    assert!(ada["unpaid_payment_ids"][0].is_null(), "{ada}");
+    city.book().await.expect(201);
+
+    city.bank.0.lock().declines = false;
+    city.as_ada.post(&format!("{payment}/pay"), &json!({})).await.expect(200);
+    city.payment(&tip, "PAID").await;
+    assert_eq!(city.bank.0.lock().charges, [200]);
     city.node.stop().await;
 }
 
@@ -638,8 +681,8 @@ async fn cash_that_a_driver_denies_is_held_until_staff_decide() {
     let holds = city.node.complete("GET /v1/holds", &Value::Null).await;
     let hold = &holds["holds"][0];
     assert_eq!(
-        (&hold["trip_id"], &hold["collected"]),
-        (&trip["trip_id"], &json!(false)),
+        (&hold["trip_id"], &hold["payment_method"]),
+        (&trip["trip_id"], &json!("CASH")),
         "{holds}"
     );
     let unpaid = city.node.complete("GET /v1/payments", &Value::Null).await;

@@ -3,6 +3,7 @@
 use crate::support::{ClockAhead, Disks, TestNode, environment_with_clock, solo, solo_in};
 use domain::machine::system;
 use domain::payments::payment;
+use domain::pricing::collect::Action;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -53,7 +54,7 @@ async fn seed(node: &TestNode, rider: RiderId, now: WallMs, n: u64) -> [Seeded; 
         bill: Some(Bill::Cancellation { fee_minor: 1_000 }),
         ..samples::trip(&samples::offer(OfferId::generate(slot, now, n), id, samples::dee()))
     };
-    let payment = Box::new(payment::open(&trip, &booking, None, now).unwrap());
+    let payment = Box::new(payment::open(&trip, &booking, None, Action::ChargeNow, now).unwrap());
     let refunded_at = apply(node, Command::StartRefund { payment, minor: Some(minor) }).await;
     [(ended_at, id.to_string(), 0), (refunded_at, id.to_string(), -minor.cast_signed())]
 }

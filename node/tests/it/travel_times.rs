@@ -18,8 +18,7 @@ const HERE: (f64, f64) = (40.7501, -73.98);
 const HOUR_S: u64 = 3_600;
 const FACTORS: &str = "/v1/cities/1/travel-times";
 
-/// Returns a ride of 445 m to the north. It is so short that the driver's only live position, at the
-/// pickup, does not contradict its end.
+/// Returns a ride of 445 m to the north.
 fn booking() -> Value {
     let place = |north: f64| json!({ "lat": HERE.0 + north, "lng": HERE.1 });
     json!({ "pickup": place(0.0), "destination": place(0.004) })
@@ -102,7 +101,7 @@ async fn all_nodes_learn_that_rides_take_three_times_as_long_and_know_it_after_a
     // They start together, so that the time for booking them is no part of their duration.
     let began = join_all(rides.iter().map(|ride| begin(ride, &clock))).await;
     clock.pass(3 * plain_s);
-    // The first ride has no positions, so it is doubted, and nothing is learned from it.
+    // The first ride has no positions, so it is marked, and nothing is learned from it.
     join_all((1..rides.len()).map(|n| upload(&rides[n], began[n], 0..=10, 3 * plain_s))).await;
     join_all(rides.iter().map(end)).await;
     for (number, ride) in rides.iter().enumerate() {

@@ -87,8 +87,7 @@ async fn a_wallet_pays_fees_and_tips_and_an_overdraft_pays_no_driver() {
     assert_eq!(balance(&node, &ada).await, -300);
     let is_collected = async || {
         let holds = node.complete("GET /v1/holds", &Value::Null).await["holds"].take();
-        let mut own = holds.as_array().unwrap().iter().filter(|hold| hold["trip_id"] == *trip);
-        own.all(|hold| hold["collected"] == true)
+        holds.as_array().unwrap().iter().all(|hold| hold["trip_id"] != *trip)
     };
     assert!(!is_collected().await);
     credit(&node, &ada, "upi-2", 300).await;

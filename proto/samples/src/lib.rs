@@ -12,10 +12,11 @@ pub mod frozen;
 use proto::record::Reason;
 use proto::record::command::{CarLocation, CodeRule, Command, TripRules, TripStep};
 use proto::record::payments::Collection;
+use proto::record::payments::{AllowanceUsed, Payment, PaymentState};
 use proto::record::payments::{Card, Method, PaymentTerms};
 use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
-use proto::record::pricing::fare::{Consent, Estimate};
+use proto::record::pricing::fare::Estimate;
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use proto::record::rides::booking::{BookingDetails, Need, Terms};
 use proto::record::rides::booking::{BookingDraft, Origin};
@@ -111,6 +112,8 @@ pub fn quote() -> Quote {
         taximeter: false,
         tax_included: false,
         wait_free_ms: 300_000,
+        daily_allowance_minor: None,
+        notice_ms: Tariff::usual_notice_ms(),
     };
     Quote {
         tariff,
@@ -120,7 +123,9 @@ pub fn quote() -> Quote {
         discount_bp: 0,
         agreed_minor: None,
         tip_minor: None,
-        consent: Consent::ThisQuote,
+        is_accepted: true,
+        fixed_is_minimum: false,
+        original: None,
     }
 }
 
@@ -173,7 +178,9 @@ pub fn rider(id: RiderId, name: &str) -> Rider {
         owed: None,
         card: None,
         unpaid: Vec::new(),
-        collected: Vec::new(),
+        earnings: Vec::new(),
+        allowance_used: AllowanceUsed::default(),
+        tipped: Vec::new(),
         scheduled: Vec::new(),
         beside: Vec::new(),
         wallet: Wallet::default(),
@@ -204,6 +211,7 @@ pub fn driver(id: DriverId, name: &str) -> Driver {
         strikes: 0,
         balances: BTreeMap::new(),
         holds: Vec::new(),
+        tipped: VecDeque::new(),
         adjustments: 0,
     }
 }
@@ -274,7 +282,7 @@ pub fn trip(offer: &Offer) -> Trip {
         region: RegionId::FIRST,
         last_edit: None,
         terminal_slip: None,
-        approved_minor: None,
+        review: None,
     }
 }
 
@@ -396,5 +404,30 @@ impl Clock for ManualClock {
     }
     fn wall(&self) -> WallMs {
         WallMs(self.0.load(Ordering::Relaxed))
+    }
+}
+
+/// Returns the payment of trip 1, for which Ada's card is being charged.
+pub fn payment() -> Payment {
+    Payment {
+        id: proto::PaymentId::of(trip_id(1)),
+        payer: ada(),
+        payee: dee(),
+        total_minor: 642,
+        billed_minor: 642,
+        driver_minor: 480,
+        review: None,
+        currency: quote().tariff.currency,
+        card: Some(card()),
+        intent: None,
+        attempt: 1,
+        state: PaymentState::Processing,
+        opened_at: WallMs(1),
+        tried_at: WallMs(1),
+        settled_at: None,
+        booking: booking_id(1),
+        city: terms().need.city,
+        class: terms().need.kind,
+        collection: Collection::Card,
     }
 }

@@ -18,15 +18,15 @@ use super::logins::{Generation, LoginsChange, Person};
 use super::matching::queue::QueueStep;
 use super::matching::travel_times::{Sample, TravelTimesId};
 use super::notifications::ContactsChange;
-use super::payments::{BalanceChange, Card, Charge, Refunds, Returned, Signature};
+use super::payments::{BalanceChange, Card, Charge, Earning, Refunds, Returned, Signature};
 use super::people::party::{Party, Tombstone};
-use super::pricing::fare::Currency;
+use super::pricing::fare::{Currency, Fare};
 use super::pricing::surge::SurgeTable;
 use super::regions::{CopyCursor, PersonCopy};
 use super::rides::booking::{Booking, BookingDraft, Offer};
 use super::rides::driver::Kyc;
 use super::rides::rider::OwedRating;
-use super::rides::trail::{TrailPiece, TrailPoint};
+use super::rides::trail::{LivePosition, TrailPiece};
 use super::rides::trip::{DriverCard, Ended};
 use super::wallet::{Share, WalletChange};
 use super::{Attempt, Ban, CityId, Driver, Initiator, Key, Payment, Profile, Reason};
@@ -296,7 +296,7 @@ commands! {
     /// Adds live positions of drivers to the measured distances of their trips.
     Sighted {
         /// Trips of one partition, and the positions of their drivers; never empty.
-        seen: Vec<(TripId, TrailPoint)>,
+        seen: Vec<(TripId, LivePosition)>,
     } => first_trip(seen.first().map(|point| point.0));
     /// Changes the details of a rider.
     ChangeRider {
@@ -376,11 +376,11 @@ commands! {
         replaces: Option<String>,
     } => Key::Payment(*payment);
     /// Stores the result of an attempt to charge the card.
-    SettlePayment {
+    RecordCharge {
         payment: PaymentId,
         result: Charge,
     } => Key::Payment(*payment);
-    /// Begins the next attempt, with the rider's saved card.
+    /// Pays a waiting bill, or begins the next attempt with the rider's saved card, at the payer's request.
     PayAgain {
         payment: PaymentId,
         /// The payment's intent, if it was cancelled. The attempt then needs a new one.
@@ -474,16 +474,15 @@ commands! {
         /// What triggered the safety check.
         sign: super::sos::safety::Sign,
     } => Key::Trip(*trip);
-    /// Records that the rider of a trip has paid, so that the held earnings of its driver move to
-    /// the balance. Belongs to the driver's partition, and follows the driver's release.
-    Collected {
-        driver: DriverId,
-        trip: TripId,
-    } => Key::Driver(*driver);
-    /// Removes a trip from the rider's outbox, because the driver's partition has `Collected`.
-    CollectedSent {
+    /// Reduces or ends the hold of a trip, or credits a late tip. Belongs to the driver's partition, and follows the
+    /// driver's release. A repeat changes nothing.
+    ApplyEarning {
+        earning: Earning,
+    } => Key::Driver(earning.driver);
+    /// Removes an earning from the rider's outbox, because the driver's partition has it.
+    EarningSent {
         rider: RiderId,
-        trip: TripId,
+        earning: Earning,
     } => Key::Rider(*rider);
     /// Makes the refunds and disputes of a paid payment equal to those of the provider.
     CorrectRefunds {
@@ -576,11 +575,13 @@ commands! {
         region: RegionId,
         cursor: CopyCursor,
     } => Key::CopyCursors(*slot);
-    /// Decides about a payment that is in review. It changes nothing in any other state.
-    ReviewPayment {
+    /// Stores the office's decision about a waiting or failed payment. Its intent must have been cancelled before.
+    SettleBill {
         payment: PaymentId,
-        /// True charges the whole bill, and false writes it off.
-        is_released: bool,
+        /// What the payer is to pay, from 0 to the amount that is due.
+        minor: u64,
+        /// The cancelled intent.
+        intent: Option<String>,
     } => Key::Payment(*payment);
     /// Marks an unpaid payment as paid in cash at the office. Its intent must have been cancelled before.
     RecordCash {
@@ -614,6 +615,23 @@ commands! {
         /// False if the other region is lost. The booking then stays here.
         is_delivered: bool,
     } => Key::Booking(*booking);
+    /// Stops the deadline of a waiting bill, and refers it to the office. The sender has checked who objects.
+    ObjectToBill {
+        payment: PaymentId,
+    } => Key::Payment(*payment);
+    /// Charges a waiting bill whose deadline has passed. In any other case, it changes nothing.
+    ChargeAfterNotice {
+        payment: PaymentId,
+    } => Key::Payment(*payment);
+    /// Opens the payment of a tip after the ride, which is the outcome. The ride may be in the archive, so the command
+    /// carries what it needs.
+    AddTip {
+        /// The payment of the ride.
+        payment: Box<Payment>,
+        /// The fare of the ride.
+        fare: Box<Fare>,
+        minor: u32,
+    } => Key::Rider(payment.payer);
 }
 
 impl Command {

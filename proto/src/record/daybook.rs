@@ -4,7 +4,7 @@
 use crate::ids::{BookingId, DriverId, RiderId};
 use crate::record::CityId;
 use crate::record::payments::{Collection, PaymentState, Ride};
-use crate::record::pricing::fare::Doubt;
+use crate::record::pricing::fare::ReviewReason;
 use crate::tenant::Scope;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
@@ -38,12 +38,15 @@ pub enum RowKind {
     Replaced,
     Refund,
     WriteOff,
-    /// The payment service has reported a dispute, or other refunds than the cluster knew.
+    /// The office has reduced the bill, or the payment service has reported a dispute or other refunds than the cluster
+    /// knew.
     Correction,
+    /// A tip after the ride was collected.
+    Tip,
 }
 
-/// Money in minor units. For a ride, the total is the sum of tax, commission and the driver's part. A
-/// later row has only a total, the difference, because the platform bears it alone.
+/// Money in minor units. For a ride or a tip, the total is the sum of tax, commission and the driver's part.
+/// Any other row has only a total, which is the difference.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Amounts {
     pub total_minor: i64,
@@ -64,8 +67,8 @@ pub struct Row {
     pub wait_s: Option<u32>,
     /// The billed distance. `None` unless the ride was completed.
     pub distance_m: Option<u32>,
-    /// Why the ride was doubted when it ended.
-    pub doubt: Option<Doubt>,
+    /// Why the ride was marked for the office when it ended.
+    pub review: Option<ReviewReason>,
 }
 
 /// Which rows a report is about. `None` allows any value.
@@ -81,6 +84,8 @@ pub struct Filter {
     pub kind: Option<RowKind>,
     /// Only rows whose fare was collected in one of these ways.
     pub collections: Option<Vec<Collection>>,
+    /// Only rows that are marked for the office, or only the others.
+    pub is_marked: Option<bool>,
 }
 
 /// What the records of a ride say about it now.

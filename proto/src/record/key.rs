@@ -71,6 +71,8 @@ pub enum Key {
     DeferredPersonCopy(Person),
     /// How far other regions have the people of a partition, under its first slot.
     CopyCursors(Slot),
+    /// A payment and its deadline. Like `Due`, it appears only among the open work.
+    PaymentDue(WallMs, PaymentId),
 }
 
 impl Key {
@@ -110,7 +112,7 @@ impl Key {
             }
             Self::CopyCursors(slot) => slot,
             Self::SurgeTable(city, _) => city.slot(),
-            Self::Payment(id) | Self::Refunds(id) => id.slot(),
+            Self::Payment(id) | Self::Refunds(id) | Self::PaymentDue(_, id) => id.slot(),
             Self::Accounts(slot) | Self::Cursors(slot) => slot,
             Self::Contacts(party) | Self::Secret(party) | Self::Tombstone(party) => party.slot(),
         }
@@ -173,6 +175,9 @@ impl Key {
                 (WALLET_ENTRY, counted(pair(id.to_raw(), at.0), position))
             }
             Self::Due(at, id) => (DUE, timed(at, id)),
+            Self::PaymentDue(at, id) => {
+                (PAYMENT_DUE, [&at.0.to_be_bytes()[..], &id.to_raw().to_be_bytes()].concat())
+            }
             Self::Daybook(at, id, position) => (DAYBOOK, counted(timed(at, id), position)),
             Self::Stamps(person) => (STAMPS, Self::of_person(person).to_bytes()),
             Self::DeferredPersonCopy(person) => {
@@ -237,6 +242,7 @@ impl Key {
                 Self::Daybook(WallMs(narrow(id)?), BookingId::from_raw(wide(id)?), narrow(id)?)
             }
             DUE => Self::Due(WallMs(narrow(id)?), BookingId::from_raw(wide(id)?)),
+            PAYMENT_DUE => Self::PaymentDue(WallMs(narrow(id)?), PaymentId::from_raw(wide(id)?)),
             STAMPS => Self::Stamps(person(id)?),
             DEFERRED_PERSON_COPY => Self::DeferredPersonCopy(person(id)?),
             CHANGE => Self::Change(narrow(id)?, person(id)?),
@@ -311,6 +317,7 @@ const ADJUSTMENT: u8 = 20;
 const DUE: u8 = 21;
 const SECRET: u8 = 22;
 const TOMBSTONE: u8 = 23;
+const PAYMENT_DUE: u8 = 29;
 const DAYBOOK: u8 = 30;
 const WALLET_ENTRY: u8 = 31;
 const LOGINS: u8 = 40;
@@ -369,6 +376,7 @@ impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Rider(id) => fmt::Display::fmt(id, f),
+            Self::PaymentDue(at, id) => write!(f, "{id} due at {}ms", at.0),
             Self::Due(at, id) => write!(f, "{id} due at {}ms", at.0),
             Self::Driver(id) => fmt::Display::fmt(id, f),
             Self::Booking(id) => fmt::Display::fmt(id, f),

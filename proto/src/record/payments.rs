@@ -1,7 +1,7 @@
 //! Payments by card and in cash, refunds, and accounts. Amounts are in minor units of their
 //! currency.
 
-use super::pricing::fare::{Currency, Doubt};
+use super::pricing::fare::{Currency, ReviewReason};
 use super::{CityId, VehicleType};
 use crate::ids::{BookingId, DriverId, PaymentId, RiderId, TripId};
 use crate::units::WallMs;
@@ -203,8 +203,19 @@ pub enum PaymentState {
     Paid,
     /// The platform no longer asks for the amount.
     WrittenOff,
-    /// The bill is above its approved amount. Nothing is charged until staff release it.
-    InReview,
+    /// The bill was not charged at once. The payer can pay it, and the office can settle it.
+    Waiting(Wait),
+}
+
+/// What becomes of a waiting bill unless its payer pays it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Wait {
+    /// It is charged at this time.
+    Notice { charge_at: WallMs },
+    /// The office settles it, because the rules allow no automatic charge.
+    Office,
+    /// The office settles it, because the payer has objected.
+    Objected,
 }
 
 impl PaymentState {
@@ -222,8 +233,14 @@ pub struct Payment {
     pub payer: RiderId,
     /// The driver whose earnings wait for this payment.
     pub payee: DriverId,
-    /// The total of the bill, tax included.
+    /// The amount to collect, tax included. It is less than `billed_minor` if the office has reduced it.
     pub total_minor: u64,
+    /// The total of the bill.
+    pub billed_minor: u64,
+    /// The driver's part of `total_minor`.
+    pub driver_minor: u64,
+    /// Why the ride is marked for the office, if it is.
+    pub review: Option<ReviewReason>,
     pub currency: Currency,
     /// The card of the current attempt. `None` if the rider had none.
     pub card: Option<Card>,
@@ -232,7 +249,7 @@ pub struct Payment {
     /// The number of the current attempt, from 1.
     pub attempt: u16,
     pub state: PaymentState,
-    /// When the trip ended.
+    /// When the trip ended, or when the tip was added.
     pub opened_at: WallMs,
     /// When the current attempt began.
     pub tried_at: WallMs,
@@ -247,6 +264,12 @@ pub struct Payment {
 }
 
 impl Payment {
+    /// Returns what the driver's partition must know about its current state.
+    pub fn earning(&self) -> Earning {
+        let Self { id: payment, payee: driver, driver_minor: minor, currency, .. } = *self;
+        Earning { payment, driver, minor, currency, is_collected: self.state == PaymentState::Paid }
+    }
+
     /// Returns the ride that it is for.
     pub fn ride(&self) -> Ride {
         let Self { id, payer, payee, currency, booking, city, class, collection, .. } = *self;
@@ -266,13 +289,40 @@ impl Payment {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unpaid {
     pub payment: PaymentId,
-    /// When the trip ended.
-    pub opened_at: WallMs,
-    /// Whether an attempt has failed.
-    pub failed: bool,
-    /// `Some` while it waits for staff, so that the rider owes nothing yet. The value is true if only rider and
-    /// driver have caused the bill.
-    pub in_review: Option<bool>,
+    pub standing: Standing,
+}
+
+/// What an unpaid payment means for its payer's next booking.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Standing {
+    /// The first attempt has no result yet. That becomes a debt after a grace period.
+    Charging { since: WallMs },
+    /// An attempt has failed.
+    Debt,
+    /// The bill waits, so the payer owes nothing yet.
+    Waiting,
+    /// A tip is never a debt.
+    Tip,
+}
+
+/// A driver's part of a payment, as the payer's outbox sends it to the driver's partition. The amount only falls, so
+/// repeats and reordering do no harm.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Earning {
+    pub payment: PaymentId,
+    pub driver: DriverId,
+    pub minor: u64,
+    pub currency: Currency,
+    /// False if the office has reduced a bill that is still unpaid.
+    pub is_collected: bool,
+}
+
+/// What automatic charges have taken of a payer's allowance on one day.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AllowanceUsed {
+    /// In days since 1970, in UTC.
+    pub day: u64,
+    pub minor: BTreeMap<Currency, u64>,
 }
 
 /// The result of an attempt to charge a card.
@@ -333,44 +383,19 @@ pub struct Returned {
 }
 
 /// The earnings of one trip, while the driver can't be paid them. They move to the driver's balance
-/// when the fare is collected and there is no doubt, or when staff release them.
+/// when the fare is collected, or when staff release them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
     pub trip: TripId,
     /// The driver's part of the fare.
     pub minor: u64,
     pub currency: Currency,
-    /// Whether the rider has paid.
-    pub is_collected: bool,
-    /// Why staff must decide, even after the rider has paid.
-    pub doubt: Option<Doubt>,
     /// When the driver was released from the trip.
     pub since: WallMs,
-    /// The bill, if there is a doubt.
-    pub bill: Option<DoubtedBill>,
-}
-
-impl Hold {
-    /// Returns true if the driver got cash. Nothing is held then, and the entry only shows the ride to staff.
-    pub fn is_cash(&self) -> bool {
-        self.bill.is_some_and(|bill| bill.collection == Collection::CASH_PAID)
-    }
-
-    /// Returns true if the decision about this hold also decides whether the rider is charged.
-    pub fn blocks_charge(&self) -> bool {
-        self.bill
-            .is_some_and(|bill| bill.approved_minor.is_some() && bill.collection.is_by_cluster())
-    }
-}
-
-/// What staff need to know about the bill of a doubted trip.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DoubtedBill {
-    /// What the rider pays, tax included.
+    /// The total of the bill, tax included.
     pub total_minor: u64,
+    /// With [`Collection::TERMINAL`], the hold waits for staff to confirm the slip.
     pub collection: Collection,
-    /// The approved amount, if the total is more.
-    pub approved_minor: Option<u64>,
 }
 
 /// An account. Each posting debits one and credits another.
@@ -390,7 +415,7 @@ pub enum Account {
     Provider,
     /// What riders never paid, and what their banks took back.
     Losses,
-    /// Refunds, and adjustments of drivers' balances.
+    /// Refunds, reductions of bills, and adjustments of drivers' balances.
     Corrections,
     /// What the firm has paid out itself, to drivers and as refunds of cash, less the cash that it has received.
     Payouts,
@@ -450,9 +475,13 @@ pub enum AdjustmentKind {
     Release,
     /// Held earnings are never paid.
     Withhold,
+    /// Held earnings have fallen, because the office has reduced the bill.
+    Reduction,
+    /// A tip after the ride was collected.
+    Tip,
 }
 
-/// An amount that staff post for a driver.
+/// A change of a driver's money, other than by the end of a ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Adjustment {
     /// What it is.
@@ -496,10 +525,10 @@ pub struct PastAdjustment {
     pub at: WallMs,
     /// The amount and its kind.
     pub adjustment: Adjustment,
-    /// The trip, if the adjustment decided about held earnings.
+    /// The trip, if the adjustment is about one.
     pub trip: Option<TripId>,
-    /// Who made it, and why.
-    pub signature: Signature,
+    /// Who made it, and why. `None` for a reduction or a tip.
+    pub signature: Option<Signature>,
     /// The driver's balance and held earnings after it, in its currency.
     pub owed_minor: i64,
 }

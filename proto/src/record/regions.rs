@@ -27,6 +27,7 @@ pub enum Part {
     /// cannot undo it.
     Standing {
         account: bool,
+        daily_allowance_minor: Option<u32>,
         tier: u8,
     },
     Card(Option<Card>),

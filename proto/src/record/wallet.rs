@@ -1,8 +1,8 @@
 //! A rider's prepaid money, and fares that riders split. Amounts are in minor units of their currency.
 
-use super::payments::Signature;
+use super::payments::{Earning, Signature};
 use super::pricing::fare::Currency;
-use crate::ids::{BookingId, DriverId, RiderId, TripId};
+use crate::ids::{BookingId, RiderId, TripId};
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -21,7 +21,7 @@ pub struct Wallet {
     /// What is set aside for each wallet booking that has not ended.
     pub reserved: Vec<Reservation>,
     /// The trips that have overdrawn the wallet. Their drivers' earnings are held until the debt is paid.
-    pub overdrawn: Vec<Overdraft>,
+    pub overdrawn: Vec<Earning>,
     /// The hashed idempotency keys of the newest changes by staff and gateways, oldest first.
     pub funded: VecDeque<u64>,
     /// The fares that the rider has split lately, oldest first.
@@ -39,14 +39,6 @@ pub struct Reservation {
     pub booking: BookingId,
     pub currency: Currency,
     pub minor: u64,
-}
-
-/// A trip whose bill was more than the wallet had.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Overdraft {
-    pub trip: TripId,
-    pub driver: DriverId,
-    pub currency: Currency,
 }
 
 /// A share that has left a friend's wallet.
@@ -117,6 +109,8 @@ pub enum Cause {
     ShareReceived(TripId),
     /// A share has come back, because its booker was erased.
     ShareReturned(TripId),
+    /// A tip after the trip.
+    Tip(TripId),
 }
 
 /// A line of a wallet's statement, in the archive.

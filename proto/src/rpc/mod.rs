@@ -684,6 +684,13 @@ Actors(ActorRequest) {
         payment: PaymentId,
         idempotency: Option<Idempotency>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
+    /// Cancels the payment intent, if there is one, and stores the office's decision about a waiting or failed payment.
+    SettleBill {
+        payment: PaymentId,
+        /// What the payer is to pay.
+        minor: u64,
+        idempotency: Option<Idempotency>,
+    } -> PaymentReply, |request| Route::Slot(request.payment.slot());
     /// Reads a booking and its trip.
     GetRide {
         booking: BookingId,

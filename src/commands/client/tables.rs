@@ -279,6 +279,9 @@ pub(super) fn receipt(receipt: &Receipt, now: WallMs) -> String {
     };
     let driver = [receipt.driver.as_str(), &receipt.plate];
     let driver = driver.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ");
+    let late_tip = |tip: &api::LateTip| {
+        Some(format!("{}, {}", price(tip.amount_minor)?, status_name(&tip.status)))
+    };
     let status = status_name(&receipt.payment_status);
     let payment = match &receipt.payment_method {
         Some(method) => format!("{method}, {status}"),
@@ -302,9 +305,13 @@ pub(super) fn receipt(receipt: &Receipt, now: WallMs) -> String {
         ("up to the minimum", line(|fare| fare.minimum_minor)),
         ("tax", line(|fare| fare.tax_minor)),
         ("cancellation fee", receipt.cancellation_fee_minor.and_then(price)),
-        ("total", price(receipt.total_minor)),
+        (
+            if receipt.settled_minor.is_some() { "reduced to" } else { "total" },
+            price(receipt.total_minor),
+        ),
         ("driver's share", receipt.driver_minor.and_then(price)),
         ("payment", Some(payment)),
+        ("late tip", receipt.late_tip.as_ref().and_then(late_tip)),
     ])
 }
 

@@ -22,6 +22,8 @@ impl Contract {
         })
         .await;
         self.assert_refused(&what, "UNAUTHORIZED", |a| a.rider(&unknown(7).rider).json(&far)).await;
+        let stranger = unknown(7).driver;
+        self.assert_refused(&what, "UNAUTHORIZED_DRIVER", |a| a.driver(&stranger).json(&far)).await;
         self.assert_refused(&what, "BAD_COORDINATE", |a| {
             a.rider(&rider).json(&route((91.0, 0.0), 0))
         })

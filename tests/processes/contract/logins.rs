@@ -1,4 +1,4 @@
-//! The errors of sign-in and of tracking links.
+//! The errors of sign-in and of links.
 
 use super::Contract;
 use serde_json::json;
@@ -28,6 +28,11 @@ impl Contract {
         self.assert_refused(&revoke, "BOOKING_ENDED", |request| request).await;
         self.assert_refused("GET /v1/track/stream", "NO_SUCH_PATH", |request| request).await;
         self.assert_refused("GET /v1/track", "NO_SUCH_PATH", |request| request).await;
+        self.assert_refused("GET /v1/payment-link", "NO_SUCH_PATH", |request| request).await;
+        for action in ["pay", "look-up", "objection"] {
+            let what = format!("POST /v1/payment-link/{action}");
+            self.assert_refused(&what, "NO_SUCH_PATH", |request| request).await;
+        }
         self.assert_refused("DELETE /v1/sos/nobody/link", "INCIDENT_NOT_FOUND", |request| request)
             .await;
     }

@@ -15,6 +15,10 @@ fn checkout_body() -> serde_json::Value {
     json!({ "return_url": "https://taxi.example/ride/" })
 }
 
+fn amount(minor: u32) -> serde_json::Value {
+    json!({ "amount_minor": minor })
+}
+
 impl Contract {
     /// The errors without a payment service.
     pub(super) async fn no_payments(&mut self) {
@@ -73,12 +77,16 @@ impl Contract {
         let empty = json!({});
         self.assert_refused(&format!("GET /v1/payments/{payment}"), "PAYMENT_NOT_FOUND", |a| a)
             .await;
-        for step in ["cash", "look-up", "pay", "refunds", "write-off"] {
+        for step in ["cash", "look-up", "objection", "pay", "refunds", "write-off"] {
             let what = format!("POST /v1/payments/{payment}/{step}");
             let by = |request: Request| if step == "pay" { request.rider(&rider) } else { request };
             self.assert_refused(&what, "PAYMENT_NOT_FOUND", |a| by(a).key(&what).json(&empty))
                 .await;
         }
+        let settle = format!("POST /v1/payments/{payment}/settlement");
+        self.assert_refused(&settle, "PAYMENT_NOT_FOUND", |a| a.json(&amount(1))).await;
+        let tip = format!("POST /v1/trips/{}/tip", unknown(7).trip);
+        self.assert_refused(&tip, "TRIP_NOT_FOUND", |a| a.rider(&rider).json(&amount(1))).await;
     }
 
     /// The errors with a payment service, at a cluster that charges cards.
@@ -114,12 +122,20 @@ impl Contract {
         let remove = format!("DELETE /v1/riders/{rider}/card");
         self.refuses_key_of(&remove, &pay, by_rider).await;
         self.assert_refused(&pay, "CARD_MISSING", by_rider).await;
+        let tip = format!("POST /v1/trips/{trip}/tip");
+        for (who, code) in [(&other, "UNAUTHORIZED"), (&rider, "CARD_MISSING")] {
+            self.assert_refused(&tip, code, |a| a.rider(who).json(&amount(1))).await;
+        }
 
         let write_off = format!("POST /v1/payments/{payment}/write-off");
         let unban = format!("DELETE /v1/riders/{rider}/ban");
         self.refuses_key_of(&unban, &write_off, |request| request).await;
         let late_cash = format!("POST /v1/payments/{payment}/cash");
         self.refuses_key_of(&unban, &late_cash, |request| request).await;
+        let object = format!("POST /v1/payments/{payment}/objection");
+        self.refuses_key_of(&unban, &object, |request| request).await;
+        let settle = format!("POST /v1/payments/{payment}/settlement");
+        self.assert_key_reuse_refused(&settle, amount(500), amount(400), |request| request).await;
         let setup = emulator.save_card(&self.cluster, &rider, "pm_card_visa").await;
         let saved = json!({ "setup": setup });
         let key =
@@ -128,6 +144,10 @@ impl Contract {
         let paid = by_rider(self.cluster.request(1, &pay)).send().await.expect(200);
         assert_eq!(paid.json["status"], "PAID", "{}", paid.text);
         self.assert_refused(&pay, "PAYMENT_SETTLED", by_rider).await;
+        self.assert_refused(&object, "BILL_DECIDED", by_rider).await;
+        self.assert_refused(&settle, "BILL_DECIDED", |request| request.json(&amount(1))).await;
+        self.assert_key_reuse_refused(&tip, amount(100), amount(200), by_rider).await;
+        self.assert_refused(&tip, "TIP_CLOSED", |a| by_rider(a).json(&amount(1))).await;
         for what in [&write_off, &late_cash] {
             self.assert_refused(what, "PAYMENT_SETTLED", |request| request).await;
         }

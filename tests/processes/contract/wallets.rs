@@ -47,5 +47,13 @@ impl Contract {
         self.assert_key_reuse_refused(&create, new.clone(), fewer, |it| it.rider(&rider)).await;
         self.assert_refused(&pay, "WALLET_TOO_LOW", by_friend).await;
         self.assert_refused(&pay, "RIDER_NOT_FOUND", |it| it.rider(&nobody.rider)).await;
+
+        let node = self.cluster.at(1);
+        let mut all = debit;
+        all["amount_minor"] =
+            node.read(&format!("/v1/riders/{rider}")).await["balances"][0]["balance_minor"].take();
+        node.send(&wallet, &all).await.expect(201);
+        let (tip, one) = (format!("POST /v1/trips/{trip}/tip"), json!({ "amount_minor": 1 }));
+        self.assert_refused(&tip, "WALLET_TOO_LOW", |it| it.rider(&rider).json(&one)).await;
     }
 }

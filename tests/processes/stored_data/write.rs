@@ -110,7 +110,7 @@ impl Writer {
             "rings": [ring.map(|[north, east]| [lat + north, lng + east])],
         });
         let methods = ["CARD", "CASH", "WALLET"];
-        // The operator takes all steps, and no car moves. With a top speed, each bill would wait for review.
+        // The operator takes all steps, and no car moves. With a top speed, each bill would wait.
         let policy = json!({ "payment_methods": methods, "fresh_ms": 60_000, "top_speed_kmh": 0 });
         let staff = json!({ "members": [{ "id": "ann", "name": "Ann", "role": "dispatcher" }] });
         for (name, body) in [
@@ -211,19 +211,31 @@ impl Writer {
         self.keep([format!("/v1/riders/{bob}/bookings")]);
     }
 
-    /// Ends two rides faster than a car can drive. So a card's bill is in review, and both earnings are held.
-    async fn doubted_rides(&mut self, at: LatLng) {
+    /// Ends two rides in which the car does not move, so that their bills wait. The first is settled and gets a late
+    /// tip.
+    async fn waiting_bills(&mut self, at: LatLng) {
         self.cluster.set_policy(json!({ "top_speed_kmh": 150 })).await;
         let (kim, lee) = (&self.rider("kim").await, &self.driver("lee", at).await);
         self.emulator.save_card(&self.cluster, kim, "pm_card_visa").await;
-        for (method, status) in [("CASH", "PAID"), ("CARD", "IN_REVIEW")] {
-            let (_, trip) = self.start(kim, lee, at, json!({ "payment_method": method })).await;
-            self.end(lee, &trip, json!({}), status).await;
-        }
-        let are_held =
-            async || self.cluster.get(1, "/v1/holds").await.json["holds"].get(1).map(drop);
-        eventually("both earnings are held", are_held).await;
+        let (_, trip) = self.start(kim, lee, at, json!({})).await;
+        let payment = self.end(lee, &trip, json!({}), "WAITING").await;
+        self.send(&format!("POST {payment}/settlement"), json!({ "amount_minor": 321 })).await;
+        self.cluster.wait_for_field(&payment, "status", "PAID").await;
+        let payer = self.cluster.at(1).as_rider(kim);
+        let tip =
+            payer.post(&format!("/v1/trips/{trip}/tip"), &json!({ "amount_minor": 100 })).await;
+        let tip = format!("/v1/payments/{}", tip.expect(201).text("payment_id"));
+
+        // Without an objection, this bill would be charged once the fixtures are three days old.
+        let (_, trip) = self.start(kim, lee, at, json!({})).await;
+        let payment = self.end(lee, &trip, json!({}), "WAITING").await;
+        self.send(&format!("POST {payment}/objection"), json!({})).await;
+
+        // The driver's share of a bill is 4.80, and the settlement has halved the first.
+        let earned = json!([{ "currency": "EUR", "balance_minor": 240 + 100, "held_minor": 480 }]);
+        self.cluster.wait_for_field(&format!("/v1/drivers/{lee}"), "balances", earned).await;
         self.cluster.set_policy(json!({ "top_speed_kmh": 0 })).await;
+        self.keep([tip, format!("/v1/riders/{kim}"), format!("/v1/drivers/{lee}/adjustments")]);
         self.keep(["/v1/holds".to_owned()]);
     }
 
@@ -358,7 +370,7 @@ pub(super) async fn write(release: &Release) {
             _ => {}
         }
     }
-    Box::pin(writer.doubted_rides(north_of(SQUARE, 70_000.0))).await;
+    Box::pin(writer.waiting_bills(north_of(SQUARE, 70_000.0))).await;
     let at = north_of(SQUARE, 80_000.0);
     let (rider, driver) = (writer.rider("ida").await, writer.driver("jo", at).await);
     let (_, trip) = writer.start(&rider, &driver, at, json!({ "payment_method": "CASH" })).await;

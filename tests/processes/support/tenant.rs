@@ -9,7 +9,7 @@ use testkit::{Client, SQUARE};
 /// tenants have the same external ids, phone numbers and idempotency keys, but their own names.
 pub(crate) struct Tenant {
     pub(crate) operator: Client,
-    /// Forwards the requests of phones. A bill that staff alone have caused would wait for a review.
+    /// Forwards the requests of phones. A ride that staff book would use up its payer's allowance.
     pub(crate) gateway: Client,
     pub(crate) city: u16,
     pub(crate) rider: String,

@@ -1,8 +1,6 @@
 use super::*;
 use proptest::prelude::*;
 use proto::record::pricing::fare::Extra;
-use proto::record::rides::trail::{Meter, TrailPoint};
-use proto::record::rides::trip::Ending;
 
 fn tariff() -> Tariff {
     Tariff {
@@ -97,6 +95,7 @@ fn with_three_decimals_the_last_digit_of_each_line_is_0() {
 #[test]
 fn with_three_decimals_the_last_digit_of_each_fixed_price_is_0() {
     let odd = Tariff { base_minor: 254, minimum_minor: 605, cancel_fee_minor: 399, ..tariff() };
+    let odd = Tariff { daily_allowance_minor: Some(6_000), ..odd };
     assert_eq!(chargeable(odd), odd, "cents need no rounding");
     let dinars = Tariff { currency: "KWD".parse().unwrap(), ..odd };
     let round = Tariff { base_minor: 250, minimum_minor: 610, cancel_fee_minor: 400, ..dinars };
@@ -112,40 +111,11 @@ fn a_quote_is_the_fare_of_its_estimate() {
 }
 
 #[test]
-fn a_trail_is_billed_unless_it_is_contradicted_or_impossible() {
-    use Doubt::{Contradicted, TooFast, TooLong};
-    use Measure::{Quote, Trail};
-    // The quote has 8 km. Within reach, uploaded, live, in kilometres => billed, by, doubt
-    let rows = [
-        ((50, None, None), (8, Quote, None)),
-        ((50, None, Some(1)), (1, Trail, None)),
-        ((50, Some(1), None), (1, Trail, None)),
-        ((50, Some(10), Some(0)), (10, Trail, None)),
-        ((50, Some(6), Some(9)), (9, Trail, None)),
-        ((50, Some(12), Some(11)), (12, Trail, None)),
-        ((50, Some(12), None), (12, Trail, None)),
-        ((50, Some(12), Some(0)), (8, Quote, Some(Contradicted))),
-        ((50, Some(12), Some(8)), (8, Quote, Some(Contradicted))),
-        ((50, None, Some(20)), (20, Trail, Some(TooLong))),
-        ((50, Some(45), Some(45)), (29, Trail, Some(TooLong))),
-        ((50, Some(51), Some(51)), (8, Quote, Some(TooFast))),
-        ((2, None, None), (2, Quote, Some(TooFast))),
-        ((0, None, None), (0, Quote, Some(TooFast))),
-    ];
-    for ((reach, upload, live), (billed, measure, doubt)) in rows {
-        let evidence = DistanceEvidence {
-            quoted_mm: 8 * KM_MM,
-            estimated_mm: 8 * KM_MM,
-            reach_mm: reach * KM_MM,
-            upload_mm: upload.map(|km| km * KM_MM),
-            live_mm: live.map(|km| km * KM_MM),
-        };
-        assert_eq!(
-            billed_distance(evidence),
-            BilledDistance { distance_mm: billed * KM_MM, measure, doubt },
-            "{evidence:?}"
-        );
-    }
+fn the_default_allowance_follows_the_prices_and_not_a_fixed_one() {
+    let allowance = |tariff| daily_allowance_minor(&tariff);
+    assert_eq!(allowance(Tariff { fixed_minor: 15_000, ..tariff() }), 6_000);
+    assert_eq!(allowance(Tariff { minimum_minor: 0, ..tariff() }), 5_650);
+    assert_eq!(allowance(Tariff { minimum_minor: 25_000, ..tariff() }), 250_000);
 }
 
 proptest! {
@@ -178,78 +148,6 @@ proptest! {
     }
 }
 
-/// Returns a private trip that has ended after an honest drive of its quoted way. It took as long as quoted.
-fn completed_trip(quote: Quote, ending: Ending, waited_ms: Option<u32>) -> Trip {
-    let step = |sequence, to, at_ms| Transition {
-        age_ms: None,
-        staff: None,
-        sequence,
-        from: None,
-        to,
-        by: Initiator::Driver,
-        reason: None,
-        at: WallMs(at_ms),
-        region: proto::RegionId::FIRST,
-    };
-    let end_ms = u64::from(quoted(&quote).duration_s) * 1_000;
-    let settled_mm = u64::from(quoted(&quote).distance_m) * 1_000;
-    let trip = samples::trip(&samples::nth_offer(1));
-    let settled_at = WallMs(end_ms);
-    let last =
-        TrailPoint { point: trip.dropoff().unwrap().point, recorded_at: settled_at, accuracy_m: 5 };
-    Trip {
-        state: TripState::Completed,
-        transitions: vec![step(1, TripState::InProgress, 0), step(2, TripState::Completed, end_ms)],
-        meter: Meter { settled_mm, settled_at, anchor: Some(last), taken: 9, ..Meter::default() },
-        quote,
-        ending: Some(ending),
-        waited_ms: waited_ms.unwrap_or(0),
-        ..trip
-    }
-}
-
-#[test]
-fn positions_that_are_rejected_as_jumps_count_as_missing() {
-    // A car drives 111 m every 10 s. For some time, its positions jump by a degree.
-    // That time in seconds, top speed => billed metres, their source, doubt
-    let rows = [
-        ((10..1_200, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
-        ((10..1_200, 0), (13_000, Measure::Quote, None)),
-        ((100..1_100, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
-        ((500..1_200, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
-        ((1_110..1_200, 150), (12_231, Measure::Trail, None)),
-    ];
-    for ((jumps_s, top_speed_kmh), expected) in rows {
-        let honest =
-            completed_trip(quote(tariff(), ONE_BP, 13_000, 1_200), Ending::default(), None);
-        let mut trip = Trip { meter: Meter::default(), top_speed_kmh, ..honest };
-        for s in (0..1_200_u32).step_by(10) {
-            let lng = if jumps_s.contains(&s) { f64::from(s / 10) } else { 0.0 };
-            let point = Point::from_degrees(f64::from(s) * 1e-4, lng).unwrap();
-            let recorded_at = WallMs(u64::from(s) * 1_000 + 1);
-            let position = TrailPoint { point, recorded_at, accuracy_m: 5 };
-            meter::add_live(&mut trip.live, position, top_speed_kmh);
-        }
-        let Some(Bill::Ride { distance_m, measure, doubt, .. }) = bill(&trip) else {
-            panic!("{trip:?}")
-        };
-        assert_eq!((distance_m, measure, doubt), expected, "{jumps_s:?} s");
-    }
-}
-
-#[test]
-fn a_late_end_does_not_hide_that_the_car_is_far_from_the_destination() {
-    // The last position is 1,112 m away, and from the time at which the end arrives.
-    for (age_ms, doubt) in [(6_000, Some(Doubt::TooShort)), (120_000, None)] {
-        let fixed = quote(Tariff { fixed_minor: 2_500, ..tariff() }, ONE_BP, 8_500, 1_200);
-        let mut trip = completed_trip(fixed, Ending::default(), None);
-        let last = trip.meter.anchor.as_mut().unwrap();
-        last.point = Point::from_degrees(last.point.lat() + 0.01, last.point.lng()).unwrap();
-        trip.transitions[1].age_ms = Some(age_ms);
-        assert_eq!(bill(&trip).unwrap().doubt(), doubt, "{age_ms} ms");
-    }
-}
-
 #[test]
 fn tax_is_taken_out_of_prices_that_include_it() {
     let included =
@@ -263,24 +161,6 @@ fn tax_is_taken_out_of_prices_that_include_it() {
     assert_eq!((fixed.total_minor, fixed.tax_minor, fixed.platform_minor), (2_500, 164, 467));
 }
 
-#[test]
-fn a_taximeter_is_believed_as_far_as_the_measured_ride_agrees() {
-    // The ride costs 2,001 by the tariff. Reading => billed, doubt
-    let rows = [
-        (None, (2_001, None)),
-        (Some(2_400), (2_400, None)),
-        (Some(3_100), (3_100, Some(Doubt::Taximeter))),
-        (Some(4_100), (2_001, Some(Doubt::Taximeter))),
-        (Some(900), (900, Some(Doubt::Taximeter))),
-    ];
-    for (meter_minor, expected) in rows {
-        let quote = quote(Tariff { taximeter: true, ..tariff() }, ONE_BP, 8_500, 1_200);
-        let bill = bill(&completed_trip(quote, Ending { meter_minor, ..Ending::default() }, None))
-            .unwrap();
-        assert_eq!((bill.total_minor(), bill.doubt()), expected, "{meter_minor:?}");
-    }
-}
-
 proptest! {
     #[test]
     fn every_kind_of_bill_adds_up(
@@ -288,7 +168,7 @@ proptest! {
         (tax_bp, platform_bp, surge_bp) in (0..=ONE_BP, 0..=ONE_BP, ONE_BP..25_000),
         (tax_included, taximeter) in any::<(bool, bool)>(),
         tens in prop::array::uniform5(prop::option::of(1..1_000_u32)),
-        waited_ms in prop::option::of(1..1_800_000_u32),
+        waited_ms in prop_oneof![Just(0), 1..1_800_000_u32],
         (distance_m, duration_s) in (1_000..20_000_u32, 900..3_000_u32),
     ) {
         let [fixed, agreed_minor, meter_minor, toll, tip_minor] = tens.map(|it| it.map(|n| n * 10));
@@ -298,10 +178,13 @@ proptest! {
         let plain = quote(chargeable(prices), surge_bp, distance_m, duration_s);
         let extras = toll.map(|minor| Extra { name: "Toll".into(), minor }).into_iter().collect();
         let ending = Ending { extras, meter_minor, ..Ending::default() };
-        let trip = completed_trip(with_total(Quote { agreed_minor, tip_minor, ..plain }), ending, waited_ms);
-        let Some(Bill::Ride { fare: it, .. }) = bill(&trip) else { panic!("{trip:?}") };
+        let quote = with_total(Quote { agreed_minor, tip_minor, ..plain });
+        let trip = Trip { quote, waited_ms, ..samples::trip(&samples::nth_offer(1)) };
+        let [distance_mm, moving_ms] = [distance_m, duration_s].map(|it| u64::from(it) * 1_000);
+        let ride = Measurement { distance_mm, moving_ms, ..Measurement::default() };
+        let Bill::Ride { fare: it, .. } = price(&trip, &ending, ride) else { panic!("{trip:?}") };
 
-        let added_minor = u64::from(toll.unwrap_or(0) + tip_minor.unwrap_or(0));
+        let added_minor = u64::from(toll.unwrap_or(0)) + it.price_minor().min(tip_minor.unwrap_or(0).into());
         let tax_on_top = if it.tax_included { 0 } else { it.tax_minor };
         prop_assert_eq!(it.lines_minor() + tax_on_top + added_minor, it.total_minor);
         prop_assert_eq!(it.driver_minor() + it.platform_minor + it.tax_minor, it.total_minor);

@@ -1,7 +1,14 @@
 use super::*;
 use proptest::prelude::*;
 
-const TOP_KMH: u32 = 150;
+fn setup() -> Setup {
+    Setup {
+        pickup: at(40.75, -73.98, 0).point,
+        is_pickup_approximate: false,
+        started_at: WallMs(0),
+        top_speed_kmh: 150,
+    }
+}
 
 fn at(lat: f64, lng: f64, ms: u64) -> TrailPoint {
     let point = Point::from_degrees(lat, lng).unwrap();
@@ -21,9 +28,10 @@ fn drive(n: u32) -> Vec<TrailPoint> {
 fn measured(points: &[TrailPoint]) -> (u64, Meter) {
     let mut meter = Meter::default();
     for point in points {
-        add(&mut meter, *point, TOP_KMH);
+        add(&mut meter, *point, setup());
     }
-    (finish(&mut meter, TOP_KMH), meter)
+    flush(&mut meter, None, setup());
+    (so_far(&meter, setup()), meter)
 }
 
 /// Returns the distance of ordered points on the great circle, in floats.
@@ -69,12 +77,11 @@ fn positions_drift_no_farther_than_their_accuracy() {
 fn live_positions_measure_the_same_way() {
     let mut live = Meter::default();
     let points = drive(600);
-    let taken =
-        points.iter().step_by(2).filter(|point| add_live(&mut live, **point, TOP_KMH)).count();
+    for &fix in points.iter().step_by(2).chain([&points[7]]) {
+        add_live(&mut live, LivePosition { fix, pinged_at: fix.recorded_at }, setup());
+    }
     let whole = measured(&points).0;
-    assert!(live.settled_mm.abs_diff(whole) < 20_000, "{live:?} {whole}");
-    assert_eq!((taken, live.taken), (300, 300));
-    assert!(!add_live(&mut live, points[598], TOP_KMH), "older than the last one");
+    assert!(so_far(&live, setup()).abs_diff(whole) < 20_000, "{live:?} {whole}");
 }
 
 #[test]
@@ -95,7 +102,7 @@ fn a_stale_first_fix_is_left_behind_and_costs_nothing() {
     let (mm, meter) = measured(&points);
     let whole = measured(&drive(100)).0;
     assert!(mm <= whole && whole - mm < 100_000, "{mm} {whole}");
-    assert_eq!(meter.doubted, 3);
+    assert_eq!(meter.doubted, 1);
 }
 
 #[test]
@@ -119,9 +126,9 @@ fn over_the_antimeridian_the_short_way_counts() {
 fn what_comes_after_its_time_was_settled_is_late() {
     let mut meter = Meter::default();
     for point in drive(u32::try_from(REORDER_BUFFER_MAX).unwrap() + 10) {
-        add(&mut meter, point, TOP_KMH);
+        add(&mut meter, point, setup());
     }
-    add(&mut meter, at(40.75, -73.98, 1_500), TOP_KMH);
+    add(&mut meter, at(40.75, -73.98, 1_500), setup());
     assert_eq!((meter.late, meter.waiting.len()), (1, REORDER_BUFFER_MAX));
 }
 
@@ -149,6 +156,34 @@ proptest! {
             sent.insert(index, sent[index]);
         }
         prop_assert_eq!(measured(&sent).0, measured(&sorted).0);
+    }
+
+    #[test]
+    fn one_impossible_fix_changes_a_straight_route_by_under_3_percent(
+        index in 0..100_usize,
+        degrees in prop_oneof![0.001..0.02_f64, 0.02..5.0_f64],
+        bearing in 0.0..std::f64::consts::TAU,
+    ) {
+        let mut points = drive(100);
+        let TrailPoint { point, recorded_at, .. } = points[index];
+        let (north, east) = (degrees * bearing.cos(), 1.4 * degrees * bearing.sin());
+        points[index] = at(point.lat() + north, point.lng() + east, recorded_at.0);
+        let (mm, whole) = (measured(&points).0, measured(&drive(100)).0);
+        prop_assert!(mm.abs_diff(whole) * 100 < whole * 3, "{mm} {whole}");
+    }
+
+    /// The phone repeats its last position, or one that it had cached long before.
+    #[test]
+    fn a_run_of_repeats_changes_a_straight_route_by_under_3_percent(
+        from in 1..99_usize,
+        length in 1..99_usize,
+        age in prop_oneof![Just(1), 8..99_usize],
+    ) {
+        let mut points = drive(100);
+        let old = points[from.checked_sub(age).unwrap_or(from - 1)].point;
+        points[from..99].iter_mut().take(length).for_each(|fix| fix.point = old);
+        let (mm, whole) = (measured(&points).0, measured(&drive(100)).0);
+        prop_assert!(mm.abs_diff(whole) * 100 < whole * 3, "{mm} {whole}");
     }
 
     /// Compares a step in integers with the great circle.

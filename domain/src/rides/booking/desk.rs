@@ -2,13 +2,14 @@
 //! the tip, a search that begins again, and another time, place or class.
 
 use super::{cancel, check_searching, successor};
-use crate::pricing::fare::{self, charges::Limit};
+use crate::pricing::fare;
+use crate::pricing::limit::Limit;
 use proto::code::Refusal;
 use proto::record::Reason;
 use proto::record::command::BookingChanges;
 use proto::record::events::event::EventKind;
 use proto::record::payments::Method;
-use proto::record::pricing::fare::{Consent, Quote};
+use proto::record::pricing::fare::Quote;
 use proto::record::rides::booking::{DeskDetails, Origin, Passenger};
 use proto::record::rides::delivery::ProofRule;
 use proto::record::rides::trip::RiderCard;
@@ -27,9 +28,9 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
     let before = booking.quote;
     booking.quote =
         reprice_quote(before, agreed_minor, tip_minor).map_err(|refusal| refusal.code)?;
-    if booking.quote.agreed_minor != before.agreed_minor && before.consent == Consent::ThisQuote {
+    if booking.quote.agreed_minor != before.agreed_minor {
         // Only staff name a price, and they can't accept it for the payer.
-        booking.quote.consent = Consent::UpTo { minor: before.total_minor };
+        booking.quote.original = Some(before.baseline());
     }
     if let Some(new) = &passenger {
         booking.link_generation = link_generation(booking, new.as_ref());
@@ -129,6 +130,8 @@ pub fn search_again(
     }
     let mut next = successor(booking, id, at, events);
     (next.replacements, next.passed_over) = (0, Vec::new());
+    // The payer no longer expects a ride that has expired.
+    next.quote.is_accepted &= booking.state != BookingState::Expired;
     next.promise = None; // The rider must not wait for the promised driver a second time.
     // A booking by SMS does not get the rights of the desk, because its sender may be forged.
     if next.origin == Origin::App {

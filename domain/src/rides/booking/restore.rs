@@ -20,7 +20,10 @@ pub fn take_over(
 ) -> Result<Option<TripId>, Code> {
     add_offers(booking, copy, OfferState::Pending);
     match assign(booking, trip.offer, trip.driver, trip.id, events)? {
-        Decision::Created(_, former) => Ok(former),
+        Decision::Created(_, former) => {
+            (booking.method, booking.quote) = (copy.method, copy.quote);
+            Ok(former)
+        }
         Decision::AlreadyAssigned(_) => Ok(None),
     }
 }

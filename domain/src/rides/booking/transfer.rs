@@ -10,11 +10,9 @@
 //! greater version than the one before. That tells a booking that returns from a repeated message.
 
 use super::schedule::OVERDUE_MS;
-use crate::payments::wallet;
 use proto::record::Reason;
-use proto::record::payments::Method;
 use proto::record::rides::booking::{Transfer, TransferState};
-use proto::record::{Booking, BookingState, Initiator, Rider};
+use proto::record::{Booking, BookingState, Initiator};
 use proto::{RegionId, WallMs};
 
 /// Returns the region to which a booking is on its way.
@@ -77,15 +75,7 @@ pub fn supersedes(arriving: &Booking, known: &Booking) -> bool {
     leaving_to(known).or(left_to(known)).is_some() && version(known) < version(arriving)
 }
 
-/// Makes a booking that arrives one of this region. Balances stay in their region. So unless the rider's wallet here
-/// covers a wallet ride, they pay it by card, or in cash if they have none.
-pub fn adopt(booking: &mut Booking, rider: &Rider) {
+/// Makes a booking that arrives one of this region.
+pub fn adopt(booking: &mut Booking) {
     booking.transfer = Some(Transfer { version: version(booking), state: TransferState::Here });
-    let currency = booking.quote.tariff.currency;
-    if booking.method == Method::Wallet
-        && wallet::covers(&rider.wallet, currency, booking.reserve_minor).is_err()
-    {
-        booking.method = if rider.card.is_some() { Method::Card } else { Method::Cash };
-        booking.reserve_minor = 0;
-    }
 }

@@ -5,7 +5,7 @@ use crate::geo::Drive;
 use crate::policy::rulebook::Rulebook;
 use crate::policy::rules::RuleInput;
 use crate::policy::{Policy, RideOrder};
-use crate::pricing::fare::{self, charges::without_fixed_price};
+use crate::pricing::fare;
 use crate::rides::booking::schedule::AHEAD_MIN_MS;
 use proto::code::{Code, Refusal};
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
@@ -163,9 +163,7 @@ impl Ride {
         let policy = self.book.for_subject(&self.subject(&need));
         let mut tariff = tariff(&self.book, &policy, need.city);
         // The rule of a fixed price knows pickup and destination only, and a stop can be anywhere.
-        if !self.journey.stops.is_empty() {
-            tariff = without_fixed_price(tariff);
-        }
+        let fixed_is_minimum = !self.journey.stops.is_empty();
         tariff.taximeter &= need.company == Company::Alone;
         // Hot food may name any time, which must not be a way around surge.
         let is_later = self.journey.pickup_at.is_some_and(|at| {
@@ -174,7 +172,10 @@ impl Ride {
         RideOption {
             need: Need { also: policy.also_vehicles, ..need },
             seats: class.seats.unwrap_or(policy.seats),
-            has_surge: !is_later && tariff.fixed_minor == 0 && !tariff.taximeter,
+            has_surge: !is_later
+                && (tariff.fixed_minor == 0 || fixed_is_minimum)
+                && !tariff.taximeter,
+            fixed_is_minimum,
             tariff,
             policy,
         }
@@ -216,6 +217,7 @@ pub struct RideOption {
     /// False for a ride for later, a fixed price and a taximeter.
     pub has_surge: bool,
     tariff: Tariff,
+    fixed_is_minimum: bool,
 }
 
 impl RideOption {
@@ -226,10 +228,11 @@ impl RideOption {
     /// Returns the price of a drive. A ride without a destination has no drive, and is quoted the lowest fare.
     pub fn quote(&self, drive: Option<Drive>, surge_bp: u32) -> Quote {
         let Some(drive) = drive else {
-            let lowest = fare::quote(without_fixed_price(self.tariff), ONE_BP, 0, 0);
-            return Quote { estimate: None, ..lowest };
+            let lowest = fare::quote(self.tariff, ONE_BP, 0, 0);
+            return fare::with_total(Quote { estimate: None, fixed_is_minimum: true, ..lowest });
         };
-        let quote = fare::quote(self.tariff, surge_bp, drive.road_m, drive.seconds());
+        let direct = fare::quote(self.tariff, surge_bp, drive.road_m, drive.seconds());
+        let quote = fare::with_total(Quote { fixed_is_minimum: self.fixed_is_minimum, ..direct });
         // No other rider can join one who takes all seats, as on a motorcycle.
         if self.need.company != Company::Riders || self.need.seats >= self.seats {
             return quote;

@@ -107,12 +107,12 @@ fn a_ride_without_a_destination_has_no_estimate_and_is_not_paid_by_card() {
 
 #[test]
 fn only_a_rider_who_books_in_their_app_accepts_the_price() {
-    let consent = |request| usual_terms(request).unwrap().quote.consent;
-    assert_eq!(consent(request(Origin::App)), Consent::ThisQuote);
+    let is_accepted = |request| usual_terms(request).unwrap().quote.is_accepted;
+    assert!(is_accepted(request(Origin::App)));
     let in_their_name = BookingRequest { is_sent_by_staff: true, ..request(Origin::App) };
     for other in [in_their_name, request(Origin::Desk), request(Origin::Sms), request(Origin::Hail)]
     {
-        assert_eq!(consent(other), Consent::NotGiven);
+        assert!(!is_accepted(other));
     }
 }
 

@@ -6,15 +6,12 @@
 //! | arrive, pause, resume, end | the step before it | the driver could have sent it then. Paid waiting still begins when `arrive` is stored |
 //! | start, reach a stop | also the car's last live position | a phone that sent positions could have sent the step |
 //! | any other | its arrival | it earns a fee, or needs a wait that the cluster has watched |
-//!
-//! An earlier start makes a ride dearer, so it is also [reviewed](fare::is_start_backdated).
 
 use super::Stamp;
-use crate::pricing::{fare, meter};
+use crate::pricing::{measure, meter};
 use proto::WallMs;
 use proto::record::Trip;
 use proto::record::command::{CarLocation, StepReport, TripStep};
-use proto::record::rides::trail::TrailPoint;
 
 /// A younger step counts from its arrival, in milliseconds. So a plain ride needs no lookup of its car.
 const AGE_MIN_MS: u32 = 2_000;
@@ -48,25 +45,21 @@ pub(super) fn accepted_age_ms(
 
 /// Returns when the phone says that the next step was taken, but no time before the last step.
 fn claimed_at(trip: &Trip, report: StepReport, now: WallMs) -> WallMs {
-    let earliest = fare::state_changes(trip).next_back().map_or(now, |last| last.taken_at());
+    let earliest = measure::state_changes(trip).next_back().map_or(now, |last| last.taken_at());
     WallMs(now.0.saturating_sub(report.age_ms.into())).max(earliest)
 }
 
 /// Lets both meters begin where the driver pressed "start". The first position may come seconds later.
 pub(super) fn begin_meters(trip: &mut Trip, report: StepReport, now: WallMs) {
-    let Some(point) = report.point.filter(|point| fare::is_at_pickup(trip, *point, 0)) else {
-        return;
-    };
-    let first = TrailPoint { point, recorded_at: claimed_at(trip, report, now), accuracy_m: 0 };
-    meter::begin_at(&mut trip.meter, first);
-    meter::begin_at(&mut trip.live, first);
+    let Some(point) = report.point else { return };
+    let pressed_at = claimed_at(trip, report, now);
+    meter::begin_at(&mut trip.meter, point, pressed_at);
+    meter::begin_at(&mut trip.live, point, pressed_at);
 }
 
-/// Settles the uploaded trail of a trip that has just ended, without the positions from after the press.
+/// Empties the reorder buffer of a trip that has just ended, without the positions from after the press.
 pub(super) fn finish_meter(trip: &mut Trip) {
-    let is_ridden =
-        |point: &TrailPoint| !fare::coverage::is_after_late_end(trip, point.recorded_at);
-    let ridden = trip.meter.waiting.partition_point(is_ridden);
-    trip.meter.waiting.truncate(ridden);
-    meter::finish(&mut trip.meter, trip.top_speed_kmh);
+    if let Some((setup, end)) = measure::meter_setup(trip).zip(measure::End::of(trip)) {
+        meter::flush(&mut trip.meter, end.is_late.then_some(end.at), setup);
+    }
 }

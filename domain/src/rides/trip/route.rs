@@ -1,9 +1,9 @@
-//! The stops on the way of a private ride. The rider changes those that are ahead, and the driver reaches
+//! The stops on the way of a private ride. Rider, driver or staff change those that are ahead, and the driver reaches
 //! them. Both increase the route's version. So if the two race, one of them is refused, and neither acts
 //! on stops that they have not seen.
 
 use super::{StepInitiator, has_room, waiting};
-use crate::pricing::fare::repricing;
+use crate::pricing::{measure, repricing};
 use proto::record::command::NewRoute;
 use proto::record::rides::itinerary::{Company, VIA_MAX};
 use proto::record::rides::trip::StopState;
@@ -31,6 +31,7 @@ pub(super) fn change(
     if trip.spec.company != Company::Alone || is_used_up || is_agreed {
         return Err(Code::StopsFixed);
     }
+    let progress_m = measure::progress_m(trip, at);
     let route = &mut trip.route;
     if new.version != route.version {
         return Err(Code::StopsChanged);
@@ -40,7 +41,7 @@ pub(super) fn change(
     route.version += 1;
     route.changes += 1;
     trip.destination = Some(new.destination.clone());
-    repricing::reprice(trip, &new.quote, by, repricing::progress_m(trip, at));
+    repricing::reprice(trip, &new.quote, by, progress_m);
     Ok(())
 }
 

@@ -15,7 +15,7 @@
 
 use super::StepInitiator;
 use crate::geo;
-use crate::pricing::fare;
+use crate::pricing::meter;
 use proto::record::positions::is_coarse;
 use proto::record::rides::itinerary::Company;
 use proto::record::{Initiator, Place, Trip, TripState};
@@ -96,6 +96,6 @@ pub(super) fn check(trip: &Trip, mover: StepInitiator, at: WallMs) -> Result<(),
 /// Checks that the car of a driver who takes a step is at its place.
 pub(super) fn check_place(trip: &Trip, place: &Place, mover: StepInitiator) -> Result<(), Code> {
     let is_believed = mover.by == Initiator::System || !needs_position(trip, place);
-    let is_there = mover.car.at.is_some_and(|car| fare::is_at(place.point, car));
+    let is_there = mover.car.at.is_some_and(|car| meter::is_at(place.point, car));
     if is_believed || is_there { Ok(()) } else { Err(Code::NotAtPlace) }
 }

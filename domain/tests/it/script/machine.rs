@@ -19,6 +19,7 @@ use proto::record::pricing::surge::{SurgeRow, SurgeTable};
 use proto::record::rides::booking::Terms;
 use proto::record::rides::itinerary::{Company, Insertion, JobSpec, Placement};
 use proto::record::rides::rider::OwedRating;
+use proto::record::rides::trail::LivePosition;
 use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{Ended, Ending};
 use proto::record::sos::safety::Sign;
@@ -225,7 +226,12 @@ fn parse(
             let pieces = vec![(trip(name), driver(who), TrailPiece::pack(&points))];
             Command::TrailBatch { pieces }
         }
-        ["seen", name, seen] => Command::Sighted { seen: vec![(trip(name), trail_point(seen))] },
+        ["seen", name, seen] => {
+            let fix = trail_point(seen);
+            Command::Sighted {
+                seen: vec![(trip(name), LivePosition { fix, pinged_at: fix.recorded_at })],
+            }
+        }
         ["ban", who, until] => {
             let until = WallMs(until.parse().unwrap());
             let ban = Some(Ban { until, reason: BanReason::Remark { text: "rude".into() } });
@@ -441,9 +447,10 @@ fn brief(entity: &Entity) -> String {
                 Some(Bill::Cancellation { fee_minor } | Bill::NoShow { fee_minor }) => {
                     format!(" fee {fee_minor}")
                 }
-                Some(Bill::Ride { fare, distance_m, moving_ms, paused_ms, doubt, .. }) => {
+                Some(Bill::Ride { fare, distance_m, moving_ms, paused_ms, .. }) => {
                     let total = fare.total_minor;
-                    let review = doubt.map_or(String::new(), |doubt| format!(" doubt {doubt:?}"));
+                    let review =
+                        trip.review.map_or(String::new(), |why| format!(" marked {why:?}"));
                     format!(
                         " {distance_m} m, {moving_ms} ms, paused {paused_ms} ms: {total}{review}"
                     )

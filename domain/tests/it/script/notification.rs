@@ -51,6 +51,7 @@ fn brief(draft: Draft) -> String {
     // A receipt lacks the lines of 0, and what the node adds. The scripts show which values it has.
     let mut named = message.values();
     named.retain(|name| medium != Medium::Mail || values.contains_key(name));
+    named.retain(|name| *name != "deadline");
     named.sort_unstable();
     assert!(values.keys().eq(&named), "{message:?} {values:?}");
     let away = if if_away { " if away" } else { "" };

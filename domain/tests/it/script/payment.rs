@@ -13,6 +13,7 @@ use proto::record::payments::{
     Accounts, Adjustment, AdjustmentKind, BalanceChange, Card, Charge, Failure, Method, Payment,
     Refunds, Signature,
 };
+use proto::record::payments::{Earning, Standing};
 use proto::record::rides::booking::Terms;
 use proto::record::rides::trip::Ended;
 use proto::record::{Driver, Key, Offer, Rider, Trip};
@@ -112,12 +113,12 @@ impl Stage {
                 replaces: Some((*old).to_owned()),
             },
             ["charged", name] => {
-                Command::SettlePayment { payment: payment(name), result: Charge::Paid }
+                Command::RecordCharge { payment: payment(name), result: Charge::Paid }
             }
             ["declined", name, attempt] => {
                 let why = Failure::CardDeclined;
                 let result = Charge::Failed { attempt: attempt.parse().unwrap(), why };
-                Command::SettlePayment { payment: payment(name), result }
+                Command::RecordCharge { payment: payment(name), result }
             }
             ["pay-again", name] => Command::PayAgain { payment: payment(name), cancelled: None },
             ["pay-again", name, cancelled] => {
@@ -135,7 +136,10 @@ impl Stage {
             ["release-hold", who, name] => adjust(who, BalanceChange::Release(trip(name))),
             ["withhold", who, name] => adjust(who, BalanceChange::Withhold(trip(name))),
             ["collected", who, name] => {
-                Command::Collected { driver: driver(who), trip: trip(name) }
+                let (payment, driver) = (PaymentId::of(trip(name)), driver(who));
+                let whole =
+                    Earning { minor: u64::MAX, is_collected: true, ..samples::payment().earning() };
+                Command::ApplyEarning { earning: Earning { payment, driver, ..whole } }
             }
             ["adjust", who, kind, minor, force @ ..] => {
                 let kind = match *kind {
@@ -179,7 +183,11 @@ impl Stage {
     fn debts(&self, who: &str) -> String {
         let rider: Rider = self.read(Key::Rider(rider(who)));
         let debt = |it: &proto::record::payments::Unpaid| {
-            format!("{} {}", it.payment, if it.failed { "failed" } else { "processing" })
+            format!(
+                "{} {}",
+                it.payment,
+                if it.standing == Standing::Debt { "failed" } else { "processing" }
+            )
         };
         shorten(rider.unpaid.iter().map(debt).collect::<Vec<_>>().join(", "))
     }

@@ -38,7 +38,7 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await page.click('Sign in');
 
     await page.click('Held earnings');
-    await page.see('No car drives this way in this time. The rider has not paid.');
+    await page.see('The rider has not paid the bill of');
     await page.checkLayout('holds', { axe: true });
     await page.click('Release');
     await page.see('Release', 'dialog');

@@ -42,14 +42,17 @@ await scenario({ sms: true, city: { currency: 'VND' } }, async (stage) => {
     await driver.audit('hail-pay');
     await press('Paid by terminal');
     await driver.fill(pt['Number on the slip'], '0042');
+    await driver.fill(pt['Tip added at the terminal'], '50000');
+    await driver.screenshot('hail-terminal');
     await press('Confirm');
-    await driver.see(pt['Your share, once the office has checked this ride']);
+    await driver.see(pt['Your share, once the office has confirmed the slip']);
     await press('Done');
     const row = await eventually(
         'the daybook has the ride',
         async () => (await stage.api('GET', '/v1/daybook')).rows[0],
     );
     assert.deepEqual([row.payment_method, row.total_minor > 1_000_000], ['TERMINAL', true]);
+    assert.equal(row.tip_minor, 50_000);
     assert.match(row.pickup_address, /\w/);
 
     await desk.keys('Alt+n', 'Enter', 'central sta', 'Enter', 'Control+Enter');
@@ -75,10 +78,10 @@ await scenario({ sms: true, city: { currency: 'VND' } }, async (stage) => {
     await office.see('Street customer', '.jobs');
     await office.screenshot('hail-desk-1440');
     await office.click('Held earnings');
-    await office.click('Release');
-    await office.see('Slip 0042 must show', 'dialog');
+    await office.see('Slip 0042 must show');
+    await office.click('Tick all slips');
     await office.screenshot('hail-slip');
-    await office.keys('On the report', 'Enter');
+    for (const label of ['Confirm ticked slips', 'Confirm']) await office.click(label);
     await office.see('No earnings are held.');
     await assertDocumented({ api: stage.api.bind(stage), pages: [driver] });
 });

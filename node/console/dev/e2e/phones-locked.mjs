@@ -94,6 +94,8 @@ await scenario({ settings }, async (stage) => {
     const { booking_id } = await book();
     await stand(UNLOCK_MS);
     assert.deepEqual([pushes, await requestCount()], [1, before], 'one push, and no polling');
+    // An unlocked phone measures its position again. Chromium would repeat the old fix with its old time.
+    await page.position(pickup);
     await setHidden(page, false);
     await page.click('Accept');
     assert.equal(await hrefOf(page, 'geo:').then((href) => href.replace(/[\d.-]+/g, 'N')), 'geo:N,N?q=N,N');

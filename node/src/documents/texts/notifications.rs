@@ -72,21 +72,21 @@ macro_rules! ride {
         "From: {pickup}\nTo: {destination}\nWay: {km} km in {minutes} min\nDriver: {driver}, {plate}\n\n\
          Fare: {?fare}\nBase fare: {?base}\nDistance: {?distance}\nTime: {?time}\nPauses: {?pauses}\n\
          Surge: {?surge}\nDiscount for sharing: -{?discount}\nUp to the minimum fare: {?minimum}\n\
-         Waiting: {?waiting}\nTax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\n\
+         Waiting: {?waiting}\nTax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\nReduction: -{?reduction}\n\
          Total: {total}, with {tax} tax at {tax_rate} %\n\n"
     };
     (hi) => {
         "कहाँ से: {pickup}\nकहाँ तक: {destination}\nरास्ता: {km} किमी, {minutes} मिनट\nड्राइवर: {driver}, {plate}\n\n\
          किराया: {?fare}\nमूल किराया: {?base}\nदूरी: {?distance}\nसमय: {?time}\nठहराव: {?pauses}\n\
          सर्ज: {?surge}\nशेयरिंग की छूट: -{?discount}\nन्यूनतम किराए तक: {?minimum}\n\
-         इंतज़ार: {?waiting}\nटैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\n\
+         इंतज़ार: {?waiting}\nटैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\nबिल में कटौती: -{?reduction}\n\
          कुल: {total}, जिसमें {tax_rate} % की दर से {tax} टैक्स है\n\n"
     };
     (pt) => {
         "De: {pickup}\nPara: {destination}\nPercurso: {km} km em {minutes} min\nMotorista: {driver}, {plate}\n\n\
          Preço: {?fare}\nBandeirada: {?base}\nDistância: {?distance}\nTempo: {?time}\nPausas: {?pauses}\n\
          Procura elevada: {?surge}\nDesconto de partilha: -{?discount}\nAté ao preço mínimo: {?minimum}\n\
-         Espera: {?waiting}\nIVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\n\
+         Espera: {?waiting}\nIVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\nRedução: -{?reduction}\n\
          Total: {total}, com {tax} de IVA a {tax_rate} %\n\n"
     };
 }
@@ -132,6 +132,26 @@ const fn english(message: Message) -> [&'static str; 2] {
             "Payment due: {total}",
             "Your ride is not paid yet. Please pay in the app before you book again.",
         ],
+        Message::BillWaiting => [
+            "Please check your bill: {total}",
+            "Your bill is {total}. We will charge it on {deadline} unless you object. You can pay or object now.",
+        ],
+        Message::BillReferred => [
+            "Please check your bill: {total}",
+            "Your bill is {total}. You can pay or object now. Otherwise our office will check it before any charge.",
+        ],
+        Message::DestinationChanged => [
+            "Your route was changed",
+            "Your route was changed. The ride goes to {destination}, for about {total}.",
+        ],
+        Message::PaidByCardInstead => [
+            "Payment by card",
+            "The wallet is not available for this ride, so the saved card will be charged.",
+        ],
+        Message::PaidInCashInstead => [
+            "Payment in cash",
+            "The wallet is not available for this ride, so it must be paid in cash.",
+        ],
         Message::Expired => ["No driver found", "No driver could come. Please book again."],
         Message::DriverCancelled => {
             ["Your driver has cancelled", "{driver} cannot come. Please book again."]
@@ -168,7 +188,8 @@ const fn english(message: Message) -> [&'static str; 2] {
         Message::Fee => [
             "Fee for a cancelled ride: {total}",
             concat!(
-                "Hello {rider},\n\nyou cancelled after the driver was on the way. The fee is {total}.\n\n",
+                "Hello {rider},\n\nyou cancelled after the driver was on the way. The fee is {total}.\n",
+                "We have already taken off {?reduction}.\n\n",
                 sale!(en)
             ),
         ],
@@ -234,6 +255,7 @@ const fn english(message: Message) -> [&'static str; 2] {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "one table")]
 const fn hindi(message: Message) -> [&'static str; 2] {
     match message {
         Message::Offer => {
@@ -258,6 +280,24 @@ const fn hindi(message: Message) -> [&'static str; 2] {
             "भुगतान बाकी है: {total}",
             "आपकी राइड का भुगतान नहीं हुआ है। कृपया अगली बुकिंग से पहले ऐप में भुगतान करें।",
         ],
+        Message::BillWaiting => [
+            "कृपया अपना बिल देखें: {total}",
+            "आपका बिल {total} है। आपत्ति न करने पर यह राशि {deadline} पर ली जाएगी। आप अभी भुगतान या आपत्ति कर सकते हैं।",
+        ],
+        Message::BillReferred => [
+            "कृपया अपना बिल देखें: {total}",
+            "आपका बिल {total} है। आप अभी भुगतान या आपत्ति कर सकते हैं। वरना राशि लेने से पहले हमारा ऑफ़िस इसकी जाँच करेगा।",
+        ],
+        Message::DestinationChanged => [
+            "आपका रास्ता बदल गया है",
+            "आपका रास्ता बदल गया है। राइड {destination} तक जाएगी, किराया लगभग {total}।",
+        ],
+        Message::PaidByCardInstead => {
+            ["कार्ड से भुगतान", "इस राइड के लिए वॉलेट उपलब्ध नहीं है, इसलिए भुगतान सेव किए गए कार्ड से होगा।"]
+        }
+        Message::PaidInCashInstead => {
+            ["नकद भुगतान", "इस राइड के लिए वॉलेट उपलब्ध नहीं है, इसलिए भुगतान नकद होगा।"]
+        }
         Message::Expired => ["कोई ड्राइवर नहीं मिला", "कोई ड्राइवर नहीं आ सका। कृपया फिर से बुक करें।"],
         Message::DriverCancelled => {
             ["आपके ड्राइवर ने राइड रद्द कर दी है", "{driver} नहीं आ सकते। कृपया फिर से बुक करें।"]
@@ -287,7 +327,8 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         Message::Fee => [
             "रद्द की गई राइड का शुल्क: {total}",
             concat!(
-                "नमस्ते {rider},\n\nआपने ड्राइवर के निकलने के बाद राइड रद्द की। शुल्क {total} है।\n\n",
+                "नमस्ते {rider},\n\nआपने ड्राइवर के निकलने के बाद राइड रद्द की। शुल्क {total} है।\n",
+                "इसमें से {?reduction} पहले ही घटा दिए गए हैं।\n\n",
                 sale!(hi)
             ),
         ],
@@ -370,6 +411,26 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
             "Pagamento em falta: {total}",
             "A sua viagem ainda não foi paga. Pague na aplicação antes de voltar a reservar.",
         ],
+        Message::BillWaiting => [
+            "Verifique a sua conta: {total}",
+            "A sua conta é de {total}. Vamos cobrar este valor em {deadline}, salvo se o contestar. Pode pagar ou contestar agora.",
+        ],
+        Message::BillReferred => [
+            "Verifique a sua conta: {total}",
+            "A sua conta é de {total}. Pode pagar ou contestar agora. Sem resposta, a central verifica o valor antes de o cobrar.",
+        ],
+        Message::DestinationChanged => [
+            "O seu percurso foi alterado",
+            "O seu percurso foi alterado. A viagem segue para {destination}, por cerca de {total}.",
+        ],
+        Message::PaidByCardInstead => [
+            "Pagamento com cartão",
+            "A carteira não está disponível para esta viagem, que será paga com o cartão guardado.",
+        ],
+        Message::PaidInCashInstead => [
+            "Pagamento em dinheiro",
+            "A carteira não está disponível para esta viagem, que terá de ser paga em dinheiro.",
+        ],
         Message::Expired => [
             "Nenhum motorista disponível",
             "Não encontrámos motorista. Por favor, reserve de novo.",
@@ -412,7 +473,8 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
         Message::Fee => [
             "Taxa de cancelamento: {total}",
             concat!(
-                "Olá, {rider},\n\ncancelou quando o motorista já ia a caminho. A taxa é de {total}.\n\n",
+                "Olá, {rider},\n\ncancelou quando o motorista já ia a caminho. A taxa é de {total}.\n",
+                "Este valor já inclui uma redução de {?reduction}.\n\n",
                 sale!(pt)
             ),
         ],
@@ -628,7 +690,11 @@ mod tests {
             ("notice.fees.text", "", "the names are offer, "),
             ("notice.fee.body", "", "notice.NAME.title"),
             ("notice.fee", "", "notice.NAME.title"),
-            ("notice.fee.text", "{driver}", "no value driver; the values are rider, total, trip"),
+            (
+                "notice.fee.text",
+                "{driver}",
+                "no value driver; the values are reduction, rider, total",
+            ),
         ] {
             assert!(check(&table(key, text)).unwrap_err().contains(says), "{key}");
         }

@@ -192,7 +192,7 @@ impl Follower {
             self.car = CarView::of(records);
             if wants_state && trip.as_ref().is_some_and(is_charged) {
                 let context = app.router.internal_context(REQUEST_TIMEOUT_MS);
-                payment = Some(Box::pin(charges::status_of(app, context, trip.as_ref())).await?.0);
+                payment = Some(Box::pin(charges::status_of(app, context, trip.as_ref())).await?);
             }
         }
         let state =
@@ -292,6 +292,7 @@ fn log_event_view(
         EventKind::Registered
         | EventKind::Erased
         | EventKind::BookingConfirmed { .. }
+        | EventKind::PaymentMethodChanged { .. }
         | EventKind::SupplyCounted
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)
@@ -339,6 +340,7 @@ const fn name(what: &EventKind) -> Option<EventName> {
         EventKind::Registered
         | EventKind::Erased
         | EventKind::BookingConfirmed { .. }
+        | EventKind::PaymentMethodChanged { .. }
         | EventKind::SupplyCounted
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)

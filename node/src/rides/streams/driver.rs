@@ -402,6 +402,7 @@ None => FollowTarget::Booking { booking, trip },
             EventKind::Registered
             | EventKind::Erased
             | EventKind::BookingConfirmed { .. }
+            | EventKind::PaymentMethodChanged { .. }
             | EventKind::SupplyCounted
             | EventKind::TrailExtended { .. }
             | EventKind::BookingCreated

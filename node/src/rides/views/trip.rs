@@ -4,21 +4,23 @@ use super::privacy::{check_trail_visible, redact_trip};
 use super::reason_text;
 use super::{destination, place};
 use crate::http::reader::{DataKind, Reader, Relation};
-use crate::payments::views::{seller, zone_name};
+use crate::payments::views::{payment_status, review_reason, seller, zone_name};
 use crate::people::views::{initiator, mean, vehicle};
 use crate::pricing::views::fare_lines;
 use crate::rides::car::Approach;
-use domain::payments::payment::{is_charged, needs_review};
+use domain::payments::payment::is_charged;
 use domain::policy::city::Cities;
+use domain::pricing::measure;
 use domain::rides::trip::waiting;
 use proto::code::{Code, Refusal};
-use proto::record::payments::Collection;
-use proto::record::pricing::fare::{Bill, Measure};
+use proto::record::payments::{Collection, Payment, PaymentState};
+use proto::record::pricing::fare::{Bill, ReviewReason};
 use proto::record::rides::delivery::{Delivery, ProofRule};
 use proto::record::rides::itinerary::Company;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::{DriverCard, PastTrip, StopState, Transition};
 use proto::record::{Booking, Phone, Place, Trip, TripState};
+use proto::rpc::PaymentReply;
 use proto::{DriverId, PaymentId, WallMs};
 
 pub(crate) const fn trip_status(state: TripState) -> api::TripStatus {
@@ -103,25 +105,27 @@ fn route_of(trip: &Trip) -> api::Route {
 #[derive(Debug, Default)]
 pub(crate) struct TripDetails {
     pub(crate) approach: Approach,
-    /// The current status of the payment, and the refunded amount in minor units.
-    pub(crate) payment: Option<(api::PaymentStatus, u64)>,
+    /// The current status of the payment.
+    pub(crate) payment: Option<api::PaymentStatus>,
 }
 
-/// Returns the status of a payment and the refunded amount. A driver sees that the fare is not collected yet, but
-/// not why, and no refunds.
-fn visible_payment(
+/// Returns why a trip is marked for the office. Its driver sees the reasons that follow from this ride, but not that the
+/// payer has used up their allowance.
+fn visible_review(relation: Relation, trip: &Trip) -> Option<ReviewReason> {
+    trip.review.filter(|reason| relation != Relation::Driver || *reason != ReviewReason::Allowance)
+}
+
+/// Returns the status of a trip's payment. A driver sees that the fare is not collected yet, and why only if the reason
+/// is the ride.
+fn visible_status(
     relation: Relation,
-    (status, refunded_minor): (api::PaymentStatus, u64),
-) -> (api::PaymentStatus, u64) {
-    match relation {
-        Relation::Rider | Relation::Office => (status, refunded_minor),
-        Relation::Driver
-            if matches!(status, api::PaymentStatus::Paid | api::PaymentStatus::InReview) =>
-        {
-            (status, 0)
-        }
-        Relation::Driver => (api::PaymentStatus::Processing, 0),
-    }
+    trip: &Trip,
+    status: api::PaymentStatus,
+) -> api::PaymentStatus {
+    use api::PaymentStatus::{Failed, Processing, Waiting, WrittenOff};
+    let is_private = matches!(status, Failed | WrittenOff)
+        || status == Waiting && visible_review(relation, trip).is_none();
+    if is_private && relation == Relation::Driver { Processing } else { status }
 }
 
 /// Returns the payment of a trip that has just ended, with its status. There is no payment if the
@@ -134,9 +138,11 @@ pub(crate) fn first_payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentI
         trip.collection,
         Collection::CASH_PAID | Collection::TERMINAL | Collection::Account | Collection::Wallet
     );
+    let waits = matches!(trip.collection, Collection::Card | Collection::Wallet)
+        && trip.review.is_some_and(|reason| reason != ReviewReason::LowPrice);
     let status = match (is_charged(trip), is_paid) {
         (false, _) => return (api::PaymentStatus::Pending, None),
-        _ if needs_review(trip) => api::PaymentStatus::InReview,
+        _ if waits => api::PaymentStatus::Waiting,
         (true, true) => api::PaymentStatus::Paid,
         (true, false) => api::PaymentStatus::Processing,
     };
@@ -162,12 +168,13 @@ pub(crate) fn trip_with(
     let (relation, trip) = visible_trip(reader, DataKind::Dispatch, trip)?;
     let is_waiting = matches!(trip.state, TripState::Assigned | TripState::Arrived);
     let position = details.approach.position(reader);
-    let current_status = details.payment.map(|paid| visible_payment(relation, paid).0);
-    let summary = trip.bill.as_ref().and_then(summary);
+    let summary = summary(relation, &trip);
+    let distance_m = measure::driven_m(&trip);
     let fare = fare(&trip);
     let is_unnamed = trip.rider.is_street() && trip.rider_card.name == domain::rides::street::NAME;
     let called_off = trip.state == TripState::Cancelled;
-    let (payment_status, payment_id) = first_payment(&trip);
+    let (first_status, payment_id) = first_payment(&trip);
+    let payment_status = visible_status(relation, &trip, details.payment.unwrap_or(first_status));
     let api::Route { stops, destination, stops_version } = route_of(&trip);
     let delivery = trip.handover.as_ref().map(|handover| api::Delivery {
         reference: handover.reference.clone(),
@@ -185,7 +192,7 @@ pub(crate) fn trip_with(
         extras: extras(&trip),
         rates: rates(&trip),
         note: trip.rider_card.note.clone(),
-        taximeter: domain::pricing::fare::charges::has_taximeter(&trip.quote),
+        taximeter: domain::pricing::fare::has_taximeter(&trip.quote),
         fixed_minor: trip.quote.set_price_minor(),
         tip_minor: trip.quote.tip_minor,
         trip_id: trip.id,
@@ -229,17 +236,14 @@ pub(crate) fn trip_with(
             accuracy_m: car.accuracy_m,
         }),
         eta_sec: details.approach.eta_sec,
-        distance_m: domain::pricing::fare::metres(
-            domain::pricing::meter::so_far(&trip.meter, trip.top_speed_kmh)
-                .max(trip.live.settled_mm),
-        ),
+        distance_m,
         odometer_km: trip.ending.as_ref().and_then(|it| it.odometer_m).map(km),
         dropoff: trip.ending.as_ref().and_then(|it| it.dropoff).map(Into::into),
         trip_summary: summary,
         fare,
         cancellation_fee_minor: called_off.then(|| trip.bill.map_or(0, |bill| bill.total_minor())),
         payment_method: payment_method(trip.collection),
-        payment_status: current_status.or(trip.bill.map(|_| payment_status)),
+        payment_status: trip.bill.map(|_| payment_status),
         payment_id,
         replaced_by: trip.replaced_by,
         pickup: place(trip.pickup),
@@ -270,7 +274,10 @@ fn rates(trip: &Trip) -> Option<Box<api::Rates>> {
             per_minute_minor: tariff.per_minute_minor,
             per_paused_minute_minor: tariff.per_paused_minute_minor,
             surge_bp: trip.quote.surge_bp,
-            minimum_minor: tariff.minimum_minor,
+            minimum_minor: match trip.quote.fixed_is_minimum {
+                true => domain::pricing::fare::without_fixed_price(*tariff).minimum_minor,
+                false => tariff.minimum_minor,
+            },
             waited_ms: trip.waited_ms,
             added_tax_bp: if tariff.tax_included { 0 } else { tariff.tax_bp },
         })
@@ -286,35 +293,56 @@ fn fare(trip: &Trip) -> Option<api::Fare> {
     Some(fare_lines(&fare, trip.quote.surge_bp, trip.quote.tariff.currency))
 }
 
-fn summary(bill: &Bill) -> Option<api::TripSummary> {
-    let Bill::Ride { distance_m, measure, moving_ms, paused_ms, odometer_doubted, doubt, .. } =
-        *bill
+fn summary(relation: Relation, trip: &Trip) -> Option<api::TripSummary> {
+    let Bill::Ride {
+        distance_m,
+        assumed_m,
+        measured_minor,
+        moving_ms,
+        paused_ms,
+        odometer_doubted,
+        ..
+    } = trip.bill?
     else {
         return None;
     };
+    let review = visible_review(relation, trip);
     let seconds = u32::try_from(moving_ms / 1_000).ok().filter(|seconds| *seconds > 0);
     Some(api::TripSummary {
         distance_km: km(distance_m),
-        distance_by: match measure {
-            Measure::Trail => api::DistanceSource::Trail,
-            Measure::Quote => api::DistanceSource::Quote,
+        distance_by: if assumed_m > 0 {
+            api::DistanceSource::Quote
+        } else {
+            api::DistanceSource::Trail
         },
+        assumed_m,
+        measured_minor,
+        broken_off: trip.ending.as_ref().is_some_and(|ending| ending.is_broken_off),
         duration_sec: moving_ms / 1_000,
         paused_sec: paused_ms / 1_000,
         avg_speed_kmh: seconds.map(|seconds| f64::from(distance_m) * 3.6 / f64::from(seconds)),
         odometer_doubted,
-        for_review: doubt.is_some(),
-        doubt: doubt.map(crate::payments::views::doubt),
+        for_review: review.is_some(),
+        review_reason: review.map(review_reason),
     })
 }
 
-/// Returns the receipt of a trip, or `TRIP_NOT_OVER`. `paid` is the current status of
-/// its payment and what was refunded of it, if that is known.
+/// Shows a tip after the ride. Its driver does not learn of one that has failed or may still fail.
+fn late_tip(relation: Relation, tip: &Payment) -> Option<api::LateTip> {
+    (relation != Relation::Driver || tip.state == PaymentState::Paid).then(|| api::LateTip {
+        payment_id: tip.id,
+        amount_minor: tip.total_minor,
+        status: payment_status(tip.state),
+    })
+}
+
+/// Returns the receipt of a trip, or `TRIP_NOT_OVER`. `payments` are those of its bill and of its late tip, as far as they
+/// exist. A driver sees no refunds.
 pub(crate) fn receipt(
     reader: Reader,
     trip: Trip,
     booking: &Booking,
-    paid: Option<(api::PaymentStatus, u64)>,
+    payments: &[PaymentReply],
     cities: &Cities,
 ) -> Result<api::Receipt, Refusal> {
     let (relation, trip) = visible_trip(reader, DataKind::Accounts, trip)?;
@@ -325,10 +353,15 @@ pub(crate) fn receipt(
         Bill::Ride { fare, .. } => fare.platform_minor,
         Bill::Cancellation { .. } | Bill::NoShow { .. } => 0,
     });
-    let total_minor = trip.bill.map_or(0, |bill| bill.total_minor());
-    let (payment_status, payment_id) = first_payment(&trip);
-    let (payment_status, refunded_minor) =
-        paid.map_or((payment_status, 0), |paid| visible_payment(relation, paid));
+    let find = |id| payments.iter().find(|reply| reply.payment.id == id);
+    let (ride, tip) = (find(PaymentId::of(trip.id)), find(PaymentId::of_tip(trip.id)));
+    let refunds = ride.and_then(|it| it.refunds).filter(|_| relation != Relation::Driver);
+    let reduced = ride.map(|it| &it.payment).filter(|it| it.total_minor < it.billed_minor);
+    let billed_minor = trip.bill.map_or(0, |bill| bill.total_minor());
+    let driver_minor =
+        trip.bill.map(|bill| reduced.map_or(bill.driver_minor(), |it| it.driver_minor));
+    let (first_status, payment_id) = first_payment(&trip);
+    let status = ride.map_or(first_status, |it| payment_status(it.payment.state));
     Ok(api::Receipt {
         trip_id: trip.id,
         booking_id: trip.booking,
@@ -337,18 +370,20 @@ pub(crate) fn receipt(
         time_zone: zone_name(&cities.time_zone(city)),
         reference: booking.reference().filter(|_| relation != Relation::Driver).map(str::to_owned),
         status: trip_status(trip.state),
-        started_at_ms: domain::pricing::fare::started_at(&trip).map(|at| at.0),
+        started_at_ms: measure::started_at(&trip).map(|at| at.0),
         ended_at_ms,
-        trip_summary: trip.bill.as_ref().and_then(summary),
+        trip_summary: summary(relation, &trip),
         fare: fare(&trip),
-        cancellation_fee_minor: (trip.state == TripState::Cancelled).then_some(total_minor),
-        total_minor,
-        refunded_minor,
+        cancellation_fee_minor: (trip.state == TripState::Cancelled).then_some(billed_minor),
+        total_minor: reduced.map_or(billed_minor, |it| it.total_minor),
+        settled_minor: reduced.map(|it| it.total_minor),
+        late_tip: tip.and_then(|it| late_tip(relation, &it.payment)),
+        refunded_minor: refunds.map_or(0, |it| it.refunded_minor),
         platform_fee_minor: platform.filter(|_| !for_rider),
-        driver_minor: trip.bill.map(|bill| bill.driver_minor()).filter(|_| !for_rider),
+        driver_minor: driver_minor.filter(|_| !for_rider),
         currency: trip.quote.tariff.currency.to_string(),
         payment_method: payment_method(trip.collection),
-        payment_status,
+        payment_status: visible_status(relation, &trip, status),
         payment_id,
         rider: trip.rider_card.name,
         driver: trip.driver_card.name,
@@ -360,12 +395,20 @@ pub(crate) fn receipt(
 }
 
 /// Shows an entry of a driver's history. It has rounded places, because it outlives an erasure of the rider. If
-/// the `full` trip is given, the places come from there.
-pub(crate) fn past_trip(reader: Reader, driven: PastTrip, full: Option<Trip>) -> api::PastTrip {
+/// the `full` trip is given, the places come from there. If its `payment` is given, the amounts do.
+pub(crate) fn past_trip(
+    reader: Reader,
+    driven: PastTrip,
+    full: Option<Trip>,
+    payment: Option<Payment>,
+) -> api::PastTrip {
     let full = full.and_then(|trip| Some(visible_trip(reader, DataKind::Accounts, trip).ok()?.1));
     let (from, to) = full.map_or((None, None), |trip| (Some(trip.pickup), trip.destination));
     let address = |place: Option<Place>| place.map(|it| it.address).filter(|it| !it.is_empty());
     let PastTrip { trip, booking, ended, pickup, destination, at, earned, .. } = driven;
+    let billed = earned.map(|it| (it.total_minor, it.driver_minor));
+    let (total_minor, driver_minor) =
+        payment.map(|it| (it.total_minor, it.driver_minor)).or(billed).unzip();
     api::PastTrip {
         booking_id: booking,
         trip_id: trip,
@@ -376,8 +419,8 @@ pub(crate) fn past_trip(reader: Reader, driven: PastTrip, full: Option<Trip>) ->
         destination_address: address(to),
         ended_at_ms: at.0,
         cash_paid: earned.and_then(|earned| earned.collection.cash_paid()),
-        total_minor: earned.map(|earned| earned.total_minor),
-        driver_minor: earned.map(|earned| earned.driver_minor),
+        total_minor,
+        driver_minor,
         payment_method: earned.and_then(|earned| payment_method(earned.collection)),
         currency: earned.map(|earned| earned.currency.to_string()),
     }
@@ -407,4 +450,31 @@ pub(crate) fn trail(
         points: points.into_iter().map(trail_point).collect(),
         next_cursor: last.map(|(at, _)| at.0.to_string()),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use api::PaymentStatus::{Processing, Waiting};
+
+    #[test]
+    fn a_driver_is_not_told_that_a_bill_waits_for_the_payers_allowance() {
+        let seen = |relation, reason| {
+            let trip = Trip { review: Some(reason), ..samples::trip(&samples::nth_offer(1)) };
+            (visible_status(relation, &trip, Waiting), visible_review(relation, &trip).is_some())
+        };
+        assert_eq!(seen(Relation::Driver, ReviewReason::Allowance), (Processing, false));
+        assert_eq!(seen(Relation::Driver, ReviewReason::AboveQuote), (Waiting, true));
+        assert_eq!(seen(Relation::Rider, ReviewReason::Allowance), (Waiting, true));
+    }
+
+    #[test]
+    fn a_driver_sees_a_late_tip_only_when_it_is_paid() {
+        let sees = |relation, state| {
+            late_tip(relation, &Payment { state, ..samples::payment() }).is_some()
+        };
+        assert!(sees(Relation::Rider, PaymentState::Processing));
+        assert!(!sees(Relation::Driver, PaymentState::Processing));
+        assert!(sees(Relation::Driver, PaymentState::Paid));
+    }
 }

@@ -22,6 +22,7 @@ pub struct RiderChanges {
     pub tier: Option<u8>,
     /// Whether the rider has an account.
     pub account: Option<bool>,
+    pub daily_allowance_minor: Option<Option<u32>>,
 }
 
 /// New values for the details of a driver. `None` keeps a value, and `Some(None)` removes it.

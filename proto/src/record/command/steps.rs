@@ -53,6 +53,8 @@ pub enum TripStep {
     Terminal {
         /// The number of the terminal's slip.
         slip: String,
+        /// What the rider has added at the terminal, in minor units.
+        tip_minor: u32,
     },
 }
 

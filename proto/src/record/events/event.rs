@@ -117,10 +117,12 @@ pub enum EventKind {
     BookingOpened,
     /// A booking for later has no driver at the time of its pickup. The search goes on.
     BookingOverdue,
-    /// A payment was opened or has another state.
+    /// A payment was opened, or has another state or amount.
     PaymentChanged {
         /// The new state.
         state: PaymentState,
+        /// The amount to collect.
+        total_minor: u64,
     },
     /// The provider has confirmed a refund.
     PaymentRefunded {
@@ -179,6 +181,8 @@ pub enum EventKind {
         /// If it is the last of several rides: their number, and the first pickup.
         series: Option<(u8, WallMs)>,
     },
+    /// A wallet ride has come from another region, and is paid in another way here. The subject is its rider.
+    PaymentMethodChanged { booking: BookingId },
 }
 
 /// Why an offer ended without a trip.

@@ -59,6 +59,8 @@ pub struct Profile {
     /// Whether the rider is a business, such as a hotel. It may have many bookings at once, may pay by
     /// invoice, and gets no strikes.
     pub account: bool,
+    /// The rider's own daily allowance, in place of the tariff's.
+    pub daily_allowance_minor: Option<u32>,
 }
 
 /// The sum and number of the ratings that a party got, 1 to 5 stars each.

@@ -106,7 +106,7 @@ pub struct Tariff {
     /// The fee for a later cancellation, tax included.
     pub cancel_fee_minor: u32,
     /// The price of the whole ride, tax included. It replaces the prices above, and has no surge. 0
-    /// means that there is none. A ride with stops never has one.
+    /// means that there is none. For a ride with stops, it is only the minimum.
     #[serde(default)]
     pub fixed_minor: u32,
     /// Whether the car's legal taximeter decides the price. The prices above then only estimate it.
@@ -119,9 +119,21 @@ pub struct Tariff {
     /// costs `per_paused_minute_minor`.
     #[serde(default = "Tariff::usual_wait_free_ms")]
     pub wait_free_ms: u32,
+    /// How much is charged automatically to one payer in a UTC day, beyond the prices that they have accepted. `None`
+    /// derives it from the prices above.
+    #[serde(default)]
+    pub daily_allowance_minor: Option<u32>,
+    /// How long a payer can object to a waiting bill before it is charged, in milliseconds.
+    #[serde(default = "Tariff::usual_notice_ms")]
+    pub notice_ms: u32,
 }
 
 impl Tariff {
+    /// Returns the default of `notice_ms`: three days.
+    pub const fn usual_notice_ms() -> u32 {
+        3 * 24 * 60 * 60 * 1_000
+    }
+
     /// Returns the default of `wait_free_ms`: five minutes.
     pub const fn usual_wait_free_ms() -> u32 {
         300_000
@@ -152,9 +164,15 @@ pub struct Quote {
     pub discount_bp: u32,
     /// The price that staff have agreed with the rider, tax included. It replaces any other.
     pub agreed_minor: Option<u32>,
+    /// Whether the tariff's fixed price is only the lowest price of this ride, because it has a stop or a detour.
+    pub fixed_is_minimum: bool,
     /// What the rider adds for the driver.
     pub tip_minor: Option<u32>,
-    pub consent: Consent,
+    /// Whether the payer has made the booking, or a later change, personally. Staff cannot accept a price for them,
+    /// and the sender of an SMS may be forged.
+    pub is_accepted: bool,
+    /// The [baseline](Self::baseline), if staff or the driver have changed the quote since.
+    pub original: Option<Baseline>,
 }
 
 /// The expected length of a ride, from its pickup over its stops to its destination.
@@ -164,31 +182,29 @@ pub struct Estimate {
     pub duration_s: u32,
 }
 
-/// Which price the payer has accepted personally. Neither staff nor drivers can accept a price for them.
+/// The ride that its payer expects: as it was booked, or as they last changed it themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Consent {
-    ThisQuote,
-    /// The payer accepted this amount, and staff have changed the price or the route since.
-    UpTo {
-        minor: u64,
-    },
-    /// The payer did not make the booking themselves, or made it by an SMS, whose sender may be forged.
-    NotGiven,
+pub struct Baseline {
+    /// With tax and without the tip. `None` if the ride had neither a destination nor an agreed price.
+    pub price_minor: Option<u64>,
+    /// `None` if the ride had no destination.
+    pub distance_m: Option<u32>,
 }
 
 impl Quote {
-    /// Returns the price that the payer has accepted, with tax and without the tip.
-    pub const fn accepted_price_minor(&self) -> Option<u64> {
-        match self.consent {
-            Consent::ThisQuote => Some(self.total_minor),
-            Consent::UpTo { minor } => Some(minor),
-            Consent::NotGiven => None,
-        }
+    /// Returns what the bill is compared with before it is charged.
+    pub fn baseline(&self) -> Baseline {
+        let has_price = self.estimate.is_some() || self.agreed_minor.is_some();
+        self.original.unwrap_or(Baseline {
+            price_minor: has_price.then_some(self.total_minor),
+            distance_m: self.estimate.map(|estimate| estimate.distance_m),
+        })
     }
 
     /// Returns the agreed or the fixed price, if there is one. It includes the tax.
     pub fn set_price_minor(&self) -> Option<u32> {
-        self.agreed_minor.or(Some(self.tariff.fixed_minor).filter(|minor| *minor > 0))
+        self.agreed_minor
+            .or(Some(self.tariff.fixed_minor).filter(|minor| *minor > 0 && !self.fixed_is_minimum))
     }
 }
 
@@ -237,52 +253,28 @@ impl Fare {
         metered_minor + self.agreed_minor + self.waiting_minor
     }
 
+    /// Returns the price of the ride itself: with tax, and without extras and tip.
+    pub const fn price_minor(&self) -> u64 {
+        self.subtotal_minor + self.tax_minor
+    }
+
     /// Returns what the driver receives: the subtotal less the platform's share, the extras and the tip.
     pub const fn driver_minor(&self) -> u64 {
         self.subtotal_minor - self.platform_minor + self.extras_minor + self.tip_minor
     }
 }
 
-/// The source of a billed distance.
+/// Why a ride is marked for the office. With any reason but the last, a bill by card or wallet waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Measure {
-    /// The trail of recorded positions.
-    Trail,
-    /// The estimate of the quote, because the trail was unusable.
-    Quote,
-}
-
-/// Why staff should look at a ride before its driver is paid.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Doubt {
-    /// No car can drive the distance in the time between start and end.
-    TooFast,
-    /// The car was far from the pickup when the ride was started.
-    StartedAway,
-    /// The uploaded trail is much longer than the quote and than the live positions.
-    Contradicted,
-    /// The phone sent too few positions to measure the distance.
-    Unmeasured,
-    /// The way is a small part of the quoted one.
-    TooShort,
-    /// The way is much longer than the quoted one.
-    TooLong,
-    /// The ride took much longer than quoted.
-    TooSlow,
-    /// The driver says that the rider did not come.
-    NoShow,
-    /// The driver says that nobody took the goods.
-    Returned,
-    /// The reading of the taximeter is far from what the measured ride costs by the tariff.
-    Taximeter,
-    /// The extras cost more than the ride itself.
-    Extras,
-    /// The total is more than the payer accepted, and more than the driven way justifies.
-    Excess,
-    /// The start arrived late, and the ride costs more than its quote.
-    Backdated,
-    /// The driver says that the firm's card terminal has taken the fare.
-    Terminal,
+pub enum ReviewReason {
+    /// The bill is more than twice the quote.
+    AboveQuote,
+    /// The car was not seen to drive half of the quoted distance, or it waited for the rider at a guessed pin.
+    Unproven,
+    /// The bill exceeds what is left of the payer's daily allowance.
+    Allowance,
+    /// The price is under half of the measured one.
+    LowPrice,
 }
 
 /// The charge for a trip.
@@ -294,16 +286,16 @@ pub enum Bill {
         fare: Fare,
         /// The billed distance, in metres.
         distance_m: u32,
-        /// The source of the distance.
-        measure: Measure,
+        /// The part of that distance which was only assumed, because the phone was silent.
+        assumed_m: u32,
+        /// What the tariff asks for this distance and time, with surge, waiting and tax.
+        measured_minor: u64,
         /// The charged time on the way, without pauses, in milliseconds.
         moving_ms: u64,
         /// The time in pauses, in milliseconds.
         paused_ms: u64,
         /// Whether the driver's odometer disagrees with the trail.
         odometer_doubted: bool,
-        /// Why the driver's earnings wait for staff. `None` if nothing speaks against the ride.
-        doubt: Option<Doubt>,
     },
     /// The rider cancelled after the free period.
     Cancellation {
@@ -323,14 +315,6 @@ impl Bill {
         match self {
             Self::Ride { fare, .. } => fare.total_minor,
             Self::Cancellation { fee_minor } | Self::NoShow { fee_minor } => *fee_minor,
-        }
-    }
-    /// Returns why the driver's earnings wait for staff, if they do.
-    pub const fn doubt(&self) -> Option<Doubt> {
-        match self {
-            Self::Ride { doubt, .. } => *doubt,
-            Self::Cancellation { .. } => None,
-            Self::NoShow { .. } => Some(Doubt::NoShow),
         }
     }
     /// Returns what the driver receives: their part of the fare, or the whole fee.

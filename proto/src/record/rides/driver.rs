@@ -130,6 +130,8 @@ pub struct Driver {
     /// Earnings that are not in `balances` yet, oldest first. With
     /// [`HOLDS_MAX`](crate::record::payments::HOLDS_MAX) of them, the driver is banned.
     pub holds: Vec<Hold>,
+    /// The last trips whose late tips were credited, so that a redelivered tip is recognised.
+    pub tipped: VecDeque<TripId>,
     /// How many adjustments staff have made.
     pub adjustments: u32,
 }

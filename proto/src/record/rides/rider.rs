@@ -1,9 +1,10 @@
 //! A rider.
 
 use crate::ids::{BookingId, DriverId, RiderId, TripId};
-use crate::record::payments::{Card, Unpaid};
+use crate::record::payments::{AllowanceUsed, Card, Earning, Unpaid};
 use crate::record::people::party::{Ban, Profile, Rating};
 use crate::record::wallet::Wallet;
+use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
 /// A rider as stored.
@@ -36,9 +37,9 @@ pub struct Rider {
     pub card: Option<Card>,
     /// The unpaid payments, oldest first, at most [`UNPAID_MAX`](crate::record::payments::UNPAID_MAX).
     pub unpaid: Vec<Unpaid>,
-    /// An outbox: the trips that the rider has paid by card, and whose drivers' partitions have not
-    /// acknowledged that yet. An entry stays for a moment, or as long as that partition is down.
-    pub collected: Vec<(TripId, DriverId)>,
+    /// An outbox: the payments that were collected or reduced, until their drivers' partitions have acknowledged that.
+    /// An entry stays for a moment, or as long as that partition is down.
+    pub earnings: Vec<Earning>,
     /// The rides for later that have not opened, at most
     /// [`DESK_SCHEDULED_MAX`](super::booking::DESK_SCHEDULED_MAX).
     pub scheduled: Vec<BookingId>,
@@ -46,6 +47,9 @@ pub struct Rider {
     /// run beside the active one. At [`DELIVERIES_MAX`](super::delivery::DELIVERIES_MAX), new ones are refused.
     pub beside: Vec<BookingId>,
     pub wallet: Wallet,
+    pub allowance_used: AllowanceUsed,
+    /// The recent trips to which the rider has added a tip afterwards, and when those trips ended.
+    pub tipped: Vec<(TripId, WallMs)>,
 }
 
 impl Rider {

@@ -102,19 +102,38 @@ impl TrailPiece {
     }
 }
 
+/// What the leader of a trip knows of its car from the live positions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LivePosition {
+    /// The newest fix, with its own time. A parked car repeats it.
+    pub fix: TrailPoint,
+    /// The time of the last ping, which proves that the phone was online.
+    pub pinged_at: WallMs,
+}
+
 /// The distance of a trip so far, measured from its trail.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Meter {
-    /// The final part of the distance, in millimetres.
+    /// The distance up to the anchor, in millimetres.
     pub settled_mm: u64,
-    /// The point from which the next distance is measured.
+    /// The position from which the next distance is measured.
     pub anchor: Option<TrailPoint>,
-    /// Points recorded up to this time are processed. Points from before it arrive too late.
-    pub settled_at: WallMs,
+    /// The newest usable fix. It is settled when the next one agrees with it.
+    pub pending: Option<TrailPoint>,
+    /// The last point that was processed, usable or not. Points from before it arrive too late.
+    pub previous: Option<TrailPoint>,
+    /// The first settled fix at the place where the car still is.
+    pub stop: Option<TrailPoint>,
     /// Points held back for sorting, by time, at most [`REORDER_BUFFER_MAX`].
     pub waiting: Vec<TrailPoint>,
-    /// The last points that were too far away, as long as they are consistent with each other.
-    pub outliers: Vec<TrailPoint>,
+    /// The sum of the long intervals without a usable fix, in milliseconds.
+    pub gaps_ms: u64,
+    /// The sum of the long intervals without any ping or point, in milliseconds.
+    pub silent_ms: u64,
+    /// The time of the last ping or point.
+    pub heard_at: Option<WallMs>,
+    /// The last silence that was long enough for the driver to have left the ride behind.
+    pub blackout: Option<Blackout>,
     /// The number of accepted points.
     pub taken: u32,
     /// The number of repeated points. Points with the same recording time are repetitions.
@@ -123,17 +142,16 @@ pub struct Meter {
     pub late: u32,
     /// The number of implausible points: too inaccurate, or too far away for the time.
     pub doubted: u32,
-    /// `None` until two points are settled.
-    pub coverage: Option<Coverage>,
 }
 
-/// How complete a trail is. A *gap* is a long time between two successive points.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coverage {
-    /// The time between the settled points, without the gaps, in milliseconds.
-    pub covered_ms: u64,
-    /// The part of the distance that is a straight line across a gap, in millimetres.
-    pub bridged_mm: u64,
+/// A long silence of the phone, and what the meter read before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Blackout {
+    pub since: WallMs,
+    pub until: WallMs,
+    /// The distance up to `point`, in millimetres.
+    pub distance_mm: u64,
+    pub point: Point,
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::Collection;
 use crate::record::people::party::{Phone, Pin, Rating};
 use crate::record::people::vehicle::Vehicle;
-use crate::record::pricing::fare::{Bill, Currency, Doubt, Extra, Quote, Tariff};
+use crate::record::pricing::fare::{Bill, Currency, Extra, Quote, ReviewReason};
 use crate::record::{Initiator, Place, Reason};
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
@@ -104,10 +104,6 @@ pub struct Earned {
     /// Who collects the fare. If it is the cluster, the driver's part is held until the rider has
     /// paid. If the driver got cash, their balance falls by what belongs to others.
     pub collection: Collection,
-    /// Why the driver's part also waits for staff, if it does.
-    pub doubt: Option<Doubt>,
-    /// The approved amount, if the total is more.
-    pub approved_minor: Option<u64>,
 }
 
 /// How a trip ended, as sent to its driver's partition.
@@ -210,8 +206,7 @@ pub struct Trip {
     /// The highest mean speed of the ride, in km/h, from the policy at its assignment. With 0, the
     /// driver's steps are not compared with time and positions.
     pub top_speed_kmh: u32,
-    /// Whether the car was not at the pickup when its driver said so: at the start of the ride, or
-    /// when the trip was cancelled after the arrival.
+    /// Whether the car was not at the pickup when the trip was cancelled, although its driver had reported the arrival.
     pub was_away: bool,
     /// What the trip takes of the car, and its deadlines.
     pub spec: JobSpec,
@@ -227,8 +222,8 @@ pub struct Trip {
     pub handover: Option<Box<Handover>>,
     /// The wait at the pickup that the rider pays for, in milliseconds.
     pub waited_ms: u32,
-    /// How much of the bill may be charged without a release by staff. `None` counts as 0.
-    pub approved_minor: Option<u64>,
+    /// Why the bill is marked for the office, if it is.
+    pub review: Option<ReviewReason>,
     /// The number of the slip, if the rider paid at a card terminal.
     pub terminal_slip: Option<String>,
     /// The region that stores this record. It differs from that of the id if a phone has brought the trip here.
@@ -254,11 +249,8 @@ pub struct Route {
     pub version: u8,
     /// How often they were changed.
     pub changes: u8,
-    /// The shortest quoted distance before these changes, in metres. `None` if there was no change, or if the last
-    /// one counts as a new booking.
-    pub shortest_m: Option<u32>,
-    /// The tariff that counts as booked, if these changes have led to another one.
-    pub booked_tariff: Option<Box<Tariff>>,
+    /// `Some` once the rates are locked: the tariff's `fixed_minor` at that time. No change makes the ride cheaper than that.
+    pub locked_fixed_minor: Option<u32>,
 }
 
 /// The state of a stop on the way.
@@ -290,6 +282,8 @@ pub struct Ending {
     pub extras: Vec<Extra>,
     /// The reading of the taximeter, tax included.
     pub meter_minor: Option<u32>,
+    /// Whether the ride could not go on, for example after a breakdown.
+    pub is_broken_off: bool,
 }
 
 impl Trip {

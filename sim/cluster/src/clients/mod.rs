@@ -44,6 +44,7 @@ use sim_harness::clients::addresses::NodeAddresses;
 use sim_harness::clients::counters::ClientCounters;
 use sim_harness::clients::population::Population;
 use sim_harness::history::{AtEnd, History, Observation, Operation};
+use sim_harness::report::WaitingBillStats;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
@@ -124,6 +125,7 @@ pub struct City {
     pub emergencies: Emergencies,
     /// Number of pictures that the live map has shown.
     pub pictures: Cell<usize>,
+    pub waiting_bills: Cell<WaitingBillStats>,
     /// Checks from the two sides of cuts.
     pub position_probes: RefCell<Vec<Probe>>,
     /// All users are registered, and the cluster is at rest.
@@ -191,6 +193,7 @@ impl City {
             office: Office::default(),
             emergencies: Emergencies::default(),
             pictures: Cell::default(),
+            waiting_bills: Cell::default(),
             position_probes: RefCell::default(),
             opened: Cell::default(),
             arrivals: RefCell::default(),
@@ -380,6 +383,7 @@ impl City {
         }
         *self.at_end.borrow_mut() = at_end;
         if let Some(payments) = self.people.settle_payments(&self.drivers()).await {
+            self.waiting_bills.set(WaitingBillStats::of(&self.history.read(), &payments));
             let found = check_payments(&self.history.read(), &payments);
             self.report_violations(
                 found.iter().map(|one| Violation::new(one.invariant(), one.to_string())),

@@ -59,6 +59,7 @@ pub(super) fn population(
         quotes_first: plan.office,
         reads_price_ms: 2_000,
         payment_trouble_one_in: 4,
+        races_for_bills: plan.pays,
         tips: cluster.provider().is_some(),
         // Another region, and the policies that the office sets, have no extras.
         extra: cluster

@@ -1,6 +1,6 @@
 //! Riders with wallets, who split their fares. Each friend pays their share from two phones at once.
 //!
-//! At the end, the riders have together what they paid in less their wallet rides, and the account
+//! At the end, the riders have together what they paid in less their wallet rides and tips, and the account
 //! `wallets` says the same. The shares of each split sum to its fare, and each confirmed one has arrived.
 
 use crate::clients::phone::{Party, Phone};
@@ -8,7 +8,7 @@ use crate::clients::{City, expect_success};
 use crate::invariants::Violation;
 use api::{Rider, Split};
 use futures_util::future::join_all;
-use proto::{RiderId, TripId};
+use proto::{PaymentId, RiderId, TripId};
 use serde_json::{from_value, json};
 use sim_harness::money::Sums;
 use sim_harness::payments::records::{PaymentsAtEnd, total};
@@ -72,8 +72,9 @@ pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violatio
     let mut found = Vec::new();
     // Each of these two is 0 once the balances are added.
     let (mut books, mut spent) = (total(accounts, "wallets"), Sums::default());
-    let bills = payments.prepaid.iter().filter_map(|trip| payments.bills.get(trip));
-    bills.for_each(|bill| spent.credit(bill));
+    let ids =
+        payments.prepaid.iter().flat_map(|trip| [PaymentId::of(*trip), PaymentId::of_tip(*trip)]);
+    ids.filter_map(|id| payments.collected(id)).for_each(|money| spent.credit(&money));
     for n in 0..city.plan.riders {
         let read =
             expect_success("reading a rider", phone.get(&format!("/v1/riders/{}", rider(n))).await);
@@ -92,7 +93,7 @@ pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violatio
             expect_success("reading a split", phone.get(&format!("/v1/trips/{trip}/split")).await);
         let Split { total_minor, shares, .. } = from_value(read).expect("a split");
         let sum: u64 = shares.iter().map(|share| share.amount_minor).sum();
-        let bill = payments.bills.get(&trip).map_or(0, |bill| bill.minor);
+        let bill = payments.due(PaymentId::of(trip)).map_or(0, |bill| bill.minor);
         // Only cards get refunds here, and one before the split lowers the fare.
         let may_be_less = !payments.prepaid.contains(&trip);
         if sum != total_minor || sum > bill || (sum < bill && !may_be_less) {

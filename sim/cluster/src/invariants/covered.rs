@@ -5,6 +5,7 @@
 use crate::plan::fault::Kind;
 use serde::{Deserialize, Serialize};
 use sim_harness::checker::liveness::Coverage;
+use sim_harness::report::WaitingBillStats;
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
@@ -68,6 +69,7 @@ pub struct ClientStats {
     pub pictures: usize,
     /// Trips of a lost region that went on in the next one.
     pub restored: usize,
+    pub waiting_bills: WaitingBillStats,
 }
 
 /// How much evidence the invariants of operators had.
@@ -137,36 +139,30 @@ mod tests {
         FaultRecord { kind: Kind::Crash, at_ms, whom, led, aimed, note }
     }
 
-    const BUSY: ClientStats = ClientStats {
-        ok: 100,
-        rejected: 5,
-        retry: 30,
-        unsettled: 1,
-        bookings: 20,
-        carried: 12,
-        liveness: Coverage { checked: 2, excluded: 5, late: 0 },
-        changed: 0,
-        nexts: 0,
-        joined: 0,
-        edits: 0,
-        chosen: 0,
-        checks: Checks { listed: 0, parked: 0, ratings: 0, slopes: 0 },
-        alarms: 0,
-        pictures: 0,
-        restored: 0,
-    };
+    fn busy() -> ClientStats {
+        ClientStats {
+            ok: 100,
+            rejected: 5,
+            retry: 30,
+            unsettled: 1,
+            bookings: 20,
+            carried: 12,
+            liveness: Coverage { checked: 2, excluded: 5, late: 0 },
+            ..ClientStats::default()
+        }
+    }
 
     #[test]
     fn a_run_in_which_nothing_happened_or_nobody_got_anything_is_invalid() {
         let good = [fault(Some(5), 2, true), fault(Some(6), 0, false)];
-        assert_eq!(check(&good, BUSY), [""; 0]);
-        assert_eq!(check(&[fault(None, 0, true)], BUSY).len(), 1);
-        assert_eq!(check(&[fault(Some(5), 0, true)], BUSY).len(), 1);
-        assert_eq!(check(&good, ClientStats { unsettled: 50, ..BUSY }).len(), 1);
+        assert_eq!(check(&good, busy()), [""; 0]);
+        assert_eq!(check(&[fault(None, 0, true)], busy()).len(), 1);
+        assert_eq!(check(&[fault(Some(5), 0, true)], busy()).len(), 1);
+        assert_eq!(check(&good, ClientStats { unsettled: 50, ..busy() }).len(), 1);
         assert_eq!(check(&good, ClientStats::default()).len(), 3);
         let lost = [FaultRecord { kind: Kind::RegionLoss, ..fault(Some(5), 8, false) }];
-        assert_eq!(check(&lost, BUSY).len(), 1);
-        assert_eq!(check(&lost, ClientStats { restored: 1, ..BUSY }), [""; 0]);
+        assert_eq!(check(&lost, busy()).len(), 1);
+        assert_eq!(check(&lost, ClientStats { restored: 1, ..busy() }), [""; 0]);
     }
 
     #[test]

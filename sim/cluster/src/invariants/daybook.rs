@@ -11,9 +11,11 @@ pub const INVARIANT: &str = "the daybook has each ride once";
 
 /// Compares all rows with the bookings that are known to have ended, and with the accounts.
 pub fn check(rows: &[DaybookRow], ended: &[BookingId], books: &Accounts) -> Vec<Violation> {
-    use DaybookOutcome::{Correction, Refund, WriteOff};
+    use DaybookOutcome::{Correction, Refund, Tip, WriteOff};
     let mut counts: BTreeMap<BookingId, usize> = ended.iter().map(|id| (*id, 0)).collect();
-    for row in rows.iter().filter(|row| !matches!(row.outcome, Refund | WriteOff | Correction)) {
+    for row in
+        rows.iter().filter(|row| !matches!(row.outcome, Refund | WriteOff | Correction | Tip))
+    {
         *counts.entry(row.booking_id).or_default() += 1;
     }
     let wrong = counts.into_iter().filter(|(_, count)| *count != 1);

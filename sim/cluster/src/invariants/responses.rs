@@ -41,7 +41,7 @@ pub fn of_honest_client(path: &str, problem: &Value, moved: bool) -> Option<Viol
         // A node that has just started may lack a city. After the loss of a region, an earlier ride
         // may be under way again.
         "bookings" => {
-            ["PAYMENT_DUE", "BILLS_IN_REVIEW", "PRICE_CHANGED", "NOT_SERVED"].contains(&code)
+            ["PAYMENT_DUE", "BILLS_WAITING", "PRICE_CHANGED", "NOT_SERVED"].contains(&code)
                 || moved && code == "RIDER_HAS_ACTIVE_BOOKING"
         }
         "cancel" if path.starts_with("/v1/bookings") => {

@@ -35,6 +35,7 @@ use futures_util::future::join_all;
 use node::auth::Role;
 use proto::{DriverId, GroupId, IncidentId, PaymentId, TripId};
 use serde_json::{Value, json};
+use sim_harness::clients::payments::SHORT_NOTICE_FLAG;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -104,7 +105,15 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let mut rng = SeededRng::of(seed, "adversaries");
     let provider = Arc::new(SimulatedProvider::new(seed));
     let speed = format!("policy.top_speed_kmh={TOP_SPEED_KMH}");
-    let flags = ["--auth-keys", KEYS, "--set", &speed, "--set=policy.booking_ttl_ms=6000"];
+    // No rider objects, so the bills of invented rides are charged after the notice.
+    let flags = [
+        "--auth-keys",
+        KEYS,
+        "--set",
+        &speed,
+        "--set=policy.booking_ttl_ms=6000",
+        SHORT_NOTICE_FLAG,
+    ];
     let seeded = job.seeded_bug.iter().map(|name| format!("--seeded-bug={name}"));
     let plan = ClusterSpec {
         seed,

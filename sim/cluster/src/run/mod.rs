@@ -29,6 +29,7 @@ use sim_harness::checker::liveness::availability::{self, Availability};
 use sim_harness::checker::liveness::{self, Coverage, Limits};
 use sim_harness::checker::{self, check};
 use sim_harness::city::travel::Routes;
+use sim_harness::clients::payments::SHORT_NOTICE_FLAG;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -94,6 +95,9 @@ const NEXT_RIDE_FLAGS: &[&str] = &[
 
 /// Node flags for shared rides. Riders get in and out at once.
 const SHARED_RIDE_FLAGS: &[&str] = &["--set=policy.stop_ms=150"];
+
+/// Node flags of runs in which riders pay. Cars go at up to 2,160 km/h, and with a lower limit every bill would wait.
+const PAYMENT_FLAGS: &[&str] = &["--set=policy.top_speed_kmh=3000", SHORT_NOTICE_FLAG];
 
 /// Node flags for simulation runs in two regions. The keys are equal in both. Trips take seconds,
 /// so phones back them up 200 times as often as usual.
@@ -328,6 +332,7 @@ fn simulate(job: &Job, trace: Trace) -> Run {
         .chain(changing)
         .chain(next)
         .chain(share)
+        .chain(if plan.pays { PAYMENT_FLAGS } else { &[] })
         .chain(centre)
         .chain(phones);
     let flags = flags.map(|flag| (*flag).to_owned()).chain(ttl).chain(seeded).collect();
@@ -443,6 +448,7 @@ fn outcome(
         checks: city.office.checks.get(),
         alarms: city.cluster.centre().map_or(0, |centre| centre.alarms().len()),
         pictures: city.pictures.get(),
+        waiting_bills: city.waiting_bills.get(),
         restored,
     };
     let served = (job.workload == Workload::Rush)

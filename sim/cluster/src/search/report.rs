@@ -8,6 +8,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use sim_harness::checker::liveness::Coverage;
 use sim_harness::checker::liveness::availability::Availability;
+use sim_harness::report::WaitingBillStats;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -122,6 +123,7 @@ pub struct SearchReport {
     pub pictures: usize,
     /// Trips of lost regions that went on in the next one.
     pub restored: usize,
+    pub waiting_bills: WaitingBillStats,
     /// How often two replicas were compared.
     pub compared: u64,
     /// Duration of takeovers that no other fault disturbed, over all kinds.
@@ -228,6 +230,7 @@ impl SearchReport {
         self.alarms += done.alarms;
         self.pictures += done.pictures;
         self.restored += done.restored;
+        self.waiting_bills += done.waiting_bills;
         self.compared += outcome.compared;
         self.hailed += outcome.served.map_or(0, |served| served.riders);
         self.served += outcome.served.map_or(0, |served| served.served);
@@ -329,6 +332,10 @@ impl SearchReport {
         }
         if self.liveness != Coverage::default() {
             let [name, value] = self.liveness.row();
+            row(&name, value);
+        }
+        if self.waiting_bills != WaitingBillStats::default() {
+            let [name, value] = self.waiting_bills.row();
             row(&name, value);
         }
         if self.edits > 0 {

@@ -7,6 +7,7 @@ use sim_cluster::plan::schedule::{Schedule, usual};
 use sim_cluster::run::{Job, Run, run};
 use sim_cluster::search::report::SearchReport;
 use sim_cluster::world::trace::Detail;
+use sim_harness::report::WaitingBillStats;
 
 /// Runs with card payments and frequent changes of driver, so that every kind of actor has work.
 /// Panics are the only fault of the nodes.
@@ -27,7 +28,11 @@ fn run_with_panics(seed: u64, detail: Detail) -> Run {
 #[test]
 fn every_kind_of_actor_panics_at_every_fail_point_and_no_invariant_breaks() {
     let outcomes = [101, 105].map(|seed| run_with_panics(seed, Detail::Excerpt).outcome);
-    let all = SearchReport::of(&outcomes).actor_panics;
+    let SearchReport { actor_panics: all, waiting_bills: bills, .. } = SearchReport::of(&outcomes);
+    let WaitingBillStats { paid, reduced, waived, after_notice, objections, lost_races, tips } =
+        bills;
+    let counts = [paid, reduced, waived, after_notice, objections, lost_races, tips];
+    assert!(!counts.contains(&0), "the panics must meet each outcome of a bill: {bills:?}");
     for kind in ActorKind::ALL {
         let counts = all[kind.as_str()];
         assert!(counts.before_message > 0, "{kind}: {all:#?}");

@@ -102,7 +102,7 @@ async fn ride(rider: &Party) {
         (0.55..0.61).contains(&summary["distance_km"].as_f64().expect("a number")),
         "{receipt}"
     );
-    assert_eq!(summary["doubt"], Value::Null, "{receipt}");
+    assert_eq!(summary["review_reason"], Value::Null, "{receipt}");
 }
 
 /// Puts the machines into each of these states, the last one for over a minute, and then corrects them.

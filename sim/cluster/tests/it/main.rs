@@ -119,6 +119,8 @@ fn no_hailed_car_is_double_booked_during_faults() {
         Schedule { hails: true, drivers: 8, ..Schedule::random(seed, &usual()).with_payments() };
     let run = run(&Job::random(seed, plan, Detail::Full));
     check(seed, &run, Workload::Chaotic);
+    let bills = run.outcome.done.waiting_bills;
+    assert!(bills.reduced + bills.waived + bills.after_notice > 0, "no race for a bill: {bills:?}");
     let hails = run.trace.grep(&["hail ended"]);
     assert!(
         hails.iter().any(|line| line.contains("PAID") || line.contains("COMPLETED")),

@@ -228,7 +228,7 @@ impl World {
                 after(attempt, self.call(Request::Confirm { intent })?)
             }
             Next::Settle(result) => {
-                let _settled = self.commit(Command::SettlePayment { payment: id, result });
+                let _settled = self.commit(Command::RecordCharge { payment: id, result });
                 None
             }
             Next::Refund { number: refund } => {

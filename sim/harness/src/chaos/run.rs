@@ -26,7 +26,7 @@ use crate::clients::constant_load::ConstantLoad;
 use crate::clients::context::{Habits, WorkloadError};
 use crate::clients::counters::ClientCounters;
 use crate::clients::honest_rides;
-use crate::clients::payments::{CASH, read_payments};
+use crate::clients::payments::{CASH, SHORT_NOTICE_FLAG, read_payments};
 use crate::clients::readback::read_back;
 use crate::clients::register::use_wallet;
 use crate::clients::stall_probe;
@@ -75,7 +75,12 @@ impl Settings {
     fn habits(&self) -> Habits {
         let usual = Habits::usual(self.speed);
         let least_ms = saturating_round(availability::BOOKING_TTL_MS as f64 * self.speed);
-        Habits { sharing: 0.3, patience_ms: usual.patience_ms.max(least_ms), ..usual }
+        Habits {
+            sharing: 0.3,
+            races_for_bills: true,
+            patience_ms: usual.patience_ms.max(least_ms),
+            ..usual
+        }
     }
 
     fn city(&self) -> City {
@@ -96,6 +101,7 @@ impl Settings {
         if let Some(fault) = &self.seeded_bug {
             flag("--seeded-bug", fault.clone());
         }
+        flags.push(SHORT_NOTICE_FLAG.into());
         // All clients are in the same namespace or on the same loopback.
         flags.push("--insecure-dev-auth".into());
         let program = self.program.clone();
@@ -309,7 +315,7 @@ impl Settings {
                 read.differences = payments::reconcile(&self.program, provider, node).await;
             }
             violations.extend(check_payments(&history.read(), &read));
-            paid = Some(PaymentStats::of(&read));
+            paid = Some(PaymentStats::of(&seen, &read));
         }
         let mut called = None;
         if let Some(emergencies) = &emergencies {

@@ -2,7 +2,7 @@
 //! provider's statement.
 //!
 //! 1. **Once.** The provider has charged each payment at most once. The amount is the total in the
-//!    response that ended the trip.
+//!    response that ended the trip, or what the office has settled it for, or the late tip that the payer gave.
 //! 2. **Owed.** Each charge belongs to a trip with a bill.
 //! 3. **Agreed.** At the end no payment is under way. A payment is paid exactly if the provider has
 //!    charged it or the driver got cash, and never both. `hansom payments reconcile` finds no
@@ -12,12 +12,16 @@
 //!    nothing is on its way to a driver, `provider` is what the provider says, and `invoiced` is what
 //!    the rides on account cost.
 //! 6. **Earned.** A driver's balance and held earnings are the sum of their parts of all trips,
-//!    less the cash that they got.
-//! 7. **Blocked.** After a failed payment, the rider's next booking is refused until the card is
-//!    charged.
+//!    less the cash that they got. A settlement reduces a part in proportion, and a collected tip adds to it.
+//! 7. **Blocked.** After a failed fare, the rider's own next booking is refused until the card is
+//!    charged or the office waives the fare. The desk is exempt, so only riders' bookings are evidence.
+//! 8. **Decided.** The first decision about a waiting bill wins. An acknowledged settlement is final, no objection is
+//!    accepted after a decision, and an acknowledged objection stops the timer.
 
 use super::Violation;
-use crate::history::{Observation, Operation, PaymentObservation, Read};
+use crate::history::{
+    Observation, Operation, PaymentObservation, PaymentRequest, PaymentRequests, Read,
+};
 use crate::money::{Money, Sums};
 use crate::payments::records::{Earnings, PaymentsAtEnd, RefundLine, total};
 use api::PaymentStatus;
@@ -43,6 +47,8 @@ pub enum PaymentInvariant {
     Earned,
     /// Riders with debts do not book.
     Blocked,
+    /// The first decision about a waiting bill wins.
+    Decided,
 }
 
 impl PaymentInvariant {
@@ -56,6 +62,7 @@ impl PaymentInvariant {
             Self::Balanced => "accounts balanced",
             Self::Earned => "drivers paid",
             Self::Blocked => "debtors blocked",
+            Self::Decided => "first decision wins",
         }
     }
 }
@@ -82,6 +89,7 @@ pub fn check_payments(observations: &[Observation], at_end: &PaymentsAtEnd) -> V
     accounts_are_balanced(observations, at_end, &mut found);
     drivers_have_what_they_earned(at_end, &mut found);
     debtors_do_not_book(observations, at_end, &mut found);
+    requests_decide_payments(observations, at_end, &mut found);
     let Violations(mut found) = found;
     found.sort_unstable();
     found.dedup();
@@ -123,13 +131,14 @@ fn charges_are_owed_and_made_once(
             );
         }
         if let Some(told) = told.get(&payment)
+            && at_end.settled_minor(payment).is_none()
             && *told != money
         {
             let what = format!("{payment} was charged {money}, but the trip ended with {told}");
             found.add(PaymentInvariant::Once, what);
         }
-        match at_end.bills.get(&payment.trip()) {
-            Some(bill) if bill == money => {}
+        match at_end.due(payment) {
+            Some(bill) if bill == *money => {}
             Some(bill) => {
                 let what = format!("{payment} was charged {money}, but the bill is {bill}");
                 found.add(PaymentInvariant::Owed, what);
@@ -137,6 +146,42 @@ fn charges_are_owed_and_made_once(
             None => {
                 let what = format!("{payment} was charged {money}, but its trip has no bill");
                 found.add(PaymentInvariant::Owed, what);
+            }
+        }
+    }
+}
+
+/// Compares payments with what was requested. The other checks can then rely on settled amounts and tips.
+fn requests_decide_payments(
+    observations: &[Observation],
+    at_end: &PaymentsAtEnd,
+    found: &mut Violations,
+) {
+    let mut requests = PaymentRequests::by_payment(observations);
+    for (id, read) in &at_end.payments {
+        let PaymentRequests { sent, late, acked } = requests.remove(id).unwrap_or_default();
+        let rule = if id.is_tip() { PaymentInvariant::Once } else { PaymentInvariant::Decided };
+        let mut add = |what: &str| found.add(rule, format!("{id} {what}"));
+        let minor = if id.is_tip() {
+            read.is().map(|tip| tip.total_minor)
+        } else {
+            at_end.settled_minor(*id)
+        };
+        if let Some(acked_minor) = acked.iter().find_map(|it| it.minor())
+            && minor != Some(acked_minor)
+        {
+            add(&format!("is not for the acknowledged {acked_minor}"));
+        } else if let Some(minor) = minor
+            && sent.iter().all(|it| it.minor() != Some(minor))
+        {
+            add(&format!("is for {minor}, which nobody requested"));
+        }
+        if acked.contains(&PaymentRequest::Object) {
+            let is_decided = read.is().is_some_and(|bill| bill.status != PaymentStatus::Waiting);
+            if late.contains(&PaymentRequest::Object) {
+                add("took an objection after it was decided");
+            } else if is_decided && minor.is_none() && !sent.contains(&PaymentRequest::Pay) {
+                add("was charged despite an objection");
             }
         }
     }
@@ -161,6 +206,8 @@ fn cluster_and_provider_agree(
     for (id, read) in &at_end.payments {
         let payment = match read {
             Read::Is(payment) => payment,
+            // The request may have been refused.
+            Read::Missing(_) if id.is_tip() => continue,
             Read::Missing(why) => {
                 found.add(PaymentInvariant::Agreed, format!("{id} is missing ({why})"));
                 continue;
@@ -171,8 +218,11 @@ fn cluster_and_provider_agree(
             }
         };
         let paid = payment.status == PaymentStatus::Paid;
-        if at_end.invoiced.contains(&id.trip()) || at_end.prepaid.contains(&id.trip()) {
-            if !paid || charged.contains(id) {
+        // The tip for a ride on account comes from the card.
+        let is_invoiced = at_end.invoiced.contains(&id.trip()) && !id.is_tip();
+        if is_invoiced || at_end.prepaid.contains(&id.trip()) {
+            let is_waived = at_end.settled_minor(*id) == Some(0);
+            if !(paid || is_waived) || charged.contains(id) {
                 found.add(
                     PaymentInvariant::Agreed,
                     format!("{id} is on account or prepaid, but unpaid or charged"),
@@ -241,6 +291,9 @@ fn refunds_are_those_confirmed(
             PaymentObservation::Billed { .. }
             | PaymentObservation::Cash { .. }
             | PaymentObservation::Failed { .. }
+            | PaymentObservation::Waiting { .. }
+            | PaymentObservation::Requested { .. }
+            | PaymentObservation::Acked { .. }
             | PaymentObservation::Unbalanced { .. } => {}
         }
     }
@@ -336,7 +389,10 @@ fn debtors_do_not_book(
     }
     let mut debts: BTreeMap<RiderId, Vec<Debt>> = BTreeMap::new();
     for (since_ms, operation) in payments(observations) {
-        if let PaymentObservation::Failed { payment, rider } = *operation {
+        if let PaymentObservation::Failed { payment, rider } = *operation
+            && !payment.is_tip()
+            && at_end.settled_minor(payment) != Some(0)
+        {
             let until_ms = charged.get(&payment).copied().unwrap_or(u64::MAX);
             debts.entry(rider).or_default().push(Debt { payment, since_ms, until_ms });
         }

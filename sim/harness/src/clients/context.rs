@@ -50,6 +50,11 @@ pub(crate) struct ClientContext {
 }
 
 impl ClientContext {
+    /// Whether [`Habits::races_for_bills`] applies now. The last rides of a run must end soon.
+    pub(crate) fn races_for_bills(&self) -> bool {
+        self.habits.races_for_bills && !*self.winding_down.borrow()
+    }
+
     /// Whether riders and drivers may cancel now. If a region is lost before the driver's phone knows
     /// of a cancellation, the trip rightly goes on, and no invariant could be checked.
     pub(crate) fn may_cancel(&self) -> bool {
@@ -92,8 +97,10 @@ pub struct Habits {
     /// The longest time that a rider looks at a price before booking, in wall time.
     pub reads_price_ms: u64,
     /// One card in this many is declined at first, one needs the cardholder's authentication, and one
-    /// payment in this many is refunded.
+    /// payment in this many is refunded. As many rides get a late tip.
     pub payment_trouble_one_in: usize,
+    /// Whether many bills wait, and payer, office and timer race for them. Otherwise riders pay such a bill at once.
+    pub races_for_bills: bool,
     /// Whether some riders promise a tip.
     pub tips: bool,
     /// The name of an extra in the policy, which drivers add to some rides. All rides must be private then.
@@ -122,6 +129,7 @@ impl Habits {
             quotes_first: false,
             reads_price_ms: 0,
             payment_trouble_one_in: 20,
+            races_for_bills: false,
             tips: false,
             extra: None,
             silence_max: Duration::MAX,

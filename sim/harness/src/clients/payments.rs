@@ -1,12 +1,15 @@
 //! How simulated riders pay: their app saves a card, follows the payment after the ride, and pays
-//! again after a decline. Some rides are paid in cash. An operator refunds some cards.
+//! again after a decline. Some rides are paid in cash. An operator refunds some cards. Some bills wait, and some riders
+//! add a tip.
 
+mod bills;
 mod records;
 
+pub use bills::SHORT_NOTICE_FLAG;
 pub(crate) use records::read_payments;
 
 use crate::clients::client::{Client, build_client_with_transport};
-use crate::history::{History, Operation, PaymentObservation};
+use crate::history::{History, Operation, PaymentObservation, PaymentRequest};
 use crate::payments::records::Statement;
 use crate::payments::{ProviderServer, TestCard};
 use crate::random::SeededRng;
@@ -25,6 +28,8 @@ use std::time::Duration;
 pub(crate) const CASH: &str = "CASH";
 /// One ride in this many is paid in cash. Of those, one in `one_in` is not paid at first.
 const CASH_ONE_IN: usize = 4;
+/// A tip after the ride, in minor units. It is so far below every fare that it is never cut.
+const TIP_MINOR: u32 = 120;
 /// How often a driver sends the report about the cash. Each time takes up to a minute.
 const REPORTS_MAX: usize = 5;
 /// How long a rider follows a payment after the ride, before they go on. The cluster continues
@@ -62,6 +67,15 @@ impl PaymentProvider for ProviderServer {
         let disturbed = |payment: &str| emulator.was_disturbed(payment);
         Statement::of(emulator.account(), |at| at.0.saturating_sub(ahead_ms), disturbed)
     }
+}
+
+/// What a rider may do right after a ride.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct EndedRide<'a> {
+    /// Their next booking request. Some riders try to book before they have paid.
+    pub(crate) next: &'a NewBooking,
+    /// Whether payer, office and timer race for the bill if it waits.
+    pub(crate) is_raced: bool,
 }
 
 /// The payments of all riders.
@@ -148,24 +162,31 @@ impl Payments {
         }
     }
 
-    /// Follows the payment of a ride for a while. `next` is the rider's next booking request: some riders try
-    /// to book before they have paid.
+    /// Follows the payment of a ride for a while. Then some riders add a tip.
     pub(crate) async fn follow_ride_payment(
         &self,
         rider: RiderId,
         trip: TripId,
-        next: &NewBooking,
+        ride: EndedRide<'_>,
         rng: &mut SeededRng,
     ) {
         let payment = PaymentId::of(trip);
         self.open.lock().insert(payment, rider);
-        Box::pin(self.follow(payment, rider, FOLLOW_TIMEOUT_MS, Some(next), rng)).await;
+        let status =
+            Box::pin(self.follow(payment, rider, FOLLOW_TIMEOUT_MS, Some(ride), rng)).await;
+        if status == Some(PaymentStatus::Paid) && rng.below(self.one_in) == 0 {
+            let tip = PaymentId::of_tip(trip);
+            self.open.lock().insert(tip, rider);
+            Box::pin(self.request(tip, rider, PaymentRequest::Tip(TIP_MINOR), rng)).await;
+            Box::pin(self.follow(tip, rider, FOLLOW_TIMEOUT_MS, None, rng)).await;
+        }
     }
 
-    /// Pays everything that a rider still owes.
+    /// Pays everything that a rider still owes, and their waiting bills.
     pub(crate) async fn pay_debts(&self, rider: RiderId, rng: &mut SeededRng) {
         let known = self.client.send(self.client.api.rider(rider), rng).await;
-        for payment in known.map(|rider| rider.unpaid_payment_ids).unwrap_or_default() {
+        let open = known.map(|it| [it.unpaid_payment_ids, it.waiting_payment_ids].concat());
+        for payment in open.unwrap_or_default() {
             Box::pin(self.follow(payment, rider, DEBT_TIMEOUT_MS, None, rng)).await;
         }
     }
@@ -183,15 +204,18 @@ impl Payments {
             tokio::time::timeout(Duration::from_millis(FINAL_PAYMENT_TIMEOUT_MS), paid).await;
     }
 
-    /// Follows a payment until it is final. Returns false if that takes longer than `within_ms`.
+    /// Follows a payment until it is final, and returns that status. `None` if it takes longer than `within_ms`, or if the
+    /// bill still waits after its race.
     async fn follow(
         &self,
         payment: PaymentId,
         rider: RiderId,
         within_ms: u64,
-        mut next: Option<&NewBooking>,
+        ride: Option<EndedRide<'_>>,
         rng: &mut SeededRng,
-    ) -> bool {
+    ) -> Option<PaymentStatus> {
+        let mut next = ride.map(|ride| ride.next);
+        let mut has_raced = false;
         let began = self.client.mono();
         let mut poll_interval = 0;
         loop {
@@ -206,6 +230,17 @@ impl Payments {
                     }
                     self.pay(payment, rider, rng).await;
                 }
+                // The timer gets its chance, which it must not take after an objection.
+                Ok(PaymentStatus::Waiting) if has_raced => return None,
+                Ok(PaymentStatus::Waiting) => {
+                    self.note(PaymentObservation::Waiting { payment });
+                    if let (Ok(bill), Some(EndedRide { is_raced: true, .. })) = (&read, ride) {
+                        Box::pin(self.race(bill, rider, rng)).await;
+                        has_raced = true;
+                    } else {
+                        Box::pin(self.request(payment, rider, PaymentRequest::Pay, rng)).await;
+                    }
+                }
                 Ok(PaymentStatus::Processing) => {
                     poll_interval += 1;
                     if poll_interval % POLLS_PER_REFRESH == 0 {
@@ -219,7 +254,6 @@ impl Payments {
                     | PaymentStatus::NothingToPay
                     | PaymentStatus::Paid
                     | PaymentStatus::WrittenOff
-                    | PaymentStatus::InReview
                     | PaymentStatus::Unknown,
                 )
                 | Err(Failure::Refused(_) | Failure::Unreadable(_)) => {
@@ -231,11 +265,11 @@ impl Payments {
                     {
                         self.refund(paid, rng).await;
                     }
-                    return true;
+                    return read.ok().map(|payment| payment.status);
                 }
             }
             if self.client.mono().since(began) >= within_ms {
-                return false;
+                return None;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -309,5 +343,5 @@ impl Payments {
 
 /// Whether a booking was refused because of an unpaid payment.
 pub(crate) fn is_debt(failure: &Failure) -> bool {
-    failure.is(Code::PaymentDue) || failure.is(Code::BillsInReview)
+    failure.is(Code::PaymentDue) || failure.is(Code::BillsWaiting)
 }

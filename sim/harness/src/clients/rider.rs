@@ -6,7 +6,7 @@ use crate::clients::client::{is_overload, seen};
 use crate::clients::constant_load::PollInterval;
 use crate::clients::context::ClientContext;
 use crate::clients::counters::Counter;
-use crate::clients::payments::is_debt;
+use crate::clients::payments::{EndedRide, is_debt};
 use crate::history::dispatch::{DispatchObservation, Searching};
 use crate::history::{ObservedState, Operation};
 use crate::random::SeededRng;
@@ -146,7 +146,8 @@ async fn ride_once(
             counters.ended.inc();
             if let (Some(payments), Some(trip)) = (&context.payments, now.trip_id) {
                 let next = NewBooking::sedan(request.pickup, request.dropoff);
-                payments.follow_ride_payment(rider, trip, &next, rng).await;
+                let ride = EndedRide { next: &next, is_raced: context.races_for_bills() };
+                payments.follow_ride_payment(rider, trip, ride, rng).await;
             }
             return RideOutcome::Ended;
         }
@@ -239,7 +240,7 @@ async fn book(
             && is_debt(&failure)
             && let Some(payments) = &context.payments
         {
-            // An earlier payment failed after the rider had stopped following it.
+            // An earlier payment failed after the rider had stopped following it, or too many bills wait.
             payments.pay_debts(rider, rng).await;
             continue;
         }

@@ -513,7 +513,7 @@ impl Settings {
             references,
             violations,
         });
-        let payments = paid.as_ref().map(PaymentStats::of);
+        let payments = paid.as_ref().map(|paid| PaymentStats::of(&history.read(), paid));
         let phones = Some(PhoneBackupStats::of(&seen));
         let report =
             Report { liveness, cities, bills, payments, incidents, events, phones, ..report };

@@ -5,6 +5,9 @@
 pub mod dispatch;
 pub mod events;
 pub mod honest_ride;
+mod requests;
+
+pub use requests::{PaymentRequest, PaymentRequests};
 
 use crate::money::Money;
 use crate::rounding::saturating_u32;
@@ -236,6 +239,23 @@ pub enum PaymentObservation {
         /// The rider.
         #[serde(serialize_with = "as_text")]
         rider: RiderId,
+    },
+    /// A rider was shown a bill as waiting.
+    Waiting {
+        #[serde(serialize_with = "as_text")]
+        payment: PaymentId,
+    },
+    /// A payer or the office is about to send a request.
+    Requested {
+        #[serde(serialize_with = "as_text")]
+        payment: PaymentId,
+        request: PaymentRequest,
+    },
+    /// The response to that request showed its effect.
+    Acked {
+        #[serde(serialize_with = "as_text")]
+        payment: PaymentId,
+        request: PaymentRequest,
     },
     /// A refund was confirmed to an operator.
     Refunded {

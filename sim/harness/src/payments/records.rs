@@ -4,7 +4,7 @@
 use crate::history::Read;
 use crate::money::{Money, Sums};
 use crate::payments::{Account, DisputeStatus};
-use api::{Accounts, PartitionAccounts, Payment};
+use api::{Accounts, PartitionAccounts, Payment, PaymentStatus};
 use proto::units::WallMs;
 use proto::{DriverId, PaymentId, TripId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The money of a driver.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Earnings {
-    /// The sums of the driver's parts of all past trips, less the cash that they got.
+    /// The sums of the driver's parts of all past trips as settled, with late tips, less the cash that they got.
     pub earned: Sums,
     /// The balances, with what is held.
     pub balances: Sums,
@@ -124,13 +124,13 @@ impl Statement {
 /// All records about payments at the end.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PaymentsAtEnd {
-    /// What the rider owes for each ended trip, by the drivers' past trips.
+    /// The bill of each ended trip, by the drivers' past trips.
     pub bills: BTreeMap<TripId, Money>,
     /// The trips among these that are paid by invoice.
     pub invoiced: BTreeSet<TripId>,
     /// Those that are paid from a wallet.
     pub prepaid: BTreeSet<TripId>,
-    /// The payment of each bill and of each charge.
+    /// The payment of each bill, each late tip and each charge.
     pub payments: BTreeMap<PaymentId, Read<Payment>>,
     /// The money of each driver.
     pub drivers: BTreeMap<DriverId, Read<Earnings>>,
@@ -140,6 +140,43 @@ pub struct PaymentsAtEnd {
     pub statement: Statement,
     /// What `hansom payments reconcile` has found, if it ran.
     pub differences: Vec<String>,
+}
+
+impl PaymentsAtEnd {
+    /// Returns the amount for which the office has settled a bill, if that differs from the bill.
+    pub fn settled_minor(&self, id: PaymentId) -> Option<u64> {
+        let payment = self.payments.get(&id)?.is()?;
+        (payment.total_minor != payment.billed_minor).then_some(payment.total_minor)
+    }
+
+    /// Returns what a payment is to collect: the bill as settled, or the tip.
+    pub fn due(&self, id: PaymentId) -> Option<Money> {
+        let bill = self.bills.get(&id.trip())?;
+        let minor = match id.is_tip() {
+            true => self.payments.get(&id)?.is()?.total_minor,
+            false => self.settled_minor(id).unwrap_or(bill.minor),
+        };
+        Some(Money { minor, ..bill.clone() })
+    }
+
+    /// Returns that amount if it is paid.
+    pub fn collected(&self, id: PaymentId) -> Option<Money> {
+        let status = self.payments.get(&id)?.is()?.status;
+        self.due(id).filter(|_| status == PaymentStatus::Paid)
+    }
+}
+
+/// Returns a payment of one cent.
+#[cfg(test)]
+pub(crate) fn sample_payment(id: PaymentId, status: PaymentStatus) -> Payment {
+    let booking = proto::BookingId::generate(id.slot(), WallMs(1), 1);
+    let payment = serde_json::json!({
+        "payment_id": id.to_string(), "trip_id": id.trip().to_string(), "booking_id": booking.to_string(),
+        "rider_id": proto::RiderId::of_name("ada").to_string(), "driver_id": DriverId::from_raw(1).to_string(),
+        "status": status, "total_minor": 1, "billed_minor": 1, "refunded_minor": 0, "currency": "EUR",
+        "opened_at_ms": 1,
+    });
+    serde_json::from_value(payment).unwrap()
 }
 
 /// Returns the partitions whose accounts do not sum to zero, with the sum.

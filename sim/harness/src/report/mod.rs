@@ -12,6 +12,7 @@ pub(super) mod progress;
 mod regions;
 mod summary;
 mod table;
+mod waiting_bills;
 
 pub use decisions::DecisionLatencies;
 pub use events::EventStats;
@@ -20,6 +21,7 @@ pub use incidents::IncidentStats;
 pub use payments::PaymentStats;
 pub use phones::PhoneBackupStats;
 pub use regions::RegionLossStats;
+pub use waiting_bills::WaitingBillStats;
 
 use crate::checker::Violation;
 use crate::checker::liveness::Coverage;

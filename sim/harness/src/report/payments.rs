@@ -1,5 +1,7 @@
 //! How riders paid, and how long it took.
 
+use super::WaitingBillStats;
+use crate::history::{Observation, PaymentRequests};
 use crate::payments::records::PaymentsAtEnd;
 use crate::stats::Distribution;
 use api::PaymentStatus;
@@ -20,13 +22,15 @@ pub struct PaymentStats {
     pub refunds: usize,
     /// Time from the end of a trip until its payment was paid, in milliseconds.
     pub paid_after_ms: Distribution,
-    /// Like `paid_after_ms`, for payments without a fault of the provider and without a decline.
+    /// Like `paid_after_ms`, for payments without a wait, a fault of the provider or a decline.
     pub smooth_ms: Distribution,
+    pub waiting: WaitingBillStats,
 }
 
 impl PaymentStats {
     /// Computes the figures.
-    pub fn of(at_end: &PaymentsAtEnd) -> Self {
+    pub fn of(observations: &[Observation], at_end: &PaymentsAtEnd) -> Self {
+        let waited = PaymentRequests::by_payment(observations);
         let smooth = at_end.statement.charges.iter().filter(|line| line.smooth);
         let smooth: BTreeSet<PaymentId> = smooth.filter_map(|line| line.payment).collect();
         let mut all_ms = Vec::new();
@@ -37,6 +41,9 @@ impl PaymentStats {
         let mut unpaid = 0;
         for (id, payment) in at_end.payments.iter().filter_map(|(id, read)| Some((id, read.is()?)))
         {
+            if id.is_tip() || at_end.settled_minor(*id) == Some(0) {
+                continue;
+            }
             if payment.status != PaymentStatus::Paid {
                 unpaid += 1;
                 continue;
@@ -49,7 +56,7 @@ impl PaymentStats {
             let settled_ms = payment.settled_at_ms.unwrap_or(payment.opened_at_ms);
             let took_ms = settled_ms.saturating_sub(payment.opened_at_ms) as f64;
             all_ms.push(took_ms);
-            if smooth.contains(id) {
+            if smooth.contains(id) && !waited.contains_key(id) {
                 smooth_ms.push(took_ms);
             }
         }
@@ -61,12 +68,14 @@ impl PaymentStats {
             refunds: at_end.statement.refunds.len(),
             paid_after_ms: Distribution::of(all_ms),
             smooth_ms: Distribution::of(smooth_ms),
+            waiting: WaitingBillStats::of(observations, at_end),
         }
     }
 
     /// Returns the rows of a table.
-    pub(crate) fn rows(&self) -> [[String; 2]; 2] {
-        let Self { paid, cash, unpaid, declines, refunds, paid_after_ms, smooth_ms } = self;
+    pub(crate) fn rows(&self) -> [[String; 2]; 3] {
+        let Self { paid, cash, unpaid, declines, refunds, paid_after_ms, smooth_ms, waiting } =
+            self;
         let unpaid = if *unpaid > 0 { format!(", {unpaid} not paid") } else { String::new() };
         let s = |ms: f64| ms / 1000.0;
         let Distribution { p50, p99, max, .. } = paid_after_ms;
@@ -88,6 +97,7 @@ impl PaymentStats {
                     s(smooth_ms.p99)
                 ),
             ],
+            waiting.row(),
         ]
     }
 }
@@ -97,7 +107,7 @@ mod tests {
     use super::*;
     use crate::history::Read;
     use crate::money::Money;
-    use crate::payments::records::ChargeLine;
+    use crate::payments::records::{ChargeLine, sample_payment};
     use api::Payment;
     use proto::{Slot, TripId, WallMs};
 
@@ -113,20 +123,9 @@ mod tests {
             let trip_id = TripId::generate(Slot(1), WallMs(1), n);
             let payment_id = PaymentId::of(trip_id);
             let payment = Payment {
-                payment_id,
-                trip_id,
-                status,
-                reason: None,
-                total_minor: 1,
-                refunded_minor: 0,
-                currency: "EUR".into(),
-                card: None,
-                provider_reference: None,
                 opened_at_ms: 1_000,
                 settled_at_ms: (took_ms > 0).then_some(1_000 + took_ms),
-                client_secret: None,
-                redirect_url: None,
-                disputed_minor: 0,
+                ..sample_payment(payment_id, status)
             };
             at_end.payments.insert(payment_id, Read::Is(payment));
             if n == 4 {
@@ -137,10 +136,10 @@ mod tests {
             let line = ChargeLine { payment, intent: String::new(), money, at_ms: 1, smooth };
             at_end.statement.charges.push(line);
         }
-        let figures = PaymentStats::of(&at_end);
+        let figures = PaymentStats::of(&[], &at_end);
         assert_eq!((figures.paid, figures.cash, figures.unpaid), (2, 1, 1));
         assert_eq!((figures.paid_after_ms.max, figures.smooth_ms.max), (9_000.0, 300.0));
-        let [payments, times] = figures.rows();
+        let [payments, times, _] = figures.rows();
         assert!(payments[1].starts_with("2 by card, 1 in cash, 1 not paid; "), "{payments:?}");
         assert!(times[1].contains("max 9.00 s; p99 0.30 s without"), "{times:?}");
     }

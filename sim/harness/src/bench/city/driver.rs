@@ -196,8 +196,8 @@ impl Driver {
         self.upload_trail().await;
         *self.trail.lock() = None;
         let ended = phone.post(&path("end"), json!({ "dropoff": dropoff })).await?;
-        if let Some(doubt) = ended["trip_summary"]["doubt"].as_str() {
-            phone.worker.count_error(format!("ride doubted as {doubt}"));
+        if let Some(reason) = ended["trip_summary"]["review_reason"].as_str() {
+            phone.worker.count_error(format!("ride marked as {reason}"));
         }
         self.after_step(Occasion::End);
         phone.post(&path("rating"), json!({ "stars": 5 })).await

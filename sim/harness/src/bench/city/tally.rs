@@ -41,7 +41,7 @@ pub(super) struct Tally {
     pub(super) reads: u64,
     /// The latency of each response with status 429.
     pub(super) refusals_ms: Vec<f64>,
-    /// The number of failed attempts, by endpoint and cause. Also counts doubted rides.
+    /// The number of failed attempts, by endpoint and cause. Also counts rides that are marked for review.
     pub(super) errors: BTreeMap<String, u64>,
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::money::Sums;
-use crate::payments::records::{ChargeLine, Statement};
+use crate::payments::records::{ChargeLine, Statement, sample_payment};
 use crate::payments::{Account, Metadata, NewIntent, TestCard};
 use api::{AccountSum, Accounts, PartitionAccounts, Payment};
 use proto::{BookingId, DriverId, Slot, TripId, WallMs};
@@ -79,6 +79,11 @@ impl Run {
         });
     }
 
+    fn acked(&mut self, payment: PaymentId, request: PaymentRequest) {
+        self.observe(9_000, PaymentObservation::Requested { payment, request });
+        self.observe(9_000, PaymentObservation::Acked { payment, request });
+    }
+
     fn verdict(&self) -> Vec<String> {
         let violations = check_payments(&self.seen, &self.at_end);
         violations
@@ -98,22 +103,7 @@ impl Run {
 }
 
 fn shown(n: u64, status: PaymentStatus) -> Payment {
-    Payment {
-        payment_id: payment(n),
-        trip_id: trip(n),
-        status,
-        reason: None,
-        total_minor: 1,
-        refunded_minor: 0,
-        currency: "EUR".into(),
-        card: None,
-        provider_reference: None,
-        opened_at_ms: 1,
-        settled_at_ms: None,
-        client_secret: None,
-        redirect_url: None,
-        disputed_minor: 0,
-    }
+    sample_payment(payment(n), status)
 }
 
 /// Two paid trips, one of them with a confirmed refund.
@@ -145,6 +135,42 @@ fn another_amount_than_the_rider_was_told_is_found() {
     let mut run = clean();
     run.observe(7_000, PaymentObservation::Billed { trip: trip(1), total: euros(999) });
     run.is_guilty_of(&["charged once", "1000 EUR", "999 EUR"]);
+}
+
+#[test]
+fn a_settled_bill_is_charged_the_acknowledged_amount() {
+    let mut run = clean();
+    run.acked(payment(1), PaymentRequest::Settle(600));
+    run.is_guilty_of(&["first decision wins", "acknowledged 600"]);
+    let settled =
+        Payment { total_minor: 600, billed_minor: 1_000, ..shown(1, PaymentStatus::Paid) };
+    run.at_end.payments.insert(payment(1), Read::Is(settled));
+    run.is_guilty_of(&["1000 EUR", "600 EUR"]);
+    run.at_end.statement.charges[0].money = euros(600);
+    run.post("provider", -400);
+    assert_eq!(run.verdict(), [""; 0]);
+    run.seen = clean().seen;
+    run.is_guilty_of(&["first decision wins", "nobody requested"]);
+}
+
+#[test]
+fn an_objection_stops_the_timer_and_follows_no_decision() {
+    let mut run = clean();
+    run.acked(payment(1), PaymentRequest::Object);
+    run.is_guilty_of(&["first decision wins", "despite an objection"]);
+    run.acked(payment(1), PaymentRequest::Pay);
+    assert_eq!(run.verdict(), [""; 0]);
+    run.acked(payment(1), PaymentRequest::Object);
+    run.is_guilty_of(&["first decision wins", "after it was decided"]);
+}
+
+#[test]
+fn an_acknowledged_tip_that_is_lost_is_found() {
+    let (mut run, tip) = (clean(), PaymentId::of_tip(trip(1)));
+    run.at_end.payments.insert(tip, Read::Missing("404".into()));
+    assert_eq!(run.verdict(), [""; 0]);
+    run.acked(tip, PaymentRequest::Tip(120));
+    run.is_guilty_of(&["charged once", "acknowledged 120"]);
 }
 
 #[test]

@@ -26,6 +26,10 @@ const WIND_DOWN_DELAY_MAX: Duration = Duration::from_millis(600);
 /// How long a driver waits before they try again to begin a next ride.
 const TOO_EARLY_PAUSE: Duration = Duration::from_millis(200);
 
+/// Probability that a phone has no position at the start or the end of a ride, in runs that race for bills. The trail
+/// of a short ride then shows less than half of the way, so its bill waits.
+const NO_POSITION: f64 = 0.3;
+
 /// Why the car has not served a stop.
 pub(super) enum MissedStop {
     /// The trip cannot go on: it was cancelled or refused, or its state is unknown.
@@ -239,16 +243,24 @@ pub(super) async fn step(
 ) -> Result<(), MissedStop> {
     let driver = me.id;
     let api = &context.client.api;
+    // Where riders pay, the trail must cover the ride. These cars go far between two live positions.
+    let has_position =
+        context.payments.is_some() && !(context.races_for_bills() && rng.chance(NO_POSITION));
+    let here = has_position.then(|| me.position(context.city_clock.now()).into());
     let call = match step {
         Step::Arrive => api.arrive(driver, trip),
-        Step::Start => api.start(driver, trip, None),
+        Step::Start => api.start_with(driver, trip, &api::TripStart { otp: None, location: here }),
         Step::End => {
             let name = context.habits.extra.filter(|_| trip.to_raw().is_multiple_of(3));
             let extras = name.map(|name| api::Extra { name: name.to_owned(), amount_minor: 250 });
             api.end_with(
                 driver,
                 trip,
-                &api::TripEnd { extras: Vec::from_iter(extras), ..Default::default() },
+                &api::TripEnd {
+                    dropoff: here,
+                    extras: Vec::from_iter(extras),
+                    ..Default::default()
+                },
             )
         }
     };

@@ -1,9 +1,10 @@
 //! Reads the records about payments at the end, and the provider's statement.
 
 use super::{FINAL_PAYMENT_TIMEOUT_MS, POLL_INTERVAL, Payments};
+use crate::clients::client::Client;
 use crate::clients::past_trips::past_trips;
 use crate::clients::readback::read_all;
-use crate::history::{PaymentObservation, Read};
+use crate::history::{PaymentObservation, PaymentRequests, Read};
 use crate::money::{Money, Sums};
 use crate::payments::records::{Earnings, PaymentsAtEnd, Statement, total, unbalanced};
 use crate::random::SeededRng;
@@ -46,6 +47,7 @@ pub(crate) async fn read_payments(
     let same = |payment: Payment| payment;
     let mut open: BTreeSet<PaymentId> =
         at_end.bills.keys().map(|trip| PaymentId::of(*trip)).collect();
+    open.extend(PaymentRequests::by_payment(&payments.history.read()).into_keys());
     let began = clock.mono();
     loop {
         at_end.payments.extend(read_all(client, seed, open, read, same).await);
@@ -56,8 +58,9 @@ pub(crate) async fn read_payments(
         open.extend(at_end.payments.iter().filter_map(|(id, read)| {
             let payment = read.is()?;
             let made = refunded.get(id).copied().unwrap_or(0);
-            let done =
-                payment.status != PaymentStatus::Processing && payment.refunded_minor == made;
+            let done = payment.status != PaymentStatus::Processing
+                && payment.charge_at_ms.is_none()
+                && payment.refunded_minor == made;
             (!done).then_some(*id)
         }));
         at_end.accounts = payments.fetch_accounts(seed).await;
@@ -66,11 +69,26 @@ pub(crate) async fn read_payments(
                 && total(accounts, "provider") == at_end.statement.balance()
         };
         let at_rest = open.is_empty() && at_end.accounts.as_ref().is_some_and(agreed);
-        if at_rest || clock.mono().since(began) >= FINAL_PAYMENT_TIMEOUT_MS {
-            break;
+        let is_late = clock.mono().since(began) >= FINAL_PAYMENT_TIMEOUT_MS;
+        if at_rest || is_late {
+            // No account shows a reduction that is still on its way to the driver.
+            at_end.drivers = read_earnings(client, &trips, &at_end, seed).await;
+            let mut earnings = at_end.drivers.values().filter_map(Read::is);
+            if is_late || earnings.all(|it| it.earned == it.balances) {
+                return at_end;
+            }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Reads what each driver has, and computes what they have earned with their trips.
+async fn read_earnings(
+    client: &Client,
+    trips: &BTreeMap<DriverId, Vec<PastTrip>>,
+    at_end: &PaymentsAtEnd,
+    seed: u64,
+) -> BTreeMap<DriverId, Read<Earnings>> {
     let balances = |driver: DriverId| client.api.driver(driver).read_as::<DriverBalances>();
     let sums = |driver: DriverBalances| {
         let mut sums = Sums::default();
@@ -79,13 +97,20 @@ pub(crate) async fn read_payments(
         }
         sums
     };
-    let drivers = drivers.iter().copied().collect();
+    let drivers = trips.keys().copied().collect();
     let balances = read_all(client, seed, drivers, balances, sums).await;
     let with_earnings = |(driver, read): (DriverId, Read<Sums>)| {
         let mut earned = Sums::default();
         for trip in trips.get(&driver).into_iter().flatten() {
-            if let Some(part) = money(trip.driver_minor, trip.currency.as_ref()) {
+            if let Some(mut part) = money(trip.driver_minor, trip.currency.as_ref()) {
+                let settled = at_end.settled_minor(PaymentId::of(trip.trip_id));
+                if let Some((settled_minor, billed_minor)) = settled.zip(trip.total_minor) {
+                    part.minor = part.minor * settled_minor / billed_minor;
+                }
                 earned.credit(&part);
+            }
+            if let Some(tip) = at_end.collected(PaymentId::of_tip(trip.trip_id)) {
+                earned.credit(&tip);
             }
             let got_cash = trip.cash_paid == Some(true);
             if let Some(cash) = money(trip.total_minor, trip.currency.as_ref()).filter(|_| got_cash)
@@ -100,8 +125,7 @@ pub(crate) async fn read_payments(
         };
         (driver, read)
     };
-    at_end.drivers = balances.into_iter().map(with_earnings).collect();
-    at_end
+    balances.into_iter().map(with_earnings).collect()
 }
 
 /// Returns an amount, unless it is missing or zero.

@@ -29,7 +29,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(12);
 const RETRY_MS: u32 = 1_000;
 
 /// The paths of the pages that nodes serve.
-const PAGES: [&str; 4] = ["/console", "/ride", "/drive", "/track"];
+const PAGES: [&str; 5] = ["/console", "/ride", "/drive", "/track", "/pay"];
 
 /// Headers that concern a single connection, and those that depend on the node's address.
 const DROPPED_REQUEST_HEADERS: [&str; 9] = [

@@ -18,11 +18,11 @@ impl WaitingCars {
         waiting::car_position(trip, seen, self.0.lock().get(&trip.id).copied())
     }
 
-    pub(super) fn insert(&self, trip: TripId, car: Point) {
+    pub(crate) fn insert(&self, trip: TripId, car: Point) {
         self.0.lock().insert(trip, car);
     }
 
-    pub(super) fn remove(&self, trip: TripId) {
+    pub(crate) fn remove(&self, trip: TripId) {
         self.0.lock().remove(&trip);
     }
 }

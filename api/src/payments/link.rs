@@ -1,0 +1,54 @@
+//! Payment links, with which a payer pays a waiting bill or objects to it, without signing in.
+
+use super::reports::Seller;
+use super::{Card, PaymentFailure, PaymentStatus, ReviewReason};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The bill that a payment link opens. It has no ids and names no person. All amounts are in minor units of the
+/// currency.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LinkedBill {
+    /// The status of its payment.
+    pub status: PaymentStatus,
+    /// Why the last attempt failed. `null` unless the status is `FAILED`.
+    pub reason: Option<PaymentFailure>,
+    /// Why the bill was not charged at once.
+    pub review_reason: Option<ReviewReason>,
+    /// The amount to pay, tax included. It is less than `billed_minor` if the office has reduced it.
+    pub total_minor: u64,
+    /// The total of the bill.
+    pub billed_minor: u64,
+    /// The quote of the booking, or of the payer's own latest change. `null` if there was none.
+    pub quoted_minor: Option<u64>,
+    /// The currency (ISO 4217).
+    pub currency: String,
+    /// When the bill is charged unless the payer objects, in milliseconds since 1970. `null` without such a deadline.
+    pub charge_at_ms: Option<u64>,
+    /// True if the bill waits for the office because the payer has objected.
+    pub objected: bool,
+    /// How the rider pays: `CARD` or `WALLET`, or `CASH` if the bill was paid at the office.
+    pub payment_method: String,
+    /// The card of the booking, or of the last attempt. A card that the payer has saved since is charged in its place.
+    pub card: Option<Card>,
+    /// The bank's page, if the payer must confirm an attempt that began with a `return_url`.
+    pub redirect_url: Option<String>,
+    /// When the trip ended, in milliseconds since 1970.
+    pub ended_at_ms: u64,
+    /// The address of the pickup; may be empty.
+    pub pickup_address: String,
+    /// The address of the destination; may be empty. `null` if the ride had none.
+    pub destination_address: Option<String>,
+    /// The billed distance, in metres. `null` for a fee.
+    pub distance_m: Option<u32>,
+    /// The billed time including pauses, in seconds. `null` for a fee.
+    pub duration_sec: Option<u64>,
+    /// The part of the bill that is for tolls and other extras.
+    pub extras_minor: u64,
+    /// The part of the bill that is a tip.
+    pub tip_minor: u64,
+    /// True if the bill is the fee for a cancellation or a no-show.
+    pub is_fee: bool,
+    /// The firm that sends the bill, if the city names one.
+    pub seller: Option<Seller>,
+}

@@ -1,0 +1,34 @@
+// Why a bill is not paid yet, in words for its payer. The rider's page and the page of a payment link share them.
+
+import { t } from '../texts.js';
+import { when } from './parts.js';
+
+/** @import { LinkedBill, Payment } from '../dev/types' */
+
+/** @type {Record<string, string>} */
+const REVIEWS = {
+    ABOVE_QUOTE: t('It is more than twice the expected price.'),
+    UNPROVEN: t('We could not confirm that the ride went as booked.'),
+    ALLOWANCE: t('It is more than we charge in one day without asking you.'),
+};
+
+/** @type {Record<string, string>} */
+const FAILURES = {
+    CARD_MISSING: t('You have no card.'),
+    CARD_DECLINED: t('Your card was declined.'),
+    CASH_NOT_PAID: t('The driver got no cash.'),
+    AUTHENTICATION_REQUIRED: t('Your bank wants you to confirm the payment.'),
+};
+
+export const OBJECTION_EFFECT = t('Nothing is charged until the office has checked this bill.');
+
+/** Explains a bill that waits, has failed, or lacks the bank's confirmation. @param {Payment | LinkedBill} bill */
+export function unpaidText({ status, reason, review_reason, charge_at_ms, objected }) {
+    if (status === 'FAILED') return FAILURES[reason ?? ''] ?? t('The payment has failed.');
+    if (status !== 'WAITING') return t('The payment is not confirmed yet.');
+    if (objected) return `${t('You have objected.')} ${OBJECTION_EFFECT}`;
+    const next = charge_at_ms
+        ? t('Unless you object, we charge it at this time: {time}.', { time: when(charge_at_ms) })
+        : t('Unless you pay it, the office will check it.');
+    return `${REVIEWS[review_reason ?? ''] ?? ''} ${next}`;
+}

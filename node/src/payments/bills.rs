@@ -1,0 +1,84 @@
+//! Bills that were not charged at once: the payer's objection, and the office's settlement.
+//! `domain::pricing::collect` decides which bills wait.
+
+use crate::App;
+use crate::http::access::access;
+use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::openapi;
+use crate::http::response::Reply;
+use crate::payments::charges::{self, require_idempotency_key, send_to_provider};
+use crate::payments::views;
+use crate::router::Served;
+use api::input::Check;
+use api::{Empty, NewSettlement, Payment};
+use axum::extract::State;
+use axum::http::StatusCode;
+use proto::record::command::Command;
+use proto::rpc::SettleBill;
+use proto::{Code, PaymentId};
+
+access!(object: RIDER | GATEWAY | STAFF, Payment);
+/// Objects to a waiting bill.
+///
+/// This stops the deadline in `charge_at_ms`, and the bill waits until the office settles it. The payer can still pay
+/// it. Staff record an objection that they get in another way, such as by phone. A repeat changes nothing.
+#[utoipa::path(
+    post,
+    path = "/v1/payments/{id}/objection",
+    operation_id = "object_to_bill",
+    tag = "payments",
+    params(("id" = PaymentId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
+    responses((status = 200, description = "The payment", body = Payment), openapi::ObjectToBill),
+)]
+pub(crate) async fn object(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(payment): Id<PaymentId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    charges::read(&app, &call, payment).await.value()?;
+    let command = Command::ObjectToBill { payment };
+    let served = app.router.submit(command, call.idempotency(&sent), call.context()).await;
+    // The payment exists, so a command misses it only if it is closed and in the archive.
+    call.respond(StatusCode::OK, decided_if(Code::PaymentNotFound, served), views::bare_payment)
+}
+
+access!(settle: SUPPORT | ACCOUNTANT, Payment);
+/// Decides what the payer of a waiting or failed bill is to pay.
+///
+/// A waiting bill is then charged with that amount, and a failed one remains a debt of that amount. With 0, the payment
+/// becomes `WRITTEN_OFF`. The driver's held earnings fall in proportion, and receipts, refunds and splits use the new
+/// amount. The `Idempotency-Key` is required.
+#[utoipa::path(
+    post,
+    path = "/v1/payments/{id}/settlement",
+    operation_id = "settle_bill",
+    tag = "payments",
+    params(("id" = PaymentId, Path), openapi::IdempotencyHeader),
+    request_body = NewSettlement,
+    responses((status = 200, description = "The payment", body = Payment), openapi::SettleBill),
+)]
+pub(crate) async fn settle(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(payment): Id<PaymentId>,
+    sent: JsonBody<NewSettlement>,
+) -> Reply {
+    let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
+    let (minor, reason) = (sent.value.amount_minor, sent.value.reason.check("reason")?);
+    tracing::info!(
+        %payment, amount_minor = minor, reason, author = call.author(),
+        "audit: settlement requested by staff"
+    );
+    let served = send_to_provider(&app, &call, SettleBill { payment, minor, idempotency }).await?;
+    // The payment service may report only now that the payer has confirmed the charge.
+    call.respond(StatusCode::OK, decided_if(Code::PaymentSettled, served), views::payment)
+}
+
+/// Turns a refusal with this code into `BILL_DECIDED`, so that each loser of the race for a bill gets one code.
+pub(super) fn decided_if<T>(code: Code, mut served: Served<T>) -> Served<T> {
+    if served.result.as_ref().is_err_and(|refusal| refusal.code == code) {
+        served.result = Err(Code::BillDecided.into());
+    }
+    served
+}

@@ -1,0 +1,181 @@
+//! The endpoints of payment links. The payer of a waiting bill gets such a link by SMS and mail, because they may have
+//! no app. Its holder can pay that one bill or object to it. So no endpoint returns a link, and staff never see one.
+
+use crate::App;
+use crate::http::access::access;
+use crate::http::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
+use crate::http::gate::bearer;
+use crate::http::openapi;
+use crate::http::problem::Problem;
+use crate::http::response::{Json, Reply};
+use crate::links::{invalid_link, without_details};
+use crate::payments::charges::PROVIDER_TIMEOUT_MS;
+use crate::payments::{validate, views};
+use crate::people::views::card;
+use api::{LinkedBill, NewPaymentAttempt};
+use axum::extract::{FromRequestParts, State};
+use axum::http::request::Parts;
+use axum::response::IntoResponse;
+use domain::quota::Holder;
+use proto::code::Code;
+use proto::record::command::Command;
+use proto::record::payments::{PaymentState, Wait};
+use proto::record::people::party::Party;
+use proto::record::pricing::fare::Bill;
+use proto::record::{Payment, Trip};
+use proto::rpc::{GetPayments, GetTrip, LookUpPayment, PayAgain, PaymentReply, Rpc};
+
+/// How long a link outlasts the wait of its bill, in milliseconds since the last attempt or the payment's end. In
+/// that week, the payer can see the result, and try a declined card again.
+const VALID_AFTER_DECISION_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+
+/// The records that the bearer token of a request opens.
+pub(crate) struct PaymentLink {
+    payment: Payment,
+    trip: Trip,
+}
+
+impl FromRequestParts<App> for PaymentLink {
+    type Rejection = Problem;
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+        let id = app.links.open_payment(bearer(&parts.headers))?;
+        let context = app.router.internal_context(REQUEST_TIMEOUT_MS);
+        let found =
+            app.router.send(GetPayments { slot: id.slot(), payments: vec![id] }, context).await;
+        let payment =
+            found.result.map_err(without_details)?.pop().ok_or_else(invalid_link)?.payment;
+        let age_ms = app.clock.wall().since(payment.settled_at.unwrap_or(payment.tried_at));
+        if !matches!(payment.state, PaymentState::Waiting(_)) && age_ms > VALID_AFTER_DECISION_MS {
+            return Err(invalid_link().into());
+        }
+        let trip = app.router.send(GetTrip { trip: id.trip() }, context).await;
+        Ok(Self { payment, trip: trip.result.map_err(without_details)? })
+    }
+}
+
+impl PaymentLink {
+    /// Sends a request that may call the payment service, on the payer's quota, and responds with the bill after it.
+    async fn send_to_provider(
+        self,
+        app: &App,
+        request: impl Rpc<Response = PaymentReply>,
+    ) -> Reply {
+        let payer = Party::Rider(self.payment.payer);
+        app.rate_limits.admit_provider_call_of(Some(payer), Holder::person(payer))?;
+        let context = app.router.internal_context(PROVIDER_TIMEOUT_MS);
+        let PaymentReply { payment, challenge, .. } =
+            app.router.send(request, context).await.result?;
+        let redirect_url = challenge.and_then(|it| it.redirect_url);
+        Ok(Json(LinkedBill { redirect_url, ..view(app, payment, self.trip) }).into_response())
+    }
+}
+
+access!(read: signed);
+/// Returns the bill of a payment link.
+///
+/// The payer of a waiting bill gets the link by SMS and mail. The bearer token is the text after `#` in it. It is valid
+/// while the bill waits, and for a week after the last attempt or decision. A link that is forged or has ended gets
+/// `NO_SUCH_PATH`. One link may send five requests a second.
+#[utoipa::path(
+    get,
+    path = "/v1/payment-link",
+    operation_id = "linked_bill",
+    tag = "payments",
+    responses((status = 200, description = "The bill", body = LinkedBill), openapi::ReadLinkedBill),
+)]
+pub(crate) async fn read(State(app): State<App>, link: PaymentLink) -> Reply {
+    Ok(Json(view(&app, link.payment, link.trip)).into_response())
+}
+
+access!(pay: signed);
+/// Pays the bill of a payment link, by the payer's saved card or wallet.
+///
+/// The response comes after the payment service has responded, or after 8 seconds. If it has a `redirect_url`, send
+/// the browser there, and request a `look-up` when it is back. A repeat never pays twice.
+#[utoipa::path(
+    post,
+    path = "/v1/payment-link/pay",
+    operation_id = "pay_linked_bill",
+    tag = "payments",
+    request_body = NewPaymentAttempt,
+    responses((status = 200, description = "The bill", body = LinkedBill), openapi::PayLinkedBill),
+)]
+pub(crate) async fn pay(
+    State(app): State<App>,
+    link: PaymentLink,
+    sent: JsonBody<NewPaymentAttempt>,
+) -> Reply {
+    let Payment { id: payment, payer: rider, .. } = link.payment;
+    let return_url = sent.value.return_url.as_deref().map(validate::return_url).transpose()?;
+    link.send_to_provider(&app, PayAgain { payment, rider, idempotency: None, return_url }).await
+}
+
+access!(look_up: signed);
+/// Queries the payment service about the bill of a payment link.
+#[utoipa::path(
+    post,
+    path = "/v1/payment-link/look-up",
+    operation_id = "look_up_linked_bill",
+    tag = "payments",
+    responses((status = 200, description = "The bill", body = LinkedBill), openapi::ReadLinkedBill),
+)]
+pub(crate) async fn look_up(State(app): State<App>, link: PaymentLink) -> Reply {
+    let request = LookUpPayment { payment: link.payment.id, audit: false };
+    link.send_to_provider(&app, request).await
+}
+
+access!(object: signed);
+/// Objects to the bill of a payment link.
+///
+/// The bill loses its deadline, and waits for the office. The payer can still pay it. A repeat changes nothing.
+#[utoipa::path(
+    post,
+    path = "/v1/payment-link/objection",
+    operation_id = "object_to_linked_bill",
+    tag = "payments",
+    responses((status = 200, description = "The bill", body = LinkedBill), openapi::ObjectToLinkedBill),
+)]
+pub(crate) async fn object(State(app): State<App>, link: PaymentLink) -> Reply {
+    let command = Command::ObjectToBill { payment: link.payment.id };
+    let context = app.router.internal_context(REQUEST_TIMEOUT_MS);
+    let served = app.router.submit(command, None, context).await;
+    let objected = super::bills::decided_if(Code::PaymentNotFound, served).result?;
+    Ok(Json(view(&app, objected, link.trip)).into_response())
+}
+
+fn view(app: &App, payment: Payment, trip: Trip) -> LinkedBill {
+    let state = payment.state;
+    let (fare, distance_m, duration_sec) = match trip.bill {
+        Some(Bill::Ride { fare, distance_m, moving_ms, paused_ms, .. }) => {
+            (Some(fare), Some(distance_m), Some((moving_ms + paused_ms) / 1_000))
+        }
+        Some(Bill::Cancellation { .. } | Bill::NoShow { .. }) | None => (None, None, None),
+    };
+    LinkedBill {
+        status: views::payment_status(state),
+        reason: if let PaymentState::Failed(why) = state {
+            Some(views::failure(why))
+        } else {
+            None
+        },
+        review_reason: payment.review.map(views::review_reason),
+        total_minor: payment.total_minor,
+        billed_minor: payment.billed_minor,
+        quoted_minor: trip.quote.baseline().price_minor,
+        currency: payment.currency.to_string(),
+        charge_at_ms: views::charge_at_ms(state),
+        objected: state == PaymentState::Waiting(Wait::Objected),
+        payment_method: payment.collection.name().to_owned(),
+        card: payment.card.map(card),
+        redirect_url: None,
+        ended_at_ms: payment.opened_at.0,
+        pickup_address: trip.pickup.address,
+        destination_address: trip.destination.map(|place| place.address),
+        distance_m,
+        duration_sec,
+        extras_minor: fare.map_or(0, |fare| fare.extras_minor),
+        tip_minor: fare.map_or(0, |fare| fare.tip_minor),
+        is_fee: fare.is_none(),
+        seller: app.documents.current().cities().seller(payment.city).map(views::seller),
+    }
+}
