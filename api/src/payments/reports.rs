@@ -91,7 +91,7 @@ pub struct DaybookRow {
     pub tax_minor: i64,
     /// The platform's commission.
     pub platform_minor: i64,
-    /// The driver's part, with extras and tip.
+    /// The driver's part, with extras and tip. It is negative if the office has reduced a bill.
     pub driver_minor: i64,
     /// The tip.
     pub tip_minor: i64,
@@ -173,11 +173,11 @@ pub struct DaybookTotal {
     pub tax_minor: i64,
     /// The platform's commission.
     pub platform_minor: i64,
-    /// The drivers' part, with extras and tips.
+    /// The drivers' part, with extras and tips, less their share of reductions.
     pub driver_minor: i64,
     /// The tips.
     pub tip_minor: i64,
-    /// Refunds, reductions, write-offs and disputes, as a negative amount.
+    /// Refunds, write-offs, disputes and the firm's share of reductions, as a negative amount.
     pub corrections_minor: i64,
     /// What drivers have collected in cash.
     pub cash_minor: i64,

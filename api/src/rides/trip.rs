@@ -456,6 +456,13 @@ pub struct TripSummary {
     /// taximeter price replaces it on the bill.
     #[serde(default)]
     pub measured_minor: u64,
+    /// The price that the bill was compared with before it was charged, in minor units: that of the booking, or of the
+    /// payer's own latest change. `null` if the ride had neither a destination nor an agreed price.
+    #[serde(default)]
+    pub quoted_minor: Option<u64>,
+    /// The distance of that quote, in metres. `null` if the ride had no destination.
+    #[serde(default)]
+    pub quoted_m: Option<u32>,
     /// True if the ride was ended as broken off.
     #[serde(default)]
     pub broken_off: bool,

@@ -103,7 +103,7 @@ impl Machine {
         change: impl FnOnce(&mut Payment, Option<&Card>) -> Result<(), Code>,
     ) -> Outcome {
         let payment = self.payments.edit(&id).ok_or(Code::PaymentNotFound)?;
-        let Payment { state, total_minor, currency, .. } = *payment;
+        let Payment { state, total_minor, driver_minor, currency, .. } = *payment;
         let rider = self.riders.get(&payment.payer);
         change(payment, rider.as_ref().and_then(|rider| rider.card.as_ref()))?;
         let payment = payment.clone();
@@ -111,8 +111,8 @@ impl Machine {
         if reduction_minor > 0 {
             let posting = Posting::new(Account::Corrections, Account::Receivable, reduction_minor);
             self.post(id.slot(), currency, posting);
-            let change_minor = -accounts::signed(reduction_minor);
-            let row = daybook::correction_row(payment.ride(), RowKind::Correction, change_minor);
+            let driver_minor = driver_minor - payment.driver_minor;
+            let row = daybook::reduction_row(payment.ride(), reduction_minor, driver_minor);
             effects.append_daybook_row(effects.time.at, &row);
             if let Some(payer) = self.riders.edit(&payment.payer) {
                 payer.earnings.retain(|earlier| earlier.payment != id);

@@ -118,6 +118,7 @@ const RIDE_VALUES: &[&str] = &[
     "added_tax",
     "extras",
     "tip",
+    "billed",
     "reduction",
 ];
 
@@ -754,7 +755,7 @@ fn on_payment_change(trip: &Trip, payment: &Payment) -> Vec<Draft> {
 }
 
 /// Returns the mail with the charge for a trip. `None` if the trip cost nothing. If the office has reduced the bill,
-/// the total is what was `paid`, and the tax in it falls in proportion.
+/// the total is what was `paid`. The lines and the tax stay as billed, as on the printed receipt and in the accounts.
 fn bill(trip: &Trip, paid: Option<&Payment>) -> Option<Draft> {
     let currency = trip.quote.tariff.currency;
     let bill = trip.bill.as_ref().filter(|bill| bill.total_minor() > 0)?;
@@ -787,13 +788,14 @@ fn bill(trip: &Trip, paid: Option<&Payment>) -> Option<Draft> {
     let dropoff = || Some(format!("{:?}", trip.ending.as_ref()?.dropoff?));
     let destination = trip.destination.as_ref().map(address).or_else(dropoff);
     let mut mail = mail.with([
+        ("billed", amount(billed_minor, currency)),
         ("destination", destination.unwrap_or_else(|| UNKNOWN.to_owned())),
         ("driver", trip.driver_card.name.clone()),
         ("km", km(*distance_m)),
         ("minutes", minutes((moving_ms + paused_ms) / 1_000)),
         ("pickup", address(&trip.pickup)),
         ("plate", trip.driver_card.vehicle.plate.clone()),
-        ("tax", amount(fare.tax_minor.saturating_mul(total_minor) / billed_minor, currency)),
+        ("tax", amount(fare.tax_minor, currency)),
         ("tax_rate", percent(trip.quote.tariff.tax_bp)),
     ]);
     let lines = lines(fare).into_iter().filter(|(_, minor)| *minor > 0);
@@ -903,6 +905,7 @@ mod tests {
         assert_eq!(reduced(DECLINED)["total"], "4.00 EUR");
         let receipt = reduced(PaymentState::Paid);
         assert_eq!([&receipt["total"], &receipt["reduction"]], ["4.00 EUR", "2.42 EUR"]);
+        assert_eq!([&receipt["billed"], &receipt["tax"]], ["6.42 EUR", "0.42 EUR"]);
     }
 
     #[test]

@@ -78,6 +78,13 @@ pub fn correction_row(ride: Ride, kind: RowKind, change_minor: i64) -> Row {
     Row { ride, kind, amounts, wait_s: None, distance_m: None, review: None }
 }
 
+/// Returns the row of a bill that the office has reduced by `minor`, of which its driver bears `driver_minor`.
+pub fn reduction_row(ride: Ride, minor: u64, driver_minor: u64) -> Row {
+    let mut row = correction_row(ride, RowKind::Correction, -signed(minor));
+    row.amounts.driver_minor = -signed(driver_minor);
+    row
+}
+
 /// Returns the row of a tip after the ride.
 pub fn tip_row(ride: Ride, minor: u64) -> Row {
     let mut row = correction_row(ride, RowKind::Tip, signed(minor));
@@ -121,7 +128,7 @@ pub struct Sums {
     pub expired: u32,
     /// The total includes the later rows.
     pub amounts: Amounts,
-    /// The sum of the later rows.
+    /// The part of the later rows that the firm bears, and not its drivers.
     pub corrections_minor: i64,
     /// What drivers have collected in cash.
     pub cash_minor: i64,
@@ -148,7 +155,7 @@ impl Sums {
             RowKind::Replaced => {}
             RowKind::Tip => return,
             RowKind::Refund | RowKind::WriteOff | RowKind::Correction => {
-                add(&mut self.corrections_minor, total_minor);
+                add(&mut self.corrections_minor, total_minor - driver_minor);
                 return;
             }
         }

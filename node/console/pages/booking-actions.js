@@ -152,16 +152,14 @@ function objectionOf({ payment_id, total_minor, currency }, name) {
 
 /** Returns the question what a payer is to pay, with the facts that the user may read. @param {Payment} payment @param {string} name @returns {Promise<Question>} */
 async function settlementOf(payment, name) {
-    const { payment_id, booking_id, trip_id, status, total_minor, currency } = payment;
-    /** @type {[Booking | null, Receipt | null]} */
-    const [booking, receipt] = await Promise.all([
-        get(url`/v1/bookings/${booking_id}`).catch(() => null),
-        get(url`/v1/trips/${trip_id}/receipt`).catch(() => null),
-    ]);
+    const { payment_id, trip_id, status, total_minor, currency } = payment;
+    /** @type {Receipt | null} */
+    const receipt = await get(url`/v1/trips/${trip_id}/receipt`).catch(() => null);
+    const summary = receipt?.trip_summary;
     const facts = [
         reviewText(payment.review_reason),
-        booking && !booking.destination.unknown && `Latest estimate: ${estimateText(booking)}.`,
-        receipt?.trip_summary && `Measured price: ${measuredText(receipt.trip_summary, currency)}.`,
+        summary && `Quote: ${quotedText(summary, currency)}.`,
+        summary && `Measured price: ${measuredText(summary, currency)}.`,
     ];
     const effect = status === 'WAITING' ? 'It is charged at once' : 'The rider then owes it';
     const hint = `0 to ${money(total_minor, currency)}. ${effect}, and the driver's held share falls in proportion.`;
@@ -179,9 +177,11 @@ async function settlementOf(payment, name) {
     };
 }
 
-/** Unlike the payer's quote, the estimate follows changes by staff and drivers. @param {Booking} booking */
-export const estimateText = ({ estimated_fare_minor, estimated_distance_m, currency }) =>
-    `${money(estimated_fare_minor, currency)} for ${distance(estimated_distance_m)}`;
+/** Describes the quote that a bill was compared with. @param {NonNullable<Trip['trip_summary']>} summary @param {string} currency */
+export const quotedText = ({ quoted_minor, quoted_m }, currency) =>
+    typeof quoted_minor === 'number'
+        ? money(quoted_minor, currency) + (quoted_m ? ` for ${distance(quoted_m)}` : '')
+        : 'none';
 
 /** @param {NonNullable<Trip['trip_summary']>} summary @param {string} currency */
 export const measuredText = ({ measured_minor = 0, distance_km, assumed_m }, currency) =>

@@ -32,7 +32,7 @@ import { smallMap } from '../small-map.js';
 import { chart, foundAt, rideBars, searchBars } from '../timeline.js';
 import { asCurl, call, card, copy, facts, head, link, nodeLink, outdated, state, table } from '../ui.js';
 import { url } from '../url.js';
-import { actions, estimateText, measuredText } from './booking-actions.js';
+import { actions, measuredText, quotedText } from './booking-actions.js';
 
 /** Changes that come together lead to one update. */
 const TOGETHER_MS = 120;
@@ -293,7 +293,7 @@ function page(known, map, again) {
                         ['Pays with', booking.payment_method ? words(booking.payment_method) : null],
                     ]),
                 ),
-                receipt ? bill(receipt, booking, payment) : null,
+                receipt ? bill(receipt, payment) : null,
             ),
         ),
     ];
@@ -457,8 +457,8 @@ function candidates(search, booking) {
     );
 }
 
-/** @param {Receipt} receipt @param {Booking} booking @param {Payment | null} payment */
-function bill(receipt, booking, payment) {
+/** @param {Receipt} receipt @param {Payment | null} payment */
+function bill(receipt, payment) {
     const { fare, currency, payment_status, trip_summary } = receipt;
     const { driver_minor, platform_fee_minor } = receipt;
     return card(
@@ -479,7 +479,7 @@ function bill(receipt, booking, payment) {
                 ),
             ),
             facts([
-                ['Latest estimate', fare && estimateText(booking)],
+                ['Quote', trip_summary && quotedText(trip_summary, currency)],
                 ['Measured price', trip_summary && measuredText(trip_summary, currency)],
                 ['Marked', reviewText((payment ?? trip_summary)?.review_reason)],
                 ['Broken off', trip_summary?.broken_off && 'yes'],

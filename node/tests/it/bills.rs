@@ -245,7 +245,8 @@ async fn the_office_settles_a_raised_price_and_all_that_follows_uses_its_amount(
     it.book(it.rider.clone(), json!({})).await;
     it.drive(900).await;
     it.dispatcher.patch(&it.booking, &json!({ "agreed_minor": 6_420 })).await.expect(200);
-    assert_eq!(it.end(json!({})).await["trip_summary"]["measured_minor"], 642);
+    let summary = it.end(json!({})).await["trip_summary"].take();
+    assert_eq!([&summary["quoted_minor"], &summary["measured_minor"]], [642, 642]);
     assert_eq!(it.waiting_bill(6_420, "ABOVE_QUOTE").await["charge_at_ms"], Value::Null);
     it.wait_for_earnings(0, 4_800).await;
 
@@ -262,6 +263,9 @@ async fn the_office_settles_a_raised_price_and_all_that_follows_uses_its_amount(
     it.wait_for_earnings(960, 0).await;
     assert_eq!(it.statement_changes("REDUCTION").await, [-3_840]);
     assert_eq!(it.rider.read(&it.path("/receipt")).await["settled_minor"], 1_284);
+    let by_driver = it.dispatcher.read("/v1/daybook/totals?city=1&by=driver").await;
+    let sums = ["total_minor", "driver_minor", "corrections_minor"];
+    assert_eq!(sums.map(|sum| &by_driver["totals"][0][sum]), [1_284, 960, -1_296]);
 
     support.post(&it.payment("/refunds"), &amount(1_285)).await.problem(409, "REFUND_TOO_LARGE");
     support.post(&it.payment("/refunds"), &amount(284)).await.expect(201);

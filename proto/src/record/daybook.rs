@@ -46,7 +46,7 @@ pub enum RowKind {
 }
 
 /// Money in minor units. For a ride or a tip, the total is the sum of tax, commission and the driver's part.
-/// Any other row has only a total, which is the difference.
+/// Any other row has a total, which is the difference. A reduction also has the driver's share of it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Amounts {
     pub total_minor: i64,

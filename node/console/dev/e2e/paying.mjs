@@ -84,7 +84,7 @@ async function objectByLink(stage, page, ada, dee) {
     await office.see('the payer has objected');
     await office.checkLayout('bills', { axe: true });
     await office.click('Settle');
-    await office.see(/Latest estimate: .* Measured price: /, 'dialog');
+    await office.see(/Quote: .* for .* Measured price: /, 'dialog');
     await office.fill('Amount', '5');
     await office.screenshot('bills-settle');
     await office.click('Settle the bill');

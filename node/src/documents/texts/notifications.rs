@@ -72,22 +72,22 @@ macro_rules! ride {
         "From: {pickup}\nTo: {destination}\nWay: {km} km in {minutes} min\nDriver: {driver}, {plate}\n\n\
          Fare: {?fare}\nBase fare: {?base}\nDistance: {?distance}\nTime: {?time}\nPauses: {?pauses}\n\
          Surge: {?surge}\nDiscount for sharing: -{?discount}\nUp to the minimum fare: {?minimum}\n\
-         Waiting: {?waiting}\nTax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\nReduction: -{?reduction}\n\
-         Total: {total}, with {tax} tax at {tax_rate} %\n\n"
+         Waiting: {?waiting}\nTax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\n\
+         Total: {billed}, with {tax} tax at {tax_rate} %\nReduced by the office: -{?reduction}\n\n"
     };
     (hi) => {
         "कहाँ से: {pickup}\nकहाँ तक: {destination}\nरास्ता: {km} किमी, {minutes} मिनट\nड्राइवर: {driver}, {plate}\n\n\
          किराया: {?fare}\nमूल किराया: {?base}\nदूरी: {?distance}\nसमय: {?time}\nठहराव: {?pauses}\n\
          सर्ज: {?surge}\nशेयरिंग की छूट: -{?discount}\nन्यूनतम किराए तक: {?minimum}\n\
-         इंतज़ार: {?waiting}\nटैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\nबिल में कटौती: -{?reduction}\n\
-         कुल: {total}, जिसमें {tax_rate} % की दर से {tax} टैक्स है\n\n"
+         इंतज़ार: {?waiting}\nटैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\n\
+         कुल: {billed}, जिसमें {tax_rate} % की दर से {tax} टैक्स है\nबिल में कटौती: -{?reduction}\n\n"
     };
     (pt) => {
         "De: {pickup}\nPara: {destination}\nPercurso: {km} km em {minutes} min\nMotorista: {driver}, {plate}\n\n\
          Preço: {?fare}\nBandeirada: {?base}\nDistância: {?distance}\nTempo: {?time}\nPausas: {?pauses}\n\
          Procura elevada: {?surge}\nDesconto de partilha: -{?discount}\nAté ao preço mínimo: {?minimum}\n\
-         Espera: {?waiting}\nIVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\nRedução: -{?reduction}\n\
-         Total: {total}, com {tax} de IVA a {tax_rate} %\n\n"
+         Espera: {?waiting}\nIVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\n\
+         Total: {billed}, com {tax} de IVA a {tax_rate} %\nRedução: -{?reduction}\n\n"
     };
 }
 

@@ -306,7 +306,7 @@ fn summary(relation: Relation, trip: &Trip) -> Option<api::TripSummary> {
     else {
         return None;
     };
-    let review = visible_review(relation, trip);
+    let (review, quote) = (visible_review(relation, trip), trip.quote.baseline());
     let seconds = u32::try_from(moving_ms / 1_000).ok().filter(|seconds| *seconds > 0);
     Some(api::TripSummary {
         distance_km: km(distance_m),
@@ -317,6 +317,8 @@ fn summary(relation: Relation, trip: &Trip) -> Option<api::TripSummary> {
         },
         assumed_m,
         measured_minor,
+        quoted_minor: quote.price_minor,
+        quoted_m: quote.distance_m,
         broken_off: trip.ending.as_ref().is_some_and(|ending| ending.is_broken_off),
         duration_sec: moving_ms / 1_000,
         paused_sec: paused_ms / 1_000,
