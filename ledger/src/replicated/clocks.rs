@@ -8,7 +8,7 @@
 //! | a majority of the machines agree, and have not jumped | their time |
 //! | a machine shows an agreed time, and has not jumped | that time |
 //! | this node or another one has agreed on a time, and a jump is recent | that time |
-//! | a machine has neither jumped, nor started hours from its stored time | that time |
+//! | a machine has neither jumped, nor started before or hours after its stored time | that time |
 //! | otherwise | its machine's time, or the stored time if that is later |
 //!
 //! Without a majority, the time is *in doubt* while the node distrusts its own machine or finds no machine to follow.
@@ -23,15 +23,15 @@ use proto::time::CLOCK_SKEW_TOLERANCE_MS;
 use proto::units::{Agreement, Clock, Correction, Doubt, Reading, Trust};
 use proto::{MonoMs, WallMs};
 use std::cmp::Reverse;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 /// How long a machine's clock must be steady before it is trusted again, in milliseconds.
 const DOUBT_TIMEOUT_MS: u64 = 5 * 60 * 1_000;
-/// A start further from the stored time needs a confirmation, in milliseconds. An idle partition stores
-/// its time once an hour.
-const START_GAP_MS: i64 = 2 * 60 * 60 * 1_000;
+/// The plausible time of a start, in milliseconds after the stored time. Any other needs a confirmation.
+/// An idle partition stores its time once an hour, and a busy one may run seconds ahead.
+const START_GAP_MS: Range<i64> = -60_000..2 * 60 * 60 * 1_000;
 /// A smaller difference from the node's own machine is not corrected, in milliseconds, so that the time does not jitter.
 const OWN_STEP_MIN_MS: u64 = 20;
 /// The same for the time of another member, whose reading includes the delays of the network.
@@ -103,8 +103,8 @@ impl ClockState {
 
     fn resume(&mut self, stored: Option<i64>, now: MonoMs) {
         let gap_ms = stored.map(|stored| self.machine.saturating_sub(stored));
-        let gap_ms = gap_ms.filter(|gap_ms| (-START_GAP_MS..START_GAP_MS).contains(gap_ms));
-        let downtime_ms = gap_ms.unwrap_or(START_GAP_MS).max(0);
+        let gap_ms = gap_ms.filter(|gap_ms| START_GAP_MS.contains(gap_ms));
+        let downtime_ms = gap_ms.unwrap_or(START_GAP_MS.end).max(0);
         (self.stored, self.started_at) = (stored, now);
         self.previous =
             stored.map(|stored| tolerance_range(stored, stored.saturating_add(downtime_ms)));
@@ -369,6 +369,15 @@ mod tests {
                 let ahead: Vec<i64> = nodes.states.iter().map(|it| it.machine_ahead_ms).collect();
                 assert_eq!(ahead, [wrong, 0, 0]);
             }
+        }
+    }
+
+    #[test]
+    fn a_start_before_the_stored_time_does_not_win_a_tie() {
+        let hour = DAY / 24;
+        for machines in [&[0, -hour][..], &[0, -hour, hour]] {
+            let times = Nodes::start(3, machines).after_s(2, machines);
+            assert!(times.iter().all(|(time, _)| *time == 0), "{times:?}");
         }
     }
 
