@@ -4,7 +4,7 @@
 use arc_swap::ArcSwap;
 use domain::geo;
 use domain::geo::Drive;
-use domain::matching::travel_times::{area_of, corrected_ms};
+use domain::matching::travel_times::{Basis, area_of};
 use domain::policy::Policy;
 use domain::policy::rulebook::Rulebook;
 use parking_lot::RwLock;
@@ -40,6 +40,11 @@ pub trait Eta: Send + Sync + 'static {
     /// Returns true if the estimates come from a road file.
     fn is_by_road(&self, _: &Policy) -> bool {
         false
+    }
+
+    /// Returns what the estimates are based on.
+    fn basis(&self, _: &Policy) -> Basis {
+        Basis::MeanSpeeds
     }
 }
 
@@ -79,17 +84,17 @@ impl Estimator {
         Self { plain, clock, policy, off, tables: RwLock::default() }
     }
 
-    /// Returns the estimates for drives that begin now. Without a city, they are the plain ones.
+    /// Returns the estimates for drives that begin now. Without a city, nothing learned applies.
     pub fn of(&self, city: impl Into<Option<CityId>>) -> Estimates<'_> {
         self.at(city, None)
     }
 
     /// Returns the estimates for drives that begin at a time. `None` is now.
     pub fn at(&self, city: impl Into<Option<CityId>>, at: Option<WallMs>) -> Estimates<'_> {
-        let learned = city.into().and_then(|city| {
+        let is_on = !self.off.load().contains(LEARNED_ETA_SWITCH);
+        let learned = city.into().filter(|_| is_on).and_then(|city| {
             let table = Arc::clone(self.tables.read().get(&self.id(city))?);
-            let hour = self.hour_of_week(city, at.unwrap_or_else(|| self.clock.wall()));
-            (!self.off.load().contains(LEARNED_ETA_SWITCH)).then_some((table, hour))
+            Some((table, self.hour_of_week(city, at.unwrap_or_else(|| self.clock.wall()))))
         });
         Estimates { plain: &*self.plain, learned }
     }
@@ -106,7 +111,7 @@ impl Estimator {
 
     pub(crate) fn set(&self, id: TravelTimesId, table: TravelTimes) {
         let mut tables = self.tables.write();
-        match table.city_bp {
+        match table.city {
             Some(_) => tables.insert(id, Arc::new(table)),
             None => tables.remove(&id),
         };
@@ -126,23 +131,37 @@ impl Estimates<'_> {
         self.plain.nearest_stop(policy, place)
     }
 
+    /// Returns the longest estimate that counts as within `pickup_cap_ms`. The initial correction is only a guess, so it
+    /// takes no car out of reach that the map has within the cap.
+    pub fn pickup_cap_ms(&self, policy: &Policy) -> u32 {
+        let initial_ms = self.plain.basis(policy).initial_ms(policy.pickup_cap_ms.into());
+        if self.learned.is_some() {
+            policy.pickup_cap_ms
+        } else {
+            initial_ms.try_into().unwrap_or(u32::MAX)
+        }
+    }
+
+    fn corrected_ms(&self, policy: &Policy, ends: [Point; 2], plain_ms: u64) -> u64 {
+        let basis = self.plain.basis(policy);
+        match &self.learned {
+            Some((table, hour)) => basis.corrected_ms(table, *hour, ends.map(area_of), plain_ms),
+            None => basis.initial_ms(plain_ms),
+        }
+    }
+
     /// Returns the time from each of these places to one, in their order.
     pub fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
-        let plain = self.plain.to_one(policy, from, to);
-        let Some((table, hour)) = &self.learned else { return plain };
-        let to = area_of(to);
-        let corrected =
-            |(ms, from): (u64, &Point)| corrected_ms(table, *hour, [area_of(*from), to], ms);
-        plain.into_iter().zip(from).map(corrected).collect()
+        let plain = self.plain.to_one(policy, from, to).into_iter().zip(from);
+        plain.map(|(ms, from)| self.corrected_ms(policy, [*from, to], ms)).collect()
     }
 
     /// Returns the time for each pair of indices into `places`, from the first to the second.
     pub fn between(&self, policy: &Policy, places: &[Point], pairs: &[(usize, usize)]) -> Vec<u64> {
-        let plain = self.plain.between(policy, places, pairs);
-        let Some((table, hour)) = &self.learned else { return plain };
-        let areas: Vec<u64> = places.iter().copied().map(area_of).collect();
-        let ends = pairs.iter().map(|(from, to)| [areas[*from], areas[*to]]);
-        plain.into_iter().zip(ends).map(|(ms, ends)| corrected_ms(table, *hour, ends, ms)).collect()
+        let plain = self.plain.between(policy, places, pairs).into_iter().zip(pairs);
+        plain
+            .map(|(ms, (from, to))| self.corrected_ms(policy, [places[*from], places[*to]], ms))
+            .collect()
     }
 
     /// Returns the time from one stop to another. Unlike [`Self::drive`], it does not trace the way.
@@ -154,7 +173,9 @@ impl Estimates<'_> {
     /// Returns the drive from one place to another. Its distance is never corrected.
     pub fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive {
         let plain = self.plain.drive(policy, from, to);
-        let Some((table, hour)) = &self.learned else { return plain };
-        Drive { ms: corrected_ms(table, *hour, [from, to].map(area_of), plain.ms), ..plain }
+        if plain.is_guess && self.plain.is_by_road(policy) {
+            return plain; // a straight line, to which the corrections of roads do not apply
+        }
+        Drive { ms: self.corrected_ms(policy, [from, to], plain.ms), ..plain }
     }
 }

@@ -345,6 +345,7 @@ fn spawn_periodic_tasks(tasks: &mut JoinSet<()>, infra: &Infra, handlers: &Handl
     tasks.spawn(restart_on_panic(env, "live positions", trips, Trips::record_positions));
     tasks.spawn(restart_on_panic(env, "safety checks", trips, Trips::check_rides));
     tasks.spawn(restart_on_panic(env, "owners of cells", cells, Cells::follow_ring));
+    tasks.spawn(restart_on_panic(env, "demand posts", dispatcher, Dispatcher::follow_ring));
     tasks.spawn(restart_on_panic(env, "queue zones", queues, Queues::run_queues));
     tasks.spawn(restart_on_panic(env, "surge", &surge, SurgeUpdater::run));
     tasks.spawn(restart_on_panic(env, "travel times", &travel_times, TravelTimeSync::run));

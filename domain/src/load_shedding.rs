@@ -30,7 +30,7 @@ const SUSTAINED_LAG_US: u64 = 500_000;
 /// Number of measurements in one window. It lasts 0.4 s on a calm node, 0.1 s on a busy one, and
 /// longer on an overloaded one.
 const SAMPLES_PER_WINDOW: u32 = 4;
-/// Maximum rate of repeated searches, in thousandths per second. It suffices for 4,000 waiting bookings.
+/// Maximum rate of repeated searches, in thousandths per second. It suffices for 4,000 bookings without backoff.
 const REPEAT_RATE_MAX: u64 = 2_000_000;
 /// Minimum rate of repeated searches, in the same unit. Even an overloaded node can afford it, so with up
 /// to 100 waiting bookings none is delayed.

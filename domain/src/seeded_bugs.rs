@@ -64,7 +64,7 @@ pub enum SeededBug {
     DaybookDropsRow,
     /// A friend who pays their share again is debited again.
     SharePaidAgain,
-    /// The pickup cap for crowded places applies everywhere, so a booking expires beside an idle car.
+    /// The reach of a shortage applies everywhere, so a booking expires beside an idle car.
     ShortPickupCap,
     /// A cell has one owner, which gossip alone chooses, even if that node cannot respond in time.
     RingTrustsGossip,

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 const MAGIC: &[u8; 16] = b"hansom roads\n\0\0\0";
 /// The version that this build writes, and the only one that it reads.
-pub(crate) const VERSION: u32 = 4;
+pub(crate) const VERSION: u32 = 5;
 /// Number of values in a frame. A value has at most 11 bytes, so a frame is well below the codec's
 /// bound.
 const FRAME_VALUES: usize = 1 << 16;
@@ -61,6 +61,7 @@ pub enum FileError {
 #[derive(Debug, Serialize, Deserialize)]
 struct Counts {
     source: String,
+    is_at_speed_limits: bool,
     points: u32,
     streets: u32,
     edges: u32,
@@ -89,6 +90,7 @@ pub(crate) fn save(network: &Network, path: &Path) -> Result<u64, FileError> {
 fn write(network: &Network, out: &mut dyn Write) -> std::io::Result<()> {
     let Network {
         source,
+        is_at_speed_limits,
         first_point,
         line,
         length_cm,
@@ -109,6 +111,7 @@ fn write(network: &Network, out: &mut dyn Write) -> std::io::Result<()> {
     let count = crate::geometry::number;
     let counts = Counts {
         source: source.clone(),
+        is_at_speed_limits: *is_at_speed_limits,
         points: count(line.len()),
         streets: count(length_cm.len()),
         edges: count(edge_ms.len()),
@@ -160,9 +163,20 @@ pub(crate) fn load(path: &Path) -> Result<Network, FileError> {
         return Err(FileError::Version { path: path.into(), found });
     }
     let counts: Counts = frames.next()?;
-    let Counts { source, points, streets, edges, states, turns, names, features } = counts;
+    let Counts {
+        source,
+        is_at_speed_limits,
+        points,
+        streets,
+        edges,
+        states,
+        turns,
+        names,
+        features,
+    } = counts;
     let network = Network {
         source,
+        is_at_speed_limits,
         first_point: frames.values(streets.saturating_add(1))?,
         line: frames.values::<Point>(points)?,
         length_cm: frames.values(streets)?,

@@ -31,6 +31,8 @@ pub(crate) enum Stopping {
 pub(crate) struct Network {
     /// Name of the source, for display.
     pub(crate) source: String,
+    /// True if the times come from a map's speed limits, and have not been scaled.
+    pub(crate) is_at_speed_limits: bool,
     /// Offsets into `line`, one for each street and one more.
     pub(crate) first_point: Vec<u32>,
     /// The lines of all streets.

@@ -80,11 +80,14 @@ impl Roads {
     pub fn save_faster(&self, path: &Path, times: f64) -> Result<u64, FileError> {
         let mut network = self.network.clone();
         network.scale_times(1.0 / times);
+        // Simulated cars meet no traffic.
+        network.is_at_speed_limits = false;
         file::save(&network, path)
     }
 
     pub(crate) fn new(mut network: Network, settings: &Settings) -> Self {
         network.scale_times(f64::from(settings.time_pct) / 100.0);
+        network.is_at_speed_limits &= settings.time_pct == 100;
         let hierarchy = Hierarchy::of(&network);
         let times = hierarchy.customize(&network.turn_weights(&network.edge_ms));
         let [south_west, north_east] = bounding_box(&network.line).unwrap_or([network.line[0]; 2]);
@@ -102,6 +105,11 @@ impl Roads {
 
     pub(crate) fn network(&self) -> &Network {
         &self.network
+    }
+
+    /// Returns true if the times are those of a map's speed limits, and so know no traffic.
+    pub const fn is_at_speed_limits(&self) -> bool {
+        self.network.is_at_speed_limits
     }
 
     /// Returns the name of the source.

@@ -20,7 +20,7 @@ see `hansom documents`.
 Examples:
   hansom policy
   hansom policy pickup_cap_ms=240000 offer_ttl_ms=12000
-  hansom policy attempt_cap_pct=[40,70,100]
+  hansom policy 'also_vehicles=[\"SUV\"]'
   hansom policy tariff.per_km_minor=150")]
 pub(crate) struct PolicyArgs {
     /// Value to set, as in pickup_cap_ms=240000; lists and objects as JSON.

@@ -81,8 +81,8 @@ enum RegionAction {
         #[command(flatten)]
         options: QueryOptions,
     },
-    /// Let the region of --node serve a city from now on. New bookings go there within seconds, and rides for later
-    /// follow. Rides under way stay where they are, unless their region has failed. Riders' wallets stay too.
+    /// Let the region of --node serve a city from now on. New bookings go there within seconds, and those without
+    /// a driver follow. Rides under way stay where they are, unless their region has failed. Riders' wallets stay too.
     Take {
         /// Number of the city in the regions file.
         city: u16,
@@ -231,7 +231,7 @@ fn takeover_message(view: &Regions, city: u16) -> String {
         ))
     });
     format!(
-        "region {region} serves city {city}; the others know it within seconds, and send its rides for later\n{}\
+        "region {region} serves city {city}; the others know it within seconds, and send its waiting bookings\n{}\
          if one of them has failed, stop its nodes that still run: apps stay while it responds",
         wallets.chain(silent).collect::<String>()
     )

@@ -49,7 +49,7 @@ async fn nonsense_is_refused_with_status_2_and_a_sentence_before_a_port_is_bound
         ("--single --set policy.offer_ttl_ms=0", "offer_ttl_ms"),
         ("--single --set policy.offer_ttl_ms=500", "offer_shown_ms"),
         ("--single --set policy.search_drivers=0", "search_drivers"),
-        ("--single --set policy.attempt_cap_pct=[50]", "length 3"),
+        ("--single --set policy.app_versions_min=[50]", "expected a string"),
         ("--single --set policy.speed_cms=-1", "policy.speed_cms"),
         ("--single --set sinks=[{name=\"bus\"}]", "sinks[0]: missing field `kind`"),
         ("--config /nowhere.toml", "cannot read /nowhere.toml"),

@@ -1,28 +1,15 @@
-//! Drivers with riders aboard are matched near the end of their rides. The trip's partition informs
-//! the driver's partition, which informs the cell. The booking waits for such a driver instead of
-//! sending one from far away.
+//! Drivers with riders aboard are expected at the end of their rides. The trip's partition informs
+//! the driver's partition, which informs the cell. Operators see where they will be free.
 
 use crate::support::nodes::Cluster;
 use crate::support::people::Caller;
-use serde_json::{Value, json};
+use serde_json::json;
 use testkit::{SQUARE, eventually, north_of};
 
-/// Returns all drivers in the newest search of a booking, each with the result of the claim.
-fn search_candidates(explanation: &Value) -> Vec<(Value, Value)> {
-    let searches = explanation["told"][0]["searches"].as_array();
-    let newest = searches.and_then(|searches| searches.last()).cloned().unwrap_or_default();
-    let all = newest["considered"].as_array().cloned().unwrap_or_default();
-    all.iter().map(|it| (it["driver_id"].clone(), it["claim"].clone())).collect()
-}
-
 #[tokio::test]
-async fn a_car_whose_ride_ends_next_door_is_waited_for_instead_of_one_from_far_away() {
+async fn a_car_whose_ride_ends_next_door_is_expected_there_and_then_gets_the_waiting_booking() {
     // Otherwise the driver would be offered a next ride, as in `next.rs`.
-    let flags = [
-        "--set=policy.next_within_ms=0",
-        "--set=policy.soon_ms=60000",
-        "--set=policy.booking_ttl_ms=600000",
-    ];
+    let flags = ["--set=policy.next_within_ms=0", "--set=policy.booking_ttl_ms=600000"];
     let cluster = Cluster::start(3, &flags).await;
     let near = cluster.free_driver_at(1, "near", SQUARE).await;
     let ada = cluster.rider_at(2, "ada").await;
@@ -33,16 +20,8 @@ async fn a_car_whose_ride_ends_next_door_is_waited_for_instead_of_one_from_far_a
     // The ride of a booking ends 2 km north of its pickup.
     let end = north_of(SQUARE, 2_000.0);
     let before = north_of(SQUARE, 1_950.0);
-    let beyond = north_of(SQUARE, 2_900.0);
     cluster.ping(&near, before).await;
     let booking = cluster.book(&bob, end).await;
-    let path = format!("/v1/bookings/{booking}/explain");
-    eventually("the driver's claim is granted", async || {
-        cluster.ping(&near, before).await;
-        let explanation = cluster.get(cluster.any(), &path).await.expect(200).json;
-        search_candidates(&explanation).contains(&(json!(near), json!("GRANTED"))).then_some(())
-    })
-    .await;
     // The search for operators shows the drivers who will soon be free there, and the waiting
     // bookings.
     let (lat, lng) = end;
@@ -67,19 +46,6 @@ async fn a_car_whose_ride_ends_next_door_is_waited_for_instead_of_one_from_far_a
     })
     .await;
     assert_eq!(waiting, 1, "counted once, though it is on the boards of all cells around");
-    // A free driver who is three minutes away gets no offer.
-    let far = cluster.free_driver_at(2, "far", beyond).await;
-    let both = eventually("both are considered", async || {
-        cluster.ping(&near, before).await;
-        cluster.ping(&far, beyond).await;
-        let explanation = cluster.get(cluster.any(), &path).await.expect(200).json;
-        let considered = search_candidates(&explanation);
-        (considered.len() == 2 && considered[0].1 == "GRANTED").then_some(considered)
-    })
-    .await;
-    assert_eq!(both, [(json!(near), json!("GRANTED")), (json!(far), json!("NOT_ASKED"))]);
-    let offers = cluster.get(cluster.any(), &format!("/v1/drivers/{far}/offers")).await;
-    assert_eq!(offers.json["offers"], json!([]), "{}", offers.text);
     let over = format!("/v1/trips/{trip}/end");
     cluster.post(&over, Caller::Driver(&near), &json!({})).await.expect(200);
     let offer = eventually("the driver is offered the booking when free", async || {

@@ -15,7 +15,7 @@ const LONG_WAIT_FLAGS: &[&str] =
 const SHORT_WAIT_FLAGS: &[&str] = &[
     "--set=policy.next_within_ms=1000",
     "--set=policy.next_patience_ms=2000",
-    "--set=policy.soon_margin_ms=0",
+    "--set=policy.stop_ms=0",
     "--set=policy.booking_ttl_ms=600000",
 ];
 /// The nodes that lead the driver's partition, and the booking's.

@@ -34,7 +34,7 @@ async fn a_policy_is_set_on_all_nodes_at_once_and_survives_their_restart() {
     );
 
     let (status, after, stderr) =
-        policy(&["offer-shown-ms=7000", "attempt_cap_pct=[90,100,100]"]).await;
+        policy(&["offer-shown-ms=7000", r#"also_vehicles=["SUV"]"#]).await;
     assert_eq!(status, 0, "{stderr}");
     assert_eq!(after["version"], 1);
     assert_eq!(after["policy"]["claim_window_ms"], before["policy"]["claim_window_ms"]);

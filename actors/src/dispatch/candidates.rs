@@ -8,28 +8,27 @@ use crate::load_shedding::LoadShedder;
 use crate::peers::Peers;
 use crate::queue;
 use crate::stages::DispatchPart;
-use crate::store::Store;
 use crate::supply::replicas::ReadPreference;
 use crate::supply::search::{NearbyQuery, NearbyResult, OwnerResponse, SearchPurpose, Searcher};
-use domain::geo::{BLUR_MAX_M, blur_position, distance_m};
+use domain::geo::{BLUR_MAX_M, blur_position, distance_m, eta_ms};
 use domain::load_shedding::Work;
 use domain::matching::advice::CallLimiter;
 use domain::matching::dispatch;
 use domain::matching::dispatch::{
-    CANDIDATES_MAX, Findings, Prospect, SEARCH_RADII_M, WIDEST_RADIUS_M, cost,
+    CANDIDATES_MAX, Findings, Outlook, Prospect, SEARCH_RADII_M, WIDEST_RADIUS_M, cost,
 };
 use domain::matching::empty_nodes::{EmptyNodes, SearchKey};
 use domain::matching::reassign::CheckResult;
 use domain::policy::Policy;
 use futures_util::future::join;
 use parking_lot::Mutex;
+use proto::record::Booking;
 use proto::record::matching::explain::SearchedNode;
-use proto::record::positions::cell::{Crowd, Demand, StatusFilter};
+use proto::record::positions::cell::{Candidate, Competition, Demand, StatusFilter};
 use proto::record::positions::is_coarse;
 use proto::record::rides::booking::Need;
-use proto::record::{Booking, TripState};
 use proto::rpc::{Found, LastPosition, Search};
-use proto::{DriverId, NodeId, Point, Scope, TripId};
+use proto::{DriverId, NodeId, Point, Scope};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -63,7 +62,6 @@ struct CarQuery {
 /// Finds the candidates for bookings and quotes.
 pub struct Matcher {
     pub(crate) env: Arc<Env>,
-    pub(crate) store: Arc<Store>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) searcher: Arc<Searcher>,
     pub(crate) shedder: Arc<LoadShedder>,
@@ -79,7 +77,6 @@ impl Matcher {
     ) -> Arc<Self> {
         Arc::new(Self {
             env: infra.env.clone(),
-            store: infra.store.clone(),
             peers: infra.peers.clone(),
             searcher: searcher.clone(),
             shedder: shedder.clone(),
@@ -100,7 +97,7 @@ impl Matcher {
         let turn = queue::request_turn(&self.peers, scope, policy, &demand, passed_over);
         let ((mut nearby, requested), turn) =
             join(self.search_cells(policy, wanted, Some(demand)), turn).await;
-        let queued = queue::apply_queue_order(policy, scope, turn, is_late, &mut nearby);
+        let queued = queue::apply_queue_order(policy, (scope, pickup), turn, is_late, &mut nearby);
         let estimates_us = self.env.stage_begins();
         let findings =
             Findings { requested, ..self.add_driving_times(policy, wanted, nearby, queued) };
@@ -110,19 +107,19 @@ impl Matcher {
         findings
     }
 
-    /// Returns when the driver whom a new booking would ask first could be at its pickup, in seconds. `None` if the
-    /// booking would find none.
+    /// Returns when the driver whom a new booking would ask first could be at its pickup, or why it would find none.
     ///
     /// Any rider may ask for this, and exact times from several places would reveal where a car is. So cars are selected
     /// and timed by [`blur_position`], and the time of a shared car is in whole minutes.
-    pub async fn pickup_s(
+    pub async fn outlook(
         &self,
         policy: &Policy,
         need: Need,
         (pickup, dropoff): (Point, Option<Point>),
-    ) -> Option<u32> {
+    ) -> Outlook {
         let scope = self.env.policy.load().cities().scope(need.city);
-        let wait_max_ms = cost::within_ms(policy, 0).min(policy.pickup_cap_ms.into());
+        let pickup_cap_ms = self.env.eta.of(need.city).pickup_cap_ms(policy);
+        let wait_max_ms = u64::from(policy.pickup_cap_ms);
         let mut shared = self
             .searcher
             .cars_to_share(policy, need, (pickup, dropoff), wait_max_ms, SearchPurpose::Quote)
@@ -135,6 +132,8 @@ impl Matcher {
             (2, SEARCH_RADII_M[1], QUOTE_CANDIDATES),
             (3, dispatch::far_radius_m(policy), CANDIDATES_MAX),
         ];
+        let of_booking = Policy { pickup_cap_ms, ..policy.clone() };
+        let mut outlook = Outlook::NoCar;
         for (attempt, radius_m, max) in searches {
             let is_shed = radius_m > WIDEST_RADIUS_M
                 && !self.shedder.overload().admits(self.env.clock.mono(), Work::RepeatedSearch);
@@ -142,8 +141,11 @@ impl Matcher {
             let wanted = CarQuery { scope, need, pickup, radius_m, max };
             let (mut nearby, _) = self.search_cells(policy, wanted, None).await;
             let turn = queue::likely_turn(policy, scope, pickup, &nearby.candidates);
-            let queued = queue::apply_queue_order(policy, scope, turn, false, &mut nearby);
-            nearby.candidates.iter_mut().for_each(|car| car.point = blur_position(car.point));
+            let queued =
+                queue::apply_queue_order(policy, (scope, pickup), turn, false, &mut nearby);
+            for car in nearby.candidates.iter_mut().chain(&mut nearby.busy) {
+                car.point = blur_position(car.point);
+            }
             let mut findings = self.add_driving_times(policy, wanted, nearby, queued);
             // The time that a ride still takes reveals no place, so only the way from its end is blurred.
             for car in findings.candidates.iter_mut().filter(|car| car.free_in_ms > 0) {
@@ -151,26 +153,22 @@ impl Matcher {
                 car.eta_ms = self.env.eta.of(need.city).to_one(policy, &[end], pickup)[0];
             }
             findings.candidates.extend(&shared);
-            if let Some(best) = dispatch::first_choice(policy, attempt, findings) {
-                return Some(best.eta_s);
+            findings.competition.recent += 1; // the booking itself
+            outlook = Outlook::of(&of_booking, attempt, findings);
+            if outlook.pickup_s().is_some() {
+                break;
             }
         }
-        None
+        outlook
     }
 
     /// Returns how long a booking's driver still takes, and which free drivers are nearer to the
-    /// pickup. If the booking gets a request to yield, the free drivers may be as far away as any
-    /// search goes. The trip is then read first, because an actor that only got the request has not
-    /// received whether the driver has arrived.
+    /// pickup.
     pub(super) async fn find_alternative_drivers(
         &self,
-        (driver, trip): (DriverId, TripId),
+        driver: DriverId,
         booking: &Booking,
-        yields: bool,
     ) -> Option<CheckResult> {
-        if yields && self.store.trip(trip).await.ok()?.state != TripState::Assigned {
-            return None;
-        }
         let Env { policy, eta, clock, .. } = &*self.env;
         let policy = policy.load().of(booking);
         let pickup = booking.pickup.point;
@@ -182,14 +180,10 @@ impl Matcher {
         let scope = self.env.scope_of(booking.id.slot());
         let wanted = NearbyQuery {
             center: pickup,
-            radius_m: if yields {
-                WIDEST_RADIUS_M
-            } else {
-                distance_m(pickup, point).clamp(1, WIDEST_RADIUS_M)
-            },
+            radius_m: distance_m(pickup, point).clamp(1, WIDEST_RADIUS_M),
             need: Some(booking.need),
             seek: StatusFilter::Free,
-            max: if yields { CANDIDATES_MAX } else { REASSIGN_CANDIDATES },
+            max: REASSIGN_CANDIDATES,
             fresh_ms: None,
             within_ms: 0,
             scope,
@@ -204,8 +198,7 @@ impl Matcher {
         let near = near
             .map(|(car, eta_ms)| Prospect::free(car, eta_ms, now).with_inaccuracy(&policy))
             .collect();
-        let age_ms = u32::try_from(now.since(booking.opened_at)).unwrap_or(u32::MAX);
-        Some(CheckResult { left_ms, within_ms: cost::within_ms(&policy, age_ms), near })
+        Some(CheckResult { left_ms, near })
     }
 
     /// Queries the owners of the cells, and returns their cars and what each one was asked. A far search queries all
@@ -233,7 +226,7 @@ impl Matcher {
             seek,
             max,
             fresh_ms: policy.fresh_ms,
-            ending_m: cost::ending_m(policy, None, Crowd::default()),
+            ending_m: cost::drives_m(policy, policy.next_within_ms.into()),
             post,
             ring_keys: Vec::new(),
             copies: false,
@@ -280,7 +273,9 @@ impl Matcher {
         let responses = self.searcher.query_owners(request, owners).await;
         for (node, _, response) in &responses {
             if let Some(Ok(found)) = response {
-                let has_cars = !found.candidates.is_empty() || !found.ending.is_empty();
+                let has_cars = !found.candidates.is_empty()
+                    || !found.busy.is_empty()
+                    || found.competition != Competition::default();
                 self.empty_nodes.lock().record(key, *node, has_cars, now);
             }
         }
@@ -296,8 +291,9 @@ impl Matcher {
         queued: bool,
     ) -> Findings {
         let CarQuery { scope, need, pickup, radius_m, max } = wanted;
-        let NearbyResult { mut candidates, mut ending, waiting, partial, dropped, crowd, .. } =
-            nearby;
+        let NearbyResult {
+            mut candidates, mut ending, busy, partial, dropped, competition, ..
+        } = nearby;
         candidates.truncate(max.into());
         let places: Vec<Point> = candidates.iter().map(|candidate| candidate.point).collect();
         let etas_ms = self.env.eta.of(need.city).to_one(policy, &places, pickup);
@@ -306,16 +302,11 @@ impl Matcher {
         let mut candidates: Vec<Prospect> = prospects
             .map(|(car, eta_ms)| Prospect::free(car, eta_ms, now).with_inaccuracy(policy))
             .collect();
-        // Each ending ride costs a route, which a near free car makes unnecessary. If that car is not to be had, the
-        // booking goes on to the widest radius.
-        let nearest_ms =
-            candidates.iter().map(|car| car.eta_ms).min().filter(|_| radius_m < WIDEST_RADIUS_M);
-        let ending_m = cost::ending_m(policy, nearest_ms, crowd);
-
+        let way_max_m = cost::next_ride_way_m(policy, &candidates, competition, radius_m);
         if !queued {
             // Drivers who will then be in a queue zone are offered in queue order.
             ending.retain(|it| {
-                it.left_m <= ending_m && policy.queue_zones.at(scope, it.ends).is_none()
+                it.way_m() < way_max_m && policy.queue_zones.at(scope, it.ends).is_none()
             });
             candidates.extend(self.searcher.ending_prospects(
                 policy,
@@ -324,7 +315,28 @@ impl Matcher {
                 pickup,
             ));
         }
-        Findings { candidates, waiting, crowd, partial, requested: Vec::new(), dropped, queued }
+        let busy = self.within_reach(policy, wanted, busy);
+        Findings { candidates, busy, competition, partial, requested: Vec::new(), dropped, queued }
+    }
+
+    /// Returns those busy cars that are within the pickup cap. Routes are needed only if no straight line is.
+    fn within_reach(
+        &self,
+        policy: &Policy,
+        wanted: CarQuery,
+        cars: Vec<Candidate>,
+    ) -> Vec<DriverId> {
+        let eta = self.env.eta.of(wanted.need.city);
+        let cap_ms = u64::from(eta.pickup_cap_ms(policy));
+        let straight_ms =
+            |car: &Candidate| eta_ms(car.distance_m, policy.speed_cms, policy.detour_pct);
+        let mut etas_ms: Vec<u64> = cars.iter().map(straight_ms).collect();
+        if etas_ms.iter().all(|ms| *ms > cap_ms) {
+            let places: Vec<Point> = cars.iter().map(|car| car.point).collect();
+            etas_ms = eta.to_one(policy, &places, wanted.pickup);
+        }
+        let near = cars.into_iter().zip(etas_ms).filter(|(_, ms)| *ms <= cap_ms);
+        near.map(|(car, _)| car.driver).collect()
     }
 }
 

@@ -11,7 +11,6 @@ mod offer;
 mod reassign;
 mod release;
 mod waiting_cars;
-mod yield_request;
 
 use crate::deps::{CityPredicate, Explanations};
 use crate::env::Env;
@@ -32,14 +31,16 @@ use domain::rides::booking::{promise, schedule};
 use domain::seeded_bugs::SeededBug;
 use futures_util::future::join;
 use ledger::Partitions;
+use membership::View;
 use offer::Offers;
 use proto::code::Refusal;
 use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
-use proto::record::positions::cell::{Candidate, Demand};
+use proto::record::positions::cell::Candidate;
+use proto::record::rides::itinerary::Company;
 use proto::record::{Attempt, Booking, BookingState, Key, Offer};
 use proto::rpc::{CreateBooking, HoldResponse, OfferNews, Withdraw};
-use proto::{BookingId, Code, GroupId, MonoMs, OfferId, TripId};
+use proto::{BookingId, Code, GroupId, MonoMs, OfferId, Point, TripId};
 use reassign::ReassignActor;
 use std::sync::Arc;
 use std::time::Duration;
@@ -227,6 +228,7 @@ impl DispatchActor {
         };
         let age_ms = wall.since(booking.opened_at);
         let usual = self.env.policy.load().of(&booking);
+        let zone = usual.queue_zones.at(self.env.scope_of(self.id.slot()), booking.pickup.point);
         let start = Start {
             age_ms,
             ride_ms: booking.quote.estimate.map_or(0, |it| u64::from(it.duration_s) * 1_000),
@@ -236,14 +238,16 @@ impl DispatchActor {
             origin: Origin {
                 is_replacement: booking.replaces.is_some(),
                 is_scheduled: schedule::is_booked_ahead(&booking),
+                must_poll: booking.need.company != Company::Alone || zone.is_some(),
                 late_after_ms: schedule::late_after_ms(&usual, &booking),
                 promise: promise::of(&usual, &booking),
             },
         };
         let mut effects = Vec::new();
         let mut policy = schedule::policy_of(&usual, &booking);
+        policy.pickup_cap_ms = self.env.eta.of(booking.need.city).pickup_cap_ms(&policy);
         if self.env.seeded_bugs.has(SeededBug::ShortPickupCap) {
-            policy.pickup_cap_ms = policy.crowded_cap_ms;
+            policy.pickup_cap_ms /= 4;
         }
         debug!(age_ms, "dispatch started");
         let dispatch = Dispatch::begin(now, policy, start, &mut effects);
@@ -323,13 +327,6 @@ impl DispatchActor {
                 Effect::Release(driver, offer) => {
                     ctx.spawn(self.offers.clone().try_release(driver, offer))
                 }
-                Effect::RequestYield { within_ms, but_not } => {
-                    let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
-                    ctx.pipe_to_self(async move {
-                        let result = matcher.request_yield(&booking, within_ms, &but_not).await;
-                        Event::YieldRequested(result)
-                    });
-                }
                 Effect::Advise { chosen } => {
                     self.matcher.advise_idle_driver(ctx, &running.booking, chosen)
                 }
@@ -340,7 +337,8 @@ impl DispatchActor {
                     let began_us = running.booking.opened_at.0.saturating_mul(1_000);
                     self.env.stage_ended(self.id, DispatchPart::Dispatch, began_us, outcome);
                     debug!(outcome, "dispatch finished");
-                    self.withdraw_demand(running);
+                    let circle = (running.booking.pickup.point, running.dispatch.radius_m());
+                    withdraw(&self.peers, self.id, circle, running.found);
                     self.save_explanation(running);
                     self.running = None;
                     ctx.stop_when_drained();
@@ -363,31 +361,23 @@ impl DispatchActor {
         let pickup = running.booking.pickup.point;
         let need = self.offers.requirements_of(&running.booking);
         let now = self.env.clock.mono();
-        let age_ms = running.dispatch.age_ms(now);
-        let priority_ms = running.dispatch.priority_ms(now, 0);
+        let demand = running.dispatch.demand(now, self.id, pickup, need);
+        let age_ms = demand.age_ms;
         if !self.matcher.shedder.may_search(age_ms) {
             ctx.send(Event::Deferred);
             return;
         }
         let dropoff = running.booking.destination_point();
-        let wait_max_ms = running.dispatch.wait_max_ms(now);
         let early_ms = running.booking.pickup_at().map_or(0, |at| at.since(self.env.clock.wall()));
-        let post_m = running.dispatch.radius_m();
         let search = BookingSearch {
-            demand: Demand {
-                booking: self.id,
-                pickup,
-                need,
-                age_ms,
-                radius_m: post_m,
-                priority_ms,
-            },
+            demand,
             radius_m,
             passed_over: running.dispatch.passed_over(now),
             is_late: running.dispatch.is_late(now),
         };
         let policy = self.env.policy.load().of(&running.booking);
         debug!(radius_m, age_ms, "searching for drivers");
+        let wait_max_ms = demand.reach_ms.min(policy.pickup_cap_ms.into());
         let matcher = Arc::clone(&self.matcher);
         ctx.pipe_to_self(async move {
             let alone = matcher.candidates(&policy, search);
@@ -475,17 +465,12 @@ impl DispatchActor {
             }
         }
     }
+}
 
-    /// Removes the booking from the demand boards. Entries that the message does not reach expire.
-    fn withdraw_demand(&self, running: &ActiveSearch) {
-        let booking = self.id;
-        let pickup = running.booking.pickup.point;
-        let radius_m = running.dispatch.radius_m();
-        let found = running.found;
-        let view = self.peers.membership.view();
-        for node in view.owners_within(pickup, radius_m).into_keys() {
-            self.peers.send_one_way(Withdraw { node, booking, pickup, radius_m, found });
-        }
+/// Removes a booking from the demand boards of a circle. Posts that the message does not reach expire.
+fn withdraw(peers: &Arc<Peers>, booking: BookingId, (pickup, radius_m): (Point, u32), found: bool) {
+    for node in peers.membership.view().owners_within(pickup, radius_m).into_keys() {
+        peers.send_one_way(Withdraw { node, booking, pickup, radius_m, found });
     }
 }
 
@@ -595,12 +580,28 @@ impl Dispatcher {
         }
     }
 
-    /// Reports to a waiting booking that a driver has become free.
-    pub(crate) fn wake(&self, id: BookingId, car: Candidate) {
-        self.actors.send_if_running(id, Message::Wake(car));
+    /// Reports to a waiting booking that a driver has become free. If it waits no longer, the board has
+    /// missed its withdrawal, and gets another.
+    pub(crate) fn wake(&self, booking: BookingId, car: Candidate) {
+        if !self.actors.send_if_running(booking, Message::Wake(car)) {
+            withdraw(&self.offers.peers, booking, (car.point, 1), false);
+        }
     }
 
-    /// Attends to a booking for later that is due, and starts its search if it opens. After a failure, the
+    /// Makes waiting bookings post themselves again when cells get new owners.
+    pub(crate) async fn follow_ring(self: Arc<Self>) {
+        let mut views = self.offers.peers.membership.watch();
+        let versions = |view: &View| (view.ring_version(), view.split_version());
+        let mut known = versions(&self.offers.peers.membership.view());
+        while views.changed().await.is_ok() {
+            let current = versions(&self.offers.peers.membership.view());
+            if std::mem::replace(&mut known, current) != current {
+                self.actors.broadcast(|| Event::RingChanged.into());
+            }
+        }
+    }
+
+    /// Attends to a scheduled or moved booking that is due, and starts its search if it opens. After a failure, the
     /// next scan for open work tries again.
     pub(crate) fn open_scheduled(self: &Arc<Self>, id: BookingId) {
         let Some(booking) = self.store.applied::<Booking>(Key::Booking(id)) else { return };

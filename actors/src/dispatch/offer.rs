@@ -61,7 +61,8 @@ fn job_spec(policy: &Policy, booking: &Booking, need: Need, eta_s: u32, now: Wal
     let limits = match need.company {
         Company::Alone => Limits { detour_max_ms: 0, ..Limits::of(policy, wait_ms) },
         Company::Riders | Company::Goods => {
-            Limits::of(policy, cost::within_ms(&schedule::policy_of(policy, booking), age_ms))
+            let left_ms = cost::remaining_wait_ms(&schedule::policy_of(policy, booking), age_ms);
+            Limits::of(policy, left_ms.unwrap_or(u64::MAX))
         }
     };
     let direct_ms = booking.quote.estimate.map_or(0, |it| u64::from(it.duration_s) * 1_000);
@@ -90,7 +91,7 @@ impl Offers {
     /// a replica that is behind hides no driver whom a cell knows to be free again.
     pub(super) fn taken_since(&self, found: &RankedCandidate) -> Option<Event> {
         // A driver whose ride ends soon is not free, as the booking knows.
-        if found.soon || found.version == 0 {
+        if found.is_next || found.version == 0 {
             return None;
         }
         let driver: Driver = self.store.applied(Key::Driver(found.driver))?;
@@ -107,9 +108,9 @@ impl Offers {
         priority_ms: i64,
         contended: bool,
     ) -> Option<ClaimResponse> {
-        let RankedCandidate { driver, cost_ms, soon, .. } = candidate;
-        let joins = candidate.insertion.map(|_| candidate.version);
-        let request = Claim { driver, booking, cost_ms, priority_ms, contended, soon, joins };
+        let RankedCandidate { driver, cost_ms, is_next, insertion, version, .. } = candidate;
+        let joins = (is_next || insertion.is_some()).then_some(version);
+        let request = Claim { driver, booking, cost_ms, priority_ms, contended, joins };
         let timeout_ms = claim::timeout_ms(&self.env.policy.load());
         let began_us = self.env.stage_begins();
         let response = self.peers.request_within(request, timeout_ms).await.ok();

@@ -1,10 +1,8 @@
-//! The reassign actor, for a booking whose driver is on the way.
-//! It carries out what the core decides about a
-//! better driver, or about a replacement if the booking gets a request to yield its driver.
+//! The reassign actor, for a booking whose driver is on the way. It carries out what the core decides
+//! about a better driver.
 //!
 //! It runs while the policy allows a change and the driver has not arrived, and searches once every
-//! few seconds. If the booking only gets a request to yield, it searches once. Its state is soft,
-//! except for the offer in progress, which the record contains.
+//! few seconds. Its state is soft, except for the offer in progress, which the record contains.
 //!
 //! # Not done
 //! * After a change of its partition's leader, a booking is watched only if it had an offer in
@@ -45,8 +43,6 @@ pub(crate) enum Message {
     Assigned(TripId),
     /// A trip of the booking is no longer on its way to the pickup.
     TripAdvanced(TripId),
-    /// This driver of the booking could reach a stranded booking in time.
-    Yield(DriverId),
     /// An event for the core.
     Event(Event),
 }
@@ -84,9 +80,9 @@ impl Actor for ReassignActor {
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         match message {
-            Message::Recover => self.recover(ctx, None).await,
+            Message::Recover => self.recover(ctx).await,
             Message::Restarted => {
-                self.recover(ctx, None).await;
+                self.recover(ctx).await;
                 let trip =
                     self.running.as_ref().and_then(|it| self.store.applied(Key::Trip(it.trip)));
                 if let Some(trip) = trip.filter(|trip: &Trip| trip.state != TripState::Assigned) {
@@ -107,7 +103,7 @@ impl Actor for ReassignActor {
                     debug!(%trip, "booking reassigned to a better driver");
                 }
                 if former.is_some() || self.running.is_none() {
-                    self.recover(ctx, None).await;
+                    self.recover(ctx).await;
                 }
             }
             // The end of an earlier trip does not affect the current one.
@@ -117,19 +113,10 @@ impl Actor for ReassignActor {
                 let booking: Option<Booking> = self.store.applied(Key::Booking(self.id));
                 match driver_kept_event(trip, booking.and_then(|booking| booking.trip)) {
                     Some(event) => self.step(ctx, event).await,
-                    None => self.recover(ctx, None).await,
+                    None => self.recover(ctx).await,
                 }
             }
             Message::TripAdvanced(_) => {}
-            Message::Yield(driver) if self.running.is_none() => {
-                self.recover(ctx, Some(driver)).await;
-            }
-            Message::Yield(driver)
-                if self.running.as_ref().is_some_and(|it| it.driver == driver) =>
-            {
-                self.step(ctx, Event::Yield).await;
-            }
-            Message::Yield(_) => {} // the booking has another driver by now
             Message::Event(event) => self.step(ctx, event).await,
         }
     }
@@ -160,9 +147,8 @@ impl ReassignActor {
         })
     }
 
-    /// Starts from the booking's record. `yields` is the driver that the booking is requested to
-    /// yield.
-    async fn recover(&mut self, ctx: &Context<Self>, yields: Option<DriverId>) {
+    /// Starts from the booking's record.
+    async fn recover(&mut self, ctx: &Context<Self>) {
         self.running = None;
         let booking = match self.store.booking(self.id).await {
             Ok(booking) => booking,
@@ -182,7 +168,6 @@ impl ReassignActor {
             attempt: booking.attempt,
             passed_over: reassign::passed_over(&booking).collect(),
             pending: pending(&booking).next().cloned(),
-            yields: yields == Some(driver),
             driven_ms: won.map_or(0, |offer| clock.wall().since(offer.created_at)),
             is_protected: won.is_none_or(|offer| is_protected(&policy, scope, &booking, offer)),
         };
@@ -205,7 +190,7 @@ impl ReassignActor {
         for effect in effects {
             let Some(running) = &self.running else { return };
             match effect {
-                Effect::Look { yields } => self.search(ctx, running, yields),
+                Effect::Look => self.search(ctx, running),
                 // Always as contended, so that bookings without a driver come first.
                 Effect::Claim(candidate) => {
                     let claim = (self.id, candidate);
@@ -236,11 +221,11 @@ impl ReassignActor {
         }
     }
 
-    fn search(&self, ctx: &Context<Self>, running: &ActiveSearch, yields: bool) {
+    fn search(&self, ctx: &Context<Self>, running: &ActiveSearch) {
         let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
-        let current = (running.driver, running.trip);
+        let driver = running.driver;
         ctx.pipe_to_self(async move {
-            Event::Looked(matcher.find_alternative_drivers(current, &booking, yields).await)
+            Event::Looked(matcher.find_alternative_drivers(driver, &booking).await)
         });
     }
 
@@ -254,7 +239,7 @@ impl ReassignActor {
     ) {
         let offer = self.offers.create(&running.booking, candidate, attempt);
         let policy = self.env.policy.load().of(&running.booking);
-        let max = policy.changes_max();
+        let max = policy.reassign_max;
         let rest_ms = policy.reassign_rest_ms;
         let command = Command::Reassign { offer: offer.clone(), max, rest_ms };
         self.offers.spawn_record(ctx, offer, command, move |_, ctx, recorded| match recorded {
@@ -305,34 +290,18 @@ impl Dispatcher {
             self.reassigns.send_if_running(trip.booking, Message::TripAdvanced(trip.id));
         }
     }
-
-    /// Requests that a booking yield its driver. Nothing happens if it has another driver by now.
-    pub(crate) fn yield_driver(&self, booking: BookingId, driver: DriverId) {
-        if self.env.policy.load().yield_ms > 0 {
-            self.reassigns.send(booking, Message::Yield(driver));
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use domain::matching::dispatch::cost::{self, BookingFactors};
-    use proto::record::positions::cell::Crowd;
 
     #[test]
     fn a_booking_without_a_driver_comes_first_even_with_a_long_ride() {
-        let factors = BookingFactors {
-            age_ms: 0,
-            crowd: Crowd::default(),
-            attempt: 1,
-            ride_ms: 4 * 60 * 60 * 1_000,
-            origin: domain::matching::dispatch::Origin::default(),
-            stranded: false,
-            nearest_free_ms: None,
-        };
+        let factors = BookingFactors { ride_ms: 4 * 60 * 60 * 1_000, ..BookingFactors::default() };
         let policy = Policy { ride_weight_pct: 100, ..Policy::default() };
-        assert!(cost::priority_ms(&policy, factors, 0) > PRIORITY_MS);
+        assert!(cost::priority_ms(&policy, factors) > PRIORITY_MS);
     }
 
     #[test]

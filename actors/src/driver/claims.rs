@@ -4,7 +4,6 @@ use super::{DriverActor, Message, reply};
 use crate::supervisor::{Context, Reply};
 use domain::matching::claim;
 use domain::matching::claim::Claim;
-use proto::BookingId;
 use proto::record::Key;
 use proto::record::notifications::Contacts;
 use proto::record::people::party::Party;
@@ -36,20 +35,6 @@ impl DriverActor {
         let mut effects = Vec::new();
         self.claims.claim(now, claim, free, &self.env.policy.load(), &mut effects);
         self.act_on_claims(ctx, effects);
-    }
-
-    /// Responds to a booking that would wait for the end of the driver's ride. If the driver has
-    /// become free since, the waiting bookings have received that, and this one searches again.
-    pub(super) fn count_on(&mut self, booking: BookingId, score_ms: i64, to: Reply<ClaimResponse>) {
-        let driver = self.record.as_ref();
-        let response = if driver.is_some_and(|driver| self.tracker.has_rider_aboard(driver)) {
-            let now = self.env.clock.mono();
-            let claim = Claim { ticket: 0, booking, score_ms, contended: false };
-            self.claims.count_on(now, claim)
-        } else {
-            ClaimResponse::Busy(None)
-        };
-        reply(to, Ok(self.complete_response(response)));
     }
 
     /// Adds what the claims do not know: the driver's booking, and whether only a push notification reaches them.

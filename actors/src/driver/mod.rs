@@ -48,8 +48,6 @@ pub(crate) enum Message {
         booking: BookingId,
         score_ms: i64,
         contended: bool,
-        /// The booking only counts on the driver, and makes no offer.
-        soon: bool,
         /// The version of the record whose itinerary the booking would join.
         joins: Option<u64>,
         reply: Reply<ClaimResponse>,
@@ -174,16 +172,12 @@ impl Actor for DriverActor {
         }
         let strikes_before = self.strikes();
         match message {
-            Message::Claim { booking, score_ms, soon: true, reply, .. } => {
-                self.count_on(booking, score_ms, reply);
-            }
-            Message::Claim { booking, score_ms, contended, soon: false, joins, reply } => {
+            Message::Claim { booking, score_ms, contended, joins, reply } => {
                 let claim = Claim { ticket: 0, booking, score_ms, contended };
                 self.claim(ctx, claim, joins, reply);
             }
             Message::ClaimWindowEnded => self.close_claims(ctx),
             Message::Hold { offer, reply: to } => {
-                self.claims.stop_counting_on(offer.booking);
                 let response = self.hold(ctx, *offer).await;
                 reply(to, response);
             }
@@ -440,9 +434,11 @@ impl DriverActor {
         self.record.as_ref().map_or(0, |driver| driver.strikes)
     }
 
-    /// Returns true if the driver can take a further shared ride or delivery.
+    /// Returns true if the driver can take a next ride, or a further shared ride or delivery.
     fn has_room(&self) -> bool {
-        self.record.as_ref().and_then(room_beside).is_some()
+        let has_room =
+            |driver| room_beside(driver).is_some() || self.tracker.has_rider_aboard(driver);
+        self.record.as_ref().is_some_and(has_room)
     }
 
     fn notify_booking(&self, booking: BookingId, offer: OfferId, news: OfferNews) {

@@ -1,13 +1,12 @@
 //! The availability of drivers: their records combined with soft state, and published to their cells.
 //!
-//! It includes the progress of their trips.
-//! Bookings near the end of a ride can count on its
+//! It includes the progress of their trips. So a booking can become the next ride of a
 //! driver, shared rides can join the remaining stops, and the live map shows where the car is going.
 //!
 //! The driver's record does not contain this. The trip's actor sends it to the driver's partition after
 //! each step that changes it, until there is a response. A leader without this information queries the
 //! trip until the trip has responded once. All of it is soft state: while it is missing, no booking
-//! counts on the driver or joins them.
+//! follows the driver's ride or joins it.
 //!
 //! A plain ride costs one message to the partition and one to the cell. Each pause and its end cost the
 //! same. Nothing is sent while a ride goes on.
@@ -247,7 +246,7 @@ impl DriverTracker {
         is_first.then(|| booking.opened_at.max(free_since))
     }
 
-    /// Returns true if bookings may count on the driver at the end of their ride.
+    /// Returns true if the driver is on the last leg of their only job, and so may be offered a next ride.
     pub(crate) fn has_rider_aboard(&self, driver: &Driver) -> bool {
         self.availability_of(driver).ends().is_some()
     }

@@ -58,7 +58,10 @@ impl QueueActor {
                     self.reconcile().await;
                 }
                 Pick::Wait => break,
-                Pick::Nobody if next.is_empty() => return QueueHead::Nobody,
+                Pick::Nobody if next.is_empty() => {
+                    self.tracker.note_waiting(now, wanted);
+                    return QueueHead::Nobody;
+                }
                 Pick::Nobody => break,
             }
         }
@@ -91,6 +94,7 @@ impl QueueActor {
             spare,
             rating_gap: 0,
             idle_since,
+            has_missed_offer: false,
         }
     }
 }
@@ -141,19 +145,20 @@ pub(crate) fn likely_turn(
     (!waiting.is_empty()).then_some(QueueHead::Next(waiting))
 }
 
-/// Removes the drivers who wait in queues from a search's result, unless the booking is late. If the queue of the
-/// pickup's zone decides, all other drivers are removed too. Returns true in that case.
+/// Removes the drivers who wait in queues from a search's result. A late booking keeps those of other zones.
+/// If the queue of the pickup's zone decides, all other drivers are removed too. Returns true in that case.
 pub(crate) fn apply_queue_order(
     policy: &Policy,
-    scope: Scope,
+    (scope, pickup): (Scope, Point),
     turn: Option<QueueHead>,
     is_late: bool,
     nearby: &mut NearbyResult,
 ) -> bool {
-    let zones = &policy.queue_zones;
+    let zone_at = |point| policy.queue_zones.at(scope, point).map(|zone| zone.id());
     let found = std::mem::take(&mut nearby.candidates);
     let by_turn = matches!(turn, Some(QueueHead::Next(_) | QueueHead::Wait));
-    let kept = |car: &Candidate| !by_turn && (is_late || zones.at(scope, car.point).is_none());
+    let may_leave = |zone| is_late && Some(zone) != zone_at(pickup);
+    let kept = |car: &Candidate| !by_turn && zone_at(car.point).is_none_or(may_leave);
     let (kept, left): (Vec<Candidate>, Vec<Candidate>) = found.into_iter().partition(kept);
     nearby.candidates = match turn {
         Some(QueueHead::Next(next)) => next,
@@ -164,7 +169,7 @@ pub(crate) fn apply_queue_order(
         Some(QueueHead::Nobody) | None => kept,
     };
     if by_turn {
-        nearby.waiting = 0; // no other booking gets these drivers
+        nearby.competition.waiting = 0; // no other booking gets these drivers
     }
     let named: BTreeSet<DriverId> = nearby.candidates.iter().map(|car| car.driver).collect();
     let left = left.into_iter().filter(|car| !named.contains(&car.driver));

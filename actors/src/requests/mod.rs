@@ -132,10 +132,6 @@ impl Handlers {
             CancelBooking(rpc) => self.dispatcher.cancel(rpc).await,
             SearchAgain(rpc) => Box::pin(self.dispatcher.search_again(rpc)).await,
             OfferTo(rpc) => self.dispatcher.offer_to(rpc).await,
-            YieldDriver(rpc) => {
-                self.dispatcher.yield_driver(rpc.booking, rpc.driver);
-                Ok(())
-            },
             TellBooking(rpc) => {
                 self.dispatcher.offer_ended(rpc.booking, rpc.offer, rpc.news);
                 Ok(())
@@ -178,7 +174,6 @@ impl Handlers {
                     booking: rpc.booking,
                     score_ms: rpc.cost_ms.saturating_sub(rpc.priority_ms),
                     contended: rpc.contended,
-                    soon: rpc.soon,
                     joins: rpc.joins,
                     reply,
                 };

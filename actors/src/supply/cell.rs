@@ -6,15 +6,14 @@ use super::ownership::Ownership;
 use domain::geo;
 use domain::policy::Policy;
 use domain::positions::board::{Board, WAITING_MAX, WOKEN_BOOKINGS_MAX};
-use domain::positions::crowd::CrowdCounter;
-use domain::positions::demand::DemandCounts;
+use domain::positions::demand::{DemandCounts, NEW_BOOKING_MS};
 use domain::positions::index::{AreaCounts, AvailabilityChange, Hits, PingOutcome, Query, Supply};
 use domain::positions::recent::{RecentRiders, Rider};
 use h3o::{CellIndex, Resolution};
 use parking_lot::Mutex;
 use proto::record::VehicleType;
 use proto::record::positions::cell::{
-    Candidate, Crowd, Demand, Ping, PingCounts, PingResult, Sharing, SharingQuery,
+    Candidate, Demand, Ping, PingCounts, PingResult, Sharing, SharingQuery,
 };
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{AreaCount, LastPosition};
@@ -27,10 +26,6 @@ use std::sync::Arc;
 /// update. 300,000 drivers cause 28,000 requests a second for each replica, and each reads and
 /// decodes a record.
 const AVAILABILITY_TTL_MS: u64 = 15_000;
-
-/// A booking is counted when it is first posted, which is less than this many milliseconds after
-/// its creation. An older booking is posted again because its entry had expired.
-const NEW_BOOKING_MS: u32 = 1_000;
 
 /// The supply and the demand board of one ring key, behind a lock. The lock is held for
 /// microseconds. A batch of 4,096 pings that all lie in this cell holds it for two milliseconds.
@@ -57,7 +52,6 @@ pub(super) struct Market {
     pub(super) board: Board,
     pub(super) pressure: DemandCounts,
     pub(super) riders: RecentRiders,
-    crowd: CrowdCounter,
 }
 
 impl State {
@@ -174,12 +168,11 @@ impl Cell {
         let mut state = self.state.lock();
         let Some(demand) = post else { return state.supply.find(query, now, false) };
         let Demand { booking, pickup, need, age_ms, .. } = demand;
-        let Market { board, pressure, riders, .. } = self.market(&mut state, booking.slot());
-        if board.post(demand, now)
-            && let Some(area) = self.area_of(pickup)
-        {
+        let Market { board, pressure, riders } = self.market(&mut state, booking.slot());
+        let is_new = board.post(demand, now);
+        if let Some(area) = self.area_of(pickup) {
             riders.record_booking(&demand, area, now);
-            if age_ms < NEW_BOOKING_MS {
+            if is_new && age_ms < NEW_BOOKING_MS {
                 pressure.count(area, need.kind, now);
             }
         }
@@ -191,25 +184,30 @@ impl Cell {
         self.state.lock().supply.sharing(query, now)
     }
 
-    /// Returns how many other bookings on this board wait within the circle of a demand.
-    pub(crate) fn waiting_near(&self, demand: &Demand, now: MonoMs) -> u32 {
-        let Demand { booking, pickup, radius_m, .. } = *demand;
-        let mut state = self.state.lock();
-        let board = &self.market(&mut state, booking.slot()).board;
-        board.waiting_near(pickup, radius_m, booking, WAITING_MAX, now)
+    /// Returns how many bookings on this board wait within a circle, apart from `except`.
+    pub(crate) fn waiting_near(
+        &self,
+        scope: Scope,
+        (center, radius_m): (Point, u32),
+        except: Option<BookingId>,
+        now: MonoMs,
+    ) -> u32 {
+        let count = |it: &Market| it.board.waiting_near(center, radius_m, except, WAITING_MAX, now);
+        self.state.lock().markets(scope).map(count).sum()
     }
 
-    /// Returns how many other bookings than that of a demand were made here within `within_ms`, and
-    /// how many of them wait.
-    pub(crate) fn count_other_bookings(
+    /// Returns how many bookings were made in this cell's part of a circle in the last five minutes.
+    pub(crate) fn recent_near(
         &self,
-        demand: &Demand,
-        within_ms: u64,
+        scope: Scope,
+        (center, radius_m): (Point, u32),
         now: MonoMs,
-    ) -> Crowd {
-        let mut state = self.state.lock();
-        let Market { board, riders, crowd, .. } = self.market(&mut state, demand.booking.slot());
-        crowd.count_other_bookings(demand, within_ms, riders, board, now)
+    ) -> u32 {
+        self.state
+            .lock()
+            .markets(scope)
+            .map(|it| it.pressure.count_near(center, radius_m, now))
+            .sum()
     }
 
     /// Returns the r7 cell of a place, or `None` if the place does not belong to this ring key.
@@ -240,7 +238,7 @@ impl Cell {
         for (area, kind) in state.supply.left(scope, now) {
             emit(area, kind, AreaCount { left: 1, ..none });
         }
-        for Market { board, pressure, riders, .. } in state.markets(scope) {
+        for Market { board, pressure, riders } in state.markets(scope) {
             for ((area, kind), bookings_5m) in pressure.counts(now) {
                 emit(area, kind, AreaCount { bookings_5m, ..none });
             }
@@ -293,7 +291,6 @@ mod tests {
     use proto::WallMs;
     use proto::record::CityId;
     use proto::record::people::vehicle::Capabilities;
-    use proto::record::rides::booking::Need;
     use proto::record::rides::driver::DriverStatus;
 
     #[test]
@@ -301,28 +298,22 @@ mod tests {
         let driver = DriverId::from_raw(7);
         let kind = VehicleType::SEDAN;
         let point = Point::from_degrees(40.758, -73.9855).unwrap();
-        let demand = Demand {
-            booking: BookingId::generate(Slot(1), WallMs(1), 1),
-            pickup: point,
-            need: Need::seat(kind),
-            age_ms: 0,
-            radius_m: 1_000,
-            priority_ms: 0,
-        };
+        let demand = samples::demand(BookingId::generate(Slot(1), WallMs(1), 1), point);
         let availability = |status, version| DriverAvailability {
             driver,
             status,
             city: CityId(1),
             kind,
             capabilities: Capabilities(0),
-            seats_free: 4,
+            seats: 4,
             version,
             accepts_pct: 100,
             rating_gap: 0,
             idle_since: WallMs(0),
+            has_missed_offer: false,
             next_stop: None,
             advised_at: None,
-            boxes_free: 0,
+            boxes: 0,
             itinerary: None,
         };
         let policy = Policy::default();

@@ -32,11 +32,12 @@ use crate::peers::Peers;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
 use availability_lookup::{AvailabilityLookup, Lookup};
 use cell::{ApplyAvailability, Cell, State};
+use domain::positions::board::WOKEN_AT_ONCE;
 use domain::positions::index::Supply;
 use ledger::Partitions;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
-use proto::record::positions::cell::Sighting;
+use proto::record::positions::cell::{Candidate, Sighting};
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{LastPosition, Wake};
 use proto::slot::frozen_hash;
@@ -73,6 +74,8 @@ pub(crate) enum Message {
     UpdateAvailability(Vec<DriverAvailability>),
     /// Availability from replicas that do not lead, so it may be stale.
     StaleAvailability(Vec<DriverAvailability>),
+    /// Wake these bookings for a car, unless an earlier one has taken it.
+    WakeMore(Vec<(BookingId, Candidate)>),
     Forget(DriverId, Option<WallMs>),
     /// The ring or the split table has changed.
     RingChanged,
@@ -111,13 +114,19 @@ impl Actor for SupplyActor {
             }
             Message::UpdateAvailability(availabilities) => {
                 availabilities.iter().for_each(|availability| {
-                    self.update_availability(availability, Supply::update_availability)
+                    self.update_availability(ctx, availability, Supply::update_availability)
                 });
             }
             Message::StaleAvailability(availabilities) => {
                 availabilities.iter().for_each(|availability| {
-                    self.update_availability(availability, Supply::apply_stale)
+                    self.update_availability(ctx, availability, Supply::apply_stale)
                 });
+            }
+            Message::WakeMore(woken) => {
+                let is_free = |(_, car): &_| self.cell.state.lock().supply.is_still_free(car);
+                if woken.first().is_some_and(is_free) {
+                    self.wake(ctx, woken);
+                }
             }
             Message::Forget(driver, at) => {
                 self.cell.state.lock().supply.forget(driver, at);
@@ -153,18 +162,30 @@ impl Actor for SupplyActor {
 }
 
 impl SupplyActor {
-    fn update_availability(&self, availability: &DriverAvailability, apply: ApplyAvailability) {
-        let now = self.env.clock.mono();
+    fn update_availability(
+        &self,
+        ctx: &Context<Self>,
+        availability: &DriverAvailability,
+        apply: ApplyAvailability,
+    ) {
+        let (policy, now) = (self.env.policy.load(), self.env.clock.mono());
+        self.wake(ctx, self.cell.update_availability(availability, apply, &policy, now));
+    }
+
+    /// Wakes the first of these bookings, and the next ones when their claims have had their time.
+    fn wake(&self, ctx: &Context<Self>, mut woken: Vec<(BookingId, Candidate)>) {
+        if woken.len() > WOKEN_AT_ONCE {
+            let delay = Duration::from_millis(self.env.policy.load().claim_reserve_ms.into());
+            ctx.send_after(delay, Message::WakeMore(woken.split_off(WOKEN_AT_ONCE)));
+        }
         let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
-        for (booking, candidate) in
-            self.cell.update_availability(availability, apply, &self.env.policy.load(), now)
-        {
+        for (booking, candidate) in woken {
             if let Some(node) = self.peers.partitions.leader(booking.slot()) {
                 by_node.entry(node).or_default().push((booking, candidate));
             }
         }
         for (node, woken) in by_node {
-            // A booking that misses this message searches again within a second.
+            // A booking that misses this message finds the car with its next search.
             self.peers.send_one_way(Wake { node, woken });
         }
     }

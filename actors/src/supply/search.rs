@@ -17,7 +17,7 @@ use domain::geo::SEARCH_RADIUS_MAX_M;
 use domain::matching::dispatch::Prospect;
 use domain::matching::hedge::Hedge;
 use domain::policy::Policy;
-use domain::positions::index::{ENDING_RIDES_MAX, Query};
+use domain::positions::index::{BUSY_CARS_MAX, ENDING_RIDES_MAX, Query};
 use futures_util::future::{FusedFuture, join_all};
 use futures_util::{FutureExt, future};
 use membership::NearbyKey;
@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::record::CityId;
 use proto::record::matching::explain::{DROPPED_MAX, Dropped};
-use proto::record::positions::cell::{Candidate, Crowd, Demand, Ending, StatusFilter};
+use proto::record::positions::cell::{Candidate, Competition, Demand, Ending, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::rpc::{Found, Search};
 use proto::{MonoMs, NodeId, Point, Scope};
@@ -74,7 +74,7 @@ pub struct NearbyQuery {
 }
 
 /// The results of all owners together.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NearbyResult {
     /// The drivers, nearest first.
     pub candidates: Vec<Candidate>,
@@ -83,20 +83,20 @@ pub struct NearbyResult {
     /// Drivers whose rides end in the circle soon, as they will be then. Only if `within_ms` is not
     /// 0.
     pub expected: Vec<Prospect>,
-    /// Number of other bookings that wait there, from the owner that counted the most.
-    pub waiting: u32,
+    /// See [`Found::busy`].
+    pub busy: Vec<Candidate>,
     /// True if an owner did not respond in time, so there may be more drivers.
     pub partial: bool,
     /// Drivers whom the owners checked and left out. Only for a booking's search.
     pub dropped: Vec<Dropped>,
-    /// The other bookings in the searched cells. Only for a booking's search.
-    pub crowd: Crowd,
+    /// Only for the search of a booking or a quote.
+    pub competition: Competition,
 }
 
 impl From<NearbyResult> for Found {
     fn from(result: NearbyResult) -> Self {
-        let NearbyResult { candidates, ending, waiting, dropped, crowd, .. } = result;
-        Self { candidates, ending, waiting, dropped, crowd }
+        let NearbyResult { candidates, ending, busy, dropped, competition, .. } = result;
+        Self { candidates, ending, busy, dropped, competition }
     }
 }
 
@@ -138,7 +138,17 @@ impl Searcher {
     async fn nearest(&self, wanted: NearbyQuery, prefer: ReadPreference) -> NearbyResult {
         let NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope } = wanted;
         let fresh_ms = fresh_ms.unwrap_or(self.env.policy.load().fresh_ms);
-        let mut query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m: 0, scope };
+        let mut query = Query {
+            center,
+            radius_m,
+            need,
+            seek,
+            fresh_ms,
+            max,
+            ending_m: 0,
+            with_busy: false,
+            scope,
+        };
         let placement = self.topology.placement();
         let mut others: Vec<NearbyKey> = Vec::new();
         let now = self.env.clock.mono();
@@ -190,32 +200,31 @@ impl Searcher {
             0 => (Vec::new(), false),
             _ => self.soon_free_drivers(wanted, within_ms, prefer).await,
         };
-        let ending = Vec::new();
-        let dropped = Vec::new();
-        let partial = partial || missed;
-        let crowd = Crowd::default();
-        NearbyResult { candidates: found, ending, expected, waiting: 0, partial, dropped, crowd }
+        NearbyResult {
+            candidates: found,
+            expected,
+            partial: partial || missed,
+            ..NearbyResult::default()
+        }
     }
 
     /// Returns the nearest drivers in this node's cells and warm copies, apart from those `searched` already. It visits
     /// only cells that exist, so empty land costs nothing.
-    pub(crate) fn search_far(
-        &self,
-        query: Query,
-        searched: &BTreeSet<u64>,
-        now: MonoMs,
-    ) -> Vec<Candidate> {
+    pub(crate) fn search_far(&self, query: Query, searched: &BTreeSet<u64>, now: MonoMs) -> Found {
         let placement = self.topology.placement();
         let is_owned = |key| placement.view.cell_owner(key) == Some(self.env.node);
         let is_left = |key| !searched.contains(&key);
         let mut query = Query { ending_m: 0, ..query };
-        let mut found = Vec::new();
+        let mut found = Found::default();
         for (nearest_m, cell) in self.cells.table.by_distance(query.center, is_left) {
             if nearest_m > query.radius_m + query.margin_m() {
                 break;
             }
             if is_owned(cell.ring_key) || placement.is_warm_here(cell.ring_key) {
-                add_candidates(&mut found, cell.search(&query, None, now).candidates, &mut query);
+                let hits = cell.search(&query, None, now);
+                add_candidates(&mut found.candidates, hits.candidates, &mut query);
+                found.busy.extend(hits.busy);
+                query.with_busy &= found.busy.len() < BUSY_CARS_MAX;
             }
         }
         found
@@ -229,14 +238,12 @@ impl Searcher {
         ending: Vec<Ending>,
         pickup: Point,
     ) -> Vec<Prospect> {
-        let Env { eta, clock, .. } = &*self.env;
-        let (eta, now) = (eta.of(city), clock.wall());
+        let eta = self.env.eta.of(city);
         let ends: Vec<Point> = ending.iter().map(|it| it.ends).collect();
         let prospect = |(it, eta_ms): (Ending, u64)| {
-            // At least one millisecond, because the driver is not free yet.
-            let free_in_ms = eta.to_one(policy, &[it.car.point], it.ends)[0].max(1);
+            let free_in_ms = eta.to_one(policy, &[it.car.point], it.ends)[0];
             let car = Candidate { point: it.ends, ..it.car };
-            Prospect { free_in_ms, ..Prospect::free(car, eta_ms, now).with_inaccuracy(policy) }
+            Prospect::ending(car, eta_ms, free_in_ms).with_inaccuracy(policy)
         };
         ending.into_iter().zip(eta.to_one(policy, &ends, pickup)).map(prospect).collect()
     }
@@ -418,17 +425,17 @@ pub(crate) fn merge(
 ) -> NearbyResult {
     let mut newest: BTreeMap<proto::DriverId, Candidate> = BTreeMap::new();
     let mut riding: BTreeMap<proto::DriverId, Ending> = BTreeMap::new();
-    let mut waiting = 0;
+    let mut busy = Vec::new();
     let mut partial = false;
     let mut dropped = Vec::new();
-    let mut crowd = Crowd::default();
+    let mut competition = Competition::default();
     for response in responses {
         let Some(Ok(found)) = response else {
             partial = true;
             continue;
         };
-        waiting = waiting.max(found.waiting);
-        crowd = crowd.plus(found.crowd);
+        competition = competition.merge(found.competition);
+        busy.extend(found.busy);
         dropped.extend(found.dropped);
         for candidate in found.candidates {
             let known = newest.entry(candidate.driver).or_insert(candidate);
@@ -454,5 +461,8 @@ pub(crate) fn merge(
     dropped.sort_by_key(|dropped: &Dropped| (dropped.distance_m, dropped.driver));
     dropped.dedup_by_key(|dropped| dropped.driver);
     dropped.truncate(DROPPED_MAX);
-    NearbyResult { candidates, ending, expected: Vec::new(), waiting, partial, dropped, crowd }
+    busy.sort_by_key(|car: &Candidate| (car.distance_m, car.driver));
+    busy.dedup_by_key(|car| car.driver);
+    busy.truncate(BUSY_CARS_MAX);
+    NearbyResult { candidates, ending, expected: Vec::new(), busy, partial, dropped, competition }
 }

@@ -2,7 +2,7 @@
 
 use crate::env::Env;
 use crate::store::Store;
-use domain::matching::travel_times::{driving_ms, sample};
+use domain::matching::travel_times::driving_ms;
 use domain::pricing::measure::started_at;
 use parking_lot::Mutex;
 use proto::record::matching::travel_times::{Sample, TravelTimesId};
@@ -53,8 +53,12 @@ impl Samples {
         let Env { eta, policy, clock, .. } = &*store.env;
         let Some(to) = trip.destination_point() else { return };
         let (city, from) = (booking.need.city, trip.pickup.point);
-        let plain_ms = eta.plain.drive(&policy.load(), from, to).ms;
-        let sample = sample(eta.hour_of_week(city, began), [from, to], plain_ms, took_ms);
+        let policy = policy.load();
+        let (basis, plain) = (eta.plain.basis(&policy), eta.plain.drive(&policy, from, to));
+        if plain.is_guess && eta.plain.is_by_road(&policy) {
+            return; // the ride has left the map
+        }
+        let sample = basis.sample(eta.hour_of_week(city, began), [from, to], plain.ms, took_ms);
         self.0.lock().add(clock.wall(), eta.id(city), trip.driver, sample);
     }
 }
@@ -67,7 +71,7 @@ mod tests {
     #[test]
     fn a_driver_counts_once_an_hour() {
         let id = TravelTimesId { city: CityId(1), by_road: false };
-        let sample = Sample { hour: 0, cells: [1, 2], ratio_bp: 60_000 };
+        let sample = Sample { hour: 0, cells: [1, 2], ratio: 6_000 };
         let mut unsent = Unsent::default();
         let mut add = |minute: u64, driver| {
             unsent.add(WallMs(minute * 60_000), id, DriverId::from_raw(driver), sample);

@@ -330,6 +330,10 @@ pub struct Driver {
     /// True if the driver is online and verified, and has neither an offer nor a booking. Searches
     /// find such a driver only if their last position is new, see `GET /v1/drivers/{id}/meta`.
     pub can_accept_bookings: bool,
+    /// Since the driver has missed their last offer, others nearby are asked first until this time, in milliseconds
+    /// since 1970. Going online again, or answering an offer, ends that at once. Absent if it does not apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asked_last_until_ms: Option<u64>,
     /// The offer that waits for the driver's answer.
     #[serde(default, with = "text::maybe")]
     pub current_offer_id: Option<OfferId>,

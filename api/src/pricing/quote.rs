@@ -112,8 +112,15 @@ pub struct RideQuote {
     /// The factor on the price because of high demand.
     pub surge: f64,
     /// Time until the car that a booking would get now can be at the pickup, in seconds. `null` if the
-    /// booking would find none.
+    /// booking would find none at once.
     pub pickup_s: Option<u32>,
+    /// True if it would find none because all fitting cars are busy. The booking would then wait for one. If neither
+    /// this nor `pickup_s` is set, no such car is on duty within reach.
+    #[serde(default)]
+    pub all_busy: bool,
+    /// For how long a rider's booking for now waits for a busy car at most, in seconds.
+    #[serde(default)]
+    pub wait_max_s: u32,
     /// The payment methods that a booking of this ride can name, the default first. Empty if the
     /// cluster collects nothing: a booking can then name any, and the default is `EXTERNAL`.
     #[serde(default)]

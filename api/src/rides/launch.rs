@@ -125,6 +125,9 @@ pub struct RideType {
     pub surge: f64,
     /// Time until the car that a booking would get now can be here, in seconds. `null` if there is none.
     pub pickup_s: Option<u32>,
+    /// True if there is none because all fitting cars are busy. A booking would wait for one.
+    #[serde(default)]
+    pub all_busy: bool,
 }
 
 /// The texts of apps in one language.

@@ -366,10 +366,11 @@ impl Machine {
         {
             rider::finish(rider, booking.id);
             rider::promote(rider, |id| self.bookings.get(id));
-            // It is no strike to give up a driver who does not come, or a booking for later that has none.
-            if !trip.map_or(schedule::is_booked_ahead(booking), |trip| {
-                fare::was_driver_late(trip, booking)
-            }) {
+            // It is no strike to give up a driver who does not come, a booking for later that has none, or
+            // the wait for a busy car.
+            let has_waited = booking.updated_at.since(booking.opened_at) >= strikes::FREE_AFTER_MS;
+            let is_excused = has_waited || schedule::is_booked_ahead(booking);
+            if !trip.map_or(is_excused, |trip| fare::was_driver_late(trip, booking)) {
                 strikes::count_booking(rider, &booking.state);
             }
             if let Some(trip) = trip.filter(|trip| trip.handover.is_none()) {

@@ -173,7 +173,7 @@ impl Machine {
         self.bookings.get(&active).filter(|booking| !booking.is_by_dispatcher())
     }
 
-    /// Attends to a booking for later. If it opens, its rider's record changes in the same entry.
+    /// Attends to a scheduled or moved booking. If it opens, its rider's record changes in the same entry.
     pub(super) fn open_booking(
         &mut self,
         at: WallMs,

@@ -1,4 +1,4 @@
-//! Commands that move a booking for later between regions, by the rules of [`transfer`].
+//! Commands that move a booking between regions, by the rules of [`transfer`].
 
 use super::{Effects, Machine};
 use crate::rides::booking::transfer;

@@ -100,7 +100,6 @@ impl CallLimiter {
 mod tests {
     use super::*;
     use crate::policy::zone::QueueZone;
-    use proto::record::DriverStatus;
 
     fn north(degrees: f64) -> Point {
         Point::from_degrees(40.75 + degrees, -73.98).unwrap()
@@ -112,18 +111,8 @@ mod tests {
         let (pickup, chosen) = (north(0.0), Some(DriverId::from_raw(0)));
         let call = Call { scope: Scope::All, pickup, place: area_center(pickup), chosen };
         let cars = (0..).zip(cars).map(|(id, (degrees, minutes))| {
-            let car = Candidate {
-                driver: DriverId::from_raw(id),
-                point: north(*degrees),
-                at: WallMs(0),
-                distance_m: 0,
-                inaccuracy_m: 0,
-                status: DriverStatus::Free,
-                version: 1,
-                spare: 0,
-                rating_gap: 0,
-                idle_since: WallMs(0),
-            };
+            let car =
+                Candidate { point: north(*degrees), ..samples::candidate(DriverId::from_raw(id)) };
             (car, minutes * 60_000)
         });
         call.choose(policy, cars).iter().map(|(driver, _)| driver.to_raw()).collect()

@@ -8,11 +8,6 @@
 //! deferred acceptance (Gale and Shapley, College admissions and the stability of marriage, 1962).
 //! The driver is reserved for the winner until the offer is held, or the reservation expires.
 //!
-//! A driver whose trip ends soon can be *counted on* by one booking at a time, the one with the
-//! best score. That booking renews its claim every few seconds, before [`WAIT_CLAIM_TTL_MS`] have passed.
-//! The claim gives it no right to the driver once they are free. It only keeps other bookings from
-//! waiting for the same car, and this booking from requesting one that is far away.
-//!
 //! In a burst of bookings, a driver who accepts none would get one offer after the other, and delay each
 //! rider. So claims are refused while `offers_per_minute_max` offers of the last minute went unaccepted.
 
@@ -24,10 +19,6 @@ use std::collections::VecDeque;
 /// Maximum number of pending claims of the leading booking. It repeats a claim when a response was
 /// lost. Further ones get the response that they lost.
 pub const REPEATED_CLAIMS_MAX: usize = 4;
-
-/// How long a booking counts on a driver without renewing its claim, in milliseconds. It renews
-/// every two seconds, so one renewal may be lost.
-pub const WAIT_CLAIM_TTL_MS: u64 = 5_000;
 
 /// How long a response may take beyond the window, in milliseconds. That leaves 200 ms of the usual
 /// reservation to hold the offer.
@@ -71,8 +62,6 @@ pub struct Claims {
     leading: Vec<Claim>,
     closes_at: MonoMs,
     reserved: Option<(BookingId, MonoMs)>,
-    /// The booking that counts on the driver, its score, and when that expires.
-    counted_on: Option<(BookingId, i64, MonoMs)>,
     /// When the driver declined or missed their last offers, oldest first.
     unaccepted: VecDeque<MonoMs>,
 }
@@ -104,26 +93,6 @@ impl Claims {
         } else {
             self.grant(now, claim, policy, out);
         }
-    }
-
-    /// Applies the claim of a booking that would wait for the end of the driver's trip. The best
-    /// score wins. The booking that loses the driver gets that response at its next renewal.
-    pub fn count_on(&mut self, now: MonoMs, claim: Claim) -> ClaimResponse {
-        let current = self.counted_on.filter(|(_, _, until)| now < *until);
-        if let Some((holder, score_ms, _)) = current
-            && holder != claim.booking
-            && (score_ms, holder) <= (claim.score_ms, claim.booking)
-        {
-            return ClaimResponse::Lost(Some(holder));
-        }
-        self.counted_on = Some((claim.booking, claim.score_ms, now.plus_ms(WAIT_CLAIM_TTL_MS)));
-        ClaimResponse::Granted
-    }
-
-    /// Removes a booking that counted on the driver. From now on the driver's record shows whether
-    /// it has them.
-    pub fn stop_counting_on(&mut self, booking: BookingId) {
-        self.counted_on = self.counted_on.filter(|(holder, ..)| *holder != booking);
     }
 
     /// Closes the window if it is over. Early or late calls are harmless.
@@ -265,25 +234,6 @@ mod tests {
         claims.tick(closes, false, &policy, &mut out);
         let busy = [1, 2, 3, 4].map(|ticket| Effect::Response(ticket, ClaimResponse::Busy(None)));
         assert_eq!(out[2..], busy, "another booking has the driver by now");
-    }
-
-    #[test]
-    fn one_booking_at_a_time_counts_on_a_driver_and_it_is_the_best() {
-        let mut claims = Claims::default();
-        use ClaimResponse::{Granted, Lost};
-        assert_eq!(claims.count_on(MonoMs(0), claim(1, 50, true)), Granted);
-        assert_eq!(claims.count_on(MonoMs(1), claim(2, 50, true)), Lost(Some(booking(1))));
-        assert_eq!(claims.count_on(MonoMs(2), claim(2, 49, true)), Granted);
-        assert_eq!(claims.count_on(MonoMs(3), claim(1, 50, true)), Lost(Some(booking(2))));
-        // A claim with a worse score keeps the driver if it is a renewal. A claim that is not
-        // renewed expires.
-        assert_eq!(claims.count_on(MonoMs(4), claim(2, 90, true)), Granted);
-        let later = MonoMs(4).plus_ms(WAIT_CLAIM_TTL_MS);
-        assert_eq!(claims.count_on(later, claim(1, 99, true)), Granted);
-        assert_eq!(claims.count_on(later, claim(2, 99, true)), Lost(Some(booking(1))));
-        claims.stop_counting_on(booking(1));
-        assert_eq!(claims.count_on(later, claim(2, 99, true)), Granted, "1 has its offer");
-        assert!(claims.is_idle(later), "the driver is not reserved");
     }
 
     proptest! {

@@ -6,9 +6,14 @@
 //!   -> claim the best -> record the offer -> hold the driver -> wait for the response
 //!   lost, busy, declined, expired -> the next candidate; none left -> a wider radius
 //!   fewer free drivers than the policy wants to choose from -> a wider radius at once
-//!   no driver, or all lost -> post on the demand boards, search again after 1 s, then every 2 s
-//!   no new driver in the widest circle -> every 5 s, a far search of all nodes
+//!   no driver, or all lost -> wait on the demand boards, and search again with backoff
+//!   no new driver in the widest circle -> now and then, a far search of all nodes
+//!   no fitting car on duty for a minute, or the rider's wait is over -> expire
 //! ```
+//!
+//! The boards wake a waiting booking when a car becomes free nearby. Its own searches only renew its
+//! posts and notice cars that drive into range, so they slow down to one in 20 s. [`cost`] says which
+//! cars a booking accepts.
 //!
 //! The policy sets how many offers are pending at once, one by default. Their claims, records and
 //! holds do not wait for each other, up to [`IN_FLIGHT_MAX`]. The first driver that accepts gets
@@ -20,13 +25,7 @@
 //! A booking that may share its ride also gets cars with room as candidates, each with its cheapest
 //! [insertion](super::insertion). They are claimed like free ones.
 //!
-//! A driver whose trip ends soon is claimed like a free one, if they would arrive first. A granted
-//! claim means that the driver is *counted on*: the booking takes no driver that would arrive
-//! later, and searches again soon. This binds neither the driver nor the booking. When the driver
-//! is free, any booking can claim them.
-//!
-//! If such a driver would arrive minutes before any free one, they are offered the booking as their next ride
-//! instead, which binds both ([`cost::is_next_ride`]).
+//! So are drivers whose trips end soon. They get the booking as their next ride.
 //!
 //! # Not done
 //! * The fan-out does not adapt to the local acceptance rate.
@@ -45,26 +44,27 @@ pub use events::{Effect, Event, Findings, Origin, Prospect, RankedCandidate, Sta
 pub use radius::{SEARCH_RADII_M, Step, WHOLE_CITY_M, WIDEST_RADIUS_M, far_radius_m};
 
 use crate::policy::Policy;
-use cost::BookingFactors;
+use cost::{BookingFactors, Market};
 use in_flight::{InFlight, PendingOffer};
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{CandidateOutcome, SearchRecord};
-use proto::record::positions::cell::Crowd;
-use proto::record::rides::booking::OFFERS_MAX;
+use proto::record::positions::cell::Demand;
+use proto::record::rides::booking::{Need, OFFERS_MAX};
 use proto::rpc::OfferNews;
-use proto::{DriverId, MonoMs, OfferId};
+use proto::{BookingId, DriverId, MonoMs, OfferId, Point};
 use radius::Steps;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use trace::Trace;
 
-/// First pause between searches of a booking that found no driver, in milliseconds. Later ones last
-/// up to [`SEARCH_BACKOFF_MAX_MS`]. The boards wake the booking when a car becomes free, so a search only
-/// renews its post.
+/// The first pause between searches of a booking that found no driver, in milliseconds.
 pub const SEARCH_BACKOFF_MS: u64 = 1_000;
-/// The longest pause between searches, in milliseconds. It is below the boards' `POST_TTL_MS`.
-/// Where cars are scarce, hundreds of bookings wait, and one search a second each took both cores.
-pub const SEARCH_BACKOFF_MAX_MS: u64 = 2_000;
+/// The pause in a booking's first minute, and whenever no board would wake it, in milliseconds.
+pub const POLL_INTERVAL_MS: u64 = 2_000;
+/// The age from which the pause grows, in milliseconds. Most bookings have a driver by then.
+pub const BACKOFF_FROM_AGE_MS: u64 = 60_000;
+/// The longest pause, in milliseconds. With it, 3,000 waiting bookings make 150 searches a second.
+pub const SEARCH_BACKOFF_MAX_MS: u64 = 20_000;
 /// How long after their search candidates are claimed, in milliseconds. Eight rounds of claims take
 /// as long in a healthy cluster, if each claim waits for its window.
 pub const CANDIDATES_TTL_MS: u64 = 1_200;
@@ -91,6 +91,8 @@ pub const CHOSEN_PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 /// The shortest time between two far searches of a booking, in milliseconds.
 const FAR_SEARCH_INTERVAL_MS: u32 = 5_000;
+/// The same in a shortage, where thousands of bookings may wait.
+const SHORTAGE_FAR_SEARCH_INTERVAL_MS: u32 = 60_000;
 
 /// Returns how many candidates a search of this radius returns under a policy. It is twice the
 /// number of simultaneous offers, and the maximum from the second radius on.
@@ -101,14 +103,36 @@ pub fn candidates_max(policy: &Policy, radius_m: u32) -> u16 {
     policy.max_offers_per_attempt.saturating_mul(2).clamp(CANDIDATES, CANDIDATES_MAX)
 }
 
-/// Returns the driver whom a new booking would claim first, if its search in step `attempt` had this result. `None` if
-/// it would search on. Quotes use this, so that they show only a car that the booking would get.
-pub fn first_choice(policy: &Policy, attempt: u16, findings: Findings) -> Option<RankedCandidate> {
-    let (now, mut effects) = (MonoMs(0), Vec::new());
-    let start = Start { attempt, ..Start::default() };
-    let mut dispatch = Dispatch::begin(now, policy.clone(), start, &mut effects);
-    dispatch.on_search_result(now, findings, &mut effects);
-    dispatch.candidates.first().copied()
+/// What a new booking would find.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Outlook {
+    /// A car that can be at the pickup in so many seconds.
+    Pickup(u32),
+    /// Fitting cars are on duty, but the booking would have to wait for one.
+    AllBusy,
+    /// No fitting car is on duty within reach.
+    #[default]
+    NoCar,
+}
+
+impl Outlook {
+    /// Judges the result of a search in step `attempt` by the rules of a booking, so that a quote shows only a car
+    /// that the booking would get. Before the widest step, anything but a pickup means that it would search on.
+    pub fn of(policy: &Policy, attempt: u16, findings: Findings) -> Self {
+        let (now, start) = (MonoMs(0), Start { attempt, ..Start::default() });
+        let mut dispatch = Dispatch::begin(now, policy.clone(), start, &mut Vec::new());
+        dispatch.on_search_result(now, findings);
+        match (dispatch.candidates.first(), dispatch.no_cars_since) {
+            (Some(best), _) => Self::Pickup(best.eta_s),
+            (None, None) => Self::AllBusy,
+            (None, Some(_)) => Self::NoCar,
+        }
+    }
+
+    /// Returns the time to the pickup, in seconds.
+    pub const fn pickup_s(self) -> Option<u32> {
+        if let Self::Pickup(seconds) = self { Some(seconds) } else { None }
+    }
 }
 
 /// The step that is under way for the whole booking. At most one is at a time.
@@ -131,7 +155,10 @@ pub struct Dispatch {
     age_before_ms: u64,
     ride_ms: u64,
     origin: Origin,
-    expires_at: MonoMs,
+    /// When the search ends at the latest.
+    deadline: MonoMs,
+    /// Since when no fitting car is known to be on duty within reach. `None` while one is.
+    no_cars_since: Option<MonoMs>,
     steps: Steps,
     phase: Phase,
     candidates: Vec<RankedCandidate>,
@@ -140,25 +167,13 @@ pub struct Dispatch {
     /// True if the last search returned candidates that are not used up.
     found_some: bool,
     contended: bool,
-    /// The other bookings that had been made nearby before the last search.
-    crowd: Crowd,
+    market: Market,
     /// True if a queue zone responded to the last search.
     queued: bool,
-    /// True if the last search had the widest radius and found no free driver that could arrive in
-    /// time.
-    stranded: bool,
-    /// When the first free driver of the last search would arrive, in milliseconds. Drivers who have missed an offer do
-    /// not count.
-    nearest_free_ms: Option<u64>,
-    /// True if there was no such driver, although the search had the widest radius.
+    /// True if the last search had the widest radius, and found no free driver who fits and has not been asked.
     exhausted: bool,
     /// The booking's age at its last far search, in milliseconds.
     far_search_age_ms: Option<u32>,
-    /// When the driver that is counted on would arrive. The next search clears it.
-    counted_on: Option<MonoMs>,
-    /// When the booking first counted on each of these drivers. A trip that has been about to end
-    /// for long may never end.
-    awaited: BTreeMap<DriverId, MonoMs>,
     rounds_lost: u32,
     /// Number of searches in a row without an offer that found no driver, or had the widest radius.
     failed_searches: u32,
@@ -170,11 +185,6 @@ pub struct Dispatch {
     /// Drivers whose actor did not respond to a claim. Their node is probably down, though the
     /// cells still return them. They are skipped until no other driver is found.
     unresponsive: BTreeSet<DriverId>,
-    /// Drivers whose bookings got a request to yield them. Cleared when no other such driver is
-    /// left.
-    yield_requested: BTreeSet<DriverId>,
-    /// True if a request to yield a driver is under way.
-    is_yield_pending: bool,
     /// True until the booking has decided whether it calls an idle car to its area.
     may_advise: bool,
     trace: Trace,
@@ -185,28 +195,25 @@ impl Dispatch {
     /// drivers again.
     pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
         let Start { age_ms, ride_ms, attempt, asked, pending, origin } = start;
-        let ttl_ms = u64::from(policy.booking_ttl_ms);
+        let ttl_ms = u64::from(policy.booking_ttl_ms.max(policy.rider_wait_ms));
         let left_ms = ttl_ms.saturating_sub(age_ms);
         let mut dispatch = Self {
             began_at: now,
             age_before_ms: age_ms,
             ride_ms,
             origin,
-            expires_at: now.plus_ms(left_ms),
+            deadline: now.plus_ms(left_ms),
+            no_cars_since: Some(now),
             steps: Steps::begin(now, &policy, attempt),
             phase: Phase::Idle,
             candidates: Vec::new(),
             found_at: now,
             found_some: false,
             contended: false,
-            crowd: Crowd::default(),
+            market: Market::default(),
             queued: false,
-            stranded: false,
-            nearest_free_ms: None,
             exhausted: false,
             far_search_age_ms: None,
-            counted_on: None,
-            awaited: BTreeMap::new(),
             rounds_lost: 0,
             failed_searches: 0,
             was_deferred: false,
@@ -214,8 +221,6 @@ impl Dispatch {
             in_flight: InFlight::default(),
             asked,
             unresponsive: BTreeSet::new(),
-            yield_requested: BTreeSet::new(),
-            is_yield_pending: false,
             may_advise: attempt == 0 && !origin.is_scheduled,
             trace: Trace::default(),
             policy,
@@ -235,7 +240,7 @@ impl Dispatch {
         }
         self.forget_old_candidates(now);
         match event {
-            Event::Found(findings) => self.on_search_result(now, findings, out),
+            Event::Found(findings) => self.on_search_result(now, findings),
             Event::Located(found) => self.on_located(now, found, out),
             Event::Deferred => self.on_deferred(now),
             Event::Claimed(driver, response) => self.on_claim_response(now, driver, response, out),
@@ -252,7 +257,10 @@ impl Dispatch {
                 self.search_again(now);
             }
             Event::Woken(prospect) => self.on_driver_freed(now, &prospect),
-            Event::YieldRequested(requested) => self.on_yield_requested(requested),
+            Event::RingChanged => {
+                // By then, the other nodes have the new ring too.
+                self.next_search_at = self.next_search_at.min(now.plus_ms(POLL_INTERVAL_MS));
+            }
             Event::Settled(won) => {
                 self.phase = Phase::Done;
                 for (offer, PendingOffer { driver, .. }) in self.in_flight.take_offers() {
@@ -277,27 +285,32 @@ impl Dispatch {
         u32::try_from(age_ms).unwrap_or(u32::MAX)
     }
 
-    /// Returns the booking's priority for a driver that would arrive after `arrival_ms`. It is in
-    /// milliseconds of pickup time, and higher wins.
-    pub fn priority_ms(&self, now: MonoMs, arrival_ms: u64) -> i64 {
-        cost::priority_ms(&self.policy, self.booking_factors(now), arrival_ms)
-    }
-
-    /// Returns how long a driver who gets an offer now may take to the pickup, in milliseconds.
-    pub fn wait_max_ms(&self, now: MonoMs) -> u64 {
-        cost::wait_max_ms(&self.policy, self.booking_factors(now))
+    /// Returns the post that a search puts on the demand boards.
+    pub fn demand(&self, now: MonoMs, booking: BookingId, pickup: Point, need: Need) -> Demand {
+        let factors = self.booking_factors(now);
+        Demand {
+            booking,
+            pickup,
+            need,
+            age_ms: factors.age_ms,
+            radius_m: self.radius_m(),
+            priority_ms: cost::priority_ms(&self.policy, factors),
+            reach_ms: cost::reach_ms(&self.policy, factors),
+            // The post outlasts a next search that is late.
+            ttl_ms: 2 * self.backoff_ms(now) - SEARCH_BACKOFF_MS,
+        }
     }
 
     fn booking_factors(&self, now: MonoMs) -> BookingFactors {
-        BookingFactors {
-            age_ms: self.age_ms(now),
-            crowd: self.crowd,
-            attempt: self.steps.current().number,
-            ride_ms: self.ride_ms,
-            origin: self.origin,
-            stranded: self.stranded,
-            nearest_free_ms: self.nearest_free_ms,
-        }
+        let Self { ride_ms, origin, market, .. } = *self;
+        BookingFactors { age_ms: self.age_ms(now), ride_ms, origin, market }
+    }
+
+    /// Returns when the search ends, unless a car comes on duty before.
+    fn expires_at(&self) -> MonoMs {
+        let without_cars = self.no_cars_since.filter(|_| self.origin.promise.is_none());
+        let ends_at = without_cars.map(|since| since.plus_ms(self.policy.booking_ttl_ms.into()));
+        ends_at.map_or(self.deadline, |at| at.min(self.deadline))
     }
 
     /// Returns the radius of the current step, in metres. The booking is on the demand boards within it.
@@ -339,14 +352,14 @@ impl Dispatch {
             return self.schedule_wake_up(out);
         }
         self.review_promise(now);
-        let over = now >= self.expires_at || self.asked.drivers().len() >= OFFERS_MAX;
+        let over = now >= self.expires_at() || self.asked.drivers().len() >= OFFERS_MAX;
         if over && self.in_flight.used_slots() == 0 && self.in_flight.has_no_offers() {
             self.phase = Phase::Expiring;
             out.push(Effect::Expire);
             return;
         }
         if over {
-            self.next_search_at = self.expires_at; // no more searches
+            self.next_search_at = self.expires_at(); // no more searches
             return self.schedule_wake_up(out);
         }
         if let Some(promise) = self.origin.promise {
@@ -369,15 +382,14 @@ impl Dispatch {
         self.schedule_wake_up(out);
     }
 
-    /// Returns the radius of a far search in metres, if one is due. Where hundreds of bookings may wait, each makes
-    /// only one in `attempt_ms`.
+    /// Returns the radius of a far search in metres, if one is due.
     fn begin_far_search(&mut self, now: MonoMs) -> Option<u32> {
         let (age_ms, is_late) = (self.age_ms(now), self.is_late(now));
-        let due_ms = if cost::is_crowded(&self.policy, self.crowd) && !is_late {
-            self.far_search_age_ms.unwrap_or(0).saturating_add(self.policy.attempt_ms)
-        } else {
-            self.far_search_age_ms.map_or(0, |ms| ms.saturating_add(FAR_SEARCH_INTERVAL_MS))
+        let interval_ms = match (self.market, self.no_cars_since) {
+            (Market::Shortage, None) => SHORTAGE_FAR_SEARCH_INTERVAL_MS,
+            _ => FAR_SEARCH_INTERVAL_MS,
         };
+        let due_ms = self.far_search_age_ms.map_or(0, |ms| ms.saturating_add(interval_ms));
         if !self.exhausted || age_ms < due_ms {
             return None;
         }
@@ -395,7 +407,7 @@ impl Dispatch {
                 self.candidates.iter().position(|it| !self.in_flight.has_request_to(it.driver))
         {
             let candidate = self.candidates.remove(next);
-            let priority_ms = self.priority_ms(now, u64::from(candidate.eta_s) * 1_000);
+            let priority_ms = cost::priority_ms(&self.policy, self.booking_factors(now));
             self.in_flight.add_claim(candidate);
             self.trace.set_outcome(candidate.driver, CandidateOutcome::Asked);
             out.push(Effect::Claim { candidate, priority_ms, contended });
@@ -418,11 +430,11 @@ impl Dispatch {
     /// leads to a new decision anyway. While requests are under way, a passed deadline must not
     /// cause a wake-up, because the actor would loop until the response arrives.
     fn schedule_wake_up(&self, out: &mut Vec<Effect>) {
-        let idle = self.is_idle();
+        let (idle, expires_at) = (self.is_idle(), self.expires_at());
         let full = self.claim_capacity() == 0;
         // After its end, a booking only waits for its pending offers.
-        let search = Some(self.next_search_at).filter(|at| idle && !full && *at < self.expires_at);
-        let end = (idle && self.in_flight.has_no_offers()).then_some(self.expires_at);
+        let search = Some(self.next_search_at).filter(|at| idle && !full && *at < expires_at);
+        let end = (idle && self.in_flight.has_no_offers()).then_some(expires_at);
         if let Some(at) = self.in_flight.deadlines().chain(search).chain(end).min() {
             out.push(Effect::WakeAt(at));
         }
@@ -463,7 +475,14 @@ impl Dispatch {
     /// offer is made.
     fn next_search_time(&self, now: MonoMs, pause_ms: u64) -> MonoMs {
         let doubled = pause_ms << self.failed_searches.saturating_sub(1).min(2);
-        now.plus_ms(doubled.min(SEARCH_BACKOFF_MAX_MS))
+        now.plus_ms(doubled.min(POLL_INTERVAL_MS))
+    }
+
+    /// Returns the longest pause before the next search, in milliseconds.
+    fn backoff_ms(&self, now: MonoMs) -> u64 {
+        let waited_ms = u64::from(self.age_ms(now)).saturating_sub(BACKOFF_FROM_AGE_MS);
+        let max_ms = if self.origin.must_poll { POLL_INTERVAL_MS } else { SEARCH_BACKOFF_MAX_MS };
+        (waited_ms / 2).clamp(POLL_INTERVAL_MS, max_ms)
     }
 
     fn await_response(&mut self, now: MonoMs, offer: &Offer) {

@@ -389,6 +389,7 @@ mod tests {
                     spare: 0,
                     rating_gap: 0,
                     idle_since: WallMs(0),
+                    has_missed_offer: false,
                 },
                 stops: way[1..].iter().map(stop).collect(),
                 way_m: 0,

@@ -4,10 +4,6 @@
 //! must be worth the change, because the rider already sees a car coming. No other party is worse
 //! off, since the released driver is free for other bookings.
 //!
-//! A booking also changes to a later driver if a stranded booking can be reached in time only by
-//! its current one. [`ReassignSearch`] then gets a request to *yield* that driver. The other driver
-//! must not arrive much later, and must arrive in time.
-//!
 //! This core only decides. The change itself is a command of the booking (`Reassign`). It assigns
 //! the new driver before it releases the old one, so the booking always has a driver.
 
@@ -62,42 +58,6 @@ pub fn better_driver<'a>(
     let free = prospects.into_iter().filter(|it| it.free_in_ms == 0 && it.eta_ms <= target_ms);
     free.filter(|it| it.eta_ms <= policy.pickup_cap_ms.into())
         .min_by_key(|it| (cost::cost_ms(policy, it), it.candidate.driver))
-}
-
-/// Maximum number of drivers on the way to other riders that could reach a stranded booking in
-/// time. If there are more, one of them becomes free soon, and no booking gets a request to yield.
-/// In a prototype, this served as many riders with some 40 % of the changes (docs/explanation/matching.md).
-pub const YIELD_CANDIDATES_MAX: usize = 16;
-
-/// Weight of the yielded driver's time to the stranded rider, in percent. The delay of the driver's
-/// own rider counts in full.
-const YIELD_ETA_WEIGHT_PCT: u64 = 25;
-
-/// Returns the cost of yielding a driver to a stranded rider, in milliseconds. `None` if the policy
-/// does not allow it.
-///
-/// `left_ms` is the driver's time to their own rider, and `way_ms` the time to the stranded one.
-/// `instead_ms` is the time until another driver reaches their own rider.
-pub fn loss_ms(policy: &Policy, left_ms: u64, instead_ms: u64, way_ms: u64) -> Option<u64> {
-    let later_ms = instead_ms.saturating_sub(left_ms);
-    let may = left_ms > policy.reassign_left_ms.into() && later_ms <= policy.yield_ms.into();
-    may.then(|| later_ms.saturating_add(way_ms.saturating_mul(YIELD_ETA_WEIGHT_PCT) / 100))
-}
-
-/// Returns the driver to change to, so that the assigned one can go to a stranded rider. It is the
-/// free driver that arrives first. `None` if that is too much later, or after the time that the
-/// rider may wait.
-pub fn substitute_driver<'a>(
-    policy: &Policy,
-    (left_ms, within_ms, changes): (u64, u64, u16),
-    prospects: impl IntoIterator<Item = &'a Prospect>,
-) -> Option<&'a Prospect> {
-    if changes >= policy.changes_max() || left_ms <= policy.reassign_left_ms.into() {
-        return None;
-    }
-    let latest_ms = left_ms.saturating_add(policy.yield_ms.into()).min(within_ms);
-    let free = prospects.into_iter().filter(|it| it.free_in_ms == 0 && it.eta_ms <= latest_ms);
-    free.min_by_key(|it| (it.eta_ms, it.candidate.driver))
 }
 
 #[cfg(test)]

@@ -449,7 +449,7 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
                 || booking.origin.is_call();
             if is_expected { with_sms(draft) } else { vec![draft] }
         }
-        (_, EventKind::BookingOpened, Records::Booking(booking)) => {
+        (_, EventKind::BookingOpened, Records::Booking(booking)) if booking.schedule.is_some() => {
             vec![about_search(booking, Message::Opened)]
         }
         (_, EventKind::BookingOverdue, Records::Booking(booking)) => {
@@ -863,7 +863,15 @@ mod tests {
 
     /// Returns the drafts for a change to `state`, if the payment of a fee of 6.42 is now as given.
     fn of_payment(state: PaymentState, payment: Payment) -> Vec<Draft> {
-        let bill = Some(Bill::NoShow { fee_minor: 642 });
+        let bill = Some(Bill::Ride {
+            fare: Fare { total_minor: 642, tax_minor: 42, ..Fare::default() },
+            distance_m: 0,
+            assumed_m: 0,
+            measured_minor: 642,
+            moving_ms: 0,
+            paused_ms: 0,
+            odometer_doubted: false,
+        });
         let (subject, trip) =
             (Key::Payment(payment.id), Trip { bill, ..samples::trip(&samples::nth_offer(1)) });
         drafts(

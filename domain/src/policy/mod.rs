@@ -19,9 +19,6 @@ use proto::record::people::vehicle::VehicleTypes;
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use serde::{Deserialize, Serialize};
 
-/// Number of radius steps of a search.
-pub const ATTEMPTS: usize = 3;
-
 /// Upper limit of `search_drivers`: as many as one search returns at most.
 const SEARCH_DRIVERS_MAX: u16 = 128;
 
@@ -33,14 +30,6 @@ const FAIRNESS_LIMIT_MS: u32 = 600_000;
 /// Lower limit of `reassign_every_ms`. Each period costs a search for every booking whose driver is
 /// on the way.
 const REASSIGN_INTERVAL_MIN_MS: u32 = 100;
-
-/// Upper limit of `last_chance_weight_pct`. At ten times the time, such a booking already comes
-/// before all others.
-const LAST_CHANCE_WEIGHT_MAX: u16 = 1_000;
-/// Upper limit of `yield_ms`.
-const YIELD_MAX_MS: u32 = 3_600_000;
-/// Upper limit of `stranded_ms`. With an hour, such a booking already comes before all others.
-const STRANDED_MAX_MS: u32 = 3_600_000;
 
 /// Upper limit of surge, in basis points.
 const SURGE_LIMIT_BP: u32 = 25_000;
@@ -67,10 +56,14 @@ pub struct Policy {
     pub offer_shown_ms: u32,
     /// An offer is shown for at least this long if only a push notification reaches its driver, in milliseconds.
     pub pushed_offer_ms: u32,
-    /// How long a booking searches for a driver before it expires, in milliseconds.
+    /// How long riders wait for their car, from the booking to the pickup, in milliseconds. While
+    /// fitting cars are on duty, a booking searches for so long. With 0, it ends after
+    /// `booking_ttl_ms`.
+    pub rider_wait_ms: u32,
+    /// How long a booking searches while no fitting car is on duty within reach, in milliseconds.
     pub booking_ttl_ms: u32,
-    /// Like `booking_ttl_ms`, for a booking that staff have made, whose caller cannot try again
-    /// with a tap.
+    /// How long a booking that staff have made searches in any case, in milliseconds. Its caller
+    /// cannot try again with a tap.
     pub desk_ttl_ms: u32,
     /// How long one radius is searched before the next, wider one, in milliseconds.
     pub attempt_ms: u32,
@@ -85,57 +78,17 @@ pub struct Policy {
     pub claim_reserve_ms: u32,
     /// Maximum driving time of a driver to the pickup, in milliseconds.
     pub pickup_cap_ms: u32,
-    /// Like `pickup_cap_ms`, in a crowded place, where a car that drives far is missing for the
-    /// other riders. It does not apply to a car that has been idle for `attempt_ms`, because no
-    /// nearer rider wants that one.
-    pub crowded_cap_ms: u32,
-    /// Maximum time from the booking to the driver's arrival, in milliseconds: how long riders are
-    /// assumed to wait. 0 means no limit.
-    pub pickup_within_ms: u32,
-    /// The pickup cap of each attempt, in percent of `pickup_cap_ms`, 1 to 100. With lower values
-    /// first, new bookings are only offered to near drivers.
-    pub attempt_cap_pct: [u16; ATTEMPTS],
     /// Weight of a booking's waiting time against pickup time where several want one driver, in
     /// percent. With 100 the longest waiting booking wins, with 0 the nearest.
     pub age_weight_pct: u16,
     /// Weight of the ride's duration against a booking where several want one driver, in percent.
     /// Where cars are scarce, serving short rides first serves more riders.
     pub ride_weight_pct: u16,
-    /// The last part of a booking's time, in percent of it. A booking that a driver would reach
-    /// only then may not find another one. The same holds for a booking with only that much search
-    /// time left. The time is `pickup_within_ms`, or `booking_ttl_ms` if that is 0. 0 turns this
-    /// off.
-    pub last_chance_pct: u16,
-    /// Priority of a booking in that last part, in percent of the time that has passed of it. It
-    /// does not apply in a crowded place.
-    pub last_chance_weight_pct: u16,
-    /// Priority of a booking whose widest search found no free driver that could arrive in time, in
-    /// milliseconds of pickup time. Other bookings that want the same driver may have other drivers
-    /// to choose. It applies while less than a third of a crowd waits: in a crowd most bookings are
-    /// stranded.
-    pub stranded_ms: u32,
-    /// A place is crowded if at least this share of its other recent bookings waits for a driver,
-    /// in percent. There `crowded_age_weight_pct` replaces `age_weight_pct`. 0 means never.
-    ///
-    /// Recent bookings are those of the last `booking_ttl_ms`. So the share is also the mean time
-    /// until a booking has a driver, in percent of the longest one.
-    ///
-    /// The default is the best limit of the Manhattan hour with 3,000 cars, where riders wait for
-    /// 300 s. It was 250 other bookings. 16,010 riders an hour are 1,334 in 300 s, and 250 of them
-    /// are 19 %.
-    pub crowded_pct: u16,
-    /// Weight of the waiting time in a crowded place, in percent.
-    pub crowded_age_weight_pct: u16,
-    /// Drivers whose trip ends within this time are counted on, in milliseconds. A booking that
-    /// such a driver reaches sooner than any free one waits for them. 0 turns this off.
-    pub soon_ms: u32,
-    /// Time added to the estimated end of a trip, in milliseconds, because the rider has to get
-    /// out.
-    pub soon_margin_ms: u32,
     /// Drivers whose trip ends within this time, in milliseconds, are offered the booking as their
-    /// next ride, except in a crowded place. A driver that accepts is bound to it. 0 turns this off.
+    /// next ride if they would arrive first, except in a shortage. 0 turns this off.
     pub next_within_ms: u32,
-    /// How much sooner than any free driver they must reach the pickup, in milliseconds.
+    /// The surcharge for such a driver, in milliseconds: they must reach the pickup this much sooner
+    /// than a free one, because the end of their trip is only an estimate.
     pub next_gain_ms: u32,
     /// How long after its planned pickup a next ride waits for the driver's earlier trip to end, in
     /// milliseconds. Then another booking replaces it, for free drivers only.
@@ -144,7 +97,7 @@ pub struct Policy {
     pub detour_max_ms: u32,
     /// How much later bookings may delay the planned pickup of such a ride, in milliseconds.
     pub pickup_slack_ms: u32,
-    /// How long a car is expected to stand at each stop, in milliseconds.
+    /// How long a car is expected to stand at each stop, and at the end of a ride, in milliseconds.
     pub stop_ms: u32,
     /// The discount of a shared ride, in basis points of the fare.
     pub share_discount_bp: u32,
@@ -180,9 +133,6 @@ pub struct Policy {
     pub roads_eta: bool,
     /// Positions older than this are not matched, in milliseconds since the node received them.
     pub fresh_ms: u32,
-    /// Maximum delay for a rider whose driver is yielded to a stranded booking, in milliseconds. 0
-    /// means that no driver is yielded.
-    pub yield_ms: u32,
     /// How often a booking may change to a better driver before its pickup. 0 means never.
     pub reassign_max: u16,
     /// How much sooner the new driver must arrive, in milliseconds.
@@ -298,6 +248,7 @@ impl Default for Policy {
             offer_ttl_ms: 15_000,
             offer_shown_ms: 10_000,
             pushed_offer_ms: 30_000,
+            rider_wait_ms: 900_000,
             booking_ttl_ms: 60_000,
             desk_ttl_ms: 3_600_000,
             attempt_ms: 20_000,
@@ -306,19 +257,9 @@ impl Default for Policy {
             claim_window_ms: 300,
             claim_reserve_ms: 500,
             pickup_cap_ms: 1_200_000,
-            crowded_cap_ms: 300_000,
-            pickup_within_ms: 0,
-            attempt_cap_pct: [100; ATTEMPTS],
-            age_weight_pct: 100,
+            age_weight_pct: 20,
             ride_weight_pct: 10,
-            last_chance_pct: 33,
-            last_chance_weight_pct: 200,
-            stranded_ms: 300_000,
-            crowded_pct: 19,
-            crowded_age_weight_pct: 20,
-            soon_ms: 5_000,
-            soon_margin_ms: 30_000,
-            next_within_ms: 120_000,
+            next_within_ms: 600_000,
             next_gain_ms: 120_000,
             next_patience_ms: 180_000,
             detour_max_ms: 300_000,
@@ -338,7 +279,6 @@ impl Default for Policy {
             detour_pct: 130,
             roads_eta: true,
             fresh_ms: 10_000,
-            yield_ms: 0,
             reassign_max: 1,
             reassign_gain_ms: 120_000,
             reassign_within_ms: 120_000,
@@ -404,11 +344,6 @@ impl Policy {
         }
     }
 
-    /// Returns how often a booking may change its driver before its pickup, for any reason: to a
-    /// better driver, or once to yield the driver to a stranded booking.
-    pub fn changes_max(&self) -> u16 {
-        self.reassign_max.max(u16::from(self.yield_ms > 0))
-    }
     /// Returns how a booking is paid that names no method.
     pub fn default_payment(&self) -> PaymentTerms {
         let method = self.payment_methods.first().copied().unwrap_or(Method::External);
@@ -422,17 +357,6 @@ impl Policy {
     /// Returns how much longer a pushed offer lasts than any other, in milliseconds. Its driver must unlock the phone.
     pub const fn pushed_offer_extra_ms(&self) -> u32 {
         self.pushed_offer_ms.saturating_sub(self.offer_shown_ms)
-    }
-
-    /// Adds the time of a pushed offer to that of the search, up to three minutes in all. Otherwise two silent
-    /// drivers would use it up. Returns the added time, in milliseconds.
-    pub fn extend_search(&mut self, offer: &proto::record::Offer) -> u32 {
-        const EXTENDED_SEARCH_MAX_MS: u32 = 180_000;
-        let is_pushed = offer.shown_ms > self.offer_shown_ms;
-        let room_ms = EXTENDED_SEARCH_MAX_MS.saturating_sub(self.booking_ttl_ms);
-        let added_ms = if is_pushed { offer.ttl_ms.min(room_ms) } else { 0 };
-        self.booking_ttl_ms += added_ms;
-        added_ms
     }
 
     /// Checks that the values are valid and fit together.
@@ -453,23 +377,11 @@ impl Policy {
         if self.claim_window_ms >= self.claim_reserve_ms {
             return refuse("claim_window_ms", "must be below claim_reserve_ms");
         }
-        if !self.attempt_cap_pct.iter().all(|pct| (1..=100).contains(pct)) {
-            return refuse("attempt_cap_pct", "must be 1 to 100");
+        if self.age_weight_pct > 100 {
+            return refuse("age_weight_pct", "must be at most 100");
         }
-        let shares = [self.age_weight_pct, self.crowded_age_weight_pct, self.ride_weight_pct];
-        if shares.into_iter().any(|pct| pct > 100) || self.last_chance_pct > 100 {
-            let weights =
-                "age_weight_pct, crowded_age_weight_pct, ride_weight_pct, last_chance_pct";
-            return refuse(weights, "must be at most 100");
-        }
-        if self.crowded_pct > 100 {
-            return refuse("crowded_pct", "must be at most 100");
-        }
-        if self.last_chance_weight_pct > LAST_CHANCE_WEIGHT_MAX {
-            return refuse("last_chance_weight_pct", "must be at most 1000");
-        }
-        if self.stranded_ms > STRANDED_MAX_MS {
-            return refuse("stranded_ms", "must be at most 3600000");
+        if self.ride_weight_pct > 100 {
+            return refuse("ride_weight_pct", "must be at most 100");
         }
         if self.fairness_pct > 100 || self.fairness_max_ms > FAIRNESS_LIMIT_MS {
             return refuse("fairness_pct, fairness_max_ms", "must be at most 100, and 600000");
@@ -480,9 +392,6 @@ impl Policy {
         if self.fresh_ms == 0 {
             return refuse("fresh_ms", "must be above 0");
         }
-        if self.next_patience_ms <= self.next_within_ms {
-            return refuse("next_patience_ms", "must be above next_within_ms");
-        }
         if self.share_discount_bp > ONE_BP {
             return refuse("share_discount_bp", "must be at most 10000");
         }
@@ -491,9 +400,6 @@ impl Policy {
         }
         if self.reassign_max > REASSIGN_LIMIT {
             return refuse("reassign_max", "must be at most 8");
-        }
-        if self.yield_ms > YIELD_MAX_MS {
-            return refuse("yield_ms", "must be at most 3600000");
         }
         if self.reassign_every_ms < REASSIGN_INTERVAL_MIN_MS {
             return refuse("reassign_every_ms", "must be at least 100");
@@ -591,8 +497,6 @@ mod tests {
             assert_eq!(dark.check(), Ok(()), "a stored policy stays in use");
             assert_eq!(dark.check_new().map_err(|e| e.field), Err("offer_shown_ms, pickup_cap_ms"));
         }
-        let next = Policy { next_within_ms: 180_000, ..Policy::default() };
-        assert_eq!(next.check().map_err(|e| e.field), Err("next_patience_ms"));
         let invoiced = Policy { payment_methods: vec![Method::Account], ..Policy::default() };
         assert_eq!(invoiced.check().map_err(|e| e.field), Err("payment_methods"));
         let hasty = Policy { safety_answer_ms: 999, ..Policy::default() };

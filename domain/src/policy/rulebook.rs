@@ -96,9 +96,7 @@ impl Rulebook {
             let named = |problem: String| format!("rule {number}: {problem}");
             let test = rule.conditions.test(&base.queue_zones).map_err(named)?;
             let own = apply_settings(&base, &rule.set).map_err(named)?;
-            common.soon_ms = common.soon_ms.max(own.soon_ms);
             common.next_within_ms = common.next_within_ms.max(own.next_within_ms);
-            common.yield_ms = common.yield_ms.max(own.yield_ms);
             common.reassign_max = common.reassign_max.max(own.reassign_max);
             common.reassign_gain_ms = common.reassign_gain_ms.min(own.reassign_gain_ms);
             tests.push((test, rule.set.clone()));
@@ -337,8 +335,8 @@ mod tests {
             [(7, Some(2)), (6, Some(1)), (6, Some(1))]
         );
         assert!(book.reads_tiers());
-        let refused = book.check_city(Scope::All, &[rule(r#"{"set":{"yield_ms":1}}"#)]);
-        assert!(refused.unwrap_err().contains("cannot set yield_ms"));
+        let refused = book.check_city(Scope::All, &[rule(r#"{"set":{"attempt_ms":1}}"#)]);
+        assert!(refused.unwrap_err().contains("cannot set attempt_ms"));
     }
 
     #[test]
@@ -427,7 +425,7 @@ mod tests {
                     0 => rule(&format!(r#"{{"set":{{"offer_ttl_ms":{},"offer_shown_ms":{}}}}}"#, n * 2_000, n * 1_000)),
                     1 => rule(&format!(r#"{{"set":{{"next_within_ms":{},"next_patience_ms":{}}}}}"#, n, n * 90_000)),
                     2 => rule(&format!(r#"{{"set":{{"surge_min_bp":{0},"surge_max_bp":{0}}}}}"#, 10_000 + n * 1_000)),
-                    3 => rule(&format!(r#"{{"set":{{"attempt_cap_pct":[{},{},{}]}}}}"#, n * 5, n * 10, n * 12)),
+                    3 => rule(&format!(r#"{{"set":{{"age_weight_pct":{}}}}}"#, n * 12)),
                     4 => rule(&format!(r#"{{"set":{{"tariff":{{"platform_bp":{}}}}}}}"#, n * 1_000)),
                     5 => rule(&format!(r#"{{"set":{{"strikes_max":{}}}}}"#, n - 1)),
                     6 => rule(&format!(r#"{{"set":{{"strikes_ban_s":{}}}}}"#, n * 20)),

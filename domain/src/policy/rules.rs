@@ -54,11 +54,8 @@ pub(super) const CITY_SETTINGS: &[&str] = &[
 ];
 /// Settings that limit each other. A rule sets both or neither. So a check of each rule alone
 /// covers every combination.
-const INTERDEPENDENT_SETTINGS: &[(&str, &str)] = &[
-    ("offer_ttl_ms", "offer_shown_ms"),
-    ("next_within_ms", "next_patience_ms"),
-    ("surge_min_bp", "surge_max_bp"),
-];
+const INTERDEPENDENT_SETTINGS: &[(&str, &str)] =
+    &[("offer_ttl_ms", "offer_shown_ms"), ("surge_min_bp", "surge_max_bp")];
 
 /// Other settings for some bookings.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

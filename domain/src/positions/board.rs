@@ -1,15 +1,15 @@
 //! The demand board of one ring key: bookings that wait for a car nearby.
 //!
-//! A booking posts itself on the boards of its search circle every [`REPOST_INTERVAL_MS`]. A post that is
-//! not renewed expires after [`POST_TTL_MS`], so a crashed node leaves nothing to clean up.
+//! Each search posts its booking on the boards of its circle. A post that is not renewed expires, so
+//! a crashed node leaves nothing to clean up.
 //!
 //! When a driver becomes free, the board wakes the few bookings that fit best, and they claim the
-//! driver. The driver's actor decides which booking gets the driver.
+//! driver. The driver's actor decides which booking gets the driver. If none of them does, the next
+//! few are woken.
 //!
 //! # Not done
-//! * Posts and withdrawals are not ordered. A post that arrives after its withdrawal stays for up
-//!   to [`POST_TTL_MS`]. It may wake a booking that has a driver already, and that booking ignores
-//!   it.
+//! * Posts and withdrawals are not ordered. A post that arrives after its withdrawal stays until it
+//!   expires, or until it is woken in vain.
 
 use super::{meets, spare_capabilities};
 use crate::geo::FlatProjection;
@@ -18,31 +18,32 @@ use proto::record::rides::driver::{DriverAvailability, DriverStatus};
 use proto::{BookingId, MonoMs, Point};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Period at which a waiting booking renews its post, in milliseconds.
-pub const REPOST_INTERVAL_MS: u64 = 1_000;
-
-/// Lifetime of a post, in milliseconds. Two renewals in a row may be lost.
-pub const POST_TTL_MS: u64 = 3_000;
-
-/// Maximum number of bookings on one board.
+/// Maximum number of bookings on one board, which has the posts from about 400 km².
 ///
-/// The Manhattan hour creates 4.4 bookings a second. At 30 times that speed, with no booking served
-/// and a search time of 5 minutes (10 s then), 1,334 wait. Three times that, at about 130 bytes
-/// each, is half a megabyte.
-pub const BOOKINGS_PER_BOARD_MAX: usize = 4_096;
+/// The Manhattan hour creates 4.4 bookings a second. If none were served, 4,000 would wait after 15
+/// minutes. Four times that, at about 150 bytes each, is 2.5 MB.
+pub const BOOKINGS_PER_BOARD_MAX: usize = 16_384;
 
-/// A node stops counting the bookings that wait nearby here. Dispatch only needs to know whether
-/// there are any, and counting all of a full board took most of a search's time.
+/// A node stops counting the bookings that wait nearby here. Dispatch only compares them with the
+/// cars of one search, and counting all of a full board took most of a search's time.
 pub const WAITING_MAX: usize = 256;
 
-/// Number of bookings that one freed car wakes. If a few of them get another driver meanwhile, some
-/// are left. A larger number would cause a flood of claims in a busy cell.
-pub const WOKEN_BOOKINGS_MAX: usize = 8;
+/// Number of bookings that one freed car wakes at a time. If a few of them get another driver
+/// meanwhile, some are left. A larger number would cause a flood of claims in a busy cell.
+pub const WOKEN_AT_ONCE: usize = 8;
+/// Number of bookings that one freed car wakes in all. The others find it with their next search.
+pub const WOKEN_BOOKINGS_MAX: usize = 8 * WOKEN_AT_ONCE;
 
 #[derive(Debug, Clone, Copy)]
 struct Post {
     demand: Demand,
     posted_at: MonoMs,
+}
+
+impl Post {
+    const fn expires_at(&self) -> MonoMs {
+        self.posted_at.plus_ms(self.demand.ttl_ms)
+    }
 }
 
 /// The waiting bookings of one ring key. See the module's text.
@@ -72,22 +73,23 @@ impl Board {
             self.withdraw(first);
             self.evicted += 1;
         }
-        self.by_expiry.insert((now, demand.booking));
-        self.posts.insert(demand.booking, Post { demand, posted_at: now });
+        let post = Post { demand, posted_at: now };
+        self.by_expiry.insert((post.expires_at(), demand.booking));
+        self.posts.insert(demand.booking, post);
         is_new
     }
 
     /// Removes a post. Returns false if there was none.
     pub fn withdraw(&mut self, booking: BookingId) -> bool {
         let Some(post) = self.posts.remove(&booking) else { return false };
-        self.by_expiry.remove(&(post.posted_at, booking));
+        self.by_expiry.remove(&(post.expires_at(), booking));
         true
     }
 
     /// Removes expired posts. [`Self::post`] does it too, so this call only saves memory.
     pub fn expire(&mut self, now: MonoMs) {
-        while let Some((posted_at, booking)) = self.by_expiry.first().copied()
-            && now.since(posted_at) >= POST_TTL_MS
+        while let Some((expires_at, booking)) = self.by_expiry.first().copied()
+            && now >= expires_at
         {
             self.withdraw(booking);
         }
@@ -99,12 +101,12 @@ impl Board {
         &self,
         center: Point,
         radius_m: u32,
-        booking: BookingId,
+        booking: Option<BookingId>,
         max: usize,
         now: MonoMs,
     ) -> u32 {
         let flat = FlatProjection::around(center);
-        let others = self.unexpired(now).filter(|post| post.demand.booking != booking);
+        let others = self.unexpired(now).filter(|post| Some(post.demand.booking) != booking);
         let near = others
             .filter(|post| flat.distance_within(post.demand.pickup, radius_m).is_some())
             .take(max)
@@ -112,17 +114,13 @@ impl Board {
         u32::try_from(near).expect("at most BOOKINGS_PER_BOARD_MAX")
     }
 
-    /// Returns true if a booking has an unexpired post.
-    pub fn is_waiting(&self, booking: BookingId, now: MonoMs) -> bool {
-        self.posts.get(&booking).is_some_and(|post| now.since(post.posted_at) < POST_TTL_MS)
-    }
-
     /// Returns the bookings to wake for a car that became free, at most `max`.
     ///
     /// These are the bookings whose circle contains the car and whose need it meets. They are
-    /// ordered by driving time minus priority, then by id. Each comes with the car as seen from its
-    /// pickup. `eta_ms` converts straight metres into milliseconds. A driver that is not free wakes
-    /// no booking.
+    /// ordered by driving time minus priority, then by id. Those that the car seems to reach too late
+    /// come last, and are not left out because roads may be faster than `eta_ms`, which converts
+    /// straight metres into milliseconds. Each booking comes with the car as seen from its pickup. A
+    /// driver that is not free wakes no booking.
     pub fn wake(
         &self,
         car: &Candidate,
@@ -135,7 +133,7 @@ impl Board {
             return Vec::new();
         }
         let flat = FlatProjection::around(car.point);
-        let mut woken: Vec<(i64, BookingId, u32, u8)> = self
+        let mut woken: Vec<(bool, i64, BookingId, u32, u8)> = self
             .unexpired(now)
             .filter(|post| meets(availability, &post.demand.need))
             .filter_map(|post| {
@@ -144,10 +142,11 @@ impl Board {
                 let distance_m = flat
                     .distance_within(pickup, radius_m.checked_sub(inaccuracy_m)?)?
                     + inaccuracy_m;
-                let eta_ms = i64::try_from(eta_ms(distance_m)).unwrap_or(i64::MAX);
-                let cost_ms = eta_ms.saturating_sub(priority_ms);
+                let eta_ms = eta_ms(distance_m);
+                let is_too_far = eta_ms + now.since(post.posted_at) > post.demand.reach_ms;
+                let cost_ms = i64::try_from(eta_ms).unwrap_or(i64::MAX).saturating_sub(priority_ms);
                 let spare = spare_capabilities(availability, &need);
-                Some((cost_ms, booking, distance_m, spare))
+                Some((is_too_far, cost_ms, booking, distance_m, spare))
             })
             .collect();
         if woken.len() > max {
@@ -157,7 +156,7 @@ impl Board {
         woken.sort_unstable();
         woken
             .into_iter()
-            .map(|(_, booking, distance_m, spare)| {
+            .map(|(_, _, booking, distance_m, spare)| {
                 (booking, Candidate { distance_m, spare, ..*car })
             })
             .collect()
@@ -185,7 +184,7 @@ impl Board {
         for (booking, post) in &self.posts {
             assert_eq!(*booking, post.demand.booking, "a post is under its own id");
             assert!(
-                self.by_expiry.contains(&(post.posted_at, *booking)),
+                self.by_expiry.contains(&(post.expires_at(), *booking)),
                 "{booking} expires on time"
             );
         }
@@ -197,7 +196,7 @@ impl Board {
     }
 
     fn unexpired(&self, now: MonoMs) -> impl Iterator<Item = &Post> {
-        self.posts.values().filter(move |post| now.since(post.posted_at) < POST_TTL_MS)
+        self.posts.values().filter(move |post| now < post.expires_at())
     }
 }
 

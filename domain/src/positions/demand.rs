@@ -1,13 +1,17 @@
 //! Counts of recent bookings by r7 cell and vehicle type. Pricing and operators compare this demand
-//! with the supply.
+//! with the supply, and dispatch tells a quiet place from a busy one by it.
 
+use crate::geo::{FlatProjection, center_of};
 use h3o::CellIndex;
-use proto::MonoMs;
 use proto::record::VehicleType;
+use proto::{MonoMs, Point};
 use std::collections::BTreeMap;
 
 /// Length of the counted time, in milliseconds: five minutes.
 pub const WINDOW_MS: u64 = 300_000;
+/// A booking is counted when it is first posted, which is less than this many milliseconds after
+/// its creation. An older booking is posted again because its post had expired.
+pub const NEW_BOOKING_MS: u32 = 1_000;
 /// Length of one bin, in milliseconds. A count is outdated by at most this much.
 const BIN_MS: u64 = 15_000;
 /// Number of bins in the window.
@@ -21,8 +25,10 @@ pub struct DemandCounts {
     windows: BTreeMap<(CellIndex, VehicleType), Window>,
 }
 
-#[derive(Debug, Default, Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 struct Window {
+    /// The centre of the area.
+    center: Point,
     bins: [u32; BINS_PER_WINDOW],
     /// The number of the newest bin, counted from the start of the clock.
     newest: u64,
@@ -32,7 +38,9 @@ impl DemandCounts {
     /// Counts a booking in an r7 cell.
     pub fn count(&mut self, area: CellIndex, kind: VehicleType, now: MonoMs) {
         if self.windows.len() < AREAS_MAX || self.windows.contains_key(&(area, kind)) {
-            self.windows.entry((area, kind)).or_default().count(now);
+            let empty =
+                || Window { center: center_of(area), bins: [0; BINS_PER_WINDOW], newest: 0 };
+            self.windows.entry((area, kind)).or_insert_with(empty).count(now);
         }
     }
 
@@ -41,6 +49,14 @@ impl DemandCounts {
     pub fn counts(&self, now: MonoMs) -> impl Iterator<Item = ((CellIndex, VehicleType), u32)> {
         let counts = self.windows.iter().map(move |(of, window)| (*of, window.sum(now)));
         counts.filter(|(_, count)| *count > 0)
+    }
+
+    /// Returns the sum of the counts of the areas whose centres are within a circle.
+    pub fn count_near(&self, center: Point, radius_m: u32, now: MonoMs) -> u32 {
+        let flat = FlatProjection::around(center);
+        let near =
+            self.windows.values().filter(|it| flat.distance_within(it.center, radius_m).is_some());
+        near.map(|window| window.sum(now)).sum()
     }
 }
 
@@ -76,7 +92,6 @@ mod tests {
     use super::*;
     use crate::geo::cell_of;
     use proptest::prelude::*;
-    use proto::Point;
 
     fn area() -> CellIndex {
         let here = cell_of(Point::from_degrees(40.7, -74.0).unwrap());

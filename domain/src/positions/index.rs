@@ -55,7 +55,7 @@ mod view;
 
 pub use areas::{Area, AreaCounts, SEARCH_LOAD};
 pub use availability::{AvailabilityChange, RETRY_AFTER_MS, SCANNED_ENTRIES_MAX};
-pub use search::{ENDING_RIDES_MAX, Hits, Query};
+pub use search::{BUSY_CARS_MAX, ENDING_RIDES_MAX, Hits, Query};
 pub use sharing::{SHAREABLE_CARS_MAX, best_first};
 
 use availability::IndexedAvailability;

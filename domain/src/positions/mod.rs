@@ -8,7 +8,6 @@
 //!   record that it comes from. So a search returns only drivers that can be offered a booking.
 //! * [`board`]: the demand. Bookings that wait, and the ones to wake when a car becomes free.
 //! * [`demand`]: recent bookings by area. [`recent`]: riders and drivers of the last five minutes.
-//!   [`crowd`]: how many of the recent bookings wait.
 
 use proto::record::matching::explain::Filter;
 use proto::record::rides::booking::Need;
@@ -16,7 +15,6 @@ use proto::record::rides::driver::DriverAvailability;
 use proto::record::rides::itinerary::Company;
 
 pub mod board;
-pub mod crowd;
 pub mod demand;
 pub mod index;
 pub mod quality;
@@ -30,9 +28,9 @@ pub fn meets(availability: &DriverAvailability, need: &Need) -> bool {
 
 /// Returns what a driver with this availability lacks for `need`, if anything.
 pub fn unmet_requirement(availability: &DriverAvailability, need: &Need) -> Option<Filter> {
-    let free = match need.company {
-        Company::Alone | Company::Riders => availability.seats_free,
-        Company::Goods => availability.boxes_free,
+    let room = match need.company {
+        Company::Alone | Company::Riders => availability.seats,
+        Company::Goods => availability.boxes,
     };
     if availability.city != need.city {
         Some(Filter::City)
@@ -40,7 +38,7 @@ pub fn unmet_requirement(availability: &DriverAvailability, need: &Need) -> Opti
         Some(Filter::Vehicle)
     } else if !availability.capabilities.cover(need.capabilities) {
         Some(Filter::Capability)
-    } else if free < need.seats {
+    } else if room < need.seats {
         Some(Filter::Seats)
     } else {
         None

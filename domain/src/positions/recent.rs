@@ -1,10 +1,10 @@
-//! Riders who booked in the last five minutes and drivers who went off duty, each once. Surge
+//! Riders who waited in the last five minutes and drivers who went off duty, each once. Surge
 //! compares them with the free drivers.
 
 use super::demand::WINDOW_MS;
 use h3o::CellIndex;
 use proto::record::VehicleType;
-use proto::record::positions::cell::{Crowd, Demand};
+use proto::record::positions::cell::Demand;
 use proto::{BookingId, MonoMs, Slot};
 use std::collections::BTreeMap;
 
@@ -64,6 +64,7 @@ pub struct Rider {
     /// Whether the rider got a driver.
     pub found: bool,
     booking: BookingId,
+    booked_at: MonoMs,
 }
 
 /// Riders by the slot that their bookings share with them. Among 500 riders, about two pairs have
@@ -71,38 +72,19 @@ pub struct Rider {
 pub type RecentRiders = Recent<Slot, Rider>;
 
 impl RecentRiders {
-    /// Counts the rider of a waiting booking with its pickup in this area. Of several bookings, the
-    /// newest one counts.
+    /// Counts the rider of a waiting booking with its pickup in this area, for [`WINDOW_MS`] from now.
+    /// Of several bookings, the newest one counts.
     pub fn record_booking(&mut self, demand: &Demand, area: CellIndex, now: MonoMs) {
         let Demand { booking, need, age_ms, .. } = *demand;
-        let at = MonoMs(now.0.saturating_sub(age_ms.into()));
-        let slot = booking.slot();
-        let known = self.entries.get(&slot);
-        if known.is_none_or(|(known_at, rider)| rider.booking != booking && *known_at <= at) {
-            self.put(slot, Rider { area, kind: need.kind, found: false, booking }, at);
+        let booked_at = MonoMs(now.0.saturating_sub(age_ms.into()));
+        let counts = |(_, known): &(MonoMs, Rider)| match known.booking == booking {
+            true => !known.found,
+            false => known.booked_at <= booked_at,
+        };
+        if self.entries.get(&booking.slot()).is_none_or(counts) {
+            let rider = Rider { area, kind: need.kind, found: false, booking, booked_at };
+            self.put(booking.slot(), rider, now);
         }
-    }
-
-    /// Counts the riders who booked within `within_ms`, at most [`WINDOW_MS`], and those of them
-    /// whose booking waits.
-    pub fn crowd(
-        &self,
-        within_ms: u64,
-        now: MonoMs,
-        is_waiting: impl Fn(BookingId) -> bool,
-    ) -> Crowd {
-        let within_ms = within_ms.min(WINDOW_MS);
-        let mut crowd = Crowd::default();
-        for (_, rider) in self.entries.values().filter(|(at, _)| now.since(*at) < within_ms) {
-            crowd.recent += 1;
-            crowd.waiting += u32::from(!rider.found && is_waiting(rider.booking));
-        }
-        crowd
-    }
-
-    /// Returns true if the rider of a booking is counted by that booking.
-    pub fn has(&self, booking: BookingId) -> bool {
-        self.entries.get(&booking.slot()).is_some_and(|(_, rider)| rider.booking == booking)
     }
 
     /// Notes that a booking got a driver.
@@ -130,14 +112,8 @@ mod tests {
     }
 
     fn demand(slot: u16, number: u64, age_ms: u32) -> Demand {
-        Demand {
-            booking: BookingId::generate(Slot(slot), WallMs(1), number),
-            pickup: pickup(),
-            need: Need::seat(VehicleType::SUV),
-            age_ms,
-            radius_m: 1_000,
-            priority_ms: 0,
-        }
+        let booking = BookingId::generate(Slot(slot), WallMs(1), number);
+        Demand { need: Need::seat(VehicleType::SUV), age_ms, ..samples::demand(booking, pickup()) }
     }
 
     fn counts(riders: &RecentRiders, now: u64) -> (usize, usize) {
@@ -166,13 +142,16 @@ mod tests {
     }
 
     #[test]
-    fn a_rider_counts_for_five_minutes_from_the_booking() {
+    fn a_rider_counts_while_they_wait_and_for_five_minutes_afterwards() {
         let mut riders = RecentRiders::default();
-        // The booking has waited for 20 s when this node becomes the owner of the cell.
-        riders.record_booking(&demand(1, 1, 20_000), area(), MonoMs(50_000));
-        assert_eq!(counts(&riders, 30_000 + WINDOW_MS - 1), (1, 0));
-        assert_eq!(counts(&riders, 30_000 + WINDOW_MS), (0, 0));
-        riders.expire(MonoMs(30_000 + WINDOW_MS));
+        for age_ms in (0..=900_000).step_by(20_000) {
+            riders.record_booking(&demand(1, 1, age_ms), area(), MonoMs(age_ms.into()));
+            riders.expire(MonoMs(u64::from(age_ms) + 19_999));
+            assert_eq!(riders.entries.len(), 1);
+        }
+        assert_eq!(counts(&riders, 900_000 + WINDOW_MS - 1), (1, 0));
+        assert_eq!(counts(&riders, 900_000 + WINDOW_MS), (0, 0));
+        riders.expire(MonoMs(900_000 + WINDOW_MS));
         assert_eq!(riders.entries.len(), 0);
     }
 

@@ -291,6 +291,7 @@ fn successor(
         updated_at: at,
         replaces: Some(booking.id),
         replaced_by: None,
+        transfer: None,
         ..booking.clone()
     };
     schedule::open(&mut next, at);

@@ -72,6 +72,7 @@ pub fn new_driver(details: Registration) -> Driver {
         driven: DailyTrips::default(),
         refused: 0,
         idle_since: WallMs(0),
+        has_missed_offer: false,
         rating: Rating::default(),
         rated: VecDeque::new(),
         strikes: 0,
@@ -110,7 +111,8 @@ pub fn is_ineligible(driver: &Driver, now: WallMs) -> bool {
 }
 
 /// Puts a driver on or off duty. Going off duty declines a held offer, and is refused while an
-/// accepted offer or a trip is open.
+/// accepted offer or a trip is open. A driver who has missed an offer goes on duty again to say
+/// that they are back.
 pub fn set_duty(
     driver: &mut Driver,
     online: bool,
@@ -119,6 +121,9 @@ pub fn set_duty(
 ) -> Result<(), Code> {
     let wanted = if online { Duty::Online } else { Duty::Offline };
     if driver.duty == wanted {
+        if std::mem::take(&mut driver.has_missed_offer) {
+            emit_availability(driver, events);
+        }
         return Ok(());
     }
     match wanted {
@@ -128,7 +133,7 @@ pub fn set_duty(
         Duty::Offline if driver.accepted().next().is_some() => return Err(Code::DriverBusy),
         Duty::Offline => end_offered(driver, OfferEnd::Declined, events),
     }
-    driver.duty = wanted;
+    (driver.duty, driver.has_missed_offer) = (wanted, false);
     emit_availability(driver, events);
     Ok(())
 }
@@ -286,6 +291,7 @@ pub fn accept(
     match job.state {
         JobState::Offered => {
             job.state = JobState::Accepted { key, trip: None };
+            driver.has_missed_offer = false;
             events.push(EventKind::OfferAccepted { offer });
             emit_availability(driver, events);
             Ok(())
@@ -410,6 +416,9 @@ fn end(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<Even
     driver.order.retain(|(of, _)| *of != offer);
     if matches!(how, OfferEnd::Declined | OfferEnd::Expired) {
         driver.refused = driver.refused.saturating_add(1);
+    }
+    if how != OfferEnd::Taken {
+        driver.has_missed_offer = how == OfferEnd::Expired;
     }
     remember(driver, offer, how);
     events.push(EventKind::OfferEnded { offer, how });

@@ -95,10 +95,6 @@ pub fn availability(
             via.or(dropoff).map_or(NextStop::Unknown, |at| NextStop::Dropoff { at, counts })
         }
     });
-    if counts {
-        availability.seats_free = driver.vehicle.seats;
-        availability.boxes_free = driver.vehicle.boxes;
-    }
     let is_planned = |job: &Job| progress(job.offer.id).is_some_and(|it| !it.is_returning);
     if let Some((company, room)) = room_beside(driver)
         && driver.jobs.iter().all(is_planned)
@@ -163,17 +159,14 @@ mod tests {
     }
 
     #[test]
-    fn bookings_count_on_a_driver_only_on_the_last_leg_of_their_only_job() {
+    fn a_driver_may_get_a_next_ride_only_on_the_last_leg_of_their_only_job() {
         let only = job(1, Company::Alone, 1);
         let (pickup, dropoff) = (only.offer.pickup, only.offer.destination);
         let dee = driving(vec![only.clone()]);
         let going = |progress| availability(&dee, |_| progress);
         assert_eq!(going(None).next_stop, Some(NextStop::Pickup(pickup)));
         let under_way = at_stage(&only, Stage::Driving);
-        assert_eq!(
-            (going(Some(under_way)).ends(), going(Some(under_way)).seats_free),
-            (dropoff, 4)
-        );
+        assert_eq!((going(Some(under_way)).ends(), going(Some(under_way)).seats), (dropoff, 4));
         assert_eq!(
             going(Some(Progress { dropoff: Some(pickup), ..under_way })).ends(),
             Some(pickup)

@@ -9,9 +9,8 @@ use domain::matching::dispatch::{
 use domain::policy::Policy;
 use domain::rides::booking;
 use proptest::prelude::*;
-use proto::record::positions::cell::Candidate;
+use proto::record::positions::cell::{Candidate, Competition};
 use proto::record::rides::booking::OFFERS_MAX;
-use proto::record::rides::driver::DriverStatus;
 use proto::record::{BookingState, Offer};
 use proto::rpc::{ClaimResponse, HoldResponse};
 use proto::{BookingId, DriverId, MonoMs, OfferId, Point, Slot, WallMs};
@@ -126,7 +125,6 @@ impl Town {
                 Effect::Expire => self.send(soon, Due::Booking(n, Event::Settled(None))),
                 Effect::Release(driver, _) => self.release(driver),
                 Effect::EndOffer(..)
-                | Effect::RequestYield { .. }
                 | Effect::Locate(_)
                 | Effect::Advise { .. }
                 | Effect::Finish => {}
@@ -147,24 +145,7 @@ impl Town {
             .filter_map(|driver| {
                 let point = self.drivers[driver].0;
                 let distance_m = geo::distance_within(center, point, radius_m)?;
-                let driver = driver_id(driver);
-                let status = DriverStatus::Free;
-                let at = WallMs(0);
-                let idle_since = WallMs(0);
-                let version = 1;
-                let spare = 0;
-                Some(Candidate {
-                    driver,
-                    point,
-                    at,
-                    distance_m,
-                    inaccuracy_m: 0,
-                    status,
-                    version,
-                    spare,
-                    rating_gap: 0,
-                    idle_since,
-                })
+                Some(Candidate { point, distance_m, ..samples::candidate(driver_id(driver)) })
             })
             .collect();
         candidates.sort_by_key(|candidate| (candidate.distance_m, candidate.driver));
@@ -173,7 +154,11 @@ impl Town {
             self.got.iter().enumerate().filter(|(other, got)| *other != n && got.is_none());
         let waiting = u32::try_from(others.count()).unwrap();
         let candidates = candidates.into_iter().map(|car| self.prospect(car)).collect();
-        Event::Found(Findings { candidates, waiting, ..Findings::default() })
+        Event::Found(Findings {
+            candidates,
+            competition: Competition { waiting, recent: 0 },
+            ..Findings::default()
+        })
     }
 
     /// Frees a driver, and wakes the bookings that still search, as a board does.
@@ -189,23 +174,7 @@ impl Town {
             if let Some(distance_m) = geo::distance_within(self.bookings[n].0, point, radius_m)
                 && looks
             {
-                let status = DriverStatus::Free;
-                let at = WallMs(0);
-                let version = 1;
-                let spare = 0;
-                let idle_since = at;
-                let car = Candidate {
-                    driver,
-                    point,
-                    at,
-                    distance_m,
-                    inaccuracy_m: 0,
-                    status,
-                    version,
-                    spare,
-                    rating_gap: 0,
-                    idle_since,
-                };
+                let car = Candidate { point, distance_m, ..samples::candidate(driver) };
                 self.send(soon, Due::Booking(n, Event::Woken(self.prospect(car))));
             }
         }
@@ -315,10 +284,9 @@ fn after_an_hour_of_missed_offers_a_new_car_is_asked_first() {
 }
 
 #[test]
-fn pushed_offers_get_their_whole_time_and_extend_the_search_up_to_three_minutes() {
+fn pushed_offers_get_their_whole_time_until_the_riders_wait_is_over() {
     let pickup = Point::from_degrees(40.75, -73.98).unwrap();
     let town = Town::new(&[pickup], &[pickup; 12], 1);
-    let mut record = samples::booking(BookingState::Open);
     let (mut now, mut wake_at, mut effects) = (MonoMs(0), MonoMs(0), Vec::new());
     let mut dispatch = Dispatch::begin(now, Policy::default(), Start::default(), &mut effects);
     let (mut offers, mut offered_at_s) = (0, Vec::new());
@@ -334,7 +302,6 @@ fn pushed_offers_get_their_whole_time_and_extend_the_search_up_to_three_minutes(
                 offered_at_s.push(now.0 / 1_000);
                 let offer =
                     Offer { ttl_ms: 35_000, shown_ms: 30_000, ..offer(offers, candidate, attempt) };
-                booking::offer_start(&mut record, &offer, &[], &mut Vec::new()).unwrap();
                 Event::Started(offer.driver, Some(offer))
             }
             Some(Effect::Hold(offer)) => Event::Held(offer.id, Some(HoldResponse::Held)),
@@ -352,9 +319,7 @@ fn pushed_offers_get_their_whole_time_and_extend_the_search_up_to_three_minutes(
         };
         dispatch.step(now, event, &mut effects);
     }
-    assert_eq!(offered_at_s, [0, 37, 74, 111, 148]);
-    let after_failover = booking::schedule::policy_of(&Policy::default(), &record);
-    assert_eq!(after_failover.booking_ttl_ms, 180_000);
+    assert_eq!(offered_at_s, Vec::from_iter((0..900).step_by(37)));
 }
 
 proptest! {

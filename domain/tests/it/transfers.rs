@@ -1,4 +1,4 @@
-//! A booking for later follows its city between two regions, over a link that repeats, delays and loses messages.
+//! A booking without a driver follows its city between two regions, over a link that repeats, delays and loses messages.
 
 use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};
@@ -30,6 +30,14 @@ impl Region {
         let schedule = Schedule { pickup_at: NOW.plus_ms(600_000), due_at: Some(NOW) };
         let command =
             create_booking(booking_id(1), ada(), Terms { schedule: Some(schedule), ..terms });
+        region.0.apply(WallMs(0), Level::KNOWN, &system(command));
+        region
+    }
+
+    /// The booking is for now, and has been searching for fifty minutes.
+    fn with_waiting_booking() -> Self {
+        let mut region = Self::new();
+        let command = create_booking(booking_id(1), ada(), samples::terms());
         region.0.apply(WallMs(0), Level::KNOWN, &system(command));
         region
     }
@@ -78,8 +86,10 @@ proptest! {
     #[test]
     fn exactly_one_region_has_a_booking_whatever_happens_to_the_messages(
         steps in prop::collection::vec((0..9_u8, 0..2_usize, any::<prop::sample::Index>()), 0..40),
+        is_for_later: bool,
     ) {
-        let mut regions = [Region::with_booking(samples::terms()), Region::new()];
+        let first = if is_for_later { Region::with_booking(samples::terms()) } else { Region::with_waiting_booking() };
+        let mut regions = [first, Region::new()];
         // What each region has sent, and for which of those a response is on its way.
         let (mut sent, mut acked) = ([vec![], vec![]], [vec![], vec![]]);
         let mut is_cancelled = false;
@@ -123,6 +133,27 @@ fn a_booking_that_is_leaving_neither_opens_nor_changes_until_its_transfer_is_giv
     assert_eq!(one.apply(Command::RevokeLinks { booking: sent.id }), Err(Code::Retry));
     one.end(&sent, false);
     assert!(one.cancel().is_ok() && one.owned().is_some());
+}
+
+#[test]
+fn a_waiting_booking_resumes_its_search_with_its_age_wherever_it_ends_up() {
+    for is_delivered in [true, false] {
+        let (mut one, mut two) = (Region::with_waiting_booking(), Region::new());
+        let before = one.booking().unwrap();
+        let sent = one.begin(2).unwrap();
+        assert!(one.apply(samples::start_offer(&samples::nth_offer(1))).is_err());
+        if is_delivered {
+            two.adopt(&sent);
+        }
+        one.end(&sent, is_delivered);
+        let owner = if is_delivered { &mut two } else { &mut one };
+        owner.open();
+        let after = owner.owned().unwrap();
+        assert_eq!((after.state, after.opened_at), (BookingState::Open, before.opened_at));
+        let rider: Rider =
+            codec::decode(&owner.0.read(&Key::Rider(ada()).to_bytes()).unwrap()).unwrap();
+        assert_eq!((rider.active, after.schedule), (Some(sent.id), None));
+    }
 }
 
 #[test]

@@ -642,7 +642,9 @@ function priceOf(
         ? `Pickup ${dayAndTime(pickup_at_ms, now, zone)}`
         : typeof ride.pickup_s === 'number'
           ? `Car in ${minutes(ride.pickup_s)}`
-          : 'No free car is near';
+          : ride.all_busy
+            ? 'All cars are busy'
+            : 'No free car is near';
     const kind = isAgreed ? 'by the tariff' : ride.low_minor === ride.high_minor ? 'fixed' : 'estimated';
     return [
         h(

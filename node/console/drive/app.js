@@ -227,6 +227,15 @@ function alerts() {
     }
     if (!here.now) return warning(t('Waiting for your position. Until then, you get no offers.'));
     if (shift.jobs.length) return null;
+    if (Date.now() < (shift.driver?.asked_last_until_ms ?? 0)) {
+        const text = h(
+            'p',
+            h('strong', t('You have missed an offer.'), ' '),
+            t('For a few minutes, other drivers nearby are asked first.'),
+        );
+        const back = button(t('I am here'), () => go('online'), 'chip', { disabled: isPending('duty') });
+        return h('div', { class: 'note lead', role: 'status' }, text, back);
+    }
     if (!canRing()) return note(t('Touch the screen once, so that offers can ring.'));
     return (
         !duty.isAwake &&

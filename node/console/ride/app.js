@@ -13,7 +13,7 @@ import { emergencyButton } from '../phone/safety.js';
 import { complain, mount, openPanel, render, say } from '../phone/shell.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
-import { draft, readPrices, setDraft, startDraft } from './draft.js';
+import { bookedRide, draft, readPrices, setDraft, startDraft } from './draft.js';
 import { carOf, journeyScreen } from './following.js';
 import { bookingRow, openHistory } from './history.js';
 import { follow, isOpen, journey, readJourney, startJourney, take } from './journey.js';
@@ -120,7 +120,7 @@ function openMenu() {
 
 /** @param {Command} command @param {any} response */
 async function applied({ name }, response) {
-    if (name === 'book') await follow(response);
+    if (name === 'book') await follow(response, bookedRide);
     if (name === 'cancel') take({ booking: response });
     // The stream may have brought this change already, and a newer price with it.
     if (name === 'stops' && response.stops_version !== journey?.trip?.stops_version) take({ trip: response });

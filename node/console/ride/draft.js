@@ -122,10 +122,14 @@ async function unclearTime({ pickup_at = '', ...draft }) {
 /** Returns the rides to choose from, in the order that the firm has set. */
 export const rides = () => prices.quotes?.rides ?? [];
 
-/** Returns the rider's choice, or else the first ride with a car nearby. */
+/** The quote with which this page has booked. A later one may count the booking's own driver as busy. @type {RideQuote | undefined} */
+export let bookedRide;
+
+/** Returns the rider's choice, or else the first ride with a car nearby, or with one to wait for. */
 export const chosenRide = () =>
     rides().find(({ vehicle_type }) => vehicle_type === draft?.vehicle_type) ??
     rides().find(({ pickup_s }) => typeof pickup_s === 'number') ??
+    rides().find(({ all_busy }) => all_busy) ??
     rides()[0];
 
 /** Returns the payment methods of a ride. None if the firm collects its fares elsewhere. @param {RideQuote} ride */
@@ -160,5 +164,6 @@ export function book(draft, ride) {
         payment_method: chosenMethod(ride),
         note: draft.note || undefined,
     };
+    bookedRide = ride;
     return send('book', 'POST', url`/v1/bookings`, body, BOOK_MS);
 }

@@ -2,6 +2,7 @@
 
 import { h } from '../dom.js';
 import { money } from '../format.js';
+import { pushRow } from '../phone/account.js';
 import { isPending, send } from '../phone/commands.js';
 import { patiently } from '../phone/network.js';
 import {
@@ -19,6 +20,7 @@ import {
     note,
     pinsOf,
     progress,
+    rows,
     stars,
     stopList,
     total,
@@ -136,6 +138,23 @@ function tools(journey) {
 const codeNote = (label, code) => code && h('p', { class: 'note code' }, h('span', label), h('strong', code));
 
 /** @param {Journey} journey @returns {Child[]} */
+function waitingForCar({ booking, wait_max_s }) {
+    const until = wait_max_s && when(booking.created_at_ms + wait_max_s * 1_000);
+    const push = pushRow();
+    return [
+        lead(
+            t('All cars are busy'),
+            until
+                ? t('We keep looking for a car that comes free near you, until {time}.', { time: until })
+                : t('We keep looking for a car that comes free near you.'),
+        ),
+        progress(),
+        note(t('Cancelling is free until you have a driver.')),
+        push && rows(push),
+    ];
+}
+
+/** @param {Journey} journey @returns {Child[]} */
 function searching(journey) {
     const { status, pickup_at_ms, time_zone, delivery } = journey.booking;
     const at = pickup_at_ms && when(pickup_at_ms, time_zone);
@@ -147,13 +166,15 @@ function searching(journey) {
                       t('{time}. Cancelling is free until you have a driver.', { time: at }),
                   ),
               ]
-            : [
-                  lead(
-                      t('Finding your driver'),
-                      at ? t('For {time}', { time: at }) : t('This usually takes less than a minute.'),
-                  ),
-                  progress(),
-              ];
+            : journey.all_busy && !at
+              ? waitingForCar(journey)
+              : [
+                    lead(
+                        t('Finding your driver'),
+                        at ? t('For {time}', { time: at }) : t('This usually takes less than a minute.'),
+                    ),
+                    progress(),
+                ];
     return [
         ...head,
         codeNote(t('Handover code'), delivery?.code),
@@ -311,7 +332,7 @@ function failed(journey) {
     const head = isLost(journey)
         ? lead(t('We have lost this booking'), t('Our system had a failure. Please book again.'))
         : booking.status === 'REQUEST_EXPIRED'
-          ? lead(t('No driver found'), t('All cars nearby are busy. You have not been charged.'))
+          ? lead(t('No driver found'), t('No car could come in time. You have not been charged.'))
           : isNoShow
             ? lead(t('Your driver has left'), t('They waited at the pickup, and did not find you.'))
             : lead(

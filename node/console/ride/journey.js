@@ -11,7 +11,7 @@ import { url } from '../url.js';
 import { readRider } from './rider.js';
 
 /** @import { Route } from '../route.js' */
-/** @import { Booking, BookingEvent, LatLng, Payment, Trip } from '../dev/types' */
+/** @import { Booking, BookingEvent, LatLng, Payment, RideQuote, Trip } from '../dev/types' */
 /**
  * @typedef {object} Journey
  * @property {Booking} booking
@@ -24,6 +24,8 @@ import { readRider } from './rider.js';
  * @property {'asked' | 'answered'} [safety] the question whether the rider is safe
  * @property {boolean} [was_unpaid] true if the payment has failed, so that only a card can settle it
  * @property {Payment} [payment] is read only if the bill has waited or failed, because the office may then reduce it
+ * @property {boolean} [all_busy] true if the rider has to wait for a car to become free
+ * @property {number} [wait_max_s] how long the booking waits for one at most, if this page has made it
  * @property {number} [stars] the rider's rating
  * @property {number} [missing_since_ms] since when the region has not known the booking
  */
@@ -32,6 +34,8 @@ import { readRider } from './rider.js';
 const POLL_MS = 3_000;
 /** A node closes each stream after a little more than this time. */
 const STREAM_LIFETIME_MS = 60_000;
+/** A search without any car on duty has ended after this time, by the default policy. */
+const LONG_SEARCH_MS = 65_000;
 /** How long a driver's phone may take to bring the trip to a new region. */
 const RESTORE_MS = 60_000;
 
@@ -61,16 +65,28 @@ function mayChange({ booking, trip }) {
     return !['COMPLETED', 'CANCELLED'].includes(status) || !isSettled;
 }
 
+/** How long this page has seen the booking search. The phone's clock may differ from the cluster's. */
+let searchedMs = 0;
+
+/** Without cars on duty, a search soon ends. So one that goes on is waiting for a busy car. */
+function noteLongSearch() {
+    const isSearching = journey?.booking.status === 'PENDING' && !journey.booking.pickup_at_ms;
+    searchedMs = isSearching ? searchedMs + POLL_MS : 0;
+    if (searchedMs > LONG_SEARCH_MS && !journey?.all_busy) void update({ all_busy: true });
+}
+
 /** Continues the stored journey. */
 export async function startJourney() {
     network.addEventListener('move', () => journey && open({ ...journey, cursor: '' }));
     setInterval(() => downSince && Date.now() - downSince >= POLL_MS && readJourney(), POLL_MS);
+    setInterval(noteLongSearch, POLL_MS);
     const stored = await recall('journey');
     if (stored) open(stored);
 }
 
-/** Follows a booking, or with `null` none. @param {Booking | null} booking */
-export const follow = (booking) => open(booking && { booking });
+/** Follows a booking, or with `null` none. @param {Booking | null} booking @param {RideQuote} [ride] its quote */
+export const follow = (booking, ride) =>
+    open(booking && { booking, all_busy: ride?.all_busy, wait_max_s: ride?.wait_max_s });
 
 /** @param {Journey | null} next */
 function open(next) {

@@ -152,7 +152,9 @@ function rideRow(draft, ride) {
     const wait =
         typeof pickup_s === 'number'
             ? t('{duration} away', { duration: minutes(pickup_s) })
-            : t('No car nearby');
+            : ride.all_busy
+              ? t('All cars are busy')
+              : t('No car nearby');
     const kind =
         ride.fixed || low_minor === high_minor
             ? t('Fixed price')

@@ -181,9 +181,13 @@ mod tests {
 
     #[test]
     fn some_values_are_changed_and_the_others_stay() {
-        let policy = set(json!({ "pickup_cap_ms": 240_000, "attempt_cap_pct": [50, 90, 90] }));
-        let expected =
-            Policy { pickup_cap_ms: 240_000, attempt_cap_pct: [50, 90, 90], ..Policy::default() };
+        let policy =
+            set(json!({ "pickup_cap_ms": 240_000, "app_versions_min": ["rider-ios/4.2"] }));
+        let expected = Policy {
+            pickup_cap_ms: 240_000,
+            app_versions_min: vec!["rider-ios/4.2".into()],
+            ..Policy::default()
+        };
         assert_eq!(policy, Ok(expected));
         assert_eq!(set(json!({})), Ok(Policy::default()));
     }
@@ -204,8 +208,8 @@ mod tests {
         let table = [
             (json!({ "pickup_cap_ms": "soon" }), "pickup_cap_ms"),
             (json!({ "pickup_cap_ms": -1 }), "pickup_cap_ms"),
-            (json!({ "attempt_cap_pct": [50, 90] }), "attempt_cap_pct"),
-            (json!({ "attempt_cap_pct": [0, 90, 90] }), "attempt_cap_pct"),
+            (json!({ "app_versions_min": [50, 90] }), "app_versions_min"),
+            (json!({ "age_weight_pct": 101 }), "age_weight_pct"),
             (json!({ "search_drivers": 0 }), "search_drivers"),
             (json!({ "patience": 3 }), "patience"),
             (json!({ "tariff": 3 }), "tariff"),

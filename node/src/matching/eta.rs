@@ -5,6 +5,7 @@ use crate::config::Config;
 use crate::documents::CurrentDocuments;
 use actors::eta::{Estimator, Eta, StraightLine};
 use domain::geo::Drive;
+use domain::matching::travel_times::Basis;
 use domain::policy::Policy;
 use proto::Point;
 use proto::units::Clock;
@@ -113,6 +114,13 @@ impl Eta for RoadEstimator {
     fn is_by_road(&self, policy: &Policy) -> bool {
         policy.roads_eta
     }
+
+    fn basis(&self, policy: &Policy) -> Basis {
+        match policy.roads_eta && self.roads.is_at_speed_limits() {
+            true => Basis::SpeedLimits,
+            false => Basis::MeanSpeeds,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -178,6 +186,26 @@ mod tests {
         assert_ne!(town.to_one(&on, &[from], to), [straight.ms]);
     }
 
+    #[test]
+    fn only_speed_limits_get_the_initial_correction_and_it_does_not_shrink_the_reach() {
+        let estimator = Estimator::new(
+            Arc::new(town()),
+            Arc::new(crate::clock::SystemClock::new()),
+            Arc::new(arc_swap::ArcSwap::from_pointee(Policy::default().into())),
+            Arc::default(),
+        );
+        let (eta, on) = (estimator.of(None), Policy::default());
+        let off = Policy { roads_eta: false, ..Policy::default() };
+        let (from, to, astray) = (xy(2.5, 0.0), xy(1.5, 0.0), xy(40.0, 0.0));
+        let map_ms = town().drive(&on, from, to).ms;
+        assert!(eta.drive(&on, from, to).ms > 2 * map_ms);
+        assert_eq!(eta.drive(&off, from, to), StraightLine.drive(&off, from, to));
+        assert_eq!(eta.drive(&on, from, astray), StraightLine.drive(&on, from, astray));
+        let tight = Policy { pickup_cap_ms: map_ms.try_into().unwrap(), ..Policy::default() };
+        assert_eq!(eta.to_one(&tight, &[from], to), [u64::from(eta.pickup_cap_ms(&tight))]);
+        assert_eq!(eta.pickup_cap_ms(&off), off.pickup_cap_ms);
+    }
+
     /// Prints the time of one insertion into 16 cars with two to six stops each. To measure it in a city:
     /// `HANSOM_CITY=FILE.roads@LAT,LNG cargo test --release -p node --lib insertion -- --nocapture`
     #[test]
@@ -209,16 +237,9 @@ mod tests {
                 let ride = (near(0.001), near(0.01));
                 let car = |n: u64| Sharing {
                     car: Candidate {
-                        driver: samples::dee(),
                         point: near(0.005),
-                        at: WallMs(0),
-                        distance_m: 0,
-                        inaccuracy_m: 0,
                         status: DriverStatus::Accepted,
-                        version: 1,
-                        spare: 0,
-                        rating_gap: 0,
-                        idle_since: WallMs(0),
+                        ..samples::candidate(samples::dee())
                     },
                     stops: (0..2 + n % 5)
                         .map(|_| Stop {

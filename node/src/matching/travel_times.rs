@@ -10,12 +10,11 @@ use api::{CellFactor, HourFactor};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use domain::matching::travel_times::{cell_bp, hour_bp};
+use domain::matching::travel_times::{cell_factor, factor, hour_factor};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::record::command::Command;
 use proto::record::matching::travel_times::{Ratios, TravelTimesId};
-use proto::record::pricing::fare::ONE_BP;
 use proto::rpc::{GetTravelTimes, Submit};
 
 access!(travel_times: GATEWAY, Filtered);
@@ -37,24 +36,24 @@ pub(crate) async fn travel_times(
 ) -> Reply {
     let id = table_of(&app, &call, CityId(city))?;
     let table = app.router.send(GetTravelTimes { id }, call.context().unscoped()).await.value()?;
-    let factor = |bp: u32| f64::from(bp) / f64::from(ONE_BP);
+    let factor = |log| (factor(log) * 1_000.0).round() / 1_000.0;
     let hour = |(hour, ratios): (&u8, &Ratios)| HourFactor {
         day: hour / 24 + 1,
         hour: hour % 24,
-        factor: factor(hour_bp(&table, *hour)),
-        trips: ratios.count,
+        factor: factor(hour_factor(&table, *hour)),
+        trips: ratios.count.into(),
     };
     let cell = |(cell, ratios): (&u64, &Ratios)| CellFactor {
         h3_r7: format!("{cell:x}"),
-        factor: factor(cell_bp(&table, *cell)),
-        trips: ratios.count,
+        factor: factor(cell_factor(&table, *cell)),
+        trips: ratios.count.into(),
     };
     let shown = api::TravelTimes {
         city_id: city,
         in_use: !app.documents.current().is_off(LEARNED_ETA_SWITCH),
         by_road: id.by_road,
-        factor: table.city_bp.map(factor),
-        trips: u32::try_from(table.recent_bp.len()).unwrap_or(u32::MAX),
+        factor: table.city.map(factor),
+        trips: u32::try_from(table.recent.len()).unwrap_or(u32::MAX),
         hours: table.hours.iter().map(hour).collect(),
         cells: table.cells.iter().map(cell).collect(),
     };

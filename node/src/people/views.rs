@@ -1,6 +1,7 @@
 //! Converts riders, drivers and vehicles to JSON.
 
 use crate::http::reader::{DataKind, Reader};
+use domain::matching::dispatch::cost::MISSED_OFFER_TTL_MS;
 use domain::payments::wallet::reserved_amount;
 use proto::Code;
 use proto::code::Refusal;
@@ -98,7 +99,10 @@ pub(crate) fn driver(reader: Reader, driver: Driver) -> Result<api::Driver, Refu
     let is_free = driver.status() == DriverStatus::Free;
     let rate = driver.acceptance_bp();
     let verified = driver.kyc.is_some();
+    let asked_last_until = driver.idle_since.plus_ms(MISSED_OFFER_TTL_MS);
+    let is_asked_last = is_free && driver.has_missed_offer && reader.now() < asked_last_until;
     Ok(api::Driver {
+        asked_last_until_ms: is_asked_last.then_some(asked_last_until.0),
         balances: balances_of(reader, &driver)?,
         acceptance_rate: rate.map(|bp| f64::from(bp) / f64::from(ONE_BP)),
         phone: driver.profile.phone.map(|Phone(number)| number),

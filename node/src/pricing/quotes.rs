@@ -13,6 +13,7 @@ use api::{Car, Cars, NewQuote, Quotes, RideQuote};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::geo::{Drive, distance_m};
+use domain::matching::dispatch::Outlook;
 use domain::policy::RideOrder;
 use domain::policy::rulebook::Rulebook;
 use domain::pricing::fare;
@@ -99,8 +100,9 @@ pub(crate) async fn quote(
     ride.check_length(drive).map_err(Refusal::from)?;
     let priced = price_options(&app, &ride, drive, CAR_SEARCH_TIMEOUT).await;
     let currency = priced.last().map_or(ride.book.tariff, |it| it.quote.tariff).currency;
-    let view = |PricedOption { option, quote, pickup_s }| RideQuote {
-        pickup_s,
+    let view = |PricedOption { option, quote, outlook }| RideQuote {
+        pickup_s: outlook.pickup_s(),
+        all_busy: outlook == Outlook::AllBusy,
         ..quote_view(&app, rider, &ride, &option, &quote)
     };
     let mut rides: Vec<RideQuote> = priced.into_iter().map(view).collect();
@@ -173,8 +175,8 @@ pub(crate) async fn surge_bp(app: &App, ride: &Ride, option: &RideOption) -> u32
 pub(crate) struct PricedOption {
     pub(crate) option: RideOption,
     pub(crate) quote: Quote,
-    /// The time until a car can be at the pickup. `None` for a ride for later, and if no car was found in time.
-    pub(crate) pickup_s: Option<u32>,
+    /// What a booking would find now. No car for a ride for later, and if the search has timed out.
+    pub(crate) outlook: Outlook,
 }
 
 /// Prices a ride in each class, and searches for the nearest car of each for at most `search_timeout`.
@@ -187,11 +189,12 @@ pub(crate) async fn price_options(
     let Journey { pickup, destination, pickup_at, .. } = ride.journey;
     let price = |option: RideOption| async move {
         let soonest = async {
-            let search = app.router.pickup_s(&option.policy, option.need, (pickup, destination));
-            if pickup_at.is_some() { None } else { timeout(search_timeout, search).await.ok()? }
+            let search = app.router.outlook(&option.policy, option.need, (pickup, destination));
+            if pickup_at.is_some() { None } else { timeout(search_timeout, search).await.ok() }
         };
-        let (surge_bp, pickup_s) = tokio::join!(surge_bp(app, ride, &option), soonest);
-        PricedOption { quote: option.quote(Some(drive), surge_bp), option, pickup_s }
+        let (surge_bp, outlook) = tokio::join!(surge_bp(app, ride, &option), soonest);
+        let outlook = outlook.unwrap_or_default();
+        PricedOption { quote: option.quote(Some(drive), surge_bp), option, outlook }
     };
     join_all(ride.options().map(price)).await
 }
@@ -215,6 +218,8 @@ pub(crate) fn quote_view(
         high_minor: range.as_ref().map_or(quote.total_minor, |range| *range.end()),
         surge: f64::from(quote.surge_bp) / f64::from(ONE_BP),
         pickup_s: None,
+        all_busy: false,
+        wait_max_s: option.policy.rider_wait_ms.max(option.policy.booking_ttl_ms) / 1_000,
         payment_methods: option.policy.payment_methods.iter().map(|it| it.name().into()).collect(),
         quote: app.quotes.seal(&SealedQuote::new(rider, ride, option, quote)),
         valid_s: u32::try_from(QUOTE_TTL_MS / 1_000).unwrap_or(u32::MAX),
@@ -338,6 +343,7 @@ mod tests {
             spare: 0,
             rating_gap: 0,
             idle_since: WallMs(0),
+            has_missed_offer: false,
         }
     }
 

@@ -1,4 +1,4 @@
-//! Moves bookings for later to the region that now serves their city, by the rules of [`transfer`]. The leader of each
+//! Moves bookings without a driver to the region that now serves their city, by the rules of [`transfer`]. The leader of each
 //! partition sends its own. Each step is stored and can be repeated, so the next leader continues where one has died.
 
 use super::RegionService;
@@ -108,7 +108,6 @@ impl RegionService {
     /// Returns the bookings that must leave the partitions which this node leads, the most urgent first.
     async fn backlogs(&self, table: &RegionTable) -> BTreeMap<RegionId, Backlog> {
         let mut backlogs: BTreeMap<RegionId, Backlog> = BTreeMap::new();
-        let now = self.clock.wall();
         for group in self.led_partitions() {
             let Ok(live) = self.ledger.live(group).await else { continue };
             let records = live.starting_at(Key::Booking(BookingId::from_raw(0)).to_bytes());
@@ -116,7 +115,7 @@ impl RegionService {
                 records.take_while(|(key, _)| matches!(Key::from_bytes(key), Ok(Key::Booking(_))));
             for booking in records.filter_map(|(_, record)| codec::decode::<Booking>(record).ok()) {
                 let serving = table.other_serving_region(self.region, booking.need.city);
-                let serving = serving.filter(|_| transfer::can_leave(&booking, now));
+                let serving = serving.filter(|_| transfer::can_leave(&booking));
                 let Some(to) = transfer::leaving_to(&booking).or(serving) else { continue };
                 let stamps = live.get(&Key::Stamps(rider_of(&booking)).to_bytes());
                 let home = stamps.and_then(|it| codec::decode::<Stamps>(it).ok()?.home);
@@ -157,7 +156,7 @@ impl RegionService {
             let ended = join_all(delivered.map(|booking| self.end_transfer(booking, true))).await;
             refused += leaving.len() - ended.len();
             if !ended.is_empty() {
-                tracing::info!(region = %to, bookings = ended.len(), "transferred bookings for later");
+                tracing::info!(region = %to, bookings = ended.len(), "transferred bookings");
             }
         }
         match (refused, not_begun, backlog.withheld) {

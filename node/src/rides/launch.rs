@@ -22,6 +22,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
 use domain::geo::{Drive, distance_m};
+use domain::matching::dispatch::Outlook;
 use domain::policy::RideOrder;
 use domain::policy::rulebook::Rulebook;
 use domain::policy::rules::RuleInput;
@@ -269,13 +270,14 @@ async fn ride_types(
     Ok(rides)
 }
 
-fn ride_type(PricedOption { option, quote, pickup_s }: &PricedOption) -> RideType {
+fn ride_type(PricedOption { option, quote, outlook }: &PricedOption) -> RideType {
     RideType {
         vehicle_type: option.need.kind,
         seats: option.seats,
         from_minor: quote.total_minor,
         surge: f64::from(quote.surge_bp) / f64::from(ONE_BP),
-        pickup_s: *pickup_s,
+        pickup_s: outlook.pickup_s(),
+        all_busy: *outlook == Outlook::AllBusy,
     }
 }
 

@@ -138,7 +138,10 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
     let relation = reader.relation(DataKind::Dispatch, booking.rider, driver_id)?;
     check_booking_region(&booking)?;
     let booking = privacy::redact_booking(relation, booking, reader.now());
-    let status = booking_status(BookingPhase::from(&booking.state));
+    let phase = BookingPhase::from(&booking.state);
+    // A search that is moving to another region goes on in a moment.
+    let is_moving = phase == BookingPhase::Scheduled && booking.schedule.is_none();
+    let status = if is_moving { api::BookingStatus::Pending } else { booking_status(phase) };
     let mut cancelled_by = None;
     let mut cancellation_reason = None;
     if let BookingState::Cancelled { by, reason } = &booking.state {

@@ -5,6 +5,7 @@ use super::frames::LedgerFrames;
 use super::service_slot::ServiceSlot;
 use actors::deps::Context;
 use actors::{NearbyQuery, NearbyResult, Runtime};
+use domain::matching::dispatch::Outlook;
 use domain::policy::Policy;
 use futures_util::future::BoxFuture;
 use proto::NodeId;
@@ -26,13 +27,13 @@ pub trait Service<R>: Send + Sync + 'static {
 pub trait Actors: Service<ActorRequest> {
     /// Searches for drivers within a circle, at all owners of its cells.
     fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult>;
-    /// See [`Runtime::pickup_s`].
-    fn pickup_s<'a>(
+    /// See [`Runtime::outlook`].
+    fn outlook<'a>(
         &'a self,
         policy: &'a Policy,
         need: Need,
         ride: (Point, Option<Point>),
-    ) -> BoxFuture<'a, Option<u32>>;
+    ) -> BoxFuture<'a, Outlook>;
 }
 
 impl Service<ActorRequest> for Runtime {
@@ -50,13 +51,13 @@ impl Actors for Runtime {
         Box::pin(self.searcher().nearby(wanted))
     }
 
-    fn pickup_s<'a>(
+    fn outlook<'a>(
         &'a self,
         policy: &'a Policy,
         need: Need,
         ride: (Point, Option<Point>),
-    ) -> BoxFuture<'a, Option<u32>> {
-        Box::pin(self.matcher().pickup_s(policy, need, ride))
+    ) -> BoxFuture<'a, Outlook> {
+        Box::pin(self.matcher().outlook(policy, need, ride))
     }
 }
 

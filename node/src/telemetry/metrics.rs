@@ -34,8 +34,9 @@ use storage::StorageMetrics;
 const LATENCY_BUCKETS_S: [f64; 11] =
     [0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 /// The buckets of the time that riders wait for a driver's acceptance, in seconds. Bookings expire
-/// after a minute by default.
-const ACCEPTANCE_BUCKETS_S: [f64; 10] = [1.0, 2.5, 5.0, 7.5, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0];
+/// after 15 minutes by default.
+const ACCEPTANCE_BUCKETS_S: [f64; 13] =
+    [1.0, 2.5, 5.0, 7.5, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0, 900.0];
 
 /// The buckets of the time without a leader after a failure, in seconds. It is usually about one,
 /// and an alert fires above three.

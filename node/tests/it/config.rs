@@ -32,7 +32,7 @@ fn every_mistake_has_a_sentence_that_says_what_to_do() {
         ("--single --split-above 0", "--split-above"),
         ("--single --split-every-ms 5", "--split-every-ms"),
         ("--single --set policy.offer_shown_ms=20000", "offer_shown_ms"),
-        ("--single --set policy.attempt_cap_pct=[1,2]", "length 3"),
+        ("--single --set policy.app_versions_min=[1,2]", "expected a string"),
         ("--single --set policy.search_drivers=129", "search_drivers"),
         ("--single --set policy.claim_window_ms=900", "claim_window_ms"),
         ("--single --set policy.tariff.per_km=1", "the nearest name is `per_km_minor`"),

@@ -131,15 +131,8 @@ async fn a_recorded_offer_reaches_a_driver_who_is_reserved_for_another_booking()
     let pool = peer_pool(&config, &node);
     let driver = node.free_driver("dee", (40.75, -73.98)).await.parse().unwrap();
     let [first, next] = [1, 2].map(|n| BookingId::generate(Slot(1), WallMs(1), n));
-    let claim = Claim {
-        driver,
-        booking: next,
-        cost_ms: 0,
-        priority_ms: 0,
-        contended: false,
-        soon: false,
-        joins: None,
-    };
+    let claim =
+        Claim { driver, booking: next, cost_ms: 0, priority_ms: 0, contended: false, joins: None };
     assert_eq!(call(&pool, peer, claim).await, ClaimResponse::Granted);
     let offer = samples::offer(OfferId::generate(Slot(1), WallMs(1), 1), first, driver);
     assert_eq!(call(&pool, peer, HoldDriver { offer }).await, HoldResponse::Held);

@@ -10,7 +10,10 @@ const HERE: (f64, f64) = (40.75, -73.98);
 async fn a_motorcycle_carries_one_of_four_riders_who_share() {
     let node = solo("").await;
     let bike = json!({ "vehicle": { "type": "BIKE", "capabilities": ["shared"] } });
-    let body = merged(booking_body(HERE), json!({ "vehicle_type": "BIKE", "share": true }));
+    // The ride is too long for its driver to be offered a next one.
+    let far = place(north_of(HERE, 5_000.0));
+    let ride = json!({ "vehicle_type": "BIKE", "share": true, "destination": far });
+    let body = merged(booking_body(HERE), ride);
     // Each rider gets a further motorcycle, although the earlier ones are nearer and go the same way.
     for (name, away_m) in [("ada", 0.0), ("bob", 400.0), ("cal", 500.0), ("eve", 600.0)] {
         let booking = node.book_with(&node.rider(name).await, &body).await;

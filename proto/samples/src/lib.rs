@@ -16,11 +16,13 @@ use proto::record::payments::{AllowanceUsed, Payment, PaymentState};
 use proto::record::payments::{Card, Method, PaymentTerms};
 use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
+use proto::record::positions::cell::{Candidate, Demand};
 use proto::record::pricing::fare::Estimate;
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use proto::record::rides::booking::{BookingDetails, Need, Terms};
 use proto::record::rides::booking::{BookingDraft, Origin};
 use proto::record::rides::driver::DailyTrips;
+use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::driver::Kyc;
 use proto::record::rides::itinerary::{JobSpec, Placement};
 use proto::record::rides::trail::Meter;
@@ -206,6 +208,7 @@ pub fn driver(id: DriverId, name: &str) -> Driver {
         driven: DailyTrips::default(),
         refused: 0,
         idle_since: WallMs(0),
+        has_missed_offer: false,
         rating: Rating::default(),
         rated: VecDeque::new(),
         strikes: 0,
@@ -429,5 +432,36 @@ pub fn payment() -> Payment {
         city: terms().need.city,
         class: terms().need.kind,
         collection: Collection::Card,
+    }
+}
+
+/// Returns a free driver at [`point`], as a search finds them there.
+pub fn candidate(driver: DriverId) -> Candidate {
+    Candidate {
+        driver,
+        point: point(),
+        at: WallMs(0),
+        distance_m: 0,
+        inaccuracy_m: 0,
+        status: DriverStatus::Free,
+        version: 1,
+        spare: 0,
+        rating_gap: 0,
+        idle_since: WallMs(0),
+        has_missed_offer: false,
+    }
+}
+
+/// Returns the post of a new booking that searches within a kilometre.
+pub fn demand(booking: BookingId, pickup: Point) -> Demand {
+    Demand {
+        booking,
+        pickup,
+        need: Need::seat(VehicleType::SEDAN),
+        age_ms: 0,
+        radius_m: 1_000,
+        priority_ms: 0,
+        reach_ms: 1_200_000,
+        ttl_ms: 3_000,
     }
 }

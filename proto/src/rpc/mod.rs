@@ -135,11 +135,8 @@ Actors(ActorRequest) {
         priority_ms: i64,
         /// Whether other bookings wait nearby, so that claims should be collected.
         contended: bool,
-        /// Whether the driver has a rider on board, so that the booking would wait for the end of
-        /// that ride.
-        soon: bool,
-            /// The version of the driver's record, if the booking would join the itinerary that it has.
-            joins: Option<u64>,
+        /// The version of the driver's record, if the booking would join or follow the jobs that it has.
+        joins: Option<u64>,
     } -> ClaimResponse, |request| Route::Slot(request.driver.slot());
     /// Stores an offer at its driver and pushes it to their phone.
     HoldDriver {
@@ -231,14 +228,6 @@ Actors(ActorRequest) {
             /// The driver's trip that must end first.
             after: Option<TripId>,
     } -> Trip, |request| Route::Slot(request.booking.slot());
-    /// Asks a booking to give up its driver, who is on the way, for a booking that no other
-    /// driver can reach in time. The booking agrees if another driver arrives not much
-    /// later. No caller waits for the result, and the request may be lost.
-    YieldDriver {
-        booking: BookingId,
-        /// The driver. Nothing happens if the booking has another driver.
-        driver: DriverId,
-    } -> (), |request| Route::Slot(request.booking.slot());
     /// Reports to the booking that an offer ended at the driver.
     TellBooking {
         booking: BookingId,

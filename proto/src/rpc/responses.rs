@@ -8,7 +8,7 @@ pub use crate::record::events::event::Mark;
 use crate::record::events::sink::DeadLetter;
 use crate::record::matching::explain::Dropped;
 use crate::record::payments::PastAdjustment;
-use crate::record::positions::cell::{Candidate, Crowd, Ending};
+use crate::record::positions::cell::{Candidate, Competition, Ending};
 use crate::record::rides::driver::{DriverAvailability, OfferEnd};
 use crate::record::rides::trip::{PastTrip, TripState};
 use crate::record::{Booking, CityId, Driver, Offer, Payment, Refunds, Trip, VehicleType};
@@ -143,19 +143,18 @@ pub struct Session {
 }
 
 /// The result of a search on one node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found {
     /// Drivers, nearest first.
     pub candidates: Vec<Candidate>,
     /// Drivers whose rides end soon, if requested. The shortest way to the pickup comes first.
     pub ending: Vec<Ending>,
-    /// The number of other bookings that wait in the searched cells.
-    pub waiting: u32,
+    /// A few near drivers who would fit if they had no job. Only the widest search returns them.
+    pub busy: Vec<Candidate>,
     /// Ineligible drivers, if a booking searches; at most
     /// [`DROPPED_MAX`](crate::record::matching::explain::DROPPED_MAX).
     pub dropped: Vec<Dropped>,
-    /// The other bookings in the searched cells, if a booking searches.
-    pub crowd: Crowd,
+    pub competition: Competition,
 }
 
 /// The entity whose events are followed.

@@ -156,7 +156,7 @@ fn from_survey(
     let prices = if left_hand { TurnCostModel::Left } else { TurnCostModel::Right };
     let report = Report { read, ..Report::default() };
     let (network, report) = from_grid(&grid, &forbidden, &junctions, prices, report)?;
-    Ok((Network { names: survey.names.clone(), ..network }, report))
+    Ok((Network { names: survey.names.clone(), is_at_speed_limits: true, ..network }, report))
 }
 
 /// Makes a network from tables. The two directions between two junctions are one street.

@@ -57,6 +57,8 @@ struct Trip {
     real_s: f64,
     straight_s: f64,
     roads_s: f64,
+    /// Estimate by road in a city that has learned nothing yet.
+    initial_s: f64,
     /// Estimate by road, after learning from other trips.
     taught_s: f64,
 }
@@ -98,17 +100,19 @@ pub(super) fn run(args: &Args, learner: Learner) -> Result<(), Failure> {
     // Every second trip is for fitting and learning, the others are for evaluation.
     let drives: Vec<Drive> = trips.iter().map(|trip| trip.drive).collect();
     let taught: Vec<Drive> = drives.iter().step_by(2).copied().collect();
-    for (trip, ms) in trips.iter_mut().zip(learner(&taught, &drives)) {
-        trip.taught_s = seconds(ms);
+    let estimates = learner(&[], &drives).into_iter().zip(learner(&taught, &drives));
+    for (trip, (initial_ms, taught_ms)) in trips.iter_mut().zip(estimates) {
+        (trip.initial_s, trip.taught_s) = (seconds(initial_ms), seconds(taught_ms));
     }
     let mut reals: Vec<f64> = trips.iter().map(|trip| trip.real_s).collect();
     reals.sort_by(f64::total_cmp);
     found.median_trip_s = percentile(&reals, 50);
     let fit: Vec<Trip> = trips.iter().step_by(2).cloned().collect();
     let holdout: Vec<Trip> = trips.iter().skip(1).step_by(2).cloned().collect();
-    let kinds: [(&str, Estimate); 3] = [
+    let kinds: [(&str, Estimate); 4] = [
         ("straight line", |trip| trip.straight_s),
         ("roads", |trip| trip.roads_s),
+        ("roads, in a new city", |trip| trip.initial_s),
         ("roads, after learning from the even trips", |trip| trip.taught_s),
     ];
     for (name, estimate) in kinds.iter().take(2) {
@@ -167,10 +171,17 @@ fn read_trips(
         };
         let road_cm = metres(from, to) * f64::from(args.detour_pct);
         trips.push(Trip {
-            drive: Drive { hour: 0, ends: [from, to], plain_ms: eta_ms, took_ms: real_ms },
+            drive: Drive {
+                hour: 0,
+                ends: [from, to],
+                plain_ms: eta_ms,
+                is_at_speed_limits: roads.is_at_speed_limits(),
+                took_ms: real_ms,
+            },
             real_s: seconds(real_ms),
             straight_s: road_cm / f64::from(args.speed_cms.max(1)),
             roads_s: seconds(eta_ms),
+            initial_s: 0.0,
             taught_s: 0.0,
         });
     }

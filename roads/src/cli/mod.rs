@@ -83,6 +83,8 @@ pub struct Drive {
     pub ends: [Point; 2],
     /// The estimate of the map.
     pub plain_ms: u64,
+    /// See [`Roads::is_at_speed_limits`].
+    pub is_at_speed_limits: bool,
     pub took_ms: u64,
 }
 

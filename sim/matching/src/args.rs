@@ -32,15 +32,14 @@ Examples:
   The conditions of the published runs: every 5th request and car, no penalty within 3 minutes
     hansom compare ... --fleet $D/taxis_thesis.csv.gz --demand $D/requests_thesis.csv.gz \\
       --every 5 --seeds 3 --soft-s 180 --patience-s 3600 \\
-      --set booking_ttl_ms=3600000 --set pickup_within_ms=3600000 --set pickup_cap_ms=3600000 \\
-      --set attempt_ms=60000 --set attempt_cap_pct=[1,3,100] --set ride_weight_pct=0
+      --set rider_wait_ms=3600000 --set pickup_cap_ms=3600000
 
   Shared rides, if 30 % of the riders are willing, and if all are
     hansom compare ... --cars 2500 --only ours --share-pct 30,100
 
   The cities for choosing settings, and two variants of the policy beside the shipped one
     hansom compare --cities tune --seeds 5 --only batch,ours \\
-      --try crowded_pct=10 --try \"crowded_pct=30 crowded_age_weight_pct=0\"
+      --try age_weight_pct=50 --try \"next_within_ms=0 ride_weight_pct=0\"
 
   The cities that judge a choice; look at them once per decision
     hansom compare --cities holdout --seeds 20 --traces ./porto
@@ -86,7 +85,7 @@ impl ContenderName {
 }
 
 /// Flags that the set of cities would ignore.
-const NOT_FOR_CITIES: [&str; 15] = [
+const NOT_FOR_CITIES: [&str; 17] = [
     "demand",
     "references",
     "cars",
@@ -96,6 +95,8 @@ const NOT_FOR_CITIES: [&str; 15] = [
     "ablations",
     "share_pct",
     "scheduled_pct",
+    "desk_pct",
+    "batch_s",
     "follow_pct",
     "surge",
     "riders_pct",
@@ -139,8 +140,8 @@ pub struct Args {
     /// Add a city with the rides of DIR/trips.csv.gz, which has the columns of Porto's taxi traces
     #[arg(long, value_name = "DIR", requires = "cities")]
     pub traces: Option<PathBuf>,
-    /// Also run ours with these settings, as in "soon_ms=0 crowded_pct=30"; can be repeated
-    #[arg(long = "try", value_name = "NAME=JSON ...", requires = "cities")]
+    /// Also run ours with these settings, as in "next_within_ms=0 age_weight_pct=50"; can be repeated
+    #[arg(long = "try", value_name = "NAME=JSON ...")]
     pub variants: Vec<String>,
     /// Sizes of the fleet [default: 330 in the invented town, else all cars]
     #[arg(long, value_name = "N,N", value_delimiter = ',')]
@@ -154,17 +155,18 @@ pub struct Args {
     /// Number of draws for tuning, different from those that are compared
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=100))]
     pub tune_seeds: u64,
-    /// How long riders wait for a car to arrive, in seconds. A later pickup counts as not served. Batch and nearest
-    /// know this limit; ours does only with --set pickup_within_ms
-    #[arg(long, value_name = "S", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=36_000))]
-    pub patience_s: u64,
+    /// Give all riders this patience, in seconds; a later pickup counts as not served. Batch and nearest know it,
+    /// and ours does only with --set rider_wait_ms. Without this flag, each rider has a patience of 5 to 25 minutes
+    /// that no policy knows, and cancels when it runs out or when they are told a later arrival
+    #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=36_000))]
+    pub patience_s: Option<u64>,
     /// Count pickups later than this as late, in seconds; needed for the cost of the published runs
     #[arg(long, value_name = "S")]
     pub soft_s: Option<u64>,
     /// Interval at which `batch` assigns, in seconds
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub batch_s: u64,
-    /// Set a value of our policy, with the names of docs/reference/policy.md, such as soon_ms=0; can be
+    /// Set a value of our policy, with the names of docs/reference/policy.md, such as next_within_ms=0; can be
     /// repeated
     #[arg(long, value_name = "NAME=JSON")]
     pub set: Vec<String>,
@@ -181,6 +183,9 @@ pub struct Args {
     /// Also run ours with so many percent of the riders booking for later, from minute 20 on
     #[arg(long, value_name = "PCT", value_parser = clap::value_parser!(u8).range(..=100))]
     pub scheduled_pct: Option<u8>,
+    /// Also run ours with so many percent of the riders booking by telephone; they wait for up to an hour
+    #[arg(long, value_name = "PCT", value_parser = clap::value_parser!(u8).range(..=100))]
+    pub desk_pct: Option<u8>,
     /// Also run ours with advice to idle drivers, once for each share of the drivers who follow it, in
     /// percent. In all other rows, idle cars stand still
     #[arg(long, value_name = "PCT,PCT", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..=100))]
@@ -188,7 +193,7 @@ pub struct Args {
     /// Compare rules for surge instead of policies, each with the first: none, fixed=1.5, ratio
     /// (of bookings to free cars), feedback (the shipped rule), feedback-soon (counts half of the
     /// cars that come free within 2 minutes)
-    #[arg(long, value_name = "RULE,RULE", value_delimiter = ',', conflicts_with_all = ["only", "ablations", "share_pct", "scheduled_pct", "follow_pct"])]
+    #[arg(long, value_name = "RULE,RULE", value_delimiter = ',', conflicts_with_all = ["only", "ablations", "share_pct", "scheduled_pct", "desk_pct", "follow_pct"])]
     pub surge: Vec<Rule>,
     /// How strongly riders react to surge: by how many percent bookings fall if the price rises by
     /// one percent
@@ -232,7 +237,7 @@ impl Args {
         let mut values = serde_json::to_value(Policy::default()).unwrap_or_default();
         for setting in set {
             let bad = |problem: String| InvalidSetting { setting: setting.clone(), problem };
-            let no_pair = || bad("is not NAME=JSON, as in soon_ms=0".into());
+            let no_pair = || bad("is not NAME=JSON, as in next_within_ms=0".into());
             let (name, value) = setting.split_once('=').ok_or_else(no_pair)?;
             let known = values.get_mut(name);
             let known = known.ok_or_else(|| bad("is not a value of the policy".into()))?;
@@ -250,6 +255,7 @@ impl Args {
             surge: None,
             share_pct: 0,
             scheduled_pct: 0,
+            desk_pct: 0,
             follow_pct: 0,
         })
     }
@@ -273,9 +279,16 @@ impl Args {
     /// Returns the settings that all contenders share.
     pub(crate) fn terms(&self) -> SharedSettings {
         let soft_ms = self.soft_s.map(|s| s * 1_000);
-        let patience_ms = self.patience_s * 1_000;
+        // Where no policy knows the patience, the opponents get the same limit as ours.
+        let ours_ms = self.ours().map_or(0, |ours| ours.policy.rider_wait_ms.into());
+        let patience_ms = self.patience_s.map_or(ours_ms, |s| s * 1_000);
         let batch_ms = self.batch_s * 1_000;
-        SharedSettings { patience_ms, soft_ms, batch_ms }
+        SharedSettings {
+            patience_ms,
+            is_patience_hidden: self.patience_s.is_none(),
+            soft_ms,
+            batch_ms,
+        }
     }
 
     /// Returns the files; `None` if the town is invented.
@@ -314,17 +327,23 @@ mod tests {
 
     #[test]
     fn what_is_set_is_over_the_defaults_and_checked() {
-        let set = ours("--patience-s 60 --set soon_ms=0 --set attempt_cap_pct=[10,20,30]").unwrap();
-        let policy = Policy { soon_ms: 0, attempt_cap_pct: [10, 20, 30], ..Policy::default() };
+        let set = ours("--patience-s 60 --set next_within_ms=0 --set roads_eta=false").unwrap();
+        let policy = Policy { next_within_ms: 0, roads_eta: false, ..Policy::default() };
         assert_eq!(set.policy, policy);
         let mut changes = set.changes().0;
         changes.sort();
         assert_eq!(
             changes,
-            ["attempt_cap_pct=[10,20,30] (shipped: [100,100,100])", "soon_ms=0 (shipped: 5000)"]
+            ["next_within_ms=0 (shipped: 600000)", "roads_eta=false (shipped: true)"]
         );
         assert_eq!(ours("--patience-s 60").unwrap().policy, Policy::default());
-        let wrong = ["soon=1", "soon_ms", "soon_ms=x", "soon_ms=-1", "age_weight_pct=101"];
+        let wrong = [
+            "next=1",
+            "next_within_ms",
+            "next_within_ms=x",
+            "next_within_ms=-1",
+            "age_weight_pct=101",
+        ];
         for setting in wrong {
             let error = ours(&format!("--set {setting}")).unwrap_err().to_string();
             assert!(error.contains(setting), "{error}");
@@ -334,17 +353,17 @@ mod tests {
     #[test]
     fn a_variant_has_its_settings_over_those_of_all() {
         let words = |variant: &str| {
-            let words = ["compare", "--cities", "tune", "--set", "soon_ms=0", "--try", variant];
+            let words =
+                ["compare", "--cities", "tune", "--set", "next_within_ms=0", "--try", variant];
             Command::try_parse_from(words).unwrap().args
         };
-        let args = words("crowded_pct=30 ride_weight_pct=5");
+        let args = words("age_weight_pct=30 ride_weight_pct=5");
         let variants = args.variants().unwrap();
-        let Policy { soon_ms, crowded_pct, ride_weight_pct, .. } = variants[0].1.policy;
-        assert_eq!((soon_ms, crowded_pct, ride_weight_pct), (0, 30, 5));
-        assert_eq!(args.ours().unwrap().policy.crowded_pct, Policy::default().crowded_pct);
-        assert!(words("crowded=30").variants().is_err());
-        let alone = Command::try_parse_from(["compare", "--try", "soon_ms=0"]);
-        assert!(alone.is_err(), "without --cities, it would be ignored");
+        let Policy { next_within_ms, age_weight_pct, ride_weight_pct, .. } = variants[0].1.policy;
+        assert_eq!((next_within_ms, age_weight_pct, ride_weight_pct), (0, 30, 5));
+        assert_eq!(args.ours().unwrap().policy.age_weight_pct, Policy::default().age_weight_pct);
+        assert!(words("age=30").variants().is_err());
+        assert_eq!(ours("--try next_within_ms=0").unwrap().policy, Policy::default());
         let both = Command::try_parse_from(["compare", "--cities", "judge", "--cars", "3"]);
         assert!(both.is_err());
     }

@@ -37,6 +37,8 @@ enum SimEvent {
     Request(usize),
     Response(usize, usize),
     Arrive(Arrival),
+    /// The hidden patience of a rider has run out.
+    GiveUp(usize),
     Round,
 }
 
@@ -66,6 +68,9 @@ pub fn run(
     let mut queue = Queue::default();
     for (rider, request) in fleet.requests.iter().enumerate() {
         queue.push(request.at_ms, SimEvent::Request(rider));
+        if let Some(at_ms) = fleet.riders[rider].gives_up_ms {
+            queue.push(at_ms + 1, SimEvent::GiveUp(rider));
+        }
     }
     if let Rule::Batch(_) = policy.rule {
         queue.push(0, SimEvent::Round);
@@ -94,6 +99,13 @@ pub fn run(
                 Some(ArrivalKind::End) => run.assign_greedily(now_ms, None, Some(arrival.car)),
                 None => false,
             },
+            SimEvent::GiveUp(rider) => {
+                run.waiting.remove(&rider);
+                if let Some(next) = run.fleet.cancel_ride(rider, now_ms) {
+                    run.queue.push(next.at_ms, SimEvent::Arrive(next));
+                }
+                false
+            }
             SimEvent::Round => {
                 if let Rule::Batch(every_ms) = policy.rule
                     && (remaining_requests > 0
@@ -185,7 +197,12 @@ impl BaselineRun<'_, '_> {
 
     fn on_response(&mut self, now_ms: u64, rider: usize, car: usize) -> bool {
         self.requested.remove(&car);
-        if self.draws.respond(rider, car).0 {
+        let accepts = self.draws.respond(rider, car).0;
+        let eta_ms = self.draws.estimate(rider, car, self.fleet.eta_ms(car, rider));
+        if !self.fleet.waits_until(rider, now_ms + if accepts { eta_ms } else { 0 }) {
+            return self.assign_greedily(now_ms, None, Some(car));
+        }
+        if accepts {
             let arrival = self.fleet.send(car, rider, Insertion::default(), now_ms);
             self.queue.push(arrival.at_ms, SimEvent::Arrive(arrival));
             return false;

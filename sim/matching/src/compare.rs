@@ -38,12 +38,14 @@ pub enum Role {
     Serving,
     /// The shipped policy.
     Ours,
-    /// The shipped policy with one part left out or added.
+    /// The shipped policy with one part left out or added, or with the settings of `--try`.
     Ablation,
     /// The shipped policy with riders who are willing to share.
     Sharing,
     /// Ours with bookings for later.
     Scheduling,
+    /// Ours with bookings by the desk.
+    Calling,
     /// Ours with drivers who follow its advice where to wait.
     Advising,
     /// The shipped policy with a rule for surge.
@@ -208,8 +210,11 @@ fn contenders(
         all.push((Role::Ours, ships));
         all.extend(ablations.into_iter().map(|it| (Role::Ablation, it)));
     }
+    let variants = args.variants().unwrap_or_default(); // `run` has checked them
+    all.extend(variants.into_iter().map(|it| (Role::Ablation, Contender::variant(it))));
     all.extend(args.share_pct.iter().map(|pct| (Role::Sharing, Contender::sharing(ours, *pct))));
     all.extend(args.scheduled_pct.map(|pct| (Role::Scheduling, Contender::scheduling(ours, pct))));
+    all.extend(args.desk_pct.map(|pct| (Role::Calling, Contender::calling(ours, pct))));
     all.extend(args.follow_pct.iter().map(|pct| (Role::Advising, Contender::advising(ours, *pct))));
     let surging = args.surge().map(|surge| (Role::Surge, Contender::surging(ours, surge)));
     all.extend(surging);
@@ -262,6 +267,8 @@ pub fn steps(args: &Args, ours: &ShippedPolicy) -> u64 {
         + ablations
         + args.share_pct.len()
         + args.follow_pct.len()
+        + args.variants.len()
+        + args.desk_pct.iter().len()
         + args.scheduled_pct.iter().len()
         + args.surge().count();
     swept * args.tune_seeds + checked as u64 * args.seeds

@@ -34,8 +34,10 @@ pub enum ContenderKind {
 /// Settings that all contenders share.
 #[derive(Debug, Clone, Copy)]
 pub struct SharedSettings {
-    /// How long riders wait for a car to arrive, in milliseconds.
+    /// The time from a request to its pickup that the opponents do not exceed, in milliseconds.
     pub patience_ms: u64,
+    /// True if each rider has a patience of their own, which no policy knows. Otherwise all have `patience_ms`.
+    pub is_patience_hidden: bool,
     /// Pickups later than this are late, in milliseconds. `None` if lateness does not count.
     pub soft_ms: Option<u64>,
     /// Interval at which `batch` assigns, in milliseconds.
@@ -113,6 +115,17 @@ impl Contender {
         Self { name, ..Self::ours(&ShippedPolicy { scheduled_pct, ..ours.clone() }) }
     }
 
+    /// Returns the shipped policy, with so many percent of the riders booking at the desk.
+    pub fn calling(ours: &ShippedPolicy, desk_pct: u8) -> Self {
+        let name = format!("ours, {desk_pct} % call the desk");
+        Self { name, ..Self::ours(&ShippedPolicy { desk_pct, ..ours.clone() }) }
+    }
+
+    /// Returns the shipped policy with other settings, which are given as text too.
+    pub fn variant((settings, ours): (&str, ShippedPolicy)) -> Self {
+        Self { name: format!("ours, {settings}"), ..Self::ours(&ours) }
+    }
+
     /// Returns the shipped policy, with so many percent of the drivers following its advice.
     pub fn advising(ours: &ShippedPolicy, follow_pct: u8) -> Self {
         let name = format!("ours, {follow_pct} % follow advice");
@@ -156,9 +169,9 @@ impl Contender {
         vec![
             of("first come", &|it| it.policy.claim_window_ms = 0),
             of("no boards", &|it| it.boards = false),
-            of("nobody counted on", &|it| it.policy.soon_ms = 0),
             of("oldest first", &|it| it.policy.age_weight_pct = 100),
             of("age is nothing", &|it| it.policy.age_weight_pct = 0),
+            of("length is nothing", &|it| it.policy.ride_weight_pct = 0),
             of("no next rides", &|it| it.policy.next_within_ms = 0),
             of("no change of driver", &|it| it.policy.reassign_max = 0),
             of("fairness 10 %", &|it| it.policy.fairness_pct = 10),
@@ -176,6 +189,9 @@ impl Contender {
     ) -> Score {
         let mut fleet =
             Fleet { patience_ms: terms.patience_ms, ..Fleet::new(roads, requests, stands) };
+        if terms.is_patience_hidden {
+            fleet.hide_patience(draws);
+        }
         let took_us = match &self.kind {
             ContenderKind::Reference(policy) => {
                 baselines::run(&mut fleet, *policy, terms.patience_ms, draws, clock)

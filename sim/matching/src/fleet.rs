@@ -2,6 +2,7 @@
 //! send. Everything after that is the same for all of them: a car drives to its stops in their order.
 
 use crate::city::Request;
+use crate::random_draws::Draws;
 use crate::surge::SurgeStats;
 use proto::record::rides::itinerary::{Action, Insertion};
 use roads::Matrix;
@@ -54,6 +55,10 @@ pub struct Rider {
     pub shares: bool,
     /// Whether the rider has booked for later. A car that is early waits for them.
     pub is_scheduled: bool,
+    /// Whether a dispatcher has booked for the rider. Such a caller waits for as long as the booking searches.
+    pub is_caller: bool,
+    /// When the rider's hidden patience runs out, in milliseconds. No policy may read this.
+    pub gives_up_ms: Option<u64>,
     /// The deadlines for pickup and drop-off, in milliseconds. Only a shared ride with a car has them.
     pub by_ms: Option<(u64, u64)>,
     /// Whether a rider of another booking was in the car at the same time.
@@ -94,7 +99,7 @@ pub struct Fleet<'a> {
     pub roads: &'a Matrix,
     /// The requests for rides.
     pub requests: &'a [Request],
-    /// How long riders wait for a car to arrive, in milliseconds.
+    /// How long riders without a hidden patience wait for a car to arrive, in milliseconds.
     pub patience_ms: u64,
     /// All cars.
     pub cars: Vec<Car>,
@@ -106,8 +111,6 @@ pub struct Fleet<'a> {
     pub driven_m: u64,
     /// What surge did. `None` if the run has no rule for it.
     pub surge: Option<SurgeStats>,
-    /// Share of the searches in a crowded place, 0 to 1. Only the shipped policy has searches.
-    pub crowded_share: f64,
 }
 
 impl<'a> Fleet<'a> {
@@ -122,14 +125,27 @@ impl<'a> Fleet<'a> {
             deadhead_m: 0,
             driven_m: 0,
             surge: None,
-            crowded_share: 0.0,
         }
     }
 
-    /// Ends a run. Riders who were picked up too late count as not served, although they have kept a car busy.
+    /// Gives each rider a patience of their own. They cancel when it runs out, or when they are told a later arrival.
+    pub fn hide_patience(&mut self, draws: Draws) {
+        for (number, (rider, request)) in self.riders.iter_mut().zip(self.requests).enumerate() {
+            rider.gives_up_ms = Some(request.at_ms + draws.patience_ms(number));
+        }
+    }
+
+    /// Returns whether a rider would wait for a car that arrives at this time.
+    pub fn waits_until(&self, rider: usize, at_ms: u64) -> bool {
+        self.riders[rider].gives_up_ms.is_none_or(|gives_up_ms| at_ms <= gives_up_ms)
+    }
+
+    /// Ends a run. Riders who were picked up after the common patience count as not served, although they have kept a
+    /// car busy.
     pub fn finish(&mut self) {
         for (rider, request) in self.riders.iter_mut().zip(self.requests) {
-            rider.served &= rider.pickup_ms.saturating_sub(request.at_ms) <= self.patience_ms;
+            let is_late = rider.pickup_ms.saturating_sub(request.at_ms) > self.patience_ms;
+            rider.served &= !is_late || rider.is_caller || rider.gives_up_ms.is_some();
         }
     }
 
@@ -218,6 +234,18 @@ impl<'a> Fleet<'a> {
         known.idle_since_ms = known.ready_ms;
         (known.is_busy, known.leg) = (false, known.leg + 1);
         self.riders[rider].car = None;
+    }
+
+    /// Cancels the ride of a rider whose car is on its way. Returns that car's next arrival, or `None` if the rider
+    /// has no car or is aboard already.
+    pub fn cancel_ride(&mut self, rider: usize, now_ms: u64) -> Option<Arrival> {
+        let car = self.riders[rider].car.filter(|_| !self.riders[rider].served)?;
+        self.drive_until(car, now_ms);
+        let known = &mut self.cars[car];
+        known.stops.retain(|(of, _)| *of != rider);
+        (known.ready_ms, known.leg) = (known.ready_ms.max(now_ms), known.leg + 1);
+        (self.riders[rider].car, self.riders[rider].by_ms) = (None, None);
+        Some(self.next_arrival(car))
     }
 
     /// Moves a free car along one road towards a junction. Returns when it is at the end of that road, or

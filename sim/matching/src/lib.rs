@@ -112,6 +112,7 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), CompareError> {
         return cities::run(args, half, clock);
     }
     let ours = args.ours()?;
+    args.variants()?;
     let loading = bar(0, "driving times");
     let step = || loading.inc(1);
     let city = match args.files() {

@@ -7,6 +7,9 @@ use proto::slot::frozen_hash;
 /// The highest surge that any rider accepts.
 pub const ACCEPTED_MAX: f64 = 5.0;
 
+/// The shortest and the longest hidden patience, in milliseconds.
+pub const PATIENCE_MS: (u64, u64) = (5 * 60_000, 25 * 60_000);
+
 /// The disturbances of a run. [`Realism::NONE`] has none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 pub struct Realism {
@@ -126,6 +129,16 @@ impl Draws {
     /// Returns whether a rider is among the `pct` percent who book for later.
     pub fn books_ahead(&self, rider: usize, pct: u8) -> bool {
         self.draw(9, rider, 0) % 100 < pct.into()
+    }
+
+    /// Returns whether a rider is among the `pct` percent who book by telephone.
+    pub fn calls(&self, rider: usize, pct: u8) -> bool {
+        self.draw(10, rider, 0) % 100 < pct.into()
+    }
+
+    /// Returns a rider's hidden patience, in milliseconds.
+    pub fn patience_ms(&self, rider: usize) -> u64 {
+        self.between(11, rider, 0, PATIENCE_MS)
     }
 
     /// Returns some number, for tests that need different places with every seed.

@@ -13,6 +13,8 @@ pub const TIE_SHARE: f64 = 1e-4;
 const LATE_MS: u64 = 2_000;
 /// A drop-off counts as very late from this time after its deadline on, in milliseconds.
 const VERY_LATE_MS: u64 = 120_000;
+/// What a caller without a car counts for in the penalised wait, in milliseconds.
+const CALLER_PATIENCE_MS: u64 = 3_600_000;
 
 /// The figures of one run. In the penalised wait, a rider who was not served counts with the whole
 /// patience. So a policy gains nothing by dropping the difficult riders.
@@ -69,8 +71,10 @@ pub struct Score {
     pub on_time_share: f64,
     /// Share of the served riders whose driver follows advice, 0 to 1.
     pub followers_share: f64,
-    /// Share of the searches of the shipped policy in a crowded place, 0 to 1.
-    pub crowded_share: f64,
+    /// Share of the served riders among those who call the desk, 0 to 1.
+    pub callers_share: f64,
+    /// Mean wait of all callers, in seconds. Unserved callers count with an hour.
+    pub callers_wait_s: f64,
     /// What surge did. `None` if the run has no rule for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub surge: Option<SurgeStats>,
@@ -110,6 +114,11 @@ impl Score {
             fleet.riders.iter().filter(|it| which(it)).count() as f64
         };
         let shared = count(&|it| it.by_ms.is_some()).max(1.0);
+        let callers = count(&|it| it.is_caller).max(1.0);
+        let penalised_s = |which: &dyn Fn(&Rider) -> bool| {
+            let riders = fleet.riders.iter().zip(fleet.requests).filter(|(it, _)| which(it));
+            s(riders.map(|(it, request)| penalised_ms(it, request.at_ms, patience_ms)).sum())
+        };
         let follows = |car: usize| fleet.cars[car].follows_advice;
         let is_plain = |it: &Rider| !it.shares && !it.is_scheduled;
         let scheduled = count(&|it| it.is_scheduled).max(1.0);
@@ -133,7 +142,7 @@ impl Score {
             wait_mean_s: sum_s / n.max(1.0),
             wait_p50_s: s(percentile(&waits, 50)),
             wait_p95_s: s(percentile(&waits, 95)),
-            penalised_s: (sum_s + (all - n) * s(patience_ms)) / all,
+            penalised_s: penalised_s(&|_| true) / all,
             deadhead_km: fleet.deadhead_m as f64 / 1_000.0 / n.max(1.0),
             deadhead_share: fleet.deadhead_m as f64 / fleet.driven_m.max(1) as f64,
             idle_share: (1.0 - busy_ms as f64 / online_ms).max(0.0),
@@ -144,7 +153,8 @@ impl Score {
             driving_min: driving_ms as f64 / 60_000.0,
             late_min: late_ms as f64 / 60_000.0,
             cost_min: (driving_ms + LATE_PICKUP_WEIGHT * late_ms) as f64 / 60_000.0,
-            crowded_share: fleet.crowded_share,
+            callers_share: count(&|it| it.served && it.is_caller) / callers,
+            callers_wait_s: penalised_s(&|it| it.is_caller) / callers,
             surge: fleet.surge,
         }
     }
@@ -179,9 +189,20 @@ impl Score {
             scheduled_share: of(|it| it.scheduled_share),
             on_time_share: of(|it| it.on_time_share),
             followers_share: of(|it| it.followers_share),
-            crowded_share: of(|it| it.crowded_share),
+            callers_share: of(|it| it.callers_share),
+            callers_wait_s: of(|it| it.callers_wait_s),
             surge: SurgeStats::mean(&runs.iter().map(|it| it.surge).collect::<Vec<_>>()),
         }
+    }
+}
+
+/// Returns the wait of a rider who requested at `at_ms`, or their whole patience if they were not served.
+fn penalised_ms(rider: &Rider, at_ms: u64, patience_ms: u64) -> u64 {
+    match rider.gives_up_ms {
+        _ if rider.served => rider.pickup_ms - at_ms,
+        _ if rider.is_caller => CALLER_PATIENCE_MS,
+        Some(gives_up_ms) => gives_up_ms - at_ms,
+        None => patience_ms,
     }
 }
 
@@ -210,9 +231,10 @@ pub struct Difference {
 }
 
 impl Difference {
-    /// Compares the difference with 0. It is equal if the interval contains 0, or the mean is within `tie`.
+    /// Compares the difference with 0. It is equal if the interval contains 0, or the mean is within `tie`. A single
+    /// pair has no interval, so only its mean counts.
     pub fn sign(&self, tie: f64) -> Ordering {
-        match self.mean.abs() > self.half.unwrap_or(f64::INFINITY).max(tie) {
+        match self.mean.abs() > self.half.unwrap_or(0.0).max(tie) {
             true => self.mean.total_cmp(&0.0),
             false => Ordering::Equal,
         }

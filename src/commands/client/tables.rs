@@ -116,7 +116,8 @@ pub(super) fn quotes(quotes: &Quotes, _: WallMs) -> String {
     let rows = rides.iter().map(|ride| {
         let price = |minor| money(minor, *decimals);
         let range = format!("{} to {} {currency}", price(ride.low_minor), price(ride.high_minor));
-        let pickup = ride.pickup_s.map_or("no car nearby".to_owned(), |s| format!("in {s} s"));
+        let none = if ride.all_busy { "all cars are busy" } else { "no car nearby" };
+        let pickup = ride.pickup_s.map_or(none.to_owned(), |s| format!("in {s} s"));
         [ride.vehicle_type.to_string(), range, format!("{:.1}", ride.surge), pickup]
     });
     let table = list(["vehicle", "price", "surge", "pickup"], rows);

@@ -1,4 +1,4 @@
-//! A planned move keeps the rides for later, and the loss of a region keeps the steps that drivers saw confirmed.
+//! A planned move keeps the bookings without a driver, and the loss of a region keeps the steps that drivers saw confirmed.
 
 use super::copies::wait_for_status;
 use super::{Copies, Regions, assert_redirected, wait_for_takeover};
@@ -90,6 +90,21 @@ async fn each_ride_for_later_is_served_once_although_a_node_of_each_region_dies_
     for region in [&old, new] {
         assert_eq!(region.events("&topic=booking.cancelled").await, [] as [Value; 0]);
     }
+}
+
+#[tokio::test]
+async fn a_call_that_waits_for_a_car_follows_its_city_and_gets_one_there() {
+    let regions = Regions::start().await;
+    let (one, two) = (regions.one.at(1), regions.two.at(1));
+    let call = merged(booking_body(SQUARE), json!({ "by_staff": true }));
+    let booking = one.book_with(&one.rider("ada").await, &call).await;
+    let path = format!("/v1/bookings/{booking}");
+
+    regions.tool(&regions.two, &["take", "1"]).await;
+    assert_eq!(wait_for_status(&regions.two, &path, 200).await["status"], "PENDING");
+    assert_eq!(wait_for_status(&regions.one, &path, 421).await["region"], 2);
+    let driver = two.free_driver("dee", SQUARE).await;
+    assert_eq!(two.accepted_trip(&driver).await["booking_id"], booking);
 }
 
 #[tokio::test]

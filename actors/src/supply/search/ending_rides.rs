@@ -26,7 +26,7 @@ impl Searcher {
         let policy = self.env.policy.load_full();
         let NearbyQuery { center, radius_m, need, fresh_ms, scope, .. } = wanted;
         // The drivers may still be outside the circle, by as far as they drive in that time.
-        let ending_m = cost::drives_m(&policy, within_ms);
+        let ending_m = cost::drives_m(&policy, within_ms.into());
         let widened_m = radius_m.saturating_add(ending_m).min(SEARCH_RADIUS_MAX_M);
         let request = Search {
             node: self.env.node,

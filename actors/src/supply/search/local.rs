@@ -1,10 +1,11 @@
 //! The receiving side of a search: reads the cells of this node.
 
-use super::{NearbyResult, Searcher, merge};
+use super::{Searcher, merge};
 use domain::geo::SEARCH_RADIUS_MAX_M;
+use domain::matching::dispatch::WIDEST_RADIUS_M;
 use domain::positions::index::{Hits, Query};
 use proto::code::{Code, Refusal};
-use proto::record::positions::cell::Crowd;
+use proto::record::positions::cell::{Competition, StatusFilter};
 use proto::rpc::{Found, Search};
 use std::collections::BTreeSet;
 
@@ -33,8 +34,21 @@ impl Searcher {
         let now = self.env.clock.mono();
         let Search { center, radius_m, need, seek, max, fresh_ms, ending_m, post, copies, .. } =
             request;
-        let query =
-            Query { center, radius_m, need, seek, fresh_ms, max, ending_m, scope: request.scope };
+        let scope = request.scope;
+        // Only the widest search of a booking or a quote decides that a rider must wait, and tells why.
+        let is_widest =
+            radius_m >= WIDEST_RADIUS_M && (post.is_some() || seek == StatusFilter::FreeBlurred);
+        let query = Query {
+            center,
+            radius_m,
+            need,
+            seek,
+            fresh_ms,
+            max,
+            ending_m,
+            with_busy: is_widest,
+            scope,
+        };
         let circle_m = post.map_or(radius_m, |demand| demand.radius_m).min(SEARCH_RADIUS_MAX_M);
         // Both nodes may have different rings for a moment, so the ring keys of either count.
         let mut ring_keys: BTreeSet<u64> = request.ring_keys.into_iter().collect();
@@ -54,30 +68,22 @@ impl Searcher {
             Some(_) if owned.contains(&ring_key) => self.cells.get_or_create(ring_key),
             Some(_) | None => self.cells.table.get(ring_key),
         };
-        let nearest = owned.first().copied().and_then(cell_of);
-        let waiting = nearest.zip(post).map_or(0, |(cell, demand)| cell.waiting_near(&demand, now));
-        // Older bookings have expired, unless a rule lets some of them search for longer.
-        let within_ms = u64::from(self.env.policy.load().booking_ttl_ms);
-        let far = (radius_m > circle_m).then(|| {
-            let candidates = self.search_far(query, &ring_keys, now);
-            Ok(Found {
-                candidates,
-                ending: Vec::new(),
-                waiting,
-                dropped: Vec::new(),
-                crowd: Crowd::default(),
-            })
-        });
+        let mut competition = Competition::default();
+        let circle = (center, circle_m.min(WIDEST_RADIUS_M));
+        if (post.is_some() || is_widest)
+            && let Some(nearest) = owned.first().copied().and_then(cell_of)
+        {
+            competition.waiting =
+                nearest.waiting_near(scope, circle, post.map(|it| it.booking), now);
+        }
+        let far = (radius_m > circle_m).then(|| self.search_far(query, &ring_keys, now));
         let found = ring_keys.into_iter().filter_map(|ring_key| {
             let cell = cell_of(ring_key)?;
-            let Hits { candidates, ending, dropped } = cell.search(&query, post, now);
-            let crowd = post
-                .map(|demand| cell.count_other_bookings(&demand, within_ms, now))
-                .unwrap_or_default();
-            Some(Ok(Found { candidates, ending, waiting, dropped, crowd }))
+            let Hits { candidates, ending, busy, dropped } = cell.search(&query, post, now);
+            let recent = if is_widest { cell.recent_near(scope, circle, now) } else { 0 };
+            let competition = Competition { recent, ..competition };
+            Some(Found { candidates, ending, busy, dropped, competition })
         });
-        let NearbyResult { candidates, ending, dropped, crowd, .. } =
-            merge(found.chain(far).map(Some), max);
-        Ok(Found { candidates, ending, waiting, dropped, crowd })
+        Ok(merge(found.chain(far).map(|found| Some(Ok(found))), max).into())
     }
 }

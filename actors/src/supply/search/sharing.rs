@@ -44,7 +44,7 @@ impl Searcher {
         let Some(dropoff) = dropoff.filter(|_| need.company != Company::Alone && !is_off) else {
             return Vec::new();
         };
-        let reach_m = cost::drives_m(policy, wait_max_ms.try_into().unwrap_or(u32::MAX));
+        let reach_m = cost::drives_m(policy, wait_max_ms);
         let radius_m = reach_m.min(SEARCH_RADIUS_MAX_M);
         let (prefer, blurred, margin_m) = match purpose {
             SearchPurpose::Booking => (ReadPreference::Owner, false, 0),

@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 
 /// The longest backoff, as a multiple of the first.
 const BACKOFF_MAX_FACTOR: u64 = 12;
+/// After so many offers, a silent driver no longer keeps the booking from expiring.
+const MISSED_OFFERS_MAX: u32 = 3;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct OfferHistory {
@@ -78,6 +80,11 @@ impl AskedDrivers {
 
     pub(super) fn has_refused(&self, driver: DriverId) -> bool {
         self.0.get(&driver).is_some_and(|asked| asked.has_refused)
+    }
+
+    /// Returns true if a driver is worth waiting for.
+    pub(super) fn may_yet_accept(&self, driver: DriverId) -> bool {
+        self.0.get(&driver).is_none_or(|it| !it.has_refused && it.offers < MISSED_OFFERS_MAX)
     }
 
     /// Returns the number of offers that a driver has had.

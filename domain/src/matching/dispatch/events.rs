@@ -8,11 +8,10 @@ use crate::rides::booking::promise::Promise;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{Dropped, SearchedNode};
-use proto::record::positions::cell::{Candidate, Crowd};
+use proto::record::positions::cell::{Candidate, Competition};
 use proto::record::rides::itinerary::{Insertion, Placement};
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{BookingId, DriverId, MonoMs, OfferId, WallMs};
-use std::collections::BTreeSet;
 
 /// A candidate with the values that the matcher computed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,11 +25,8 @@ pub struct RankedCandidate {
     pub eta_s: u32,
     /// The value that the matcher sorts by, in milliseconds.
     pub cost_ms: i64,
-    /// True if the driver is on a trip that ends soon. The booking can count on them, or bind them.
-    pub soon: bool,
-    /// True if the driver is offered the booking as their next ride, instead of only being counted
-    /// on.
-    pub binds: bool,
+    /// True if the driver has a rider aboard, and would get the booking as their next ride.
+    pub is_next: bool,
     /// The version of the driver's record that the search knew. 0 if it knew none.
     pub version: u64,
     /// Where the booking goes in the driver's itinerary, which is that of `version`. `None` if the
@@ -49,7 +45,7 @@ pub struct Prospect {
     pub eta_ms: u64,
     /// Time until the driver's trip ends, in milliseconds. 0 if they are free.
     pub free_in_ms: u64,
-    /// How long a free driver has waited for a ride, in milliseconds.
+    /// How long the driver has waited for a ride, in milliseconds. 0 if they have one.
     pub idle_ms: u64,
     /// How the booking fits into the itinerary, if it would share the car with others.
     pub shared: Option<BestInsertion>,
@@ -60,7 +56,7 @@ impl RankedCandidate {
     pub const fn placement(&self) -> Placement {
         match self.insertion {
             Some(insertion) => Placement::Among { insertion, version: self.version },
-            None if self.binds => Placement::Next,
+            None if self.is_next => Placement::Next,
             None => Placement::Only,
         }
     }
@@ -71,6 +67,12 @@ impl Prospect {
     pub fn free(candidate: Candidate, eta_ms: u64, now: WallMs) -> Self {
         let idle_ms = now.since(candidate.idle_since);
         Self { candidate, eta_ms, free_in_ms: 0, idle_ms, shared: None }
+    }
+
+    /// Returns a driver whose ride ends at the candidate's position in `free_in_ms`.
+    pub fn ending(candidate: Candidate, eta_ms: u64, free_in_ms: u64) -> Self {
+        // At least one millisecond, because the driver is not free yet.
+        Self { candidate, eta_ms, free_in_ms: free_in_ms.max(1), idle_ms: 0, shared: None }
     }
 
     /// Adds the time to drive the inaccuracy of a coarse fix, which a route from its point leaves out.
@@ -92,10 +94,9 @@ impl Prospect {
 pub struct Findings {
     /// The drivers found.
     pub candidates: Vec<Prospect>,
-    /// Number of other bookings that wait nearby.
-    pub waiting: u32,
-    /// The other bookings that were made nearby lately.
-    pub crowd: Crowd,
+    /// Some fitting drivers within the pickup cap who have a job now.
+    pub busy: Vec<DriverId>,
+    pub competition: Competition,
     /// True if an owner did not respond in time.
     pub partial: bool,
     /// The owners that were queried.
@@ -123,14 +124,16 @@ pub struct Start {
     pub origin: Origin,
 }
 
-/// How a booking came to search, if not by a request for a ride now.
+/// How a booking differs from a plain request for a ride now.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Origin {
     /// It replaces a booking whose driver did not come. So it waits for no further driver on another ride.
     pub is_replacement: bool,
-    /// It was booked for later. So it has the priority of a stranded booking.
+    /// It was booked for later. So it has priority, and may take a far car in a shortage.
     pub is_scheduled: bool,
-    /// The age from which the booking takes a car at any distance, in milliseconds. `None` if it never does.
+    /// No board wakes it for its cars, because it may share one, or begins in a queue zone.
+    pub must_poll: bool,
+    /// The age from which the booking searches its whole city, in milliseconds. `None` if it never does.
     pub late_after_ms: Option<u32>,
     /// The driver who is asked before all others.
     pub promise: Option<Promise>,
@@ -160,8 +163,8 @@ pub enum Event {
     Chosen(Offer),
     /// A car became free nearby.
     Woken(Prospect),
-    /// A booking got a request to yield this driver. `None` if there was no such booking.
-    YieldRequested(Option<DriverId>),
+    /// Cells have new owners, whose boards lack the booking's post.
+    RingChanged,
     /// The booking needs no driver any more. An offer won, or `None` if it was cancelled or has
     /// expired.
     Settled(Option<OfferId>),
@@ -201,15 +204,6 @@ pub enum Effect {
     EndOffer(OfferId, OfferEndCause),
     /// Free the driver of an offer that can no longer become a trip.
     Release(DriverId, OfferId),
-    /// Request that another booking yield a driver that is on the way to its rider, because no free
-    /// driver can come. Response: `YieldRequested`. If the driver becomes free, the boards wake
-    /// this booking.
-    RequestYield {
-        /// Maximum driving time to the pickup, in milliseconds.
-        within_ms: u64,
-        /// Drivers that were requested before, without success.
-        but_not: BTreeSet<DriverId>,
-    },
     /// [Advise](crate::matching::advice) an idle driver to wait in the area of the pickup. It has no
     /// response.
     Advise {

@@ -13,8 +13,9 @@ impl Dispatch {
         match until_ms {
             Some(until_ms) if is_refused || self.age_ms(now) >= until_ms => {
                 (self.origin.promise, self.next_search_at) = (None, now);
+                self.no_cars_since = Some(now);
             }
-            None if is_refused => self.expires_at = self.expires_at.min(now),
+            None if is_refused => self.deadline = self.deadline.min(now),
             Some(_) | None => {}
         }
     }

@@ -1,8 +1,11 @@
 //! The search radius of a booking: a sequence of steps with a minimum duration each. The booking's
 //! record has a row for each step.
 
-use crate::policy::{ATTEMPTS, Policy};
+use crate::policy::Policy;
 use proto::MonoMs;
+
+/// Number of radius steps of a search.
+const ATTEMPTS: usize = 3;
 
 /// The search radius of each step, in metres.
 ///

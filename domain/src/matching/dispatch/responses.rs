@@ -1,12 +1,12 @@
 //! Handlers for the responses that a dispatch receives: of a search, a claim, a record, a hold or a
 //! board.
 
+use super::cost::{self, Market};
 use super::{
-    CANDIDATES_MAX, Dispatch, Effect, Findings, Phase, Prospect, RankedCandidate,
-    SEARCH_BACKOFF_MAX_MS, SEARCH_BACKOFF_MS, cost,
+    CANDIDATES_MAX, Dispatch, Effect, Findings, POLL_INTERVAL_MS, Phase, Prospect, RankedCandidate,
+    SEARCH_BACKOFF_MS, far_radius_m,
 };
 use crate::matching::advice;
-use crate::policy::Policy;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{CandidateOutcome, Dropped, Filter};
@@ -16,40 +16,43 @@ use proto::{BookingId, DriverId, MonoMs, OfferId};
 use std::cmp::Reverse;
 
 impl Dispatch {
-    pub(super) fn on_search_result(
-        &mut self,
-        now: MonoMs,
-        mut findings: Findings,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(super) fn on_search_result(&mut self, now: MonoMs, mut findings: Findings) {
         let Phase::Searching { radius_m } = self.phase else { return };
         self.phase = Phase::Idle;
         self.found_at = now;
         self.rounds_lost = 0;
         self.was_deferred = false;
-        self.contended = findings.waiting > 0;
-        self.crowd = findings.crowd;
+        self.contended = findings.competition.waiting > 0;
         self.queued = findings.queued;
-        self.counted_on = None;
-        self.nearest_free_ms = self.nearest_free_ms(now, &findings.candidates);
-        self.exhausted = self.nearest_free_ms.is_none() && self.steps.is_widest();
+        let is_free_in_reach =
+            |it: &&Prospect| it.free_in_ms == 0 && it.eta_ms <= self.policy.pickup_cap_ms.into();
+        let free_cars = findings.candidates.iter().filter(is_free_in_reach).count();
+        self.market = Market::of(findings.competition, free_cars);
+        if self.has_cars_on_duty(&findings) {
+            self.no_cars_since = None;
+        } else if findings.partial {
+            self.postpone_expiry(now);
+        } else if radius_m >= far_radius_m(&self.policy) {
+            self.no_cars_since.get_or_insert(now);
+        }
         let (ranked, unfit) = self.rank(now, &findings.candidates);
-        let nobody_free = !self.queued && ranked.iter().all(|candidate| candidate.soon);
-        self.stranded = nobody_free && self.steps.is_widest();
+        let is_new = |it: &RankedCandidate| !it.is_next && self.asked.offers_to(it.driver) == 0;
+        self.exhausted = self.steps.is_widest() && !ranked.iter().any(is_new);
         self.steps.set_candidate_count(findings.candidates.len());
         let search = (self.steps.current().number, radius_m, self.age_ms(now));
         self.trace.record_search(search, &mut findings, &ranked, unfit);
         self.candidates = ranked;
         self.found_some = !self.candidates.is_empty();
+        // No board tells of a car that this search has found, or has missed.
+        let must_poll = self.found_some || findings.partial || !self.unresponsive.is_empty();
         if self.candidates.is_empty() {
             self.unresponsive.clear();
         }
-        self.request_yield(now, out);
         // Widen at once if there are too few drivers to choose from, unless a pending offer may
         // still be accepted. With a wider radius, a free driver may also arrive before a trip here
         // ends.
-        let soon = self.candidates.first().is_some_and(|best| best.soon);
-        let widens = (soon || self.has_few_candidates())
+        let is_next = self.candidates.first().is_some_and(|best| best.is_next);
+        let widens = (is_next || self.has_few_candidates())
             && self.in_flight.has_no_offers()
             && self.steps.widen(now);
         if widens || self.needs_far_search() {
@@ -61,22 +64,30 @@ impl Dispatch {
         // If there is no driver at any radius, wait for the boards or for the next search.
         let in_vain = !self.found_some || self.steps.is_widest();
         self.failed_searches = self.failed_searches.saturating_add(u32::from(in_vain));
-        self.next_search_at = self.next_search_time(now, SEARCH_BACKOFF_MS);
+        self.next_search_at = match self.backoff_ms(now) {
+            pause_ms if pause_ms > POLL_INTERVAL_MS && !must_poll => now.plus_ms(pause_ms),
+            _ => self.next_search_time(now, SEARCH_BACKOFF_MS),
+        };
+    }
+
+    /// Returns true if a search has found a driver who may yet take the booking.
+    fn has_cars_on_duty(&self, findings: &Findings) -> bool {
+        let cap_ms = u64::from(self.policy.pickup_cap_ms);
+        let near = findings.candidates.iter().filter(|it| it.eta_ms <= cap_ms);
+        let mut drivers = near.map(|it| it.candidate.driver).chain(findings.busy.iter().copied());
+        findings.queued || drivers.any(|driver| self.asked.may_yet_accept(driver))
+    }
+
+    /// Restarts the time without cars, because a search could not tell whether any is on duty.
+    fn postpone_expiry(&mut self, now: MonoMs) {
+        self.no_cars_since = self.no_cars_since.map(|_| now);
     }
 
     /// Returns true if the booking would repeat an offer before it has looked for new drivers far away.
     fn needs_far_search(&self) -> bool {
         self.exhausted
             && self.far_search_age_ms.is_none()
-            && !cost::is_crowded(&self.policy, self.crowd)
             && self.candidates.first().is_some_and(|best| self.asked.offers_to(best.driver) > 0)
-    }
-
-    /// Returns when the first free driver who has not been asked would arrive, in milliseconds.
-    fn nearest_free_ms(&self, now: MonoMs, prospects: &[Prospect]) -> Option<u64> {
-        let is_new = |it: &&Prospect| self.asked.offers_to(it.candidate.driver) == 0;
-        let free = prospects.iter().filter(|it| it.free_in_ms == 0).filter(is_new);
-        free.filter(|it| self.evaluate(now, it).is_ok()).map(|it| it.eta_ms).min()
     }
 
     /// Returns the drivers who may get an offer, the best first, and the others with their reasons. A driver who has
@@ -111,11 +122,12 @@ impl Dispatch {
     /// from. In a queue zone, only the next driver counts.
     ///
     /// A driver across a river can be near in a straight line, and far by road. A wider circle may have a better one,
-    /// so they do not count. Nor does one who has missed an offer.
+    /// so a driver counts only within a quarter of the pickup cap. One who has missed this booking's offer never does.
     fn has_few_candidates(&self) -> bool {
-        let is_near = |it: &RankedCandidate| it.eta_s <= self.policy.crowded_cap_ms.div_ceil(1_000);
-        let is_good =
-            |it: &RankedCandidate| !it.soon && is_near(it) && self.asked.offers_to(it.driver) == 0;
+        let near_ms = i64::from(self.policy.pickup_cap_ms / 4);
+        let is_good = |it: &RankedCandidate| {
+            !it.is_next && it.cost_ms <= near_ms && self.asked.offers_to(it.driver) == 0
+        };
         let free = self.candidates.iter().filter(|it| self.queued || is_good(it)).count();
         let wanted = if self.queued { 1 } else { self.policy.search_drivers };
         free < usize::from(wanted)
@@ -126,9 +138,9 @@ impl Dispatch {
         if matches!(self.phase, Phase::Searching { .. }) {
             self.phase = Phase::Idle;
             // The first retry comes before the booking's post on the boards expires.
-            let pause_ms =
-                if self.was_deferred { SEARCH_BACKOFF_MAX_MS } else { SEARCH_BACKOFF_MS };
+            let pause_ms = if self.was_deferred { POLL_INTERVAL_MS } else { SEARCH_BACKOFF_MS };
             self.was_deferred = true;
+            self.postpone_expiry(now);
             self.next_search_at = now.plus_ms(pause_ms);
         }
     }
@@ -136,32 +148,9 @@ impl Dispatch {
     /// Decides once whether to call an idle car: at the first choice, or if the widest circle has none.
     pub(super) fn decide_advice(&mut self) -> Option<Effect> {
         let first = self.candidates.first();
-        let decides = (first.is_some() || self.stranded) && std::mem::take(&mut self.may_advise);
+        let decides = (first.is_some() || self.exhausted) && std::mem::take(&mut self.may_advise);
         (decides && !self.queued && advice::is_due(&self.policy, first.map(|it| it.eta_s)))
             .then(|| Effect::Advise { chosen: first.map(|it| it.driver) })
-    }
-
-    /// Requests that another booking yield its driver, if no free driver can come.
-    fn request_yield(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
-        let within_ms = cost::yield_pickup_max_ms(&self.policy, self.booking_factors(now));
-        if let Some(within_ms) =
-            within_ms.filter(|_| !self.is_yield_pending && self.in_flight.has_no_offers())
-        {
-            self.is_yield_pending = true;
-            out.push(Effect::RequestYield { within_ms, but_not: self.yield_requested.clone() });
-        }
-    }
-
-    /// Handles the end of a request to yield. If the driver does not become free, the next request
-    /// is for another one.
-    pub(super) fn on_yield_requested(&mut self, requested: Option<DriverId>) {
-        self.is_yield_pending = false;
-        match requested {
-            Some(driver) => {
-                self.yield_requested.insert(driver);
-            }
-            None => self.yield_requested.clear(),
-        }
     }
 
     /// Returns a driver with their cost, or the reason why they may not be offered this booking.
@@ -176,16 +165,9 @@ impl Dispatch {
         if !self.queued {
             cost::fits(&self.policy, prospect, self.booking_factors(now))?;
         }
-        let awaited = self.awaited.get(&driver);
-        let binds = cost::is_next_ride(&self.policy, prospect, self.booking_factors(now));
-        let awaited = awaited.filter(|_| !binds);
-        if prospect.free_in_ms > 0 && awaited.is_some_and(|since| self.was_due(now, *since)) {
-            return Err(Filter::Busy);
-        }
         let arrival_ms = cost::arrival_ms(&self.policy, prospect);
         let eta_s = u32::try_from(arrival_ms.div_ceil(1_000)).unwrap_or(u32::MAX);
         let cost_ms = cost::cost_ms(&self.policy, prospect);
-        let soon = prospect.free_in_ms > 0;
         let insertion = prospect.shared.map(|fit| fit.insertion);
         Ok(RankedCandidate {
             driver,
@@ -193,18 +175,11 @@ impl Dispatch {
             distance_m,
             eta_s,
             cost_ms,
-            soon,
-            binds,
+            is_next: prospect.free_in_ms > 0,
             version,
             insertion,
             is_away: false,
         })
-    }
-
-    /// Returns true if a driver that was first counted on at `since` should have been free by now.
-    fn was_due(&self, now: MonoMs, since: MonoMs) -> bool {
-        let Policy { soon_ms, soon_margin_ms, .. } = self.policy;
-        now.since(since) > u64::from(soon_ms) + u64::from(soon_margin_ms)
     }
 
     pub(super) fn on_claim_response(
@@ -223,17 +198,6 @@ impl Dispatch {
             None => CandidateOutcome::Silent,
         };
         self.trace.set_outcome(driver, fate);
-        if candidate.soon && !(candidate.binds && fate == CandidateOutcome::Granted) {
-            if fate == CandidateOutcome::Granted {
-                // No other driver could arrive earlier, so none farther away is asked.
-                self.candidates.clear();
-                self.found_some = false;
-                self.awaited.entry(driver).or_insert(now);
-                self.counted_on = Some(now.plus_ms(u64::from(candidate.eta_s) * 1_000));
-                self.next_search_at = now.plus_ms(SEARCH_BACKOFF_MAX_MS);
-            }
-            return;
-        }
         if fate == CandidateOutcome::Granted {
             self.in_flight.start(&candidate);
             out.push(Effect::Start { candidate, attempt: self.steps.current().number });
@@ -296,7 +260,6 @@ impl Dispatch {
         }
         self.candidates.retain(|candidate| candidate.driver != offer.driver);
         self.trace.record_offer(offer.driver, offer.id);
-        self.expires_at = self.expires_at.plus_ms(self.policy.extend_search(offer).into());
         self.await_response(now, offer);
     }
 
@@ -324,10 +287,7 @@ impl Dispatch {
             return; // the queue decides which driver is next
         }
         let Ok(ranked) = self.evaluate(now, prospect) else { return };
-        let there = now.plus_ms(u64::from(ranked.eta_s) * 1_000);
-        if self.counted_on.is_some_and(|counted_on| counted_on <= there) {
-            return;
-        }
+        self.no_cars_since = None;
         if self.candidates.iter().all(|known| known.driver != ranked.driver) {
             // The same car woke other bookings too.
             self.contended = true;

@@ -44,7 +44,7 @@ impl Trace {
             attempt,
             radius_m,
             age_ms,
-            waiting: findings.waiting,
+            waiting: findings.competition.waiting,
             partial: findings.partial,
             queried_nodes: std::mem::take(&mut findings.requested),
             considered: ranked

@@ -63,7 +63,6 @@ impl Car {
 
 fn availability(n: usize, status: DriverStatus, version: u64) -> DriverAvailability {
     let kind = if n.is_multiple_of(2) { VehicleType::SEDAN } else { VehicleType::SUV };
-    let seats_free = if status == DriverStatus::Accepted { 0 } else { 4 };
     let driver = driver(n);
     let capabilities = Capabilities(0);
     let accepts_pct = 100;
@@ -75,14 +74,15 @@ fn availability(n: usize, status: DriverStatus, version: u64) -> DriverAvailabil
         city: CityId(1),
         kind,
         capabilities,
-        seats_free,
+        seats: 4,
         version,
         accepts_pct,
         rating_gap: 0,
         idle_since,
+        has_missed_offer: false,
         next_stop,
         advised_at: None,
-        boxes_free: 0,
+        boxes: 0,
         itinerary: None,
     }
 }
@@ -402,6 +402,25 @@ fn who_was_named_to_a_booking_is_named_to_no_other_for_a_moment() {
     assert_eq!(three.pick(1, 2, &[]), Pick::Read(driver(1)));
     three.sees(SELECTION_TTL_MS, 0, true);
     assert_eq!(three.pick(SELECTION_TTL_MS, 2, &[]), Pick::Take(driver(0)));
+}
+
+#[test]
+fn the_oldest_waiting_booking_gets_the_next_driver_whichever_asks_first() {
+    let mut three = Three::new();
+    let (need, not, read) = (Need::seat(VehicleType::SEDAN), BTreeSet::new(), BTreeSet::new());
+    let booking = BookingId::generate(Slot(9), WallMs(2), 2);
+    three
+        .watch
+        .note_waiting(MonoMs(0), PickRequest { booking, need: &need, not: &not, read: &read });
+    (0..3).for_each(|n| three.reads(0, n, Some(DriverStatus::Free)));
+    assert_eq!(three.pick(1, 1, &[]), Pick::Take(driver(0)), "it is older still");
+    assert_eq!(three.pick(1, 3, &[]), Pick::Take(driver(2)), "the second sedan");
+    three.sees(3_000, 0, true);
+    assert_eq!(
+        three.pick(3_000, 3, &[]),
+        Pick::Take(driver(0)),
+        "the older one has stopped asking"
+    );
 }
 
 #[test]

@@ -38,6 +38,10 @@ pub const RECORD_TIMEOUT_MS: u64 = 6_000;
 /// How long a driver that was selected for one booking is not selected for another, in
 /// milliseconds. By then their record shows the offer.
 pub const SELECTION_TTL_MS: u64 = 1_500;
+/// How long a booking keeps its turn without asking again, in milliseconds. It asks every two seconds.
+const WAITING_TTL_MS: u64 = 3_000;
+/// Maximum number of waiting bookings whose order is kept. Younger ones come after all of these.
+const WAITING_BOOKINGS_MAX: usize = 256;
 
 /// The settings of a zone and of the policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,6 +92,20 @@ impl From<&Driver> for DriverRecord {
         let rides = driver.trips().next().is_some();
         Self { availability: driver.availability(), refused: driver.refused, rides }
     }
+}
+
+/// A booking that waits for a driver of the queue.
+#[derive(Debug, Clone)]
+struct WaitingBooking {
+    need: Need,
+    /// The drivers whom it does not ask.
+    not: BTreeSet<DriverId>,
+    until: MonoMs,
+}
+
+/// Returns the key by which the booking that was made first comes first. So a ride for later is ahead of others.
+const fn seniority(booking: BookingId) -> (WallMs, BookingId) {
+    (booking.created_at(), booking)
 }
 
 /// The known facts about a waiting driver.
@@ -193,6 +211,8 @@ pub enum Pick {
 /// The leader's view of one queue. See the module's text.
 #[derive(Debug, Default)]
 pub struct QueueTracker {
+    /// By [`seniority`].
+    waiting: BTreeMap<(WallMs, BookingId), WaitingBooking>,
     known: BTreeMap<DriverId, WaitingDriver>,
     /// Drivers that were seen in the zone and have no place yet. The value is when that began, by
     /// this leader's clock and then by the phone's.
@@ -306,20 +326,44 @@ impl QueueTracker {
         steps.take(STEPS_PER_COMMAND_MAX).collect()
     }
 
-    /// Returns the driver that gets an offer of the booking next: the first that can serve it.
+    /// Notes that a booking has got no driver from the queue, so that younger ones leave it the next.
+    pub fn note_waiting(&mut self, now: MonoMs, wanted: PickRequest<'_>) {
+        let PickRequest { booking, need, not, .. } = wanted;
+        let until = now.plus_ms(WAITING_TTL_MS);
+        self.waiting
+            .insert(seniority(booking), WaitingBooking { need: *need, not: not.clone(), until });
+        if self.waiting.len() > WAITING_BOOKINGS_MAX {
+            self.waiting.retain(|_, it| now < it.until);
+        }
+        if self.waiting.len() > WAITING_BOOKINGS_MAX {
+            self.waiting.pop_last();
+        }
+    }
+
+    /// Returns the driver that gets an offer of the booking next: the first that can serve it, and that
+    /// no older booking waits for.
     pub fn pick(&self, now: MonoMs, queue: &Queue, rules: &Rules, wanted: PickRequest<'_>) -> Pick {
         let PickRequest { booking, need, not, read } = wanted;
+        let older = self.waiting.range(..seniority(booking)).map(|(_, it)| it);
+        let mut older: Vec<&WaitingBooking> = older.filter(|it| now < it.until).collect();
         for driver in queue.places.iter().map(|place| place.driver) {
             let Some(known) = self.known.get(&driver) else { continue };
             let elsewhere = known.outside || known.unseen_ms(self.polled_at) > rules.fresh_ms;
             let for_another =
                 known.selected_for.is_some_and(|(other, until)| other != booking && now < until);
             // A vehicle does not change, so a record that has been read can rule the driver out.
-            let unfit =
-                known.record.as_ref().is_some_and(|DriverRecord { availability, .. }| {
-                    availability.seats_free > 0 && !meets(availability, need)
-                });
-            if not.contains(&driver) || elsewhere || for_another || unfit {
+            let fits =
+                |need: &Need| known.record.as_ref().is_none_or(|it| meets(&it.availability, need));
+            if elsewhere || for_another {
+                continue;
+            }
+            let is_free = known.status.is_some_and(|(_, status)| status == DriverStatus::Free);
+            let wants = |it: &&WaitingBooking| fits(&it.need) && !it.not.contains(&driver);
+            if is_free && let Some(taker) = older.iter().position(wants) {
+                older.remove(taker);
+                continue;
+            }
+            if not.contains(&driver) || !fits(need) {
                 continue;
             }
             if let Some(since) = known.silent_since {
@@ -348,6 +392,7 @@ impl QueueTracker {
         driver: DriverId,
         booking: BookingId,
     ) -> Option<(Point, WallMs)> {
+        self.waiting.remove(&seniority(booking));
         let known = self.known.get_mut(&driver)?;
         known.selected_for = Some((booking, now.plus_ms(SELECTION_TTL_MS)));
         known.place

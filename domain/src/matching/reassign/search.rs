@@ -2,13 +2,12 @@
 //! takes events and returns effects.
 //!
 //! Every few seconds it checks for a better driver, claims them, offers them the ride and waits for
-//! the response. It does the same once when it gets a request to yield its current driver. At most
-//! one request is under way at a time, and at most one offer is pending.
+//! the response. At most one request is under way at a time, and at most one offer is pending.
 //!
 //! It releases the new driver only after the booking has decided to keep the old one. Until then,
 //! an accept that is under way may still succeed.
 
-use super::{better_driver, next_check_in_ms, substitute_driver, window_ms};
+use super::{better_driver, next_check_in_ms, window_ms};
 use crate::matching::dispatch::{OFFER_GRACE_MS, Prospect, RankedCandidate, cost};
 use crate::policy::Policy;
 use proto::record::Offer;
@@ -28,8 +27,6 @@ pub struct Start {
     pub passed_over: BTreeSet<DriverId>,
     /// The offer that was pending when the last actor stopped.
     pub pending: Option<Offer>,
-    /// True if the search begins with a request to yield the driver.
-    pub yields: bool,
     /// Time since the offer to the assigned driver, in milliseconds.
     pub driven_ms: u64,
     /// True if that driver [is never replaced](super::is_protected).
@@ -41,8 +38,6 @@ pub struct Start {
 pub struct CheckResult {
     /// Time until the assigned driver arrives, in milliseconds.
     pub left_ms: u64,
-    /// Maximum time until another driver arrives, in milliseconds.
-    pub within_ms: u64,
     /// Drivers near the pickup.
     pub near: Vec<Prospect>,
 }
@@ -52,8 +47,6 @@ pub struct CheckResult {
 pub enum Event {
     /// The result of a check. `None` if it failed.
     Looked(Option<CheckResult>),
-    /// The assigned driver could reach a stranded booking in time, and should be yielded.
-    Yield,
     /// The response to a claim on a driver. `None` after a timeout.
     Claimed(DriverId, Option<ClaimResponse>),
     /// The offer to a driver was recorded. `None` if it was refused.
@@ -71,12 +64,8 @@ pub enum Event {
 /// An action for the actor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Get the assigned driver's remaining time, and the free drivers that are nearer. If `yields`
-    /// is true, get the free drivers in the widest search radius. Response: `Looked`.
-    Look {
-        /// True if the booking got a request to yield its driver.
-        yields: bool,
-    },
+    /// Get the assigned driver's remaining time, and the free drivers that are nearer. Response: `Looked`.
+    Look,
     /// Claim a driver. Response: `Claimed`.
     Claim(RankedCandidate),
     /// Create and record an offer of this attempt. Response: `Started`.
@@ -96,9 +85,7 @@ pub enum Effect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Idle(MonoMs),
-    Checking {
-        yields: bool,
-    },
+    Checking,
     Claiming(RankedCandidate),
     RecordingOffer(DriverId),
     /// An offer is pending until this time.
@@ -122,15 +109,13 @@ impl ReassignSearch {
     /// Starts the search for a booking that has just got its driver, or from the state in its
     /// record.
     pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
-        let Start { changes, attempt, passed_over, pending, yields, driven_ms, is_protected } =
-            start;
+        let Start { changes, attempt, passed_over, pending, driven_ms, is_protected } = start;
         let deadline = now.plus_ms(if is_protected { 0 } else { window_ms(&policy, driven_ms) });
         let rest_ms = policy.reassign_rest_ms.max(policy.reassign_every_ms);
         let mut watch =
             Self { policy, changes, attempt, passed_over, deadline, phase: Phase::Done };
         match pending {
             Some(offer) => watch.send_offer(now, offer, out),
-            None if yields => watch.start_check(yields, out),
             None if changes < watch.policy.reassign_max => {
                 watch.idle_until(now.plus_ms(rest_ms.into()), out);
             }
@@ -149,11 +134,11 @@ impl ReassignSearch {
                 }
                 self.finish(out);
             }
-            (Phase::Idle(until), Event::Tick) if now >= until => self.start_check(false, out),
-            (Phase::Idle(_), Event::Yield) => self.start_check(true, out),
-            (Phase::Checking { yields }, Event::Looked(seen)) => {
-                self.on_check_result(now, yields, seen, out)
+            (Phase::Idle(until), Event::Tick) if now >= until => {
+                self.phase = Phase::Checking;
+                out.push(Effect::Look);
             }
+            (Phase::Checking, Event::Looked(seen)) => self.on_check_result(now, seen, out),
             (Phase::Claiming(candidate), Event::Claimed(driver, response))
                 if candidate.driver == driver =>
             {
@@ -207,33 +192,18 @@ impl ReassignSearch {
         }
     }
 
-    fn start_check(&mut self, yields: bool, out: &mut Vec<Effect>) {
-        self.phase = Phase::Checking { yields };
-        out.push(Effect::Look { yields });
-    }
-
-    fn on_check_result(
-        &mut self,
-        now: MonoMs,
-        yields: bool,
-        seen: Option<CheckResult>,
-        out: &mut Vec<Effect>,
-    ) {
+    fn on_check_result(&mut self, now: MonoMs, seen: Option<CheckResult>, out: &mut Vec<Effect>) {
         if now >= self.deadline {
             return self.finish(out);
         }
-        let Some(CheckResult { left_ms, within_ms, mut near }) = seen else {
+        let Some(CheckResult { left_ms, mut near }) = seen else {
             return self.schedule_check(now, out);
         };
-        if !yields && next_check_in_ms(&self.policy, left_ms, self.changes).is_none() {
+        if next_check_in_ms(&self.policy, left_ms, self.changes).is_none() {
             return self.finish(out);
         }
         near.retain(|it| !self.passed_over.contains(&it.candidate.driver));
-        let other = match yields {
-            true => substitute_driver(&self.policy, (left_ms, within_ms, self.changes), &near),
-            false => better_driver(&self.policy, (left_ms, self.changes), &near),
-        };
-        match other {
+        match better_driver(&self.policy, (left_ms, self.changes), &near) {
             Some(best) => {
                 let candidate = RankedCandidate {
                     driver: best.candidate.driver,
@@ -241,8 +211,7 @@ impl ReassignSearch {
                     distance_m: best.candidate.distance_m,
                     eta_s: u32::try_from(best.eta_ms.div_ceil(1_000)).unwrap_or(u32::MAX),
                     cost_ms: cost::cost_ms(&self.policy, best),
-                    soon: false,
-                    binds: false,
+                    is_next: false,
                     version: best.candidate.version,
                     insertion: None,
                     is_away: false,

@@ -2,34 +2,13 @@ use super::*;
 use crate::matching::dispatch::RankedCandidate;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
-use proto::record::positions::cell::Candidate;
-use proto::record::rides::driver::DriverStatus;
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
-use proto::{DriverId, MonoMs, OfferId, Point, WallMs};
+use proto::{DriverId, MonoMs, OfferId, WallMs};
 use samples::{SLOT, booking_id};
 
 fn prospect(driver: u64, eta_ms: u64, free_in_ms: u64) -> Prospect {
-    let at = WallMs(0);
-    let status = DriverStatus::Free;
-    let driver = DriverId::from_raw(driver);
-    let point = Point::from_e7(0, 0).unwrap();
-    let distance_m = 0;
-    let version = 1;
-    let spare = 0;
-    let idle_since = at;
-    let candidate = Candidate {
-        driver,
-        point,
-        at,
-        distance_m,
-        inaccuracy_m: 0,
-        status,
-        version,
-        spare,
-        rating_gap: 0,
-        idle_since,
-    };
-    Prospect { free_in_ms, ..Prospect::free(candidate, eta_ms, at) }
+    let candidate = samples::candidate(DriverId::from_raw(driver));
+    Prospect { free_in_ms, ..Prospect::free(candidate, eta_ms, WallMs(0)) }
 }
 
 fn twice() -> Policy {
@@ -67,7 +46,7 @@ fn offer(driver: u64) -> Offer {
 }
 
 fn seen(left_ms: u64, near: Vec<Prospect>) -> Event {
-    Event::Looked(Some(CheckResult { left_ms, within_ms: u64::MAX, near }))
+    Event::Looked(Some(CheckResult { left_ms, near }))
 }
 
 /// A search and its clock.
@@ -93,7 +72,7 @@ impl Run {
     /// Runs a search up to the offer to this driver.
     fn offers_to(&mut self, driver: u64) -> Vec<Effect> {
         let id = DriverId::from_raw(driver);
-        assert_eq!(self.after(30_000, Event::Tick), [Effect::Look { yields: false }]);
+        assert_eq!(self.after(30_000, Event::Tick), [Effect::Look]);
         let seen = seen(200_000, vec![prospect(driver, 10_000, 0)]);
         let claim = self.after(10, seen);
         assert!(
@@ -118,7 +97,7 @@ fn it_looks_claims_offers_and_waits_for_one_response_at_a_time() {
     let ended = run.after(1, Event::News(id, OfferNews::Declined));
     let again = run.now.plus_ms(5_000);
     assert_eq!(ended, [Effect::EndOffer(id, OfferEndCause::Declined), Effect::WakeAt(again)]);
-    assert_eq!(run.after(5_000, Event::Tick), [Effect::Look { yields: false }]);
+    assert_eq!(run.after(5_000, Event::Tick), [Effect::Look]);
     let seen = seen(200_000, vec![prospect(3, 10_000, 0)]);
     let out = run.after(1, seen);
     assert!(matches!(out[..], [Effect::WakeAt(_)]), "driver 3 had an offer: {out:?}");
@@ -164,68 +143,6 @@ fn a_driver_who_is_nearly_there_ends_the_watch_and_one_unseen_does_not() {
     assert_eq!(run.after(1, seen(20_000, Vec::new())), [Effect::Finish]);
 }
 
-fn yielding() -> Policy {
-    Policy { yield_ms: 60_000, ..never() }
-}
-
-#[test]
-fn a_driver_is_yielded_if_another_comes_not_much_later_and_in_time() {
-    let near = [prospect(1, 180_000, 0), prospect(2, 170_000, 0), prospect(3, 10_000, 5_000)];
-    let chosen = |policy: &Policy, left_ms, within_ms, changes| {
-        let other = substitute_driver(policy, (left_ms, within_ms, changes), &near);
-        other.map(|it| it.candidate.driver.to_raw())
-    };
-    assert_eq!(chosen(&yielding(), 110_000, u64::MAX, 0), Some(2));
-    assert_eq!(chosen(&yielding(), 109_999, u64::MAX, 0), None, "more than a minute later");
-    assert_eq!(chosen(&yielding(), 150_000, 169_999, 0), None, "later than the rider waits");
-    assert_eq!(chosen(&yielding(), 110_000, u64::MAX, 1), None, "it may yield only once");
-    assert_eq!(chosen(&twice(), 200_000, u64::MAX, 0), Some(2), "no later than the own driver");
-    assert_eq!(chosen(&never(), 200_000, u64::MAX, 0), None, "yielding is off");
-    let next_door = [prospect(1, 1, 0)];
-    let left = (20_000, u64::MAX, 0);
-    assert_eq!(
-        substitute_driver(&yielding(), left, &next_door),
-        None,
-        "the driver is nearly there"
-    );
-}
-
-#[test]
-fn what_a_yield_costs_is_how_much_later_and_a_part_of_the_way() {
-    let loss = |left_ms, instead_ms, way_ms| loss_ms(&yielding(), left_ms, instead_ms, way_ms);
-    assert_eq!(loss(100_000, 160_000, 40_000), Some(70_000));
-    assert_eq!(loss(100_000, 160_001, 0), None);
-    assert_eq!(loss(100_000, 90_000, 200_000), Some(50_000));
-    assert_eq!(loss(20_000, 20_000, 0), None, "the driver is nearly there");
-}
-
-#[test]
-fn a_booking_with_a_yield_request_looks_once() {
-    let now = MonoMs(0);
-    let mut out = Vec::new();
-    let start = Start { yields: true, ..Start::default() };
-    let mut watch = ReassignSearch::begin(now, yielding(), start, &mut out);
-    assert_eq!(out, [Effect::Look { yields: true }]);
-    out.clear();
-    watch.step(now, seen(200_000, vec![prospect(7, 250_000, 0)]), &mut out);
-    assert!(matches!(out[..], [Effect::Claim(RankedCandidate { eta_s: 250, .. })]), "{out:?}");
-    out.clear();
-    watch.step(
-        now,
-        Event::Claimed(DriverId::from_raw(7), Some(ClaimResponse::Lost(None))),
-        &mut out,
-    );
-    assert_eq!(out, [Effect::Finish], "the stranded booking retries");
-
-    // A booking that may change to a better driver anyway checks at once. It continues if no driver
-    // could arrive in time.
-    let (mut run, _) = Run::begin(Start::default());
-    assert_eq!(run.after(1, Event::Yield), [Effect::Look { yields: true }]);
-    assert_eq!(run.after(1, Event::Yield), [], "a check is under way");
-    let out = run.after(1, seen(200_000, vec![prospect(7, 200_001, 0)]));
-    assert!(matches!(out[..], [Effect::WakeAt(_)]), "{out:?}");
-}
-
 #[test]
 fn a_driver_keeps_the_ride_after_two_minutes_or_if_staff_chose_them() {
     let claims = |driven_ms, is_protected| {
@@ -233,7 +150,7 @@ fn a_driver_keeps_the_ride_after_two_minutes_or_if_staff_chose_them() {
         let start = Start { driven_ms, is_protected, ..Start::default() };
         let mut search = ReassignSearch::begin(MonoMs(0), Policy::default(), start, &mut out);
         let near = vec![prospect(1, 0, 0)];
-        let seen = CheckResult { left_ms: 600_000, within_ms: u64::MAX, near };
+        let seen = CheckResult { left_ms: 600_000, near };
         search.step(MonoMs(30_000), Event::Tick, &mut out);
         search.step(MonoMs(30_000), Event::Looked(Some(seen)), &mut out);
         out.iter().any(|effect| matches!(effect, Effect::Claim(_)))

@@ -6,6 +6,7 @@ use proto::record::rides::booking::Need;
 use proto::record::{CityId, VehicleType};
 use proto::{DriverId, WallMs};
 
+const POST_TTL_MS: u64 = 3_000;
 const CHILD_SEAT: Capabilities = Capabilities(1);
 
 /// Returns a point so many metres east of a corner of Times Square.
@@ -18,11 +19,14 @@ fn booking(id: u128) -> BookingId {
 }
 
 fn demand(id: u128, metres_east: u32, age_ms: u32) -> Demand {
-    let need = Need::seat(VehicleType::SEDAN);
-    let pickup = east_m(metres_east);
     // Each millisecond of waiting counts as one of priority.
     let priority_ms = age_ms.into();
-    Demand { booking: booking(id), pickup, need, age_ms, radius_m: 1_000, priority_ms }
+    Demand {
+        age_ms,
+        priority_ms,
+        ttl_ms: POST_TTL_MS,
+        ..samples::demand(booking(id), east_m(metres_east))
+    }
 }
 
 fn availability() -> DriverAvailability {
@@ -32,31 +36,21 @@ fn availability() -> DriverAvailability {
         city: CityId(1),
         kind: VehicleType::SEDAN,
         capabilities: Capabilities(0),
-        seats_free: 4,
+        seats: 4,
         version: 3,
         accepts_pct: 100,
         rating_gap: 0,
         idle_since: WallMs(0),
+        has_missed_offer: false,
         next_stop: None,
         advised_at: None,
-        boxes_free: 0,
+        boxes: 0,
         itinerary: None,
     }
 }
 
 fn car() -> Candidate {
-    Candidate {
-        driver: DriverId::from_raw(7),
-        point: east_m(0),
-        at: WallMs(5),
-        distance_m: 0,
-        inaccuracy_m: 0,
-        status: DriverStatus::Free,
-        version: 3,
-        spare: 0,
-        rating_gap: 0,
-        idle_since: WallMs(0),
-    }
+    Candidate { point: east_m(0), version: 3, ..samples::candidate(DriverId::from_raw(7)) }
 }
 
 /// Returns the ids of the bookings that the car wakes. The car drives 10 m in a second.
@@ -86,6 +80,15 @@ fn what_speaks_for_a_booking_is_what_its_last_post_says() {
     assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 0), [2, 1]);
     board.post(demand(1, 510, 2_000), MonoMs(2_000));
     assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 2_000), [1, 2]);
+}
+
+#[test]
+fn a_booking_that_the_car_would_reach_too_late_is_woken_last() {
+    let mut board = Board::new();
+    board.post(Demand { reach_ms: 11_500, ..demand(1, 100, 0) }, MonoMs(0)); // 10 s away
+    board.post(demand(2, 900, 0), MonoMs(0));
+    assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 1_000), [1, 2]);
+    assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 2_000), [2, 1]);
 }
 
 #[test]
@@ -120,7 +123,7 @@ fn only_a_car_that_can_serve_the_need_wakes_it() {
     assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 0), [1]);
     let seated = DriverAvailability { capabilities: CHILD_SEAT, ..availability() };
     assert_eq!(woken(&board, &seated, WOKEN_BOOKINGS_MAX, 0), [1, 3]);
-    let wide = DriverAvailability { seats_free: 5, ..availability() };
+    let wide = DriverAvailability { seats: 5, ..availability() };
     assert_eq!(woken(&board, &wide, WOKEN_BOOKINGS_MAX, 0), [1, 4]);
 }
 
@@ -166,7 +169,7 @@ fn others_waiting_are_counted_without_oneself_and_without_the_dead() {
     board.post(demand(2, 100, 0), MonoMs(1_000));
     board.post(demand(3, 2_000, 0), MonoMs(1_000));
     let near = |radius_m, id, now| {
-        board.waiting_near(east_m(0), radius_m, booking(id), WAITING_MAX, MonoMs(now))
+        board.waiting_near(east_m(0), radius_m, Some(booking(id)), WAITING_MAX, MonoMs(now))
     };
     assert_eq!(near(1_000, 1, 1_000), 1);
     assert_eq!(near(1_000, 9, 1_000), 2);
@@ -242,7 +245,7 @@ proptest! {
                     prop_assert_eq!(board.len(), list.len());
                 }
                 Op::Wake { seats, max } => {
-                    let availability = DriverAvailability { seats_free: seats, ..availability() };
+                    let availability = DriverAvailability { seats, ..availability() };
                     let mut expected = Vec::new();
                     for (demand, _) in &list {
                         let metres = distance_m(demand.pickup, car().point);
@@ -263,7 +266,7 @@ proptest! {
                     let near = others
                         .filter(|(demand, _)| distance_m(demand.pickup, centre) <= radius_m)
                         .count();
-                    let counted = board.waiting_near(centre, radius_m, except, 5, MonoMs(now));
+                    let counted = board.waiting_near(centre, radius_m, Some(except), 5, MonoMs(now));
                     prop_assert_eq!(counted as usize, near.min(5));
                 }
             }

@@ -1,4 +1,4 @@
-//! The availability of drivers: status, vehicle and free seats, with the version of the record that
+//! The availability of drivers: status, vehicle and seats, with the version of the record that
 //! they come from. The driver's partition sends each change. Missing and outdated entries are
 //! requested from it.
 
@@ -41,10 +41,11 @@ pub(super) struct IndexedAvailability {
     /// The place of the vehicle type in [`Supply::kinds`].
     pub(super) kind: u8,
     pub(super) status: DriverStatus,
-    pub(super) seats_free: u8,
-    pub(super) boxes_free: u8,
+    pub(super) seats: u8,
+    pub(super) boxes: u8,
     pub(super) accepts_pct: u8,
     pub(super) rating_gap: u8,
+    pub(super) has_missed_offer: bool,
 }
 
 const _: () = assert!(Capabilities::NAMES.len() <= 16, "`Known` stores 16 of them");
@@ -113,15 +114,16 @@ impl Supply {
         now: MonoMs,
         request_at: MonoMs,
     ) -> AvailabilityChange {
-        let DriverAvailability { driver, status, kind, capabilities, seats_free, version, .. } =
+        let DriverAvailability { driver, status, kind, capabilities, seats, version, .. } =
             *availability;
         let DriverAvailability {
             city,
             accepts_pct,
             rating_gap,
             idle_since,
+            has_missed_offer,
             next_stop,
-            boxes_free,
+            boxes,
             ..
         } = *availability;
         let Some(slot) = self.slot_of.get(&driver).copied() else {
@@ -143,10 +145,11 @@ impl Supply {
             city,
             kind: place,
             status,
-            seats_free,
-            boxes_free,
+            seats,
+            boxes,
             accepts_pct,
             rating_gap,
+            has_missed_offer,
         };
         let area = &mut self.areas[*area as usize];
         let before = entry.known.replace(known);
@@ -191,8 +194,16 @@ impl Supply {
             spare,
             rating_gap,
             idle_since,
+            has_missed_offer,
         };
         AvailabilityChange::Freed(freed)
+    }
+
+    /// Returns true if a driver is still free as they were when they became this candidate.
+    pub fn is_still_free(&self, car: &Candidate) -> bool {
+        let slot = self.slot_of.get(&car.driver);
+        let known = slot.and_then(|slot| self.entries[*slot as usize].known);
+        known.is_some_and(|known| u64::from(known.version) == car.version)
     }
 
     /// Makes the requests for some drivers due at once. Their partitions have a new leader, which

@@ -34,6 +34,8 @@ pub struct Query {
     /// Also finds drivers whose rides end in the circle, at most this many straight metres from
     /// their position. 0 finds none.
     pub ending_m: u32,
+    /// True to find [`Hits::busy`] too.
+    pub with_busy: bool,
     /// Whose drivers to search. Other tenants' drivers are not even listed as dropped.
     pub scope: Scope,
 }
@@ -54,6 +56,10 @@ impl Query {
 /// comparing with the free drivers.
 pub const ENDING_RIDES_MAX: usize = 8;
 
+/// Maximum number of busy drivers in one response. They only prove that cars are on duty, also after
+/// some drivers have declined.
+pub const BUSY_CARS_MAX: usize = 8;
+
 /// The result of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Hits {
@@ -62,6 +68,8 @@ pub struct Hits {
     /// Drivers whose rides end soon, at most [`ENDING_RIDES_MAX`]. They are ordered by the straight way
     /// to the end of the ride and from there to the centre.
     pub ending: Vec<Ending>,
+    /// Drivers from the nearest cells who would fit if they had no job, at most [`BUSY_CARS_MAX`].
+    pub busy: Vec<Candidate>,
     /// Checked drivers that were left out, if requested. At most [`DROPPED_MAX`].
     pub dropped: Vec<Dropped>,
 }
@@ -102,7 +110,7 @@ impl Supply {
             .collect();
         order.sort_unstable();
         let mut found = Vec::<Candidate>::new();
-        let mut dropped = Vec::new();
+        let (mut busy, mut dropped) = (Vec::new(), Vec::new());
         let mut ending: Vec<Ending> = Vec::new();
         let mut ending_within_m = radius_m;
         // Drivers farther than this are skipped. It is the radius, or the distance of the worst
@@ -125,11 +133,6 @@ impl Supply {
                 if query.scope != Scope::All && !query.scope.owns(entry.driver.slot()) {
                     continue;
                 }
-                if query.seek == StatusFilter::Fetching
-                    && let Some(NextStop::Dropoff { .. } | NextStop::Unknown) = self.stops.get(slot)
-                {
-                    continue; // a rider is aboard
-                }
                 if let StatusFilter::Rested(before) = query.seek
                     && at_second(self.rests_since_s[*slot as usize]) >= before
                 {
@@ -143,6 +146,9 @@ impl Supply {
                     }
                     Err(filter) => filter,
                 };
+                if filter == Filter::Busy && query.with_busy && busy.len() < BUSY_CARS_MAX {
+                    busy.extend(entry.as_if_free(query, &self.kinds, entry.point, &flat, now));
+                }
                 if filter == Filter::Busy
                     && query.ending_m > 0
                     && let Some(NextStop::Dropoff { at: ends, counts: true }) = self.stops.get(slot)
@@ -168,7 +174,7 @@ impl Supply {
         }
         found.sort_unstable_by_key(nearest_first);
         keep_nearest_ending(&mut ending);
-        Hits { candidates: found, ending, dropped }
+        Hits { candidates: found, ending, busy, dropped }
     }
 }
 
@@ -195,11 +201,21 @@ impl Entry {
         now: MonoMs,
     ) -> Option<Ending> {
         let left_m = distance_within(self.point, ends, query.ending_m)?;
-        let seek = StatusFilter::All;
-        // Checks the driver as if they were at the end of the ride.
-        let there = Self { point: query.measured_point(ends), ..*self };
-        let car = there.candidate(&Query { seek, ..*query }, kinds, flat, now).ok()?;
+        let car = self.as_if_free(query, kinds, ends, flat, now)?;
         Some(Ending { car: Candidate { point: self.point, ..car }, ends, left_m })
+    }
+
+    /// Returns a busy driver as the search would, if they were free at `place`.
+    fn as_if_free(
+        &self,
+        query: &Query,
+        kinds: &[VehicleType],
+        place: Point,
+        flat: &FlatProjection,
+        now: MonoMs,
+    ) -> Option<Candidate> {
+        let there = Self { point: query.measured_point(place), ..*self };
+        there.candidate(&Query { seek: StatusFilter::All, ..*query }, kinds, flat, now).ok()
     }
 
     /// Returns the driver as a result of the search, or the reason why they are left out.
@@ -217,10 +233,11 @@ impl Entry {
             city,
             kind,
             status,
-            seats_free,
-            boxes_free,
+            seats,
+            boxes,
             accepts_pct,
             rating_gap,
+            has_missed_offer,
         } = known;
         let version = version.into();
         let Self { driver, point, at, .. } = *self;
@@ -228,7 +245,6 @@ impl Entry {
             StatusFilter::Free | StatusFilter::FreeBlurred | StatusFilter::Rested(_) => {
                 status == DriverStatus::Free
             }
-            StatusFilter::Fetching => status == DriverStatus::Accepted,
             StatusFilter::All => true,
         };
         if !sought {
@@ -251,12 +267,13 @@ impl Entry {
                 city,
                 kind: kinds[usize::from(kind)],
                 capabilities: Capabilities(capabilities.into()),
-                seats_free,
-                boxes_free,
+                seats,
+                boxes,
                 version,
                 accepts_pct,
                 rating_gap,
                 idle_since,
+                has_missed_offer,
                 next_stop,
                 itinerary: None,
                 advised_at: None,
@@ -282,6 +299,7 @@ impl Entry {
             spare,
             rating_gap,
             idle_since,
+            has_missed_offer,
         })
     }
 }

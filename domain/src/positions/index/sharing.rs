@@ -42,6 +42,7 @@ impl Supply {
             fresh_ms,
             max: 1,
             ending_m: 0,
+            with_busy: false,
             scope,
         };
         let is_blurred = query.blurred;

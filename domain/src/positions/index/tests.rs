@@ -55,14 +55,15 @@ fn availability(id: u64, status: DriverStatus, version: u64) -> DriverAvailabili
         city: CityId(1),
         kind: VehicleType::SEDAN,
         capabilities: Capabilities(0),
-        seats_free: 4,
+        seats: 4,
         version,
         accepts_pct: 80,
         rating_gap: 0,
         idle_since: IDLE_SINCE,
+        has_missed_offer: false,
         next_stop: None,
         advised_at: None,
-        boxes_free: 0,
+        boxes: 0,
         itinerary: None,
     }
 }
@@ -85,7 +86,17 @@ fn query() -> Query {
     let fresh_ms = 10_000;
     let max = 32;
     let ending_m = 0;
-    Query { center, radius_m, need: None, seek, fresh_ms, max, ending_m, scope: proto::Scope::All }
+    Query {
+        center,
+        radius_m,
+        need: None,
+        seek,
+        fresh_ms,
+        max,
+        ending_m,
+        with_busy: false,
+        scope: proto::Scope::All,
+    }
 }
 
 fn ids(found: &[Candidate]) -> Vec<u64> {
@@ -126,7 +137,7 @@ fn a_search_tells_whom_it_left_out_and_why() {
     update_availability(1, |it| it.status = DriverStatus::Offline);
     update_availability(2, |it| it.status = DriverStatus::Offered);
     update_availability(3, |it| it.kind = VehicleType::BIKE);
-    update_availability(4, |it| it.seats_free = 1);
+    update_availability(4, |it| it.seats = 1);
     update_availability(5, |it| it.capabilities = Capabilities(2));
     for id in [6, 7, 8] {
         update_availability(id, |_| {});
@@ -292,6 +303,7 @@ fn only_the_newest_availability_counts_and_coming_free_is_told_once() {
             spare,
             rating_gap: 0,
             idle_since: IDLE_SINCE,
+            has_missed_offer: false,
         })
     };
     assert_eq!(told(&mut supply, Free, 1), freed(1));
@@ -315,7 +327,7 @@ fn only_the_right_vehicle_with_all_it_needs_is_found() {
         &DriverAvailability { capabilities: Capabilities(3), ..base(3) },
         MonoMs(0),
     );
-    supply.update_availability(&DriverAvailability { seats_free: 2, ..base(4) }, MonoMs(0));
+    supply.update_availability(&DriverAvailability { seats: 2, ..base(4) }, MonoMs(0));
     let mut found = |kind, capabilities, seats| {
         let need = Some(Need { capabilities, seats, ..Need::seat(kind) });
         ids(&supply.search(&Query { need, ..query() }, MonoMs(0)))

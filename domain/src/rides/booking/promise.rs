@@ -6,7 +6,6 @@ use crate::positions::unmet_requirement;
 use proto::DriverId;
 use proto::record::matching::explain::Filter;
 use proto::record::rides::booking::Need;
-use proto::record::rides::driver::DriverAvailability;
 use proto::record::{Booking, Driver, OfferState};
 
 /// The driver whom a search asks before it looks for others.
@@ -39,6 +38,5 @@ pub fn is_refused(booking: &Booking) -> bool {
 
 /// Returns why a driver could not serve a booking even with an empty car.
 pub fn why_unfit(driver: &Driver, need: &Need) -> Option<Filter> {
-    let (seats_free, boxes_free) = (driver.vehicle.seats, driver.vehicle.boxes);
-    unmet_requirement(&DriverAvailability { seats_free, boxes_free, ..driver.availability() }, need)
+    unmet_requirement(&driver.availability(), need)
 }

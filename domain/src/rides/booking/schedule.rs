@@ -9,7 +9,10 @@
 //! | | the rider is banned | is cancelled, with the code as its reason |
 //! | over 5 min after the pickup | the cluster was down, or it still waits | expires |
 //! | at the pickup | it searches | reports once that it is overdue |
+//!
+//! A search that a [transfer](super::transfer) has interrupted resumes by the same rules, and keeps its age.
 
+use super::transfer;
 use crate::policy::Policy;
 use crate::rides::street::HAIL_TTL_MS;
 use proto::record::events::event::EventKind;
@@ -32,7 +35,18 @@ const OPEN_RETRY_MS: u64 = 5_000;
 /// Returns when the leader must attend to a booking next. `None` if it need not.
 pub fn due(booking: &Booking) -> Option<WallMs> {
     let waits = booking.state == BookingState::Scheduled || booking.state.is_searching();
-    booking.schedule?.due_at.filter(|_| waits)
+    let resumes_at = transfer::interruption(booking).map(|it| it.due_at);
+    resumes_at.or_else(|| booking.schedule?.due_at).filter(|_| waits)
+}
+
+/// Changes the time that [`due`] returns.
+fn set_due(booking: &mut Booking, due_at: Option<WallMs>) {
+    let interruption = booking.transfer.as_mut().and_then(|it| it.interruption.as_mut());
+    if let Some((interruption, due_at)) = interruption.zip(due_at) {
+        interruption.due_at = due_at;
+    } else if let Some(schedule) = &mut booking.schedule {
+        schedule.due_at = due_at;
+    }
 }
 
 /// Returns true if a booking has the priority and the free cancellation of a ride for later. Hot food may name any
@@ -73,21 +87,30 @@ pub fn process_due(
     at: WallMs,
     events: &mut Vec<EventKind>,
 ) {
-    let is_due = due(booking).is_some_and(|due_at| due_at <= at);
-    let Some(schedule) = booking.schedule.as_mut().filter(|_| is_due) else { return };
-    schedule.due_at = None;
+    if due(booking).is_none_or(|due_at| at < due_at) {
+        return;
+    }
+    let interrupted_at = transfer::interruption(booking).map(|it| it.since);
+    let wanted_at = booking.pickup_at().max(interrupted_at).unwrap_or(at);
     match admission {
-        _ if booking.state.is_searching() => events.push(EventKind::BookingOverdue),
-        _ if at.since(schedule.pickup_at) >= OVERDUE_MS => {
+        _ if booking.state.is_searching() => {
+            set_due(booking, None);
+            events.push(EventKind::BookingOverdue);
+        }
+        _ if at.since(wanted_at) >= OVERDUE_MS => {
             booking.state = BookingState::Expired;
             events.push(EventKind::BookingExpired);
+        }
+        Ok(()) if interrupted_at.is_some() => {
+            transfer::resume(booking);
+            events.push(EventKind::BookingOpened);
         }
         Ok(()) => {
             open(booking, at);
             events.push(EventKind::BookingOpened);
         }
         Err(Code::RiderBusy | Code::WrongRegion) => {
-            schedule.due_at = Some(at.plus_ms(OPEN_RETRY_MS))
+            set_due(booking, Some(at.plus_ms(OPEN_RETRY_MS)))
         }
         Err(code) => {
             let by = Initiator::System;
@@ -102,15 +125,20 @@ pub fn process_due(
 pub fn policy(usual: &Policy, lead_ms: u64) -> Policy {
     let time_ms = u32::try_from(lead_ms.saturating_add(OVERDUE_MS)).unwrap_or(u32::MAX);
     Policy {
+        rider_wait_ms: time_ms.max(usual.rider_wait_ms),
         booking_ttl_ms: time_ms,
-        pickup_within_ms: time_ms,
         pickup_cap_ms: time_ms,
-        crowded_cap_ms: time_ms,
         ..usual.clone()
     }
 }
 
-/// Returns the age from which a booking takes a car at any distance, in milliseconds. That is for riders who were
+/// Returns the policy of a caller's search, which lasts until `desk_ttl_ms` after the time of the pickup.
+pub fn policy_for_call(own: Policy, lead_ms: u64) -> Policy {
+    let until_ms = u32::try_from(lead_ms + u64::from(own.desk_ttl_ms)).unwrap_or(u32::MAX);
+    Policy { booking_ttl_ms: own.booking_ttl_ms.max(until_ms), ..own }
+}
+
+/// Returns the age from which a booking searches its whole city, in milliseconds. That is for riders who were
 /// promised a car: by a dispatcher, or by the confirmation of a ride for later. `None` for all others.
 pub fn late_after_ms(usual: &Policy, booking: &Booking) -> Option<u32> {
     if booking.is_by_dispatcher() {
@@ -122,20 +150,36 @@ pub fn late_after_ms(usual: &Policy, booking: &Booking) -> Option<u32> {
 }
 
 /// Returns the policy with which a booking searches. One that opens after the time of its pickup, such
-/// as a late replacement, searches as any other. One by staff searches until `desk_ttl_ms` after the
-/// time of its pickup, because its passenger has no app in which to try again.
+/// as a late replacement, searches as any other. One by staff searches for longer, because its
+/// passenger has no app in which to try again. One that has moved with its city waits although no car is on
+/// duty yet, because busy drivers follow only after their rides.
 pub fn policy_of(usual: &Policy, booking: &Booking) -> Policy {
     let lead_ms = booking.pickup_at().map_or(0, |pickup_at| pickup_at.since(booking.opened_at));
-    let mut own = if lead_ms > 0 { policy(usual, lead_ms) } else { usual.clone() };
-    if booking.origin.is_call() {
-        let until_ms = u32::try_from(lead_ms + u64::from(usual.desk_ttl_ms)).unwrap_or(u32::MAX);
-        (own.booking_ttl_ms, own.pickup_within_ms) = (own.booking_ttl_ms.max(until_ms), 0);
-    }
+    let own = if lead_ms > 0 { policy(usual, lead_ms) } else { usual.clone() };
     if booking.is_hail() {
-        (own.booking_ttl_ms, own.pickup_within_ms) = (HAIL_TTL_MS, 0);
+        Policy { rider_wait_ms: 0, booking_ttl_ms: HAIL_TTL_MS, ..own }
+    } else if booking.origin.is_call() {
+        policy_for_call(own, lead_ms)
+    } else if booking.transfer.is_some() {
+        Policy { booking_ttl_ms: own.booking_ttl_ms.max(own.rider_wait_ms), ..own }
+    } else {
+        own
     }
-    for (offer, _) in &booking.offers {
-        own.extend_search(offer);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::RegionId;
+
+    #[test]
+    fn a_booking_that_has_moved_waits_for_the_cars_that_follow_it() {
+        let (usual, mut booking) = (Policy::default(), samples::booking(BookingState::Open));
+        assert_eq!(policy_of(&usual, &booking).booking_ttl_ms, 60_000);
+        transfer::begin(&mut booking, RegionId::FIRST, 1, WallMs(2));
+        transfer::adopt(&mut booking);
+        process_due(&mut booking, Ok(()), WallMs(3), &mut Vec::new());
+        assert_eq!((due(&booking), &booking.state), (None, &BookingState::Open));
+        assert_eq!(policy_of(&usual, &booking).booking_ttl_ms, 900_000);
     }
-    own
 }

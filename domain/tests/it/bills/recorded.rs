@@ -2,6 +2,7 @@
 //! `docs/results/bills.md` makes that file from the taxis of Porto. Without it, one invented ride is replayed.
 
 use super::world::{Booked, By, Collected, Price, World, booked};
+use domain::matching::travel_times::Basis;
 use proto::Point;
 use serde::Deserialize;
 
@@ -13,18 +14,24 @@ const INTERVAL_S: u32 = 15;
 struct Recorded {
     id: String,
     quoted_m: u32,
+    /// At the speed limits.
     quoted_s: u32,
     /// Longitude and latitude, in degrees.
     trail: Vec<[f64; 2]>,
 }
 
-/// Plays a ride by card. Returns how its bill is collected, and a line about it.
-fn replay(ride: &Recorded, by: By) -> (Collected, String) {
+/// Plays a ride by card. Returns how its bill is collected, the bill in percent of its quote, and a line about it.
+fn replay(ride: &Recorded, by: By) -> (Collected, u64, String) {
     let Recorded { id, quoted_m, quoted_s, trail } = ride;
     let trail: Vec<_> =
         trail.iter().map(|[lng, lat]| Point::from_degrees(*lat, *lng).unwrap()).collect();
     let ends = [trail[0], trail[trail.len() - 1]];
-    let booking = Booked { ends, duration_s: *quoted_s, ..booked(by, Price::Metered, *quoted_m) };
+    let duration_s = Basis::SpeedLimits.initial_ms(u64::from(*quoted_s) * 1_000) / 1_000;
+    let booking = Booked {
+        ends,
+        duration_s: duration_s.try_into().unwrap(),
+        ..booked(by, Price::Metered, *quoted_m)
+    };
     let mut world = World::driven(booking, 0);
     for point in &trail[1..] {
         world.skip(INTERVAL_S);
@@ -38,7 +45,7 @@ fn replay(ride: &Recorded, by: By) -> (Collected, String) {
         world.billed_m(),
         world.now_ms / 60_000
     );
-    (collected, line)
+    (collected, trip.bill.unwrap().total_minor() * 100 / trip.quote.total_minor, line)
 }
 
 #[test]
@@ -48,12 +55,14 @@ fn nine_in_ten_recorded_rides_are_charged_at_once_and_at_most_three_need_the_off
     let lines = file.as_deref().unwrap_or(INVENTED).lines();
     let rides: Vec<Recorded> = lines.map(|line| serde_json::from_str(line).unwrap()).collect();
     for by in [By::Rider, By::Desk] {
-        let replayed = rides.iter().map(|ride| replay(ride, by));
+        let mut replayed = Vec::from_iter(rides.iter().map(|ride| replay(ride, by)));
+        replayed.sort_by_key(|(_, pct, _)| *pct);
+        println!("{by:?}: the median bill is {} % of its quote", replayed[rides.len() / 2].1);
         let waiting: Vec<_> =
-            replayed.filter(|(it, _)| !matches!(it, Collected::AtOnce(_))).collect();
+            replayed.iter().filter(|(it, ..)| !matches!(it, Collected::AtOnce(_))).collect();
         println!("{by:?}: {} of {} bills wait", waiting.len(), rides.len());
-        waiting.iter().for_each(|(_, line)| println!("  {line}"));
-        let by_office = waiting.iter().filter(|(it, _)| matches!(it, Collected::ByOffice(_)));
+        waiting.iter().for_each(|(.., line)| println!("  {line}"));
+        let by_office = waiting.iter().filter(|(it, ..)| matches!(it, Collected::ByOffice(_)));
         assert!(10 * waiting.len() <= rides.len() && by_office.count() <= 3);
     }
 }

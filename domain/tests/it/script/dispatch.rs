@@ -7,8 +7,7 @@ use domain::matching::dispatch::{Dispatch, Effect, Event, Findings, Prospect, St
 use domain::policy::Policy;
 use proto::record::Offer;
 use proto::record::matching::explain::SearchRecord;
-use proto::record::positions::cell::{Candidate, Crowd};
-use proto::record::rides::driver::DriverStatus;
+use proto::record::positions::cell::{Candidate, Competition};
 use proto::record::rides::itinerary::Placement;
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{DriverId, MonoMs, WallMs};
@@ -35,29 +34,19 @@ impl Stage {
         match &words[1..] {
             ["begin", rest @ ..] => {
                 let number = |place: usize, or| rest.get(place).map_or(or, |n| n.parse().unwrap());
-                let mut policy =
-                    Policy { max_offers_per_attempt: number(0, 1), ..Policy::default() };
-                if let Some(seconds) = rest.get(2) {
-                    policy.booking_ttl_ms = seconds.parse::<u32>().unwrap() * 1_000;
-                }
+                let policy = Policy { max_offers_per_attempt: number(0, 1), ..Policy::default() };
                 let earlier = (1_000..).take(number(1, 0).into()).map(DriverId::from_raw);
                 let start = Start { asked: AskedDrivers::declined(earlier), ..Start::default() };
                 self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
             }
-            // With a policy that allows requests to yield a driver.
-            ["appeals"] => {
-                let policy = Policy { yield_ms: 60_000, ..Policy::default() };
-                let start = Start::default();
-                self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
-            }
-            // With a policy that binds drivers. Optionally, the booking replaces one whose driver did not come.
-            ["binds", within, replaces @ ..] => {
-                let next_within_ms =
-                    within.strip_suffix('s').unwrap().parse::<u32>().unwrap() * 1_000;
-                let policy = Policy { next_within_ms, ..Policy::default() };
-                let origin = Origin { is_replacement: !replaces.is_empty(), ..Origin::default() };
+            ["begin-replacement"] | ["begin-polling"] => {
+                let origin = Origin {
+                    is_replacement: words[1] == "begin-replacement",
+                    must_poll: words[1] == "begin-polling",
+                    ..Origin::default()
+                };
                 let start = Start { origin, ..Start::default() };
-                self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
+                self.dispatch = Some(Dispatch::begin(now, Policy::default(), start, &mut out));
             }
             ["take-up", age_ms, id, to] => {
                 let start = Start {
@@ -98,15 +87,16 @@ impl Stage {
     fn event(&mut self, words: &[&str]) -> Event {
         match words {
             ["found", rest @ ..] => {
-                let waiting = rest.iter().find_map(|word| word.strip_prefix("waiting="));
-                // `crowd=6%`: so many of the recent bookings nearby wait.
-                let crowd =
-                    rest.iter().find_map(|word| word.strip_prefix("crowd=")?.strip_suffix('%'));
-                let crowd = crowd.map_or(0, |pct| pct.parse().unwrap());
+                let value = |name| rest.iter().find_map(|word| word.strip_prefix(name));
+                let count = |name| value(name).map_or(0, |n: &str| n.parse().unwrap());
                 Event::Found(Findings {
                     candidates: rest.iter().filter_map(|word| candidate(word)).collect(),
-                    waiting: waiting.map_or(0, |n| n.parse().unwrap()),
-                    crowd: Crowd { recent: 100, waiting: crowd },
+                    busy: value("busy=").map(driver).into_iter().collect(),
+                    competition: Competition {
+                        waiting: count("waiting="),
+                        recent: count("recent="),
+                    },
+                    partial: rest.contains(&"partial"),
                     queued: rest.contains(&"queue"),
                     ..Findings::default()
                 })
@@ -135,8 +125,7 @@ impl Stage {
             ["held", id, "nothing"] => Event::Held(offer_id(id), None),
             ["news", id, "declined"] => Event::News(offer_id(id), OfferNews::Declined),
             ["news", id, "expired"] => Event::News(offer_id(id), OfferNews::Expired),
-            ["appealed", "nobody"] => Event::YieldRequested(None),
-            ["appealed", who] => Event::YieldRequested(Some(driver(who))),
+            ["ring-changed"] => Event::RingChanged,
             ["woken", car] => Event::Woken(candidate(car).unwrap()),
             ["settled"] => Event::Settled(None),
             ["settled", "by", id] => Event::Settled(Some(offer_id(id))),
@@ -191,18 +180,7 @@ fn candidate(word: &str) -> Option<Prospect> {
     let free_in_ms = ms(soon);
     let idle_ms = ms(waited);
     let Policy { speed_cms, detour_pct, .. } = Policy::default();
-    let candidate = Candidate {
-        driver: driver(who),
-        point: samples::point(),
-        at: WallMs(0),
-        distance_m,
-        inaccuracy_m: 0,
-        status: DriverStatus::Free,
-        version: 1,
-        spare: 0,
-        rating_gap: 0,
-        idle_since: WallMs(0),
-    };
+    let candidate = Candidate { distance_m, ..samples::candidate(driver(who)) };
     let eta_ms = geo::eta_ms(distance_m, speed_cms, detour_pct);
     Some(Prospect { free_in_ms, idle_ms, ..Prospect::free(candidate, eta_ms, WallMs(0)) })
 }
@@ -227,10 +205,6 @@ fn say(effect: &Effect) -> String {
         Effect::Search { radius_m } => format!("search {radius_m}m"),
         Effect::EndOffer(offer, fate) => format!("end {offer} {fate:?}"),
         Effect::Release(driver, offer) => format!("release {driver} from {offer}"),
-        Effect::RequestYield { within_ms, but_not } => {
-            let but_not: Vec<String> = but_not.iter().map(|it| format!(" not {it}")).collect();
-            format!("appeal within {within_ms}ms{}", but_not.concat())
-        }
         Effect::Locate(_) => "locate".into(),
         Effect::Advise { .. } => "advise".into(),
         Effect::Expire => "expire".into(),

@@ -39,8 +39,15 @@ pub(super) fn jobs(pages: Vec<Option<JobPage>>, book: &Rulebook, now: WallMs) ->
 fn late_at(job: &DeskJob, book: &Rulebook) -> Option<WallMs> {
     let booking = &job.booking;
     if booking.state.is_searching() {
-        let wait_ms =
-            if promise::is_refused(booking) { 0 } else { book.of(booking).booking_ttl_ms };
+        let policy = book.of(booking);
+        let wait_ms = if promise::is_refused(booking) {
+            0
+        } else if booking.origin.is_call() || booking.pickup_at().is_some() {
+            policy.booking_ttl_ms
+        } else {
+            // The rider's own page explains the wait.
+            policy.booking_ttl_ms.max(policy.rider_wait_ms)
+        };
         let searched = since(job).plus_ms(wait_ms.into());
         Some(booking.pickup_at().map_or(searched, |due| due.min(searched)))
     } else {

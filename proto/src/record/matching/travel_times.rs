@@ -13,13 +13,17 @@ pub struct TravelTimesId {
     pub by_road: bool,
 }
 
-/// The learned factors of a city. A factor is in basis points, so 10,000 changes nothing.
+/// The natural logarithm of a factor, in units of 1/10,000: 0 changes nothing, and 6,931 doubles.
+/// Factors multiply by adding these, so replicas need no floats, and a mean is a geometric one.
+pub type LogFactor = i32;
+
+/// The learned factors of a city.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TravelTimes {
     /// The ratios of the last trips, oldest first.
-    pub recent_bp: VecDeque<u32>,
-    /// The median of `recent_bp`. `None` while there are too few, and then no factor applies.
-    pub city_bp: Option<u32>,
+    pub recent: VecDeque<LogFactor>,
+    /// The median of `recent`. `None` while there are too few, and then no factor applies.
+    pub city: Option<LogFactor>,
     /// The ratios by hour of the week.
     pub hours: BTreeMap<u8, Ratios>,
     /// What the hours leave unexplained, by r7 cell.
@@ -29,8 +33,8 @@ pub struct TravelTimes {
 /// The sum of some ratios.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ratios {
-    pub count: u32,
-    pub sum_bp: u32,
+    pub count: u16,
+    pub sum: LogFactor,
 }
 
 /// What one trip tells about the traffic.
@@ -40,6 +44,6 @@ pub struct Sample {
     pub hour: u8,
     /// The r7 cells of its pickup and its destination.
     pub cells: [u64; 2],
-    /// Its driving time over the plain estimate, in basis points.
-    pub ratio_bp: u32,
+    /// Its driving time over the estimate that the factors multiply.
+    pub ratio: LogFactor,
 }

@@ -154,39 +154,40 @@ pub struct Demand {
     /// The booking's priority over others that want the same driver, in milliseconds of pickup
     /// time.
     pub priority_ms: i64,
+    /// The longest drive to the pickup that the booking accepts now, in milliseconds.
+    pub reach_ms: u64,
+    /// The post expires after this many milliseconds, unless the next search renews it.
+    pub ttl_ms: u64,
 }
 
-/// The bookings that were made lately in some cells, and those of them that still wait. Their ratio
-/// shows how scarce cars are, in a city of any size.
+/// The demand around a pickup. It tells a shortage from a quiet hour.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Crowd {
-    /// Number of bookings that were made lately.
-    pub recent: u32,
-    /// Number of those that wait for a driver.
+pub struct Competition {
+    /// Number of other bookings that wait in the circle of the search.
     pub waiting: u32,
+    /// Number of bookings that were made there in the last five minutes. Only the widest search counts them.
+    pub recent: u32,
 }
 
-impl Crowd {
-    /// Returns the sum with the bookings of other cells.
+impl Competition {
+    /// Combines the counts of two owners. A waiting booking is posted with both, and a recent one is counted only by
+    /// the owner of its pickup.
     #[must_use]
-    pub const fn plus(self, other: Self) -> Self {
+    pub fn merge(self, other: Self) -> Self {
         Self {
+            waiting: self.waiting.max(other.waiting),
             recent: self.recent.saturating_add(other.recent),
-            waiting: self.waiting.saturating_add(other.waiting),
         }
     }
 }
 
-/// Which drivers a search returns. The first two have the bytes of the flag that this type
-/// replaced.
+/// Which drivers a search returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StatusFilter {
     /// All drivers.
     All,
     /// Drivers who can be matched now.
     Free,
-    /// Drivers on the way to a pickup, as far as known: committed, with no rider on board.
-    Fetching,
     /// Free drivers whose wait began before this time, and who have had no advice since.
     Rested(WallMs),
     /// Free drivers, for a result that strangers see. Distances are measured to blurred positions, so a caller
@@ -223,6 +224,8 @@ pub struct Candidate {
     pub rating_gap: u8,
     /// When the driver began to wait for a ride. Valid only if they have none.
     pub idle_since: WallMs,
+    /// [`Driver::has_missed_offer`](crate::record::Driver::has_missed_offer).
+    pub has_missed_offer: bool,
 }
 
 /// A driver with a rider on board who is close to the end of that ride.

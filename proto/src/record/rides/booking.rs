@@ -248,12 +248,23 @@ impl BookingState {
     }
 }
 
-/// The last transfer of a booking for later between two regions.
+/// The last transfer of a booking between two regions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transfer {
     /// Greater than that of all earlier transfers of the booking.
     pub version: u64,
     pub state: TransferState,
+    /// Is set while the transfer has interrupted the booking's search. Until the search resumes, the booking is
+    /// [`BookingState::Scheduled`].
+    pub interruption: Option<Interruption>,
+}
+
+/// The times of a search that a transfer has interrupted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Interruption {
+    pub since: WallMs,
+    /// When the leader must try to resume the search.
+    pub due_at: WallMs,
 }
 
 /// Which region has a booking that was transferred.

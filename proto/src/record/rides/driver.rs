@@ -117,6 +117,8 @@ pub struct Driver {
     /// offer or let it expire. The latest of these counts. Valid only while the driver is on duty
     /// and has no ride.
     pub idle_since: WallMs,
+    /// True if the driver has let an offer expire, and has not answered one, ended a ride or gone online since.
+    pub has_missed_offer: bool,
     /// The ratings by riders.
     pub rating: Rating,
     /// The trips that were rated last, oldest first, at most [`OUTCOMES_MAX`]. A rating that
@@ -180,8 +182,8 @@ pub enum NextStop {
     Dropoff {
         /// The place.
         at: Point,
-        /// True if bookings near the place may count on the driver. They may not while the ride is
-        /// paused or if the driver has further stops.
+        /// True if the driver may be offered a next ride near the place. They may not while the ride is
+        /// paused or if they have further stops.
         counts: bool,
     },
     /// The rider is aboard, and has named no destination.
@@ -199,9 +201,10 @@ pub struct DriverAvailability {
     pub kind: VehicleType,
     /// The capabilities of vehicle and driver.
     pub capabilities: Capabilities,
-    pub seats_free: u8,
-    /// Room for goods, in boxes.
-    pub boxes_free: u8,
+    /// The seats of the empty car. The room beside other riders is in `itinerary`.
+    pub seats: u8,
+    /// The empty car's room for goods, in boxes.
+    pub boxes: u8,
     /// The version of the driver's record that these values come from. The highest wins.
     pub version: u64,
     /// [`Driver::acceptance_bp`] in whole percent; 100 if the driver has answered no offer yet.
@@ -209,8 +212,8 @@ pub struct DriverAvailability {
     /// [`Rating::gap`] of the driver.
     pub rating_gap: u8,
     pub idle_since: WallMs,
-    /// Where the driver is going. `None` if they have no ride. If bookings may count on the driver
-    /// there, `seats_free` counts the seats that are free there. The driver's record does not say
+    pub has_missed_offer: bool,
+    /// Where the driver is going. `None` if they have no ride. The driver's record does not say
     /// who is on board, so this changes without a new version.
     pub next_stop: Option<NextStop>,
     /// The remaining stops, if the car can take a further shared ride or delivery. They too change
@@ -226,7 +229,7 @@ impl DriverAvailability {
         self.advised_at.map_or(self.idle_since, |at| at.max(self.idle_since))
     }
 
-    /// Returns where the driver becomes free, if bookings may count on them there.
+    /// Returns where the driver becomes free, if they may be offered a next ride there.
     pub const fn ends(&self) -> Option<Point> {
         match self.next_stop {
             Some(NextStop::Dropoff { at, counts: true }) => Some(at),
@@ -253,16 +256,14 @@ impl Driver {
     /// trips.
     pub fn availability(&self) -> DriverAvailability {
         let next_stop = self.accepted().next().map(|job| NextStop::Pickup(job.offer.pickup));
-        let status = self.status();
-        let free = |capacity: u8| if status == DriverStatus::Accepted { 0 } else { capacity };
         DriverAvailability {
             driver: self.id,
-            status,
+            status: self.status(),
             city: self.city,
             kind: self.vehicle.kind,
             capabilities: self.vehicle.capabilities,
-            seats_free: free(self.vehicle.seats),
-            boxes_free: free(self.vehicle.boxes),
+            seats: self.vehicle.seats,
+            boxes: self.vehicle.boxes,
             version: self.version,
             accepts_pct: self
                 .acceptance_bp()
@@ -270,6 +271,7 @@ impl Driver {
                 .unwrap_or(100),
             rating_gap: self.rating.gap(),
             idle_since: self.idle_since,
+            has_missed_offer: self.has_missed_offer,
             next_stop,
             itinerary: None,
             advised_at: None,

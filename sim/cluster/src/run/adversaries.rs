@@ -112,6 +112,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         "--set",
         &speed,
         "--set=policy.booking_ttl_ms=6000",
+        "--set=policy.rider_wait_ms=0",
         SHORT_NOTICE_FLAG,
     ];
     let seeded = job.seeded_bug.iter().map(|name| format!("--seeded-bug={name}"));

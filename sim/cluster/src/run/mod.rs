@@ -57,38 +57,42 @@ const SHORT_TIMEOUTS: &[&str] = &[
 /// How long a booking searches in such runs, unless [`Schedule::is_patient`] is set.
 const BOOKING_TTL_MS: u64 = 5_000;
 
+/// Returns `booking_ttl_ms` and `rider_wait_ms` of such a run. Bookings wait in the pool only if the nodes
+/// know how fast the cars are. By the default speed, no car would arrive within so short a wait.
+const fn search_times_ms(plan: &Schedule) -> (u64, u64) {
+    let ttl_ms = if plan.is_patient { availability::BOOKING_TTL_MS } else { BOOKING_TTL_MS };
+    (ttl_ms, if plan.nexts { ttl_ms + BOOKING_TTL_MS } else { 0 })
+}
+
 /// What the default policy with [`SHORT_TIMEOUTS`] promises a searching booking.
-fn limits() -> Limits {
+fn limits(plan: &Schedule) -> Limits {
     Limits {
         within_ms: liveness::OFFER_WITHIN_MS,
-        routes: Routes::straight(6.0, 1.3),
+        routes: Routes::straight(if plan.nexts { 2_000.0 } else { 6.0 }, 1.3),
         reach_ms: 1_200_000,
         idle_ms: 2_000,
-        // A booking expires too soon to wait for the end of a ride.
-        ending_ms: 0,
+        wait_ms: search_times_ms(plan).1,
+        speed: 1.0,
         offer_ttl_ms: 2_500,
         backoff_ms: 2_000,
         offers_per_minute_max: 0,
     }
 }
 
-/// Node flags that make bookings search often for a better driver, accept small gains, and give up
-/// their current driver.
+/// Node flags that make bookings search often for a better driver, and accept small gains.
 const REASSIGN_FLAGS: &[&str] = &[
     "--set=policy.reassign_max=2",
     "--set=policy.reassign_gain_ms=1000",
     "--set=policy.reassign_left_ms=1000",
     "--set=policy.reassign_rest_ms=300",
     "--set=policy.reassign_every_ms=200",
-    "--set=policy.yield_ms=60000",
 ];
 
 /// Node flags for next rides. Drivers cross the city in seconds, so that rides end soon.
 const NEXT_RIDE_FLAGS: &[&str] = &[
     "--set=policy.next_within_ms=2000",
     "--set=policy.next_gain_ms=0",
-    // Most riders wait, and a crowded place has no next rides.
-    "--set=policy.crowded_pct=0",
+    "--set=policy.stop_ms=150",
     "--set=policy.next_patience_ms=3000",
     "--set=policy.speed_cms=200000",
 ];
@@ -309,9 +313,12 @@ fn simulate(job: &Job, trace: Trace) -> Run {
         Workload::Quiet => &[],
         Workload::Chaotic | Workload::Rush => SHORT_TIMEOUTS,
     };
-    let ttl_ms = if plan.is_patient { availability::BOOKING_TTL_MS } else { BOOKING_TTL_MS };
-    let ttl =
-        (job.workload != Workload::Quiet).then(|| format!("--set=policy.booking_ttl_ms={ttl_ms}"));
+    let (ttl_ms, wait_ms) = search_times_ms(&plan);
+    let ttl = [
+        format!("--set=policy.booking_ttl_ms={ttl_ms}"),
+        format!("--set=policy.rider_wait_ms={wait_ms}"),
+    ];
+    let ttl = ttl.into_iter().filter(|_| job.workload != Workload::Quiet);
     let of_phones = job.seeded_bug.as_deref() == Some(UNBOUNDED_RETRIES);
     let seeded = job.seeded_bug.iter().filter(|_| !of_phones);
     let seeded = seeded.flat_map(|name| ["--seeded-bug".to_owned(), name.clone()]);
@@ -415,12 +422,12 @@ fn outcome(
             let faults = faults.iter().filter_map(|fault| Some(fault.at_ms?..heal_ms));
             let panics = job.plan.actor_panic_period();
             let faults = faults.chain(panics.map(|it| it.start.as_secs() * 1_000..heal_ms));
-            liveness::check(&seen, &at_end, &limits(), faults.map(liveness::with_recovery))
+            liveness::check(&seen, &at_end, &limits(&job.plan), faults.map(liveness::with_recovery))
         }
     };
     let (availability, not_served) = match job.workload {
         Workload::Chaotic if job.plan.regions == 1 => {
-            availability::check(&seen, &at_end, &limits(), &periods)
+            availability::check(&seen, &at_end, &limits(&job.plan), &periods)
         }
         Workload::Quiet | Workload::Rush | Workload::Chaotic => Default::default(),
     };

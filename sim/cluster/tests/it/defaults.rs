@@ -84,9 +84,13 @@ impl Town {
     }
 
     async fn quoted_pickup_s(&self) -> Option<u64> {
+        self.quote().await["pickup_s"].as_u64()
+    }
+
+    async fn quote(&self) -> Value {
         let quotes = self.post(Party::Nobody, "/v1/quotes", ride()).await;
         let mut rides = quotes["rides"].as_array().expect("a list").iter();
-        rides.find(|ride| ride["vehicle_type"] == "SEDAN").expect("a sedan")["pickup_s"].as_u64()
+        rides.find(|ride| ride["vehicle_type"] == "SEDAN").expect("a sedan").clone()
     }
 
     /// Returns the offer that a driver gets within so many seconds.
@@ -141,7 +145,8 @@ fn on_fast_roads_twenty_minutes_reach_beyond_the_widest_circle() {
 fn a_car_out_of_reach_is_neither_quoted_nor_blamed() {
     in_town(&[], async |town| {
         let driver = town.driver(6_000).await;
-        assert_eq!(town.quoted_pickup_s().await, None);
+        let quote = town.quote().await;
+        assert_eq!([&quote["pickup_s"], &quote["all_busy"]], [&Value::Null, &false.into()]);
         let booking = town.book(ride()).await;
         assert_eq!(town.offer(&driver, 62).await, None);
         let booking = town.get(&booking).await;
@@ -162,14 +167,92 @@ fn a_late_booking_of_the_desk_gets_the_nearest_car_of_its_city() {
 }
 
 #[test]
-fn a_car_that_ends_its_ride_next_door_beats_an_idle_one_minutes_away() {
+fn a_car_that_ends_its_ride_at_the_pickup_in_141_s_beats_an_idle_one_1084_s_away() {
     in_town(&[], async |town| {
-        let busy = town.driver(60).await;
-        town.book(json!({ "pickup": at(60), "destination": at(0) })).await;
+        let busy = town.driver(650).await;
+        town.book(json!({ "pickup": at(650), "destination": at(0) })).await;
         let trip = town.accept(&busy, 3).await;
         town.post(Party::Driver(busy.clone()), &format!("{trip}/start"), json!({})).await;
-        town.driver(1_280).await;
+        town.driver(5_000).await;
         town.serves_as_quoted(&busy).await;
+    });
+}
+
+#[test]
+fn of_two_villagers_one_gets_the_far_car_at_once_although_the_city_nearby_is_busy() {
+    in_town(&[], async |town| {
+        for _ in 0..6 {
+            town.book(json!({ "pickup": at(-12_000), "destination": at(-14_000) })).await;
+        }
+        let only = town.driver(5_250).await;
+        let bookings = [town.book(ride()).await, town.book(ride()).await];
+        town.accept(&only, 3).await;
+        sleep(Duration::from_secs(65)).await;
+        let mut statuses = Vec::new();
+        for booking in bookings {
+            statuses.push(text(&town.get(&booking).await, "status"));
+        }
+        statuses.sort();
+        assert_eq!(statuses, ["ASSIGNED", "PENDING"], "the other waits for the car");
+    });
+}
+
+#[test]
+fn in_a_shortage_riders_wait_and_a_car_that_comes_free_takes_the_nearest_at_once() {
+    in_town(&[], async |town| {
+        let from = |north_m, by_staff| json!({ "pickup": at(north_m), "destination": at(-2_000), "by_staff": by_staff });
+        // The driver gets their rider first, but is not on the last leg before the others wait.
+        let driver = town.driver(0).await;
+        town.book(json!({ "pickup": at(0), "destination": at(500) })).await;
+        let trip = town.accept(&driver, 3).await;
+        for (north_m, by_staff) in [(4_500, true), (3_000, false), (2_500, false), (2_000, false)] {
+            town.book(from(north_m, by_staff)).await;
+        }
+        let nearest = town.book(from(300, false)).await;
+        town.post(Party::Driver(driver.clone()), &format!("{trip}/start"), json!({})).await;
+        sleep(PING_INTERVAL).await;
+        let quote = town.quote().await;
+        assert_eq!([&quote["pickup_s"], &quote["all_busy"]], [&Value::Null, &true.into()]);
+        sleep(Duration::from_secs(110)).await;
+        assert_eq!(town.offer(&driver, 1).await, None, "a shortage binds no busy car");
+        town.post(Party::Driver(driver.clone()), &format!("{trip}/end"), json!({})).await;
+        let offer = town.offer(&driver, 2).await.expect("the board wakes the bookings");
+        assert!(nearest.ends_with(&text(&offer, "booking_id")), "{offer}");
+        // In a quiet hour, the call would now take a car from this far away.
+        assert_eq!(town.offer(&town.driver(10_500).await, 21).await, None);
+    });
+}
+
+#[test]
+fn drivers_who_have_missed_an_offer_block_no_further_booking_until_they_are_back() {
+    in_town(&[], async |town| {
+        let mut silent = Vec::new();
+        for north_m in [100, 150, 200, 250] {
+            silent.push(town.driver(north_m).await);
+        }
+        let (fifth, sixth) = (town.driver(400).await, town.driver(450).await);
+        town.book(ride()).await;
+        town.accept(&fifth, 65).await;
+        town.book(ride()).await;
+        town.accept(&sixth, 2).await;
+
+        let path = format!("/v1/drivers/{}", silent[3]);
+        assert!(town.get(&path).await["asked_last_until_ms"].is_u64());
+        let back =
+            town.post(Party::Driver(silent[3].clone()), &format!("{path}/online"), json!({})).await;
+        assert_eq!(back["asked_last_until_ms"], Value::Null);
+        town.book(ride()).await;
+        town.accept(&silent[3], 2).await;
+    });
+}
+
+#[test]
+fn a_rider_does_not_wait_fifteen_minutes_for_a_driver_who_never_answers() {
+    in_town(&[], async |town| {
+        town.driver(100).await;
+        let booking = town.book(ride()).await;
+        sleep(Duration::from_secs(170)).await;
+        assert_eq!(town.get(&booking).await["status"], "REQUEST_EXPIRED");
     });
 }
 

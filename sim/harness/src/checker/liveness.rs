@@ -4,11 +4,14 @@
 //! A booking certainly had no offer between two responses that showed the same offers, none of them
 //! pending. A car is available to it while all of this holds:
 //!
-//! * It belongs to the booking's city and is within reach. All simulated cars fit all simulated riders.
+//! * It belongs to the booking's city, is within the pickup cap, and would arrive within the rider's remaining wait.
+//!   All simulated cars fit all simulated riders.
 //! * It has had neither a trip nor an offer for [`Limits::idle_ms`], and its phone sends positions.
 //! * Its driver has not declined the booking, and any backoff after a missed offer is over.
 //! * Its driver does not rest after too many offers.
-//! * No ride is about to end nearer to the pickup. The booking may wait for that car.
+//!
+//! After its first minute, a booking searches less often. A car that becomes free wakes it, and counts at once. A car
+//! that becomes available in another way, such as by the end of a backoff, counts [`SEARCH_BACKOFF_MS`] later.
 //!
 //! The caller names the periods in which this limit need not hold: its faults ([`with_recovery`]),
 //! and on real machines their [`overloads`]. [`Coverage`] says how many bookings were left to check.
@@ -16,6 +19,7 @@
 //!
 //! # Not done
 //! * Bookings of the desk and for later, queue zones and vehicle classes: no simulated rider uses them.
+//! * Spare cars, which may come after the rider's wait.
 //! * An offer counts even if it never reaches a phone.
 
 pub mod availability;
@@ -27,6 +31,7 @@ use super::Violation;
 use crate::city::travel::Routes;
 use crate::history::dispatch::{DispatchObservation, SLOW_MS, STALL_MS, Searching};
 use crate::history::{AtEnd, Observation, Operation};
+use crate::rounding::saturating_round;
 use availability::FaultPeriod;
 use periods::Periods;
 use proto::units::Point;
@@ -36,7 +41,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::{AddAssign, Range};
 
-/// The time limit outside of faults. A waiting booking searches every 2 s, so it has two chances.
+/// The time limit outside of faults. A new booking searches every 2 s, so it has two chances.
 pub const OFFER_WITHIN_MS: u64 = 4_000;
 /// How long a fault has effects after its end. A cell that has missed the message that a driver is
 /// free asks again within this time.
@@ -51,9 +56,11 @@ const COUNTED_PICKUP_RANGE_PCT: u64 = 80;
 const PICKUP_DISTANCE_MAX_M: f64 = 8_000.0;
 /// The longest backoff after missed offers, as a multiple of the first.
 const BACKOFF_TIMES_MAX: u64 = 12;
+/// The longest pause between the searches of a booking that has waited for a minute.
+pub const SEARCH_BACKOFF_MS: u64 = 20_000;
 const MINUTE_MS: u64 = 60_000;
 
-/// What the policy of a run promises. Times are those of the history, except for the reach.
+/// What the policy of a run promises. Times are those of the history, except for the reach and the wait.
 #[derive(Debug, Clone)]
 pub struct Limits {
     /// How long a booking may lack an offer while a car is available.
@@ -62,10 +69,12 @@ pub struct Limits {
     pub routes: Routes,
     /// `pickup_cap_ms`, in the time of the routes.
     pub reach_ms: u64,
-    /// `attempt_ms`. For so long, a free car may be kept for nearer riders.
+    /// `rider_wait_ms`, in the time of the routes. 0 if a car may come at any time.
+    pub wait_ms: u64,
+    /// How much faster the time of the routes runs than that of the history.
+    pub speed: f64,
+    /// How long a car must have been free. Until then, other bookings may be competing for it.
     pub idle_ms: u64,
-    /// How long before the end of a ride a booking may begin to wait for its car.
-    pub ending_ms: u64,
     pub offer_ttl_ms: u64,
     /// `offer_shown_ms`: the first backoff after a missed offer.
     pub backoff_ms: u64,
@@ -187,10 +196,17 @@ pub fn check(
 struct WaitForOffer<'a> {
     /// The response with which it begins.
     search: &'a Searching,
+    /// When the booking's request was first sent.
+    booked_ms: u64,
     period: Range<u64>,
 }
 
 impl WaitForOffer<'_> {
+    /// Returns true if the booking may have slowed its searches by the end of this wait.
+    const fn has_backoff(&self) -> bool {
+        self.period.end > self.booked_ms + MINUTE_MS
+    }
+
     /// Returns from when a driver may certainly be asked.
     fn asks_from_ms(&self, driver: DriverId, backoff_ms: u64) -> u64 {
         let offers = self.search.offers.iter().filter(|offer| offer.driver == driver);
@@ -199,7 +215,11 @@ impl WaitForOffer<'_> {
         }
         match offers.fold(0, |times, _| (2 * times).clamp(1, BACKOFF_TIMES_MAX)) {
             0 => 0,
-            times => self.period.start + times * backoff_ms,
+            times => {
+                self.period.start
+                    + times * backoff_ms
+                    + u64::from(self.has_backoff()) * SEARCH_BACKOFF_MS
+            }
         }
     }
 }
@@ -214,8 +234,14 @@ struct CarLog {
 }
 
 impl CarLog {
-    /// Returns when and where the car was idle and reporting to a healthy node, in order of time.
-    fn free(&self, limits: &Limits, faults: &[FaultPeriod]) -> Vec<(Range<u64>, Point)> {
+    /// Returns when and where the car was idle and reporting to a healthy node, in order of time. Where no
+    /// booking is woken, that begins `unnoticed_ms` later.
+    fn free(
+        &self,
+        limits: &Limits,
+        faults: &[FaultPeriod],
+        unnoticed_ms: u64,
+    ) -> Vec<(Range<u64>, Point)> {
         let Limits { idle_ms, offer_ttl_ms, offers_per_minute_max: max, .. } = *limits;
         let offered = self.offers.iter().map(|at_ms| *at_ms..at_ms + offer_ttl_ms + idle_ms);
         let resting = self.offers.windows(max.max(1)).filter(|_| max > 0);
@@ -226,7 +252,9 @@ impl CarLog {
             Periods::of(of_node.map(|it| it.period.clone())).gaps(period.clone())
         });
         let silent = Periods::of(reporting).gaps(0..u64::MAX);
-        let unavailable = Periods::of(offered.chain(resting).chain(silent));
+        let unnoticed = resting.chain(silent).filter(|it| !it.is_empty());
+        let unnoticed = unnoticed.map(|it| it.start..it.end.saturating_add(unnoticed_ms));
+        let unavailable = Periods::of(offered.chain(unnoticed));
         let free = self.parked.iter().flat_map(|(period, at)| {
             unavailable.gaps(period.start + idle_ms..period.end).into_iter().map(|gap| (gap, *at))
         });
@@ -239,8 +267,6 @@ impl CarLog {
 struct IndexedHistory<'a> {
     waits: BTreeMap<BookingId, Vec<WaitForOffer<'a>>>,
     cars: BTreeMap<DriverId, CarLog>,
-    /// When and where rides ended, in order of time.
-    drop_offs: Vec<(u64, Point)>,
 }
 
 impl<'a> IndexedHistory<'a> {
@@ -264,9 +290,10 @@ impl<'a> IndexedHistory<'a> {
         match *seen {
             DispatchObservation::Searching(ref search) => {
                 let waits = self.waits.entry(search.booking).or_default();
+                let booked_ms = waits.first().map_or(search.sent_ms, |first| first.booked_ms);
                 match waits.last_mut().filter(|last| last.search.offers == search.offers) {
                     Some(last) => last.period.end = search.sent_ms,
-                    None => waits.push(WaitForOffer { search, period: at_ms..at_ms }),
+                    None => waits.push(WaitForOffer { search, booked_ms, period: at_ms..at_ms }),
                 }
             }
             DispatchObservation::Parked { driver, at } => {
@@ -285,7 +312,6 @@ impl<'a> IndexedHistory<'a> {
                     period.end = at_ms + RECONNECT_MS;
                 }
             }
-            DispatchObservation::DroppedOff { at } => self.drop_offs.push((at_ms, at)),
             DispatchObservation::Stalled { .. } | DispatchObservation::WaitEnded { .. } => {}
         }
     }
@@ -296,13 +322,14 @@ struct Car {
     driver: DriverId,
     city: u16,
     free: Vec<(Range<u64>, Point)>,
+    /// The same for a booking that searches with backoff.
+    free_with_backoff: Vec<(Range<u64>, Point)>,
 }
 
 #[derive(Debug)]
 struct Fleet<'a> {
     limits: &'a Limits,
     cars: Vec<Car>,
-    drop_offs: &'a [(u64, Point)],
 }
 
 impl<'a> Fleet<'a> {
@@ -314,13 +341,11 @@ impl<'a> Fleet<'a> {
     ) -> Self {
         let car = |(driver, log): (&DriverId, &CarLog)| {
             let city = at_end.drivers.get(driver)?.is()?.city;
-            Some(Car { driver: *driver, city, free: log.free(limits, faults) })
+            let [free, free_with_backoff] =
+                [0, SEARCH_BACKOFF_MS].map(|ms| log.free(limits, faults, ms));
+            Some(Car { driver: *driver, city, free, free_with_backoff })
         };
-        Self {
-            limits,
-            cars: evidence.cars.iter().filter_map(car).collect(),
-            drop_offs: &evidence.drop_offs,
-        }
+        Self { limits, cars: evidence.cars.iter().filter_map(car).collect() }
     }
 
     /// Returns the parts of `during` in which one car was available to a booking for `least_ms` or more.
@@ -335,34 +360,34 @@ impl<'a> Fleet<'a> {
         let Range { start, end } = during;
         self.cars.iter().filter(|car| car.city == wait.search.city).flat_map(move |car| {
             let start = start.max(wait.asks_from_ms(car.driver, self.limits.backoff_ms));
-            let first = car.free.partition_point(|(free, _)| free.end <= start);
-            car.free[first..]
+            let free = if wait.has_backoff() { &car.free_with_backoff } else { &car.free };
+            let first = free.partition_point(|(free, _)| free.end <= start);
+            free[first..]
                 .iter()
                 .take_while(move |(free, _)| free.start < end)
                 .map(move |(free, at)| (free.start.max(start)..free.end.min(end), *at))
                 .filter(move |(period, _)| is_long(period))
-                .flat_map(|(period, at)| self.in_reach(period, at, wait.search.pickup))
+                .filter_map(|(period, at)| {
+                    Some(period.start..period.end.min(self.in_reach_until_ms(wait, at)?))
+                })
                 .filter(is_long)
                 .map(|period| (car.driver, period))
         })
     }
 
-    /// Returns the parts of a period in which a car was in reach, and no nearer ride was about to end.
-    fn in_reach(&self, period: Range<u64>, car: Point, pickup: Point) -> Vec<Range<u64>> {
-        let Limits { ref routes, reach_ms, ending_ms, .. } = *self.limits;
-        let drive_ms = |from| routes.leg(from, pickup).duration_ms();
-        let car_ms = drive_ms(car);
-        if car_ms * 100 > reach_ms * COUNTED_PICKUP_RANGE_PCT
-            || roads::metres(car, pickup) > PICKUP_DISTANCE_MAX_M
-        {
-            return Vec::new();
+    /// Returns until when a car at this place is in reach of a booking. `None` if it never is.
+    fn in_reach_until_ms(&self, wait: &WaitForOffer<'_>, car: Point) -> Option<u64> {
+        let Limits { ref routes, reach_ms, wait_ms, speed, .. } = *self.limits;
+        let pickup = wait.search.pickup;
+        let drive_ms = routes.leg(car, pickup).duration_ms() * 100 / COUNTED_PICKUP_RANGE_PCT;
+        if drive_ms > reach_ms || roads::metres(car, pickup) > PICKUP_DISTANCE_MAX_M {
+            return None;
         }
-        let first = self.drop_offs.partition_point(|(at_ms, _)| *at_ms <= period.start);
-        let ending = self.drop_offs[first..]
-            .iter()
-            .take_while(|(at_ms, _)| *at_ms < period.end + ending_ms)
-            .filter(|(_, at)| drive_ms(*at) < car_ms)
-            .map(|(at_ms, _)| at_ms.saturating_sub(ending_ms)..*at_ms);
-        Periods::of(ending).gaps(period)
+        match wait_ms {
+            0 => Some(u64::MAX),
+            _ => Some(
+                wait.booked_ms + saturating_round(wait_ms.checked_sub(drive_ms)? as f64 / speed),
+            ),
+        }
     }
 }

@@ -84,7 +84,6 @@ mod tests {
     use super::*;
     use crate::city::synthetic::{town_of, two_compact_towns};
     use crate::clients::context::Habits;
-    use crate::nodes::flags::CROWDED_CAP_MS;
 
     #[test]
     fn a_slower_machine_gets_smaller_towns_and_only_then_a_lower_speed() {
@@ -114,7 +113,7 @@ mod tests {
                     .iter_mut()
                     .filter(|(at, _)| town_of(*at) == town_of(ride.pickup))
                     .map(|car| (ride.at.0.max(car.1), eta_ms(car.0, ride.pickup), car))
-                    .filter(|(_, way_ms, _)| *way_ms <= CROWDED_CAP_MS)
+                    .filter(|(_, way_ms, _)| *way_ms <= 300_000)
                     .min_by_key(|(leaves_ms, way_ms, _)| (*leaves_ms, *way_ms))
                     .unwrap_or_else(|| panic!("seed {seed}: no car for {ride:?}"));
                 assert!(leaves_ms - ride.at.0 <= 300_000, "seed {seed}: {ride:?}");

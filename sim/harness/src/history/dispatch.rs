@@ -34,10 +34,6 @@ pub enum DispatchObservation {
         #[serde(serialize_with = "as_text")]
         driver: DriverId,
     },
-    /// A ride ended at this place.
-    DroppedOff {
-        at: Point,
-    },
     /// A phone began or ceased to send its positions to a node.
     Reporting {
         #[serde(serialize_with = "as_text")]

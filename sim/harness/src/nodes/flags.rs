@@ -25,10 +25,10 @@ const ATTEMPT_MS: u64 = 20_000;
 const CLAIM_WINDOW_MS: u64 = 300;
 /// The longest drive to a pickup, in city milliseconds.
 const PICKUP_CAP_MS: u64 = 1_200_000;
-/// The longest drive to a pickup while many bookings wait nearby.
-pub(crate) const CROWDED_CAP_MS: u64 = 300_000;
+/// How long a booking waits for a busy car, in city milliseconds, unless its rider is more patient.
+const RIDER_WAIT_MS: u64 = 900_000;
 /// The defaults of next rides and of the change to a better driver, in city milliseconds.
-const NEXT_WITHIN_MS: u64 = 120_000;
+const NEXT_WITHIN_MS: u64 = 600_000;
 const NEXT_GAIN_MS: u64 = 120_000;
 const NEXT_PATIENCE_MS: u64 = 180_000;
 const REASSIGN_GAIN_MS: u64 = 120_000;
@@ -41,18 +41,12 @@ const REASSIGN_EVERY_MS: u64 = 5_000;
 const REASSIGN_EVERY_MIN_MS: u32 = 750;
 /// The `reassign_gain_ms` of [`eager_flags`], in city milliseconds.
 const EAGER_GAIN_MS: u64 = 45_000;
-/// A busy driver whose ride ends within this time counts as soon free, in city milliseconds.
-const SOON_MS: u64 = 5_000;
-/// How long it takes until a rider has got out, in city milliseconds.
-const SOON_MARGIN_MS: u64 = 30_000;
 /// Backup requests that each driver's phone may send in a minute of city time: the nodes' default.
 const BACKUPS_PER_MINUTE: f64 = 6.0;
 /// The default of `offers_per_minute_max`, per minute of the city.
 const OFFERS_PER_MINUTE: f64 = 6.0;
 /// The highest speed that nodes believe, in km/h of city time: their default.
 const TOP_SPEED_KMH: f64 = 150.0;
-/// Priority of a booking that no free driver could reach in time, in city milliseconds.
-const STRANDED_MS: u64 = 300_000;
 /// How much a shared ride may be delayed at its pickup, and on its way.
 const PICKUP_SLACK_MS: u64 = 120_000;
 const DETOUR_MAX_MS: u64 = 300_000;
@@ -85,7 +79,8 @@ pub(crate) fn limits(habits: &Habits, routes: &Routes) -> Limits {
         routes: routes.clone(),
         reach_ms: PICKUP_CAP_MS,
         idle_ms: wall_ms(habits, ATTEMPT_MS).into(),
-        ending_ms: wall_ms(habits, SOON_MS + SOON_MARGIN_MS).into(),
+        wait_ms: RIDER_WAIT_MS.max(habits.patience_ms),
+        speed: habits.speed,
         offer_ttl_ms: (wall_ms(habits, OFFER_TTL_MS) + OFFER_ROUND_TRIP_MS).into(),
         backoff_ms: (wall_ms(habits, OFFER_SHOWN_MS) + OFFER_ROUND_TRIP_MS).into(),
         offers_per_minute_max: offers_per_minute(habits) as usize,
@@ -107,12 +102,12 @@ fn scaled_policy(habits: &Habits, roads: StraightLineModel) -> PolicyValues {
     PolicyValues::from([
         ("offer_ttl_ms", there_and_back(OFFER_TTL_MS)),
         ("offer_shown_ms", there_and_back(OFFER_SHOWN_MS)),
-        // A booking searches for a driver as long as its rider waits.
+        // A booking searches for at least as long as its rider waits.
         ("booking_ttl_ms", scaled(habits.patience_ms)),
+        ("rider_wait_ms", scaled(RIDER_WAIT_MS.max(habits.patience_ms))),
         ("attempt_ms", scaled(ATTEMPT_MS)),
         ("claim_window_ms", scaled(CLAIM_WINDOW_MS)),
         ("pickup_cap_ms", scaled(PICKUP_CAP_MS)),
-        ("crowded_cap_ms", scaled(CROWDED_CAP_MS)),
         ("next_within_ms", scaled(NEXT_WITHIN_MS)),
         ("next_gain_ms", scaled(NEXT_GAIN_MS)),
         ("next_patience_ms", scaled(NEXT_PATIENCE_MS)),
@@ -124,9 +119,6 @@ fn scaled_policy(habits: &Habits, roads: StraightLineModel) -> PolicyValues {
             "reassign_every_ms",
             wall_ms(habits, REASSIGN_EVERY_MS).max(REASSIGN_EVERY_MIN_MS).to_string(),
         ),
-        ("soon_ms", scaled(SOON_MS)),
-        ("soon_margin_ms", scaled(SOON_MARGIN_MS)),
-        ("stranded_ms", scaled(STRANDED_MS)),
         ("stop_ms", scaled(habits.boarding_ms)),
         ("pickup_slack_ms", scaled(PICKUP_SLACK_MS)),
         ("detour_max_ms", scaled(DETOUR_MAX_MS)),
@@ -160,13 +152,13 @@ mod tests {
         let text = flags(&Habits::usual(30.0), roads, &[]).join(" ");
         assert_eq!(
             text.replace("--set=policy.", ""),
-            "attempt_ms=667 booking_ttl_ms=10000 claim_window_ms=10 crowded_cap_ms=10000 \
+            "attempt_ms=667 booking_ttl_ms=10000 claim_window_ms=10 \
              detour_max_ms=10000 detour_pct=140 next_gain_ms=4000 next_patience_ms=6000 \
-             next_within_ms=4000 offer_shown_ms=3333 offer_ttl_ms=3500 offers_per_minute_max=180 \
+             next_within_ms=20000 offer_shown_ms=3333 offer_ttl_ms=3500 offers_per_minute_max=180 \
              pickup_cap_ms=40000 pickup_slack_ms=4000 reassign_every_ms=750 reassign_gain_ms=4000 \
              reassign_left_ms=667 reassign_rest_ms=1000 reassign_within_ms=7000 \
-             soon_margin_ms=1000 soon_ms=167 speed_cms=13500 stop_ms=1000 \
-             stranded_ms=10000 top_speed_kmh=4500 --backups-per-minute=180"
+             rider_wait_ms=30000 speed_cms=13500 stop_ms=1000 \
+             top_speed_kmh=4500 --backups-per-minute=180"
         );
     }
 }

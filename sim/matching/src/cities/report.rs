@@ -15,8 +15,8 @@ pub struct Report {
     pub half: CitySplit,
     /// Number of draws of riders and cars, the same for every policy.
     pub seeds: u64,
-    /// How long riders wait, in seconds.
-    pub patience_s: u64,
+    /// How long riders wait, in seconds. `None` if each has a hidden patience.
+    pub patience_s: Option<u64>,
     pub policy_changes: PolicyChanges,
     /// The command that repeats the comparison.
     pub command: String,
@@ -35,8 +35,9 @@ impl Report {
             CitySplit::Holdout => "held out",
         };
         let mut out = format!(
-            "# Cities {half}\n\nPatience {patience_s} s, {seeds} paired seeds. Differences are to \
-             batch, +- half a 95 % interval.\n\n`{command}`\n\n{policy_changes}\n"
+            "# Cities {half}\n\nRiders with {}, {seeds} paired seeds. Differences are to \
+             batch every 2 s, +- half a 95 % interval.\n\n`{command}`\n\n{policy_changes}\n",
+            crate::report::patience_text(*patience_s)
         );
         let policies = self.places.first().map_or(0, |place| place.rows.len());
         for policy in 0..policies {
@@ -56,7 +57,6 @@ impl Report {
             "vs batch, points",
             "penalised s",
             "vs batch, %",
-            "searches in a crowd %",
         ]);
         let mut name = "";
         for CityResults { city, cars, riders, rows } in &self.places {
@@ -72,7 +72,6 @@ impl Report {
                 format_difference(served_points, 2),
                 format!("{:.1}", mean.penalised_s),
                 format_difference(penalised_pct, 1),
-                format!("{:.0}", mean.crowded_share * 100.0),
             ]);
         }
         // Writing to a string cannot fail.

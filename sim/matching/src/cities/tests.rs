@@ -53,12 +53,7 @@ fn uniform_city(columns: u32, rows: u32, cars: usize, riders: usize) -> Town {
 
 /// Returns the mean results of the shipped policy.
 fn ours(town: &Town, seeds: u64) -> Score {
-    let policy = Policy {
-        booking_ttl_ms: PATIENCE_MS,
-        pickup_within_ms: PATIENCE_MS,
-        pickup_cap_ms: PATIENCE_MS,
-        ..Policy::default()
-    };
+    let policy = Policy { rider_wait_ms: PATIENCE_MS, ..Policy::default() };
     let ours = ShippedPolicy {
         policy,
         boards: true,
@@ -66,6 +61,7 @@ fn ours(town: &Town, seeds: u64) -> Score {
         surge: None,
         share_pct: 0,
         scheduled_pct: 0,
+        desk_pct: 0,
         follow_pct: 0,
     };
     let run = |seed| {
@@ -77,24 +73,17 @@ fn ours(town: &Town, seeds: u64) -> Score {
     Score::mean(&(1..=seeds).map(run).collect::<Vec<_>>())
 }
 
-/// Area, cars and riders are ten times as many. With limits that count bookings, the small city is
-/// never crowded, and the large one is.
+/// Area, cars and riders are ten times as many. Limits that count bookings would treat the two cities
+/// differently.
 #[test]
 fn a_city_of_ten_times_the_size_gets_the_same_decisions() {
     // Half of the riders get no car.
     let small = ours(&uniform_city(8, 10, 10, 40), 5);
     let large = ours(&uniform_city(25, 32, 100, 400), 1);
-    let shares = [small.crowded_share, large.crowded_share];
-    assert!(shares.iter().all(|share| *share > 0.7), "{shares:?} of the searches in a crowd");
     let served = [small.share, large.share];
     assert!((served[0] - served[1]).abs() < 0.06, "{served:?} served");
     let waits_s = [small.penalised_s, large.penalised_s];
     assert!((waits_s[0] / waits_s[1] - 1.0).abs() < 0.08, "{waits_s:?} s of waiting");
-    // Cars are plentiful.
-    let small = ours(&uniform_city(8, 10, 10, 5), 5);
-    let large = ours(&uniform_city(25, 32, 100, 50), 1);
-    let shares = [small.crowded_share, large.crowded_share];
-    assert!(shares.iter().all(|share| *share < 0.3), "{shares:?} of the searches in a crowd");
 }
 
 #[test]
@@ -137,7 +126,7 @@ fn a_city_is_the_same_each_time_and_its_seeds_draw_other_riders() {
 #[test]
 fn every_policy_has_a_table_and_a_summary() {
     let words =
-        "compare --cities tune --seeds 2 --patience-s 150 --only batch,ours --try soon_ms=0";
+        "compare --cities tune --seeds 2 --patience-s 150 --only batch,ours --try next_within_ms=0";
     let args = Command::try_parse_from(words.split(' ')).unwrap().args;
     let contenders = trial::contenders(&args).unwrap();
     let town = uniform_city(8, 10, 10, 20);
@@ -147,14 +136,21 @@ fn every_policy_has_a_table_and_a_summary() {
     let places = vec![place];
     let summaries = trial::summaries(&places);
     let policies: Vec<&str> = summaries.iter().map(|it| it.policy.as_str()).collect();
-    assert_eq!(policies, ["ours", "ours, soon_ms=0"]);
+    assert_eq!(policies, ["ours", "ours, next_within_ms=0"]);
     let half = CitySplit::Tune;
     let command = String::new();
     let policy_changes = shipped_policy::PolicyChanges::default();
-    let report =
-        Report { half, seeds: 2, patience_s: 150, policy_changes, command, summaries, places };
+    let report = Report {
+        half,
+        seeds: 2,
+        patience_s: Some(150),
+        policy_changes,
+        command,
+        summaries,
+        places,
+    };
     let text = report.markdown();
-    for part in ["## batch 10 s", "## ours, soon_ms=0", "| even ", "of 1 ("] {
+    for part in ["## batch 2 s", "## ours, next_within_ms=0", "| even ", "of 1 ("] {
         assert!(text.contains(part), "no {part} in\n{text}");
     }
 }

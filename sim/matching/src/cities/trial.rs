@@ -67,11 +67,11 @@ pub struct Summary {
     pub penalised_pct: f64,
 }
 
-/// Returns the policies: `batch`, the nearest car at once and in the order of requests, ours, and
+/// Returns the policies: `batch` every 2 s, the nearest car at once and in the order of requests, ours, and
 /// its variants. `--only` leaves out some of them, but never `batch`.
 pub fn contenders(args: &Args) -> Result<Vec<Contender>, InvalidSetting> {
     let terms = args.terms();
-    let mut all = vec![Contender::batch(terms)];
+    let mut all = vec![Contender::quick_batch(terms)];
     if args.runs(ContenderName::Nearest) {
         let mut nearest = Contender::greedy(terms);
         // The last cap is the riders' patience. There is one contender for each of two rules.
@@ -80,9 +80,7 @@ pub fn contenders(args: &Args) -> Result<Vec<Contender>, InvalidSetting> {
     if args.runs(ContenderName::Ours) {
         all.push(Contender::ours(&args.ours()?));
     }
-    for (settings, ours) in args.variants()? {
-        all.push(Contender { name: format!("ours, {settings}"), ..Contender::ours(&ours) });
-    }
+    all.extend(args.variants()?.into_iter().map(Contender::variant));
     Ok(all)
 }
 

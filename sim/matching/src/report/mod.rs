@@ -6,6 +6,7 @@ mod surge;
 use crate::city::SkippedRows;
 use crate::compare::{Role, Row, SweepResult, Table};
 use crate::contest::FAMILIES;
+use crate::random_draws::PATIENCE_MS;
 use crate::score::{Difference, Score, TIE_SHARE};
 use crate::shipped_policy::PolicyChanges;
 use comfy_table::presets::ASCII_MARKDOWN;
@@ -27,8 +28,8 @@ pub struct Report {
     pub left_out: SkippedRows,
     /// Number of draws of fleet and randomness, the same for every policy.
     pub seeds: u64,
-    /// How long riders wait, in seconds.
-    pub patience_s: u64,
+    /// How long riders wait, in seconds. `None` if each has a hidden patience.
+    pub patience_s: Option<u64>,
     pub policy_changes: PolicyChanges,
     /// The command that repeats the comparison.
     pub command: String,
@@ -54,8 +55,9 @@ impl Report {
         let Self { city, requests, left_out, seeds, patience_s, policy_changes, command, .. } =
             self;
         let mut out = format!(
-            "# {city}\n\n{requests} riders, patience {patience_s} s, {seeds} paired seeds.{left_out}\n\n\
-             `{command}`\n\n{policy_changes}\n"
+            "# {city}\n\n{requests} riders with {}, {seeds} paired seeds.{left_out}\n\n\
+             `{command}`\n\n{policy_changes}\n",
+            patience_text(*patience_s)
         );
         for table in &self.tables {
             self.write_section(table, &mut out);
@@ -144,6 +146,14 @@ impl Report {
                  time. Of the other riders, {others:.2} % are served.\n"
             );
         }
+        if let Some(Row { mean, .. }) = table.row(Role::Calling) {
+            let (served, wait_s) = (mean.callers_share * 100.0, mean.callers_wait_s);
+            let _infallible = writeln!(
+                out,
+                "\nOf the callers, {served:.2} % are served. They wait for {wait_s:.0} s on average, if a caller \
+                 without a car counts with an hour.\n"
+            );
+        }
         if table.row(Role::Advising).is_some() {
             write_advice(table, out);
         }
@@ -152,6 +162,15 @@ impl Report {
         }
         surge::write_section(&table.rows, out);
     }
+}
+
+/// Describes the riders' patience.
+pub(crate) fn patience_text(patience_s: Option<u64>) -> String {
+    let [least, most] = <[u64; 2]>::from(PATIENCE_MS).map(|ms| ms / 60_000);
+    patience_s.map_or_else(
+        || format!("a hidden patience of {least} to {most} minutes"),
+        |seconds| format!("a patience of {seconds} s"),
+    )
 }
 
 /// Writes how ours compares with each policy that it is compared with.
@@ -316,5 +335,7 @@ mod tests {
         assert!(verdict(&by(-0.002, 0.001), &shorter).contains("WORSE"));
         assert!(verdict(&by(-0.002, 0.003), &shorter).contains("as many riders wait less"));
         assert_eq!(verdict(&by(0.0, 0.0), &by(1.0, 2.0)), "a tie");
+        let one_seed = Difference { mean: -0.28, half: None };
+        assert!(verdict(&one_seed, &shorter).contains("WORSE"));
     }
 }

@@ -22,6 +22,7 @@ impl PolicyRun<'_, '_> {
             fresh_ms: u32::MAX,
             max: advice::CANDIDATES,
             ending_m: 0,
+            with_busy: false,
             scope: Scope::All,
         };
         let (cars, ..) = self.cells.near(&query, MonoMs(now_ms));

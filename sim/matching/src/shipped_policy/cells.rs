@@ -2,15 +2,15 @@
 //! board.
 
 use domain::geo::{self, FlatProjection};
+use domain::matching::dispatch::WIDEST_RADIUS_M;
 use domain::policy::Policy;
-use domain::positions::board::{Board, WOKEN_BOOKINGS_MAX};
-use domain::positions::crowd::CrowdCounter;
+use domain::positions::board::{Board, WAITING_MAX, WOKEN_BOOKINGS_MAX};
+use domain::positions::demand::{DemandCounts, NEW_BOOKING_MS};
 use domain::positions::index::{self, AvailabilityChange, ENDING_RIDES_MAX, Query, Supply};
-use domain::positions::recent::RecentRiders;
 use h3o::{CellIndex, Resolution};
 use proto::record::people::vehicle::Capabilities;
 use proto::record::positions::cell::{
-    Candidate, Crowd, Demand, Ending, Ping, Sharing, SharingQuery,
+    Candidate, Competition, Demand, Ending, Ping, Sharing, SharingQuery,
 };
 use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
 use proto::record::rides::itinerary::Itinerary;
@@ -28,26 +28,25 @@ const KEY_REACH_M: u32 = 5_000;
 /// When a free driver began to wait, and when they last got advice.
 pub(super) type IdleTimes = (WallMs, Option<WallMs>);
 
-/// The drivers and the recent riders of one ring key.
+/// The drivers of one ring key. Free and busy ones are apart, so that a search in a shortage does not
+/// spend its time on thousands of busy cars.
 struct Area {
     /// The surroundings of the middle of the cell.
     around: FlatProjection,
-    supply: Supply,
-    riders: RecentRiders,
-    crowd: CrowdCounter,
+    free: Supply,
+    busy: Supply,
+    bookings: DemandCounts,
 }
 
 impl Area {
     /// Returns the area of a ring key, which contains a place.
     fn new(key: u64, place: Point) -> Self {
         let center = CellIndex::try_from(key).map_or(place, geo::center_of);
-        let riders = RecentRiders::default();
-        let crowd = CrowdCounter::default();
         Self {
             around: FlatProjection::around(center),
-            supply: Supply::new(AVAILABILITY_TTL_MS),
-            riders,
-            crowd,
+            free: Supply::new(AVAILABILITY_TTL_MS),
+            busy: Supply::new(AVAILABILITY_TTL_MS),
+            bookings: DemandCounts::default(),
         }
     }
 
@@ -154,7 +153,8 @@ impl Cells {
     ) -> (AvailabilityChange, DriverAvailability) {
         self.pings += 1;
         let key = self.key(point);
-        let supply = &mut self.areas.entry(key).or_insert_with(|| Area::new(key, point)).supply;
+        let area = self.areas.entry(key).or_insert_with(|| Area::new(key, point));
+        let supply = if status == DriverStatus::Free { &mut area.free } else { &mut area.busy };
         self.seen.insert(driver, key);
         let heading_deg = 0;
         let speed_cms = 0;
@@ -179,13 +179,14 @@ impl Cells {
             city: CityId(1),
             kind: VehicleType::SEDAN,
             capabilities: Capabilities::default(),
-            seats_free: 4,
-            boxes_free: 0,
+            seats: 4,
+            boxes: 0,
             itinerary: itinerary.map(Box::new),
             version: self.pings,
             accepts_pct: 100,
             rating_gap: 0,
             idle_since,
+            has_missed_offer: false,
             advised_at,
             next_stop: ends.map(|at| NextStop::Dropoff { at, counts: true }),
         };
@@ -197,31 +198,29 @@ impl Cells {
         if let Some(key) = self.seen.remove(&driver)
             && let Some(area) = self.areas.get_mut(&key)
         {
-            area.supply.forget(driver, None);
+            area.free.forget(driver, None);
+            area.busy.forget(driver, None);
         }
     }
 
-    /// Returns the drivers nearby, nearest first, the drivers whose ride ends soon, and whether
-    /// some cell did not respond.
-    pub(in crate::shipped_policy) fn near(
-        &mut self,
-        query: &Query,
-        now: MonoMs,
-    ) -> (Vec<Candidate>, Vec<Ending>, bool) {
-        let mut found = Vec::new();
-        let mut ending = Vec::new();
+    /// Returns the free drivers nearby, nearest first, and whether some cell did not respond.
+    pub(super) fn near(&mut self, query: &Query, now: MonoMs) -> (Vec<Candidate>, bool) {
         let (areas, partial) = self.responding(query.center, query.radius_m, now);
-        for area in areas {
-            let hits = area.supply.find(query, now, false);
-            found.extend(hits.candidates);
-            ending.extend(hits.ending);
-        }
+        let mut found = Vec::from_iter(areas.into_iter().flat_map(|it| it.free.search(query, now)));
         // The stable sort merges the sorted responses.
         found.sort_by_key(|candidate| (candidate.distance_m, candidate.driver));
         found.truncate(query.max.into());
-        ending.sort_by_key(|it: &Ending| (it.way_m(), it.car.driver));
+        (found, partial)
+    }
+
+    /// Returns the drivers whose rides end nearby soon, shortest way first.
+    pub(super) fn ending(&mut self, query: &Query, now: MonoMs) -> Vec<Ending> {
+        let (areas, _) = self.responding(query.center, query.radius_m, now);
+        let found = areas.into_iter().flat_map(|it| it.busy.find(query, now, false).ending);
+        let mut ending = Vec::from_iter(found);
+        ending.sort_by_key(|it| (it.way_m(), it.car.driver));
         ending.truncate(ENDING_RIDES_MAX);
-        (found, ending, partial)
+        ending
     }
 
     /// Returns the best cars that a booking could share.
@@ -231,7 +230,7 @@ impl Cells {
         now: MonoMs,
     ) -> Vec<Sharing> {
         let (areas, _) = self.responding(query.pickup, query.radius_m, now);
-        let mut cars = areas.into_iter().flat_map(|it| it.supply.sharing(query, now)).collect();
+        let mut cars = areas.into_iter().flat_map(|it| it.busy.sharing(query, now)).collect();
         index::best_first(&mut cars);
         cars
     }
@@ -252,39 +251,29 @@ impl Cells {
         (areas, partial)
     }
 
-    /// Adds a booking to the demand board. Returns 1 if another one waits nearby, and the others
-    /// that were made nearby within `within_ms`.
-    pub(in crate::shipped_policy) fn post_demand(
-        &mut self,
-        demand: Demand,
-        within_ms: u64,
-        now: MonoMs,
-    ) -> (u32, Crowd) {
-        let Demand { booking, pickup, radius_m, .. } = demand;
-        // Only the explanation of a booking needs their number, and no run reads it.
-        let waiting = self.board.waiting_near(pickup, radius_m, booking, 1, now);
+    /// Adds a booking to the demand board, and counts the others.
+    pub(super) fn post_demand(&mut self, demand: Demand, now: MonoMs) -> Competition {
+        let Demand { booking, pickup, radius_m, need, .. } = demand;
+        let waiting = self.board.waiting_near(pickup, radius_m, Some(booking), WAITING_MAX, now);
         let key = self.key(pickup);
         if self.board.post(demand, now)
+            && demand.age_ms < NEW_BOOKING_MS
             && let Some(area) = self.areas.get_mut(&key)
+            && let Some(cell) = geo::cell_of(pickup).parent(Resolution::Seven)
         {
-            area.riders.expire(now);
-            area.riders.record_booking(&demand, geo::cell_of(pickup), now);
+            area.bookings.count(cell, need.kind, now);
         }
-        let board = &self.board;
-        let near = self.areas.values_mut().filter(|area| area.is_near(pickup, radius_m));
-        let crowds = near.map(|area| {
-            area.crowd.count_other_bookings(&demand, within_ms, &area.riders, board, now)
-        });
-        (waiting, crowds.fold(Crowd::default(), Crowd::plus))
+        let near = self
+            .areas
+            .values()
+            .filter(|it| radius_m >= WIDEST_RADIUS_M && it.is_near(pickup, radius_m));
+        let recent = near.map(|it| it.bookings.count_near(pickup, radius_m, now)).sum();
+        Competition { waiting, recent }
     }
 
     /// Removes a booking that has ended its search from the demand board.
-    pub(in crate::shipped_policy) fn withdraw(&mut self, booking: BookingId, pickup: Point) {
+    pub(super) fn withdraw(&mut self, booking: BookingId) {
         self.board.withdraw(booking);
-        let key = self.key(pickup);
-        if let Some(area) = self.areas.get_mut(&key) {
-            area.riders.mark_assigned(booking);
-        }
     }
 
     /// Stops the cells of a dead node from responding until `until_ms`.

@@ -9,11 +9,10 @@
 //!   with a rider is in it near the end of the ride, and pings every `PING_MS`. The actors estimate
 //!   from its last ping. A car with shared rides is in it all the time.
 //! * There is one demand board for the city instead of one for each ring key. Posts and wakes are
-//!   by circle, so the same bookings are woken. Crowds are counted by ring key, as in a cluster.
+//!   by circle, so the same bookings are woken. Recent bookings are counted by ring key, as in a cluster.
 //! * A command takes the time of two messages. There is no log and no disk.
-//! * A better driver before the pickup replaces the first one at once. So does the driver who
-//!   replaces one that is yielded to another booking. In a cluster, these drivers get an offer
-//!   first.
+//! * A better driver before the pickup replaces the first one at once. In a cluster, they get an
+//!   offer first.
 
 mod advice;
 mod cells;
@@ -23,7 +22,7 @@ mod sharing;
 mod tests;
 
 use crate::event_queue::Queue;
-use crate::fleet::{Arrival, Fleet};
+use crate::fleet::{Arrival, Fleet, Rider};
 use crate::random_draws::Draws;
 use crate::surge::{self, Prices, Surge};
 use cells::Cells;
@@ -34,7 +33,8 @@ use domain::matching::dispatch::{
 use domain::policy::Policy;
 use domain::rides::booking::schedule;
 use proto::record::Offer;
-use proto::rpc::{ClaimResponse, HoldResponse};
+use proto::record::positions::cell::Candidate;
+use proto::rpc::HoldResponse;
 use proto::units::Clock;
 use proto::{BookingId, DriverId, MonoMs, OfferId, Point, Slot, WallMs};
 use std::borrow::Cow;
@@ -69,6 +69,8 @@ pub struct ShippedPolicy {
     pub share_pct: u8,
     /// Share of the riders who book for later, in percent, from minute 20 on.
     pub scheduled_pct: u8,
+    /// Share of the riders for whom the desk books, in percent.
+    pub desk_pct: u8,
     /// Share of the drivers who follow advice where to wait, in percent.
     pub follow_pct: u8,
 }
@@ -88,18 +90,14 @@ impl ShippedPolicy {
     }
 }
 
-/// The values in which a policy differs from the shipped one, each as in `soon_ms=0 (shipped: 5000)`.
+/// The values in which a policy differs from the shipped one, each as in `reassign_max=0 (shipped: 1)`.
 #[derive(Debug, Clone, Default, serde::Serialize)]
 pub struct PolicyChanges(pub Vec<String>);
 
 impl fmt::Display for PolicyChanges {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.is_empty() {
-            true => write!(
-                f,
-                "Ours runs the shipped policy unchanged. Unlike the others, it does not know when riders give up: \
-                 --set pickup_within_ms tells it."
-            ),
+            true => write!(f, "Ours runs the shipped policy unchanged."),
             false => write!(f, "Ours differs from the shipped policy: {}.", self.0.join(", ")),
         }
     }
@@ -125,6 +123,10 @@ enum SimEvent {
     Improve(usize, u16),
     /// A car that follows the advice of this time is at a junction.
     Reposition(usize, WallMs),
+    /// The hidden patience of a rider has run out.
+    GiveUp(usize),
+    /// The next bookings are woken for a car.
+    WakeMore(usize, Vec<(BookingId, Candidate)>),
     Kill(usize),
     /// The city counts riders and cars for its surge.
     Count,
@@ -148,6 +150,7 @@ struct DispatchActor {
     /// The offers, each with the candidate that it was made of.
     offers: BTreeMap<OfferId, (Offer, RankedCandidate)>,
     assigned: bool,
+    is_cancelled: bool,
     /// Until when another car may replace the rider's, in milliseconds.
     reassign_until_ms: u64,
 }
@@ -183,10 +186,6 @@ struct PolicyRun<'s, 'a> {
     /// When the partitions of each node have a leader again, in milliseconds.
     back_ms: [u64; NODES],
     took_us: Vec<u64>,
-    /// Number of searches.
-    searches: u64,
-    /// Number of those in a crowded place.
-    crowded: u64,
 }
 
 /// Runs the shipped policy to its end. Returns how long each search took, in microseconds.
@@ -201,6 +200,12 @@ pub fn run(
         let is_scheduled =
             request.at_ms >= SCHEDULED_FROM_MS && draws.books_ahead(rider, ours.scheduled_pct);
         fleet.riders[rider].is_scheduled = is_scheduled;
+        if !is_scheduled && draws.calls(rider, ours.desk_pct) {
+            (fleet.riders[rider].is_caller, fleet.riders[rider].gives_up_ms) = (true, None);
+        }
+        if let Some(at_ms) = fleet.riders[rider].gives_up_ms {
+            queue.push(at_ms + 1, SimEvent::GiveUp(rider));
+        }
         let lead_ms = if is_scheduled { ours.policy.schedule_lead_ms.into() } else { 0 };
         queue.push(request.at_ms.saturating_sub(lead_ms), SimEvent::Request(rider));
     }
@@ -218,8 +223,6 @@ pub fn run(
         remaining_requests: riders,
         back_ms: [0; NODES],
         took_us: Vec::new(),
-        searches: 0,
-        crowded: 0,
         fleet,
         ours,
         draws,
@@ -245,7 +248,6 @@ pub fn run(
     let served = |rider: usize| run.fleet.riders[rider].served;
     let figures = run.prices.map(|prices| prices.figures(run.fleet.requests, served));
     run.fleet.surge = figures;
-    run.fleet.crowded_share = run.crowded as f64 / run.searches.max(1) as f64;
     run.took_us
 }
 
@@ -275,7 +277,9 @@ impl PolicyRun<'_, '_> {
                     self.begin(now_ms, rider);
                 }
             }
+            SimEvent::Restart(rider) if self.actors[rider].is_cancelled => {}
             SimEvent::Restart(rider) => self.begin(now_ms, rider),
+            SimEvent::GiveUp(rider) => self.cancel(now_ms, rider),
             SimEvent::Step(rider, incarnation, event) => {
                 if self.actors[rider].incarnation == incarnation {
                     self.step(now_ms, rider, event);
@@ -325,6 +329,7 @@ impl PolicyRun<'_, '_> {
             SimEvent::Ping(car) => self.ping(now_ms, car),
             SimEvent::Improve(rider, swaps) => self.try_reassign(now_ms, rider, swaps),
             SimEvent::Reposition(car, advised_at) => self.reposition(now_ms, car, advised_at),
+            SimEvent::WakeMore(car, woken) => self.wake(now_ms, car, woken),
             SimEvent::Kill(node) => self.kill(now_ms, node),
             SimEvent::Count => self.update_surge(now_ms),
         }
@@ -339,7 +344,7 @@ impl PolicyRun<'_, '_> {
         }
         let actor = &mut self.actors[rider];
         let offered = actor.offers.values().map(|(offer, _)| offer);
-        let is_scheduled = self.fleet.riders[rider].is_scheduled;
+        let Rider { is_scheduled, is_caller, shares, .. } = self.fleet.riders[rider];
         let start = Start {
             age_ms,
             ride_ms: self.fleet.ride_ms(rider),
@@ -348,7 +353,9 @@ impl PolicyRun<'_, '_> {
             pending: Vec::new(),
             origin: Origin {
                 is_scheduled,
-                late_after_ms: is_scheduled.then_some(self.ours.policy.booking_ttl_ms),
+                must_poll: shares,
+                late_after_ms: (is_scheduled || is_caller)
+                    .then_some(self.ours.policy.booking_ttl_ms),
                 ..Origin::default()
             },
         };
@@ -367,6 +374,9 @@ impl PolicyRun<'_, '_> {
     /// Returns the policy with which a booking searches.
     fn policy(&self, rider: usize) -> Cow<'_, Policy> {
         match self.fleet.requests[rider].at_ms - self.search_start_ms(rider) {
+            0 if self.fleet.riders[rider].is_caller => {
+                Cow::Owned(schedule::policy_for_call(self.ours.policy.clone(), 0))
+            }
             0 => Cow::Borrowed(&self.ours.policy),
             lead_ms => Cow::Owned(schedule::policy(&self.ours.policy, lead_ms)),
         }
@@ -413,8 +423,7 @@ impl PolicyRun<'_, '_> {
                     self.queue.push(at_ms, settled);
                 }
                 Effect::Finish => {
-                    let pickup = self.place(self.fleet.requests[rider].from);
-                    self.cells.withdraw(booking(rider), pickup);
+                    self.cells.withdraw(booking(rider));
                     self.actors[rider].dispatch = None;
                 }
                 Effect::WakeAt(MonoMs(at_ms)) => {
@@ -424,12 +433,6 @@ impl PolicyRun<'_, '_> {
                         self.queue
                             .push(at_ms.max(now_ms), SimEvent::Tick(rider, incarnation, at_ms));
                     }
-                }
-                Effect::RequestYield { within_ms, but_not } => {
-                    let requested = self.rescue_stranded(now_ms, rider, within_ms, &but_not);
-                    let appealed =
-                        SimEvent::Step(rider, incarnation, Event::YieldRequested(requested));
-                    self.queue.push(at_ms, appealed);
                 }
                 Effect::Advise { chosen } => self.advise(now_ms, rider, chosen),
                 Effect::EndOffer(..) | Effect::Locate(_) => {}
@@ -473,18 +476,7 @@ impl PolicyRun<'_, '_> {
         let free = self.can_take(&candidate);
         let mut out = Vec::new();
         let claims = &mut self.driver_actors[car].claims;
-        if candidate.soon {
-            // If the driver has become free, the waiting bookings were woken. This booking searches
-            // again.
-            let response = if self.fleet.is_ending(car) {
-                claims.count_on(MonoMs(now_ms), claim)
-            } else {
-                ClaimResponse::Busy(None)
-            };
-            out.push(claim::Effect::Response(ticket, response));
-        } else {
-            claims.claim(MonoMs(now_ms), claim, free, &self.ours.policy, &mut out);
-        }
+        claims.claim(MonoMs(now_ms), claim, free, &self.ours.policy, &mut out);
         self.decide_claims(now_ms, car, out);
     }
 
@@ -533,7 +525,7 @@ impl PolicyRun<'_, '_> {
         let DriverActor { held, version, .. } = self.driver_actors[car];
         match candidate.insertion {
             Some(_) => held.is_none() && version == candidate.version,
-            None if candidate.binds && self.fleet.is_ending(car) => {
+            None if candidate.is_next && self.fleet.is_ending(car) => {
                 held.is_none() && !self.is_shared(car)
             }
             None => self.is_free(car),

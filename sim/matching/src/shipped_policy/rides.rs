@@ -1,23 +1,25 @@
 //! The steps of a ride: search, offer, pickup, and replacement of the car. Nodes that die are also
 //! here.
 
-use super::{NODES, PING_MS, PolicyRun, REFILL_MS, SimEvent, TAKEOVER_MS, booking, car_of, driver};
+use super::{
+    DispatchActor, NODES, PING_MS, PolicyRun, REFILL_MS, SimEvent, TAKEOVER_MS, booking, car_of,
+    driver,
+};
 use crate::fleet::{Arrival, ArrivalKind, DWELL_MS, Rider};
 use crate::surge::{self, Cars};
 use domain::geo;
 use domain::matching::dispatch::{
-    self, CANDIDATES_MAX, Event, Findings, Prospect, RankedCandidate, SEARCH_RADII_M,
-    WIDEST_RADIUS_M, cost,
+    self, Event, Findings, Prospect, RankedCandidate, SEARCH_RADII_M, WIDEST_RADIUS_M, cost,
 };
 use domain::matching::reassign;
-use domain::positions::index::Query;
-use proto::record::positions::cell::{Candidate, Demand, Ending, StatusFilter};
+use domain::positions::board::WOKEN_AT_ONCE;
+use domain::positions::index::{BUSY_CARS_MAX, Query};
+use proto::record::positions::cell::{Candidate, Ending, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::{Action, Insertion, JobSpec};
 use proto::record::{Offer, VehicleType};
 use proto::rpc::OfferNews;
-use proto::{DriverId, MonoMs, OfferId, Slot, WallMs};
-use std::collections::BTreeSet;
+use proto::{BookingId, DriverId, MonoMs, OfferId, Scope, Slot, WallMs};
 
 /// Maximum number of drivers that a search for a better one considers.
 const REASSIGN_SEARCH_LIMIT: u16 = 8;
@@ -30,60 +32,53 @@ impl PolicyRun<'_, '_> {
         rider: usize,
         radius_m: u32,
     ) -> Findings {
-        let pickup = self.place(self.fleet.requests[rider].from);
-        let age_ms = now_ms - self.search_start_ms(rider);
-        let age_ms = u32::try_from(age_ms).unwrap_or(u32::MAX);
-        let dispatch = self.actors[rider].dispatch.as_ref();
-        let priority_ms = dispatch.map_or(0, |dispatch| dispatch.priority_ms(MonoMs(now_ms), 0));
-        let booking = booking(rider);
-        let need = need();
-        let demand = Demand {
-            booking,
-            pickup,
-            need,
-            age_ms,
-            radius_m: radius_m.min(WIDEST_RADIUS_M),
-            priority_ms,
-        };
-        let policy = &self.ours.policy;
-        let within_ms = self.policy(rider).booking_ttl_ms.into();
-        let (waiting, crowd) = self.cells.post_demand(demand, within_ms, MonoMs(now_ms));
-        self.searches += 1;
-        self.crowded += u64::from(cost::is_crowded(policy, crowd));
-        let max = dispatch::candidates_max(policy, radius_m);
-        let ending_m = cost::ending_m(policy, None, crowd);
-        let (near, ending, partial) = self.find_nearby(now_ms, rider, radius_m, (max, ending_m));
+        let (policy, now) = (&self.ours.policy, MonoMs(now_ms));
+        let Some(dispatch) = &self.actors[rider].dispatch else { return Findings::default() };
+        let query = self.query(rider, radius_m, dispatch::candidates_max(policy, radius_m));
+        let demand = dispatch.demand(now, booking(rider), query.center, need());
+        let competition = self.cells.post_demand(demand, now);
+        let (near, partial) = self.cells.near(&query, now);
         let mut candidates: Vec<Prospect> =
             near.into_iter().map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
-        candidates.extend(ending.into_iter().map(|it| self.soon_free_driver(now_ms, rider, it)));
-        if self.shares(rider) {
-            candidates.extend(self.cars_to_share(now_ms, rider));
+        let way_max_m = cost::next_ride_way_m(policy, &candidates, competition, radius_m);
+        if way_max_m > 0 {
+            let ending_m = cost::drives_m(policy, policy.next_within_ms.into());
+            let query = Query { ending_m, radius_m: radius_m.min(WIDEST_RADIUS_M), ..query };
+            let ending =
+                self.cells.ending(&query, now).into_iter().filter(|it| it.way_m() < way_max_m);
+            candidates.extend(ending.map(|it| self.soon_free_driver(now_ms, rider, it)));
         }
-        Findings { candidates, waiting, crowd, partial, ..Findings::default() }
+        if self.shares(rider) {
+            let wait_max_ms = demand.reach_ms.min(policy.pickup_cap_ms.into());
+            candidates.extend(self.cars_to_share(now_ms, rider, wait_max_ms));
+        }
+        let busy = if radius_m >= WIDEST_RADIUS_M { self.busy_drivers(rider) } else { Vec::new() };
+        Findings { candidates, busy, competition, partial, ..Findings::default() }
     }
 
-    fn find_nearby(
-        &mut self,
-        now_ms: u64,
-        rider: usize,
-        radius_m: u32,
-        (max, ending_m): (u16, u32),
-    ) -> (Vec<Candidate>, Vec<Ending>, bool) {
-        let center = self.place(self.fleet.requests[rider].from);
-        let need = Some(need());
-        let seek = StatusFilter::Free;
-        let fresh_ms = u32::MAX;
-        let query = Query {
-            center,
+    /// Returns a search for free cars around a rider.
+    fn query(&self, rider: usize, radius_m: u32, max: u16) -> Query {
+        Query {
+            center: self.place(self.fleet.requests[rider].from),
             radius_m,
-            need,
-            seek,
-            fresh_ms,
+            need: Some(need()),
+            seek: StatusFilter::Free,
+            fresh_ms: u32::MAX,
             max,
-            ending_m,
-            scope: proto::Scope::All,
+            ending_m: 0,
+            with_busy: false,
+            scope: Scope::All,
+        }
+    }
+
+    /// Returns some busy drivers whose last junction is within the pickup cap of a rider.
+    fn busy_drivers(&self, rider: usize) -> Vec<DriverId> {
+        let drive_ms = |car: usize| {
+            self.fleet.roads.ms(self.fleet.cars[car].at, self.fleet.requests[rider].from)
         };
-        self.cells.near(&query, MonoMs(now_ms))
+        let busy = (0..self.fleet.cars.len()).filter(|car| !self.is_free(*car));
+        let near = busy.filter(|car| drive_ms(*car) <= self.ours.policy.pickup_cap_ms);
+        near.take(BUSY_CARS_MAX).map(driver).collect()
     }
 
     /// Returns a free driver with the actor's estimates.
@@ -111,8 +106,7 @@ impl PolicyRun<'_, '_> {
         let left_ms = self.draws.estimate(rider, car, left_ms);
         let eta_ms = self.draws.estimate(rider, car, self.fleet.eta_ms(car, rider));
         let candidate = Candidate { point: it.ends, ..it.car };
-        // At least one millisecond, since the driver is not free yet.
-        Prospect { free_in_ms: left_ms.max(1), ..Prospect::free(candidate, eta_ms, WallMs(0)) }
+        Prospect::ending(candidate, eta_ms, left_ms)
     }
 
     /// Handles a position from a car with riders. Its phone goes on while a booking may want the car.
@@ -153,8 +147,19 @@ impl PolicyRun<'_, '_> {
             &self.ours.policy,
             MonoMs(now_ms),
         );
-        if !self.ours.boards {
+        if self.ours.boards {
+            self.wake(now_ms, car, woken);
+        }
+    }
+
+    /// Wakes the first of these bookings, and later the next ones, as long as the car is free.
+    pub(super) fn wake(&mut self, now_ms: u64, car: usize, mut woken: Vec<(BookingId, Candidate)>) {
+        if !self.is_free(car) {
             return;
+        }
+        if woken.len() > WOKEN_AT_ONCE {
+            let at_ms = now_ms + u64::from(self.ours.policy.claim_reserve_ms);
+            self.queue.push(at_ms, SimEvent::WakeMore(car, woken.split_off(WOKEN_AT_ONCE)));
         }
         for (id, candidate) in woken {
             let Some(rider) = self.numbers.get(&id).copied() else { continue };
@@ -210,13 +215,14 @@ impl PolicyRun<'_, '_> {
         let incarnation = self.actors[rider].incarnation;
         let at_ms = now_ms + self.delay_ms(rider);
         let yes = self.draws.respond(rider, car).0;
-        let patient = self.search_start_ms(rider)
-            + u64::from(self.policy(rider).booking_ttl_ms)
-            + u64::from(self.ours.policy.offer_ttl_ms)
-            >= now_ms;
-        if yes && !self.actors[rider].assigned && patient {
+        let DispatchActor { assigned, is_cancelled, ref offers, .. } = self.actors[rider];
+        let candidate = offers[&offer].1;
+        let is_open = yes && !assigned && !is_cancelled;
+        if is_open && !self.fleet.waits_until(rider, now_ms + u64::from(candidate.eta_s) * 1_000) {
+            self.cancel(now_ms, rider);
+            self.add_free_driver(now_ms, car);
+        } else if is_open {
             self.actors[rider].assigned = true;
-            let candidate = self.actors[rider].offers[&offer].1;
             self.fleet.riders[rider].by_ms = self.deadlines(now_ms, rider, &candidate);
             self.send(now_ms, rider, car, candidate.insertion.unwrap_or_default());
             let settled = Event::Settled(Some(offer));
@@ -225,6 +231,16 @@ impl PolicyRun<'_, '_> {
             self.add_free_driver(now_ms, car);
             let declined = Event::News(offer, OfferNews::Declined);
             self.queue.push(at_ms, SimEvent::Step(rider, incarnation, declined));
+        }
+    }
+
+    /// Cancels the booking of a rider who gives up, unless they are aboard.
+    pub(super) fn cancel(&mut self, now_ms: u64, rider: usize) {
+        self.actors[rider].is_cancelled = true;
+        self.step(now_ms, rider, Event::Settled(None));
+        if let Some(next) = self.fleet.cancel_ride(rider, now_ms) {
+            self.driver_actors[next.car].version += 1;
+            self.queue.push(next.at_ms, SimEvent::Arrive(next));
         }
     }
 
@@ -264,12 +280,12 @@ impl PolicyRun<'_, '_> {
         };
         self.queue.push(next.at_ms, SimEvent::Arrive(next));
         self.driver_actors[car].version += u64::from(action == Action::Dropoff);
-        let soon_ms = u64::from(self.ours.policy.soon_ms.max(self.ours.policy.next_within_ms));
+        let within_ms = u64::from(self.ours.policy.next_within_ms);
         if self.shares(rider) {
             self.publish_position(now_ms, car);
-        } else if action == Action::Pickup && soon_ms > 0 {
+        } else if action == Action::Pickup && within_ms > 0 {
             // Before that time, no booking would use its position.
-            let heard_ms = next.at_ms.saturating_sub(soon_ms + 2 * PING_MS);
+            let heard_ms = next.at_ms.saturating_sub(within_ms + 2 * PING_MS);
             self.ping_at(now_ms.max(heard_ms), car);
         }
     }
@@ -291,8 +307,8 @@ impl PolicyRun<'_, '_> {
         let left_ms = known.pickup_ms.saturating_sub(now_ms);
         let policy = &self.ours.policy;
         let Some(in_ms) = reassign::next_check_in_ms(policy, left_ms, known.swaps) else { return };
-        let (near, ..) =
-            self.find_nearby(now_ms, rider, SEARCH_RADII_M[1], (REASSIGN_SEARCH_LIMIT, 0));
+        let query = self.query(rider, SEARCH_RADII_M[1], REASSIGN_SEARCH_LIMIT);
+        let (near, _) = self.cells.near(&query, MonoMs(now_ms));
         let free = near.into_iter().filter(|candidate| self.is_to_be_had(now_ms, candidate));
         let prospects: Vec<Prospect> =
             free.map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
@@ -301,64 +317,16 @@ impl PolicyRun<'_, '_> {
             self.queue.push(now_ms + in_ms, SimEvent::Improve(rider, swaps));
             return;
         };
-        self.swap(now_ms, rider, (old, new));
-    }
-
-    /// Gives a stranded booking the driver of another booking, if a free car can serve that other
-    /// one. Returns the driver.
-    pub(in crate::shipped_policy) fn rescue_stranded(
-        &mut self,
-        now_ms: u64,
-        rider: usize,
-        within_ms: u64,
-        but_not: &BTreeSet<DriverId>,
-    ) -> Option<DriverId> {
-        let mut in_time: Vec<(usize, usize, u64)> = (0..self.fleet.cars.len())
-            .filter_map(|car| {
-                let of = self.replaceable_for(now_ms, car)?;
-                let next = self.fleet.next_waypoint(car, now_ms);
-                let drive_ms = self.fleet.roads.ms(next.junction, self.fleet.requests[rider].from);
-                let way_ms = next.at_ms.saturating_sub(now_ms) + u64::from(drive_ms);
-                (way_ms <= within_ms).then_some((car, of, way_ms))
-            })
-            .collect();
-        if in_time.len() > reassign::YIELD_CANDIDATES_MAX || self.shares(rider) {
-            return None;
-        }
-        in_time.retain(|(car, ..)| !but_not.contains(&driver(*car)));
-        let (near, ..) = self.find_nearby(now_ms, rider, WIDEST_RADIUS_M, (CANDIDATES_MAX, 0));
-        let free: Vec<Candidate> =
-            near.into_iter().filter(|it| self.is_to_be_had(now_ms, it)).collect();
-        let policy = &self.ours.policy;
-        let losses = in_time.into_iter().filter_map(|(old, of, way_ms)| {
-            let Rider { pickup_ms, swaps, .. } = self.fleet.riders[of];
-            let others = free.iter().map(|it| self.prospect(now_ms, of, *it)).collect::<Vec<_>>();
-            let soonest_ms = others.iter().map(|it| it.eta_ms).min()?;
-            let left_ms = pickup_ms.saturating_sub(now_ms);
-            let loss_ms = reassign::loss_ms(policy, left_ms, soonest_ms, way_ms)?;
-            let age_ms = now_ms - self.fleet.requests[of].at_ms;
-            let age_ms = u32::try_from(age_ms).unwrap_or(u32::MAX);
-            let left = (left_ms, cost::within_ms(policy, age_ms), swaps);
-            let new = car_of(reassign::substitute_driver(policy, left, &others)?.candidate.driver);
-            Some((loss_ms, old, of, new))
-        });
-        let (_, old, of, new) = losses.min()?;
-        self.swap(now_ms, of, (old, new));
-        Some(driver(old))
+        self.fleet.cancel_pickup(old, now_ms);
+        self.fleet.riders[rider].swaps += 1;
+        self.send(now_ms, rider, new, Insertion::default());
+        self.add_free_driver(now_ms, old);
     }
 
     /// Returns whether a driver is free and has not granted a claim.
     fn is_to_be_had(&self, now_ms: u64, candidate: &Candidate) -> bool {
         let car = car_of(candidate.driver);
         self.is_free(car) && self.driver_actors[car].claims.holder(MonoMs(now_ms)).is_none()
-    }
-
-    /// Sends another car to a rider. The car that was on its way becomes free.
-    fn swap(&mut self, now_ms: u64, rider: usize, (old, new): (usize, usize)) {
-        self.fleet.cancel_pickup(old, now_ms);
-        self.fleet.riders[rider].swaps += 1;
-        self.send(now_ms, rider, new, Insertion::default());
-        self.add_free_driver(now_ms, old);
     }
 
     /// Counts riders and cars for the surge of the next minute.

@@ -57,15 +57,18 @@ impl PolicyRun<'_, '_> {
     }
 
     /// Returns the cars into whose itineraries a rider fits.
-    pub(super) fn cars_to_share(&mut self, now_ms: u64, rider: usize) -> Vec<Prospect> {
-        let Some(dispatch) = &self.actors[rider].dispatch else { return Vec::new() };
-        let wait_max_ms = dispatch.wait_max_ms(MonoMs(now_ms));
+    pub(super) fn cars_to_share(
+        &mut self,
+        now_ms: u64,
+        rider: usize,
+        wait_max_ms: u64,
+    ) -> Vec<Prospect> {
         let limits = Limits::of(&self.ours.policy, wait_max_ms);
         let request = self.fleet.requests[rider];
         let query = SharingQuery {
             pickup: self.place(request.from),
             dropoff: self.place(request.to),
-            radius_m: cost::drives_m(&self.ours.policy, wait_max_ms.try_into().unwrap_or(u32::MAX)),
+            radius_m: cost::drives_m(&self.ours.policy, wait_max_ms),
             need: Need { seats: request.passengers, company: Company::Riders, ..need() },
             fresh_ms: u32::MAX,
             blurred: false,
@@ -119,9 +122,9 @@ impl PolicyRun<'_, '_> {
     ) -> Option<(u64, u64)> {
         self.shares(rider).then(|| {
             let age_ms = now_ms - self.fleet.requests[rider].at_ms;
-            let wait_max_ms =
-                cost::within_ms(&self.ours.policy, age_ms.try_into().unwrap_or(u32::MAX));
-            let limits = Limits::of(&self.ours.policy, wait_max_ms);
+            let left_ms =
+                cost::remaining_wait_ms(&self.ours.policy, age_ms.try_into().unwrap_or(u32::MAX));
+            let limits = Limits::of(&self.ours.policy, left_ms.unwrap_or(u64::MAX));
             let direct_ms =
                 self.draws.estimate(rider, car_of(car.driver), self.fleet.ride_ms(rider));
             let wait_ms = u64::from(car.eta_s) * 1_000;

@@ -3,7 +3,8 @@
 
 use super::*;
 use crate::baselines::optimal_assignment;
-use crate::city::{Request, TownSpec, town};
+use crate::city::{City, Request, TownSpec, town};
+use crate::contest::{Contender, SharedSettings};
 use crate::frozen_clock::FrozenClock;
 use crate::random_draws::Realism;
 use crate::score::Score;
@@ -12,10 +13,8 @@ use roads::{Map, Matrix, Road};
 
 fn ours(patience_ms: u32) -> ShippedPolicy {
     let policy = Policy {
-        booking_ttl_ms: patience_ms,
-        pickup_within_ms: patience_ms,
+        rider_wait_ms: patience_ms,
         pickup_cap_ms: patience_ms,
-        soon_ms: 30_000,
         reassign_max: 2,
         reassign_gain_ms: 20_000,
         reassign_left_ms: 20_000,
@@ -28,6 +27,7 @@ fn ours(patience_ms: u32) -> ShippedPolicy {
         surge: None,
         share_pct: 0,
         scheduled_pct: 0,
+        desk_pct: 0,
         follow_pct: 0,
     }
 }
@@ -62,7 +62,7 @@ fn the_same_seed_gives_the_same_city_also_in_an_unkind_world() {
 }
 
 #[test]
-fn no_car_has_two_riders_at_once_and_no_rider_is_picked_up_after_the_timeout() {
+fn no_car_has_two_riders_at_once_and_none_comes_after_the_wait_and_the_longest_drive() {
     let town = town(TownSpec { side: 12, requests: 400, ..TownSpec::TOWN }, &|| {}).unwrap();
     let stands = town.fleet(20, 1);
     let mut fleet = Fleet::new(&town.network, &town.requests, &stands);
@@ -70,8 +70,8 @@ fn no_car_has_two_riders_at_once_and_no_rider_is_picked_up_after_the_timeout() {
     crate::shipped_policy::run(&mut fleet, &ours(300_000), draws, &FrozenClock);
     let mut rides: BTreeMap<usize, Vec<(u64, u64)>> = BTreeMap::new();
     for (rider, request) in fleet.riders.iter().zip(&town.requests).filter(|(it, _)| it.served) {
-        // Messages take some milliseconds after the estimate.
-        assert!(rider.pickup_ms - request.at_ms <= 300_000 + 1_000, "{rider:?}");
+        // A spare car may start at the end of the wait. Messages take some milliseconds after the estimate.
+        assert!(rider.pickup_ms - request.at_ms <= 2 * 300_000 + 1_000, "{rider:?}");
         let over_ms = rider.pickup_ms + u64::from(town.network.ms(request.from, request.to));
         rides.entry(rider.car.unwrap()).or_default().push((rider.pickup_ms, over_ms));
     }
@@ -108,45 +108,77 @@ fn riders_who_book_together_are_served_as_well_as_the_best_of_all_pairings_withi
 }
 
 #[test]
-fn a_car_that_ends_next_door_is_waited_for_instead_of_one_from_far_away() {
+fn a_car_that_ends_next_door_gets_the_ride_instead_of_one_from_far_away() {
     let network = line(60);
     // The first rider goes from 19 to 20, and that ride is over at 80 s. The second rider requests
-    // a ride at 60 s at 20. The other car is 280 s away from there.
-    let requests = [Request::new(0, 19, 20), Request::new(60_000, 20, 40)];
-    let fetched = |soon_ms| {
+    // a ride at 45 s at 20. The other car is 280 s away from there.
+    let requests = [Request::new(0, 19, 20), Request::new(45_000, 20, 40)];
+    let fetched = |next_within_ms| {
         let mut fleet = Fleet::new(&network, &requests, &[19, 34]);
         let mut ours = ours(300_000);
-        (ours.policy.soon_ms, ours.policy.reassign_max) = (soon_ms, 0);
-        ours.policy.next_within_ms = 0;
+        (ours.policy.next_within_ms, ours.policy.reassign_max) = (next_within_ms, 0);
         let draws = Draws { seed: 1, realism: Realism::NONE };
         crate::shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
         (fleet.riders[1].car.unwrap(), fleet.riders[1].pickup_ms / 1_000)
     };
-    assert_eq!(fetched(30_000), (0, 80));
-    assert_eq!(fetched(0), (1, 340), "without `soon_ms`, the far car is sent");
+    assert_eq!(fetched(Policy::default().next_within_ms), (0, 80));
+    assert_eq!(fetched(0), (1, 325), "without next rides, the far car is sent");
+}
+
+fn shipped() -> ShippedPolicy {
+    ShippedPolicy { policy: Policy::default(), ..ours(0) }
+}
+
+/// A small firm's evening, with more riders than its cars can serve.
+fn town_in_a_shortage() -> City {
+    let evening = TownSpec { side: 20, requests: 240, window_ms: 7_200_000, ..TownSpec::TOWN };
+    town(evening, &|| {}).unwrap()
+}
+
+/// Returns the mean score of a contender with 18 cars in that town.
+fn score(town: &City, contender: &Contender, terms: SharedSettings) -> Score {
+    Score::mean(&[1, 2, 3].map(|seed| {
+        let city = (&town.network, &town.requests[..], &town.fleet(18, seed)[..]);
+        contender.run(city, terms, Draws { seed, realism: Realism::NONE }, &FrozenClock)
+    }))
+}
+
+const QUARTER_HOUR: SharedSettings = SharedSettings {
+    patience_ms: 900_000,
+    is_patience_hidden: false,
+    soft_ms: None,
+    batch_ms: 2_000,
+};
+
+#[test]
+fn in_a_shortage_the_shipped_policy_serves_as_many_riders_as_batch_assignment() {
+    let town = town_in_a_shortage();
+    for (is_patience_hidden, behind_max) in [(false, 0.02), (true, 0.01)] {
+        let terms = SharedSettings { is_patience_hidden, ..QUARTER_HOUR };
+        let [ours, batch] = [Contender::ours(&shipped()), Contender::batch(terms)]
+            .map(|contender| score(&town, &contender, terms).share);
+        assert!(batch < 0.9 && ours >= batch - behind_max, "{ours} against {batch}");
+    }
 }
 
 #[test]
-fn the_last_chance_of_one_rider_goes_before_one_of_many() {
+fn in_a_shortage_callers_get_a_car_and_rides_for_later_are_on_time() {
+    let town = town_in_a_shortage();
+    let called = score(&town, &Contender::calling(&shipped(), 30), QUARTER_HOUR);
+    assert!(called.callers_share > 0.99 && called.share < 0.95, "{called:?}");
+    let later = score(&town, &Contender::scheduling(&shipped(), 5), QUARTER_HOUR);
+    assert!(later.scheduled_share > 0.99 && later.on_time_share > 0.6, "{later:?}");
+}
+
+#[test]
+fn a_rider_with_hidden_patience_cancels_a_car_that_would_come_too_late_and_so_frees_it() {
     let network = line(60);
-    // Two rides keep both cars busy, until 80 s at 21 and until 160 s at 20. The rider at 32 has
-    // waited for 60 s when the first car becomes free. No other car could arrive there in time. The
-    // rider at 24 is nearer to the first car, and also to the second.
-    let request = Request::new;
-    let requests =
-        [request(0, 20, 21), request(0, 15, 20), request(20_000, 32, 33), request(50_000, 24, 25)];
-    let served = |last_chance_pct| {
-        let mut fleet = Fleet::new(&network, &requests, &[20, 15]);
-        let mut ours = ours(300_000);
-        (ours.policy.soon_ms, ours.policy.reassign_max) = (0, 0);
-        ours.policy.next_within_ms = 0;
-        ours.policy.last_chance_pct = last_chance_pct;
-        let draws = Draws { seed: 1, realism: Realism::NONE };
-        crate::shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
-        fleet.riders.iter().map(|rider| rider.served).collect::<Vec<_>>()
-    };
-    assert_eq!(served(Policy::default().last_chance_pct), [true; 4]);
-    assert_eq!(served(0), [true, true, false, true], "the nearer rider gets the first car");
+    let requests = [Request::new(0, 30, 31), Request::new(1_000, 1, 2)];
+    let mut fleet = Fleet::new(&network, &requests, &[0]);
+    (fleet.riders[0].gives_up_ms, fleet.riders[1].gives_up_ms) = (Some(590_000), Some(60_000));
+    let draws = Draws { seed: 1, realism: Realism::NONE };
+    crate::shipped_policy::run(&mut fleet, &shipped(), draws, &FrozenClock);
+    assert_eq!(Vec::from_iter(fleet.riders.iter().map(|it| it.served)), [false, true]);
 }
 
 #[test]

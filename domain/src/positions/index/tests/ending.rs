@@ -39,14 +39,19 @@ fn who_has_a_rider_aboard_is_named_where_the_ride_ends_soon() {
     let paused = NextStop::Dropoff { at: around(0, 50), counts: false };
     supply.update_availability(&going(2, paused, 1), MonoMs(0));
     assert_eq!(named(&mut supply, &near), [0_u64; 0]);
-    let fetching = |supply: &mut Supply| {
-        ids(&supply.search(&Query { seek: StatusFilter::Fetching, ..near }, MonoMs(0)))
-    };
-    assert_eq!(fetching(&mut supply), [5], "all others have a rider aboard");
     supply.update_availability(&aboard(2, around(0, 50), 1), MonoMs(0));
     assert_eq!(named(&mut supply, &near), [2]);
     supply.update_availability(&going(2, NextStop::Pickup(around(0, 50)), 2), MonoMs(0));
-    assert_eq!(fetching(&mut supply), [5, 2], "the next ride has begun");
+    assert_eq!(named(&mut supply, &near), [0_u64; 0], "the next ride has begun");
+    let busy = |supply: &mut Supply, need| {
+        let query = Query { with_busy: true, need: Some(need), ..near };
+        let mut ids = ids(&supply.search_detailed(&query, MonoMs(0)).busy);
+        ids.sort_unstable();
+        ids
+    };
+    let need = Need::seat(VehicleType::SEDAN);
+    assert_eq!(busy(&mut supply, need), [2, 3, 5], "4 is outside the circle");
+    assert_eq!(busy(&mut supply, Need { seats: 9, ..need }), [0_u64; 0]);
     supply.forget(driver(3), None);
     assert_eq!(named(&mut supply, &Query { ending_m: 600, ..near }), [0_u64; 0]);
 }

@@ -80,6 +80,7 @@ impl Oracle {
                 spare,
                 rating_gap: 0,
                 idle_since,
+                has_missed_offer: false,
             };
             return AvailabilityChange::Freed(freed);
         }
@@ -116,18 +117,11 @@ impl Oracle {
                 availability.city == need.city
                     && (availability.kind == need.kind || other)
                     && need.capabilities.0 & !availability.capabilities.0 == 0
-                    && need.seats <= availability.seats_free
+                    && need.seats <= availability.seats
             });
             let fresh = now.since(seen) <= u64::from(query.fresh_ms);
             let free = match query.seek {
                 StatusFilter::Free | StatusFilter::FreeBlurred => status == DriverStatus::Free,
-                StatusFilter::Fetching => {
-                    let aboard = matches!(
-                        availability.next_stop,
-                        Some(NextStop::Dropoff { .. } | NextStop::Unknown)
-                    );
-                    status == DriverStatus::Accepted && !aboard
-                }
                 StatusFilter::Rested(before) => {
                     status == DriverStatus::Free
                         && idle_since < before
@@ -153,6 +147,7 @@ impl Oracle {
                     spare,
                     rating_gap: 0,
                     idle_since,
+                    has_missed_offer: false,
                 });
             }
         }
@@ -228,23 +223,23 @@ fn any_availability() -> impl Strategy<Value = DriverAvailability> {
             .prop_map(|(at, counts)| Some(NextStop::Dropoff { at, counts })),
     ];
     (0..16_u64, status, any_kind(), 0..4_u32, 0..5_u8, 0..20_u64, 0..=100_u8, next_stop).prop_map(
-        |(id, status, kind, bits, seats_free, version, accepts_pct, next_stop)| {
+        |(id, status, kind, bits, seats, version, accepts_pct, next_stop)| {
             let driver = driver(id);
             let capabilities = Capabilities(bits);
-            let seats = seats_free;
             DriverAvailability {
                 driver,
                 status,
                 city: CityId(1 + u16::from(seats == 4)),
                 kind,
                 capabilities,
-                seats_free: seats,
+                seats,
                 version,
                 accepts_pct,
                 rating_gap: 0,
                 idle_since: WallMs((version * 200 + u64::from(accepts_pct)) * 1_000),
+                has_missed_offer: false,
                 next_stop,
-                boxes_free: 0,
+                boxes: 0,
                 itinerary: None,
                 advised_at: (bits == 1).then_some(WallMs(id * 250_000)),
             }
@@ -265,12 +260,7 @@ fn any_query() -> impl Strategy<Value = Query> {
     });
     let need = prop::option::of(need);
     let rested = (0..4_000_000_u64).prop_map(|ms| StatusFilter::Rested(WallMs(ms)));
-    let seek = prop_oneof![
-        rested,
-        Just(StatusFilter::Free),
-        Just(StatusFilter::Fetching),
-        Just(StatusFilter::All)
-    ];
+    let seek = prop_oneof![rested, Just(StatusFilter::Free), Just(StatusFilter::All)];
     let ending_m = prop_oneof![Just(0), 0..2_000_u32];
     (any_point(), 0..9_000_u32, need, seek, 0..20_000_u32, 0..12_u16, ending_m).prop_map(
         |(center, radius_m, need, seek, fresh_ms, max, ending_m)| Query {
@@ -282,6 +272,7 @@ fn any_query() -> impl Strategy<Value = Query> {
             fresh_ms,
             max,
             ending_m,
+            with_busy: false,
         },
     )
 }

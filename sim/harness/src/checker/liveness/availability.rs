@@ -118,7 +118,8 @@ pub fn check(
     for (booking, waits) in &evidence.waits {
         let search = waits[0].search;
         let (end_ms, is_offered) = ends.get(booking).copied().unwrap_or((last_ms, false));
-        let first = WaitForOffer { search, period: search.sent_ms..end_ms };
+        let first =
+            WaitForOffer { search, booked_ms: search.sent_ms, period: search.sent_ms..end_ms };
         // A replacement may have had its first offer before its rider first polled it.
         if !first.period.is_empty() {
             counts += count(&fleet, &first, is_offered, &outages, faults);

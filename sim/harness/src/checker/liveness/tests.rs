@@ -2,7 +2,7 @@ use super::availability::Availability;
 use super::*;
 use crate::history::dispatch::EndedOffer;
 use crate::history::{DriverAtEnd, Read};
-use DispatchObservation::{DroppedOff, Parked, Reporting, Stalled, Unavailable, WaitEnded};
+use DispatchObservation::{Parked, Reporting, Stalled, Unavailable, WaitEnded};
 use proto::{OfferId, Slot, WallMs};
 
 fn driver() -> DriverId {
@@ -81,7 +81,8 @@ impl Town {
             routes: Routes::straight(5.0, 1.0),
             reach_ms: 1_200_000,
             idle_ms: 20_000,
-            ending_ms: 35_000,
+            wait_ms: 900_000,
+            speed: 1.0,
             offer_ttl_ms: 15_000,
             backoff_ms: 10_000,
             offers_per_minute_max: 2,
@@ -179,7 +180,8 @@ fn a_driver_who_missed_the_offer_counts_after_the_backoff_and_one_who_declined_n
         let offers: Vec<_> = (0..count).map(ended).collect();
         Town::with_car(1.0).waits(1, 100_000..100_000 + waits_ms, &offers).breaks_invariant()
     };
-    for (missed, backoff_ms) in [(1, 10_000), (2, 20_000), (4, 80_000), (9, 120_000)] {
+    // Nothing wakes a booking when a backoff ends. After a minute, its next search may be 20 s later.
+    for (missed, backoff_ms) in [(1, 10_000), (2, 20_000), (4, 100_000), (9, 140_000)] {
         assert!(!breaks_invariant(false, missed, backoff_ms + 3_999), "{missed}");
         assert!(breaks_invariant(false, missed, backoff_ms + 4_000), "{missed}");
     }
@@ -187,12 +189,31 @@ fn a_driver_who_missed_the_offer_counts_after_the_backoff_and_one_who_declined_n
 }
 
 #[test]
-fn a_booking_may_wait_for_a_nearer_ride_that_is_about_to_end() {
-    let ends =
-        |at_ms, minutes| Town::unserved().at(at_ms, DroppedOff { at: minutes_away(minutes) });
-    assert!(!ends(130_000, 2.0).breaks_invariant());
-    assert!(ends(130_000, 11.0).breaks_invariant());
-    assert!(ends(140_000, 2.0).breaks_invariant());
+fn a_car_counts_only_while_it_would_arrive_within_the_riders_wait() {
+    // Ten minutes count as 12.5, which leaves 150 of the 900 s.
+    let waits = |period| Town::with_car(10.0).polls(1, 100_000..100_000, &[]).waits(1, period, &[]);
+    let freed = |at_ms: u64| {
+        let parked = Parked { driver: driver(), at: minutes_away(10.0) };
+        waits(100_000..300_000).at(1, Unavailable { driver: driver() }).at(at_ms - 20_000, parked)
+    };
+    assert!(freed(245_000).breaks_invariant() && !freed(247_000).breaks_invariant());
+}
+
+#[test]
+fn only_a_car_that_wakes_no_booking_may_wait_for_the_backoff_of_the_search() {
+    let town = |end_ms| Town::with_car(1.0).waits(1, 100_000..end_ms, &[]);
+    let reporting = |is_on| Reporting { driver: driver(), is_on, node: Some(node(1)) };
+    let leaves_tunnel = |end_ms| town(end_ms).at(1, reporting(false)).at(300_000, reporting(true));
+    assert!(
+        !leaves_tunnel(323_000).breaks_invariant() && leaves_tunnel(324_000).breaks_invariant()
+    );
+    let parked = Parked { driver: driver(), at: minutes_away(1.0) };
+    assert!(
+        town(304_000)
+            .at(1, Unavailable { driver: driver() })
+            .at(280_000, parked)
+            .breaks_invariant()
+    );
 }
 
 #[test]

@@ -121,7 +121,6 @@ async fn serve_stop(
         drive_to(context, me, id, destination).await?;
         wait_in_place(context, me, id, context.habits.boarding_ms).await?;
         step(context, me, id, Step::End, rng).await?;
-        context.history.note_dispatch(DispatchObservation::DroppedOff { at: destination });
         trip.status = TripStatus::Completed;
         return Ok(());
     }

@@ -34,7 +34,7 @@ async fn start_node(city: &City, directory: &Path) -> Node {
     flags.extend(flags::flags(&fast(), city.roads.assumption(), &[]));
     // Pickups and next rides may take as long, so that no booking is replaced because the machine
     // is slow.
-    for name in ["next_patience_ms", "pickup_cap_ms", "pickup_within_ms"] {
+    for name in ["next_patience_ms", "pickup_cap_ms", "rider_wait_ms"] {
         flags.retain(|flag| !flag.contains(name));
         flags.push(format!("--set=policy.{name}=60000"));
     }

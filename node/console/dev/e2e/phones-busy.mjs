@@ -1,0 +1,47 @@
+// The only car is busy. A rider books anyway, waits, and gets it when it comes free. Then its driver misses an offer.
+
+import { assertDocumented, choosePlace, driveTo, openPhone, PATIENT, setPolicy } from '../phones.mjs';
+import { PLACES, scenario } from '../stage.mjs';
+
+const { hotel, museum } = PLACES;
+
+await scenario({}, async (stage) => {
+    // Without a car on duty, a booking would expire before this test has looked at it.
+    await setPolicy(stage, { ...PATIENT, booking_ttl_ms: 3_000 });
+    const [ada, bea, dee] = [
+        await stage.rider(),
+        await stage.rider({ name: 'Bea Holm' }),
+        await stage.driver(),
+    ];
+    const driver = await openPhone(stage, dee, hotel);
+    const rider = await openPhone(stage, ada, hotel);
+    await driver.click('Go online');
+    await driveTo(stage, driver, dee, hotel);
+    const [pickup, destination] = [hotel, museum].map(({ lat, lng }) => ({ lat, lng }));
+    const book = () => stage.api('POST', '/v1/bookings', { pickup, destination, vehicle_type: 'SEDAN' }, bea);
+    const { booking_id } = await book();
+    await driver.click('Accept');
+    await driver.see('I have arrived');
+
+    await rider.click('Where to?');
+    await choosePlace(rider, 'Destination', museum);
+    await rider.see('All cars are busy');
+    await rider.click('Book');
+    await rider.see('We keep looking for a car');
+    await rider.audit('ride-all-busy');
+
+    await setPolicy(stage, { ...PATIENT, offer_ttl_ms: 2_000, offer_shown_ms: 1_000 });
+    await stage.api('POST', `/v1/bookings/${booking_id}/cancel`, {}, bea);
+    await driver.click('Accept');
+    await rider.see('Dee is on the way');
+    for (const label of ['Cancel', 'Yes, cancel']) await rider.click(label);
+    await driver.click('Done');
+
+    const missed = await book();
+    await driver.see('You have missed an offer');
+    await stage.api('POST', `/v1/bookings/${missed.booking_id}/cancel`, {}, bea);
+    await driver.audit('drive-missed-offer');
+    await driver.click('I am here');
+    await driver.gone('You have missed an offer');
+    await assertDocumented(stage);
+});
