@@ -10,7 +10,7 @@
 //! | over 5 min after the pickup | the cluster was down, or it still waits | expires |
 //! | at the pickup | it searches | reports once that it is overdue |
 //!
-//! A search that a [transfer](super::transfer) has interrupted resumes by the same rules, and keeps its age.
+//! A search that a [transfer] has interrupted resumes by the same rules, and keeps its age.
 
 use super::transfer;
 use crate::policy::Policy;
