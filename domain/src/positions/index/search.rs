@@ -147,7 +147,9 @@ impl Supply {
                     Err(filter) => filter,
                 };
                 if filter == Filter::Busy && query.with_busy && busy.len() < BUSY_CARS_MAX {
-                    busy.extend(entry.as_if_free(query, &self.kinds, entry.point, &flat, now));
+                    // A driver in a tunnel is still on duty.
+                    let any_age = Query { fresh_ms: u32::MAX, ..*query };
+                    busy.extend(entry.as_if_free(&any_age, &self.kinds, entry.point, &flat, now));
                 }
                 if filter == Filter::Busy
                     && query.ending_m > 0
