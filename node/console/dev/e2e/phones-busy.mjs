@@ -6,8 +6,7 @@ import { PLACES, scenario } from '../stage.mjs';
 const { hotel, museum } = PLACES;
 
 await scenario({}, async (stage) => {
-    // Without a car on duty, a booking would expire before this test has looked at it.
-    await setPolicy(stage, { ...PATIENT, booking_ttl_ms: 3_000 });
+    await setPolicy(stage, PATIENT);
     const [ada, bea, dee] = [
         await stage.rider(),
         await stage.rider({ name: 'Bea Holm' }),
@@ -30,13 +29,13 @@ await scenario({}, async (stage) => {
     await rider.see('We keep looking for a car');
     await rider.audit('ride-all-busy');
 
-    await setPolicy(stage, { ...PATIENT, offer_ttl_ms: 2_000, offer_shown_ms: 1_000 });
     await stage.api('POST', `/v1/bookings/${booking_id}/cancel`, {}, bea);
     await driver.click('Accept');
     await rider.see('Dee is on the way');
     for (const label of ['Cancel', 'Yes, cancel']) await rider.click(label);
     await driver.click('Done');
 
+    await setPolicy(stage, { ...PATIENT, offer_ttl_ms: 2_000, offer_shown_ms: 1_000 });
     const missed = await book();
     await driver.see('You have missed an offer');
     await stage.api('POST', `/v1/bookings/${missed.booking_id}/cancel`, {}, bea);
