@@ -18,12 +18,13 @@ use proto::record::positions::cell::Competition;
 const QUIET_BOOKINGS_MAX: u32 = 3;
 /// A car that has waited this long is spare in any place, in milliseconds.
 const SPARE_IDLE_MS: u64 = 300_000;
-/// So many more riders than cars may wait without a shortage. They may need another class of car.
+/// Waiting riders may outnumber free cars by this many before there is a shortage, because some of
+/// them may need another class of car.
 const SHORTAGE_MARGIN: usize = 2;
 /// In a shortage, a car that has just come free drives at most this long to a pickup, in
 /// milliseconds. In a dense city, a nearer rider turns up within seconds.
 const SHORTAGE_REACH_MS: u64 = 300_000;
-/// That reach grows by so many milliseconds for each that the car waits, in case none turns up.
+/// If no near rider turns up, that reach grows by this multiple of the time that the car has been idle.
 const SHORTAGE_REACH_GROWTH: u64 = 4;
 /// The priority of a ride that was booked for later, in milliseconds of pickup time.
 const SCHEDULED_PRIORITY_MS: i64 = 300_000;
@@ -133,6 +134,7 @@ pub fn fits(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> Re
     }
     let market = if prospect.idle_ms >= SPARE_IDLE_MS { Market::Quiet } else { factors.market };
     let mut reach_ms = reach_ms(policy, BookingFactors { market, ..factors });
+    // Callers and rides for later were promised a car, so the short reach does not apply to them.
     let may_lapse = factors.origin.late_after_ms.is_none();
     if market == Market::Shortage && may_lapse && deadline_ms(policy, factors).is_some() {
         reach_ms = reach_ms.min(SHORTAGE_REACH_MS + prospect.idle_ms * SHORTAGE_REACH_GROWTH);
@@ -149,7 +151,7 @@ pub fn reach_ms(policy: &Policy, factors: BookingFactors) -> u64 {
     }
 }
 
-/// Returns the time within which a car must arrive that other riders may want, in milliseconds.
+/// Returns the time within which a car must arrive if other riders may want it too, in milliseconds.
 ///
 /// It does not shrink for a call at the desk. That caller gets a car in the end, so passing them over
 /// for a newer booking would only make the drive longer.
