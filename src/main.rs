@@ -27,7 +27,8 @@ struct Cli {
 
 /// Returns what `--version` prints after the name.
 fn version() -> &'static str {
-    format!("{} (commit {})", node::VERSION, node::COMMIT).leak()
+    node::COMMIT
+        .map_or(node::VERSION, |commit| format!("{} (commit {commit})", node::VERSION).leak())
 }
 
 /// Examples of the commands that only a build with the feature `tools` has.

@@ -7,7 +7,7 @@ use proto::code::Refusal;
 use proto::envelope::{Subject, decode_response};
 use proto::record::backup::{Backup, BackupKey};
 use proto::record::matching::explain::Explanation;
-use proto::record::notifications::EmergencyContact;
+use proto::record::notifications::{Device, EmergencyContact};
 use proto::record::people::party::{PIN_COUNT, Pin};
 use proto::record::{CityId, Trip};
 use proto::rpc::{LastPosition, Push, Request, Rpc, Session};
@@ -85,6 +85,9 @@ pub trait Notifications: Send + Sync + 'static {
     /// waits: if too many commands wait, it is dropped and counted. Nobody else notes the command,
     /// so no notification is sent twice.
     fn committed(&self, group: GroupId, index: u64);
+
+    /// Returns true if a push can be expected to reach one of a driver's devices.
+    fn can_push(&self, driver: DriverId, devices: &[Device]) -> bool;
 }
 
 /// A rider who needs help, or may need it.

@@ -427,6 +427,9 @@ pub struct SinkPartition {
     pub lag_ms: u64,
     /// The last messages that the sink refused for ever, oldest first.
     pub dead_letters: Vec<DeadLetter>,
+    /// Why the last delivery failed, in the words of the sink if it has responded. Absent if it succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 /// A message that a sink refused for ever. `GET /v1/events` still has it.

@@ -508,15 +508,22 @@ groups:
   - name: hansom-machine
     rules:
       - alert: HansomDiskHangs
-        expr: >
-          rate(hansom_journal_syncs_total[2m]) == 0
-          and on (job, region) sum by (job, region) (rate(hansom_journal_syncs_total[2m])) > 1
-        for: 1m
+        expr: hansom_journal_latency_seconds >= 5
+        for: 30s
         labels: { severity: page }
         annotations:
-          summary: The disk of {{ $labels.instance }} stores nothing, while others do
+          summary: The disk of {{ $labels.instance }} is stalled
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomdiskhangs
-          action: Stop the node and replace the disk.
+          action: Stop no other node. Check the disk, and replace it if it does not recover.
+
+      - alert: HansomDiskSlow
+        expr: hansom_journal_latency_seconds > 0.18 < 5
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: Writes to the disk of {{ $labels.instance }} take longer than Raft waits
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomdiskslow
+          action: Check the disk, or raise election_timeout_ms.
 
       - alert: HansomDiskFills
         expr: hansom_disk_free_bytes < 0.2 * hansom_disk_size_bytes

@@ -34,8 +34,8 @@ tests:
       - { series: 'hansom_leadership_return_seconds_count{job="hansom",instance="a"}', values: 0x119 65x360 }
       - { series: 'hansom_ledger_frames_total{job="hansom",instance="a",outcome="OK"}', values: 0+990x480 }
       - { series: 'hansom_ledger_frames_total{job="hansom",instance="a",outcome="RETRY"}', values: 0+10x480 }
-      - { series: 'hansom_journal_syncs_total{job="hansom",instance="a"}', values: 0+900x480 }
-      - { series: 'hansom_journal_syncs_total{job="hansom",instance="b"}', values: 0+300x480 }
+      - { series: 'hansom_journal_latency_seconds{job="hansom",instance="a"}', values: 0.004x480 }
+      - { series: 'hansom_journal_latency_seconds{job="hansom",instance="b"}', values: 0.01x400 0.4x10 6 0.01x68 }
       - { series: 'hansom_pings_total{job="hansom",instance="a",fate="applied"}', values: 0+9990x480 }
       - { series: 'hansom_pings_total{job="hansom",instance="a",fate="lost"}', values: 0+10x480 }
       - { series: 'hansom_searches_partial_total{job="hansom",instance="a"}', values: 0+1x480 }
@@ -117,8 +117,8 @@ tests:
       - { series: 'hansom_provider_breaker_bool{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'hansom_ledger_frames_total{job="hansom",instance="a",outcome="OK"}', values: 0+900x480 }
       - { series: 'hansom_ledger_frames_total{job="hansom",instance="a",outcome="RETRY"}', values: 0+100x480 }
-      - { series: 'hansom_journal_syncs_total{job="hansom",instance="a"}', values: 0+900x480 }
-      - { series: 'hansom_journal_syncs_total{job="hansom",instance="b"}', values: 0+300x440 132000x40 }
+      - { series: 'hansom_journal_latency_seconds{job="hansom",instance="a"}', values: 0.4x480 }
+      - { series: 'hansom_journal_latency_seconds{job="hansom",instance="b"}', values: 0.01x440 0+15x40 }
       - { series: 'hansom_pings_total{job="hansom",instance="a",fate="applied"}', values: 0+900x480 }
       - { series: 'hansom_pings_total{job="hansom",instance="a",fate="refused"}', values: 0+100x480 }
       - { series: 'hansom_searches_partial_total{job="hansom",instance="a"}', values: 0+30x480 }
@@ -192,6 +192,7 @@ tests:
           - { labels: '{alertname="HansomDiskFills"}', value: 1 }
           - { labels: '{alertname="HansomDiskHangs"}', value: 1 }
           - { labels: '{alertname="HansomDiskNearlyFull"}', value: 1 }
+          - { labels: '{alertname="HansomDiskSlow"}', value: 1 }
           - { labels: '{alertname="HansomDrillFailed"}', value: 1 }
           - { labels: '{alertname="HansomEventsPileUp"}', value: 1 }
           - { labels: '{alertname="HansomEventsUndelivered"}', value: 1 }

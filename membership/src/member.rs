@@ -29,7 +29,7 @@ pub struct Member {
     pub split_version: u64,
     /// The members that fail its health checks; see [`crate::links`].
     pub unreachable: BTreeSet<NodeId>,
-    /// The Raft groups that it leads, each with its term. Empty while the cluster has no broken link.
+    /// The Raft groups that it leads, each with its term. Empty while all links and all members of those groups work.
     pub leads: BTreeMap<GroupId, u64>,
 }
 

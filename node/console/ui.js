@@ -36,6 +36,7 @@ export const isUrgent = (kind) =>
         'NO_LEADER',
         'NODE_MISSING',
         'NODE_DEGRADED',
+        'DISK_STALLED',
         'FOREIGN_CLUSTER',
         'UNDER_REPLICATED',
         'DAMAGE',

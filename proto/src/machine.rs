@@ -158,6 +158,10 @@ pub trait StateMachine: Send + 'static {
         Some(archived)
     }
 
+    /// Panics if the state contradicts itself. It reads all values, so only tests call it. In a serving node, one bad
+    /// entry would also stop every replica.
+    fn check_invariants(&self) {}
+
     /// Removes what is too old at the trusted time. The ledger calls this about once an hour, at the same place in
     /// the log on every replica. So a partition without commands forgets too.
     fn sweep(&mut self, _: LogTime, _: Level) -> Applied {

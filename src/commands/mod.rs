@@ -130,7 +130,7 @@ impl Credentials {
 
 /// Accepts any text, because clap would print a refused value.
 fn parse_secret(text: &str) -> Result<Secret, Infallible> {
-    Ok(Secret::new(text))
+    Ok(Secret::new(text.trim()))
 }
 
 /// The options of `hansom ring`.

@@ -4,7 +4,7 @@ The cluster is librdkafka's mock, in memory. If HANSOM_TEST_KAFKA has the addres
 `localhost:9092`, it is those. Missing topics are then created, and the records that topics already have are skipped.
 
 Prints the brokers' addresses, and then each record as a line of JSON. Ends with its standard input, or
-after two minutes. The arguments are the topics.
+after two minutes. The arguments are the mock's round trip in milliseconds, and the topics.
 """
 
 import json
@@ -16,13 +16,14 @@ import time
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-topics = sys.argv[1:]
-if brokers := os.environ.get("HANSOM_TEST_KAFKA"):
+round_trip_ms, *topics = sys.argv[1:]
+if real := os.environ.get("HANSOM_TEST_KAFKA"):
+    brokers = real
     client = AdminClient({"bootstrap.servers": brokers})
     for topic in set(topics) - set(client.list_topics().topics):
         client.create_topics([NewTopic(topic, num_partitions=2, replication_factor=1)])[topic].result()
 else:
-    client = Producer({"test.mock.num.brokers": 3, "bootstrap.servers": "ignored"})
+    client = Producer({"test.mock.num.brokers": 3, "test.mock.broker.rtt": round_trip_ms, "bootstrap.servers": "ignored"})
     brokers = ",".join(f"{broker.host}:{broker.port}" for broker in client.list_topics().brokers.values())
 
 consumer = Consumer({"bootstrap.servers": brokers, "group.id": "test", "auto.offset.reset": "earliest"})
@@ -30,7 +31,7 @@ partitions = []
 for topic in topics:
     # The mock makes a topic when a client requests it.
     for number in client.list_topics(topic).topics[topic].partitions:
-        _, end = consumer.get_watermark_offsets(TopicPartition(topic, number))
+        end = consumer.get_watermark_offsets(TopicPartition(topic, number))[1] if real else 0
         partitions.append(TopicPartition(topic, number, end))
 print(brokers, flush=True)
 

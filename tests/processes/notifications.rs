@@ -32,6 +32,10 @@ const GOOGLE_ACCOUNT: &str =
     include_str!("../../connectors/src/notifications/tests/service-account.json");
 /// The token of an app that was removed from its phone.
 const UNREGISTERED_TOKEN: &str = "dead-token";
+/// A device for which Apple refuses our key.
+const REFUSED_TOKEN: &str = "0403";
+/// A caller who once replied STOP.
+const UNSUBSCRIBED_PHONE: &str = "+49305550199";
 
 /// A notification that a service has taken.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,12 +90,21 @@ impl Services {
                 let mut pairs = form.query_pairs();
                 pairs.find(|(name, _)| name == wanted).unwrap().1.into_owned()
             };
+            if field("To") == UNSUBSCRIBED_PHONE {
+                return (StatusCode::BAD_REQUEST, json!({ "code": 21_610 }).to_string());
+            }
             self.take(field("To"), field("Body"));
             return (StatusCode::CREATED, "{}".to_owned());
         };
         if to == UNREGISTERED_TOKEN {
             let error = json!({ "details": [{ "errorCode": "UNREGISTERED" }] });
             return (StatusCode::NOT_FOUND, json!({ "error": error }).to_string());
+        }
+        if to == REFUSED_TOKEN {
+            return (
+                StatusCode::FORBIDDEN,
+                json!({ "reason": "InvalidProviderToken" }).to_string(),
+            );
         }
         let ids = ["offer_id", "booking_id", "incident_id"];
         let about = ids.into_iter().find_map(|name| data[name].as_str()).unwrap();
@@ -188,6 +201,8 @@ fn settings(services: &Services, mails: Option<&MailServer>) -> NamedTempFile {
         "fcm": { "service_account": account, "url": url },
         "sms": { "account": "AC1", "auth_token": "secret", "from": "+15550100", "url": url },
     });
+    let [public_key, private_key] = connectors::notifications::new_vapid_keys().unwrap();
+    all["web_push"] = json!({ "contact": "mailto:ops@example.com", "public_key": public_key, "private_key": private_key });
     if let Some(mails) = mails {
         let url = format!("smtp://{}", mails.at);
         all["mail"] = json!({ "url": url, "from": "Rides <rides@example.com>" });
@@ -273,6 +288,59 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
     cluster.step(&driver, &trip, &["start", "end"]).await;
     cluster.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
     assert_eq!(services.deliveries(), taken, "no notification came twice");
+}
+
+#[tokio::test]
+async fn only_what_a_service_has_accepted_counts_as_reaching_a_person() {
+    let services = Services::start().await;
+    let file = settings(&services, None);
+    let cluster =
+        Cluster::start(1, &[&table_from("channels", file.path()), "--partitions=3"]).await;
+    let node = cluster.at(1);
+    let (driver, rider) = (node.free_driver("dee", SQUARE).await, node.rider("ada").await);
+    node.patch(&format!("/v1/riders/{rider}"), &json!({ "phone": PHONE })).await.ok();
+    let keys = json!({ "p256dh": format!("B{}", "A".repeat(86)), "auth": "A".repeat(22) });
+    for (host, status) in [("push.example.com", 400), ("jmt17.google.com", 200)] {
+        let token = json!({ "endpoint": format!("https://{host}/fcm/send/x"), "keys": keys });
+        let browser = json!({ "kind": "web", "token": token.to_string() });
+        node.put(&format!("/v1/riders/{rider}/devices/phone"), &browser).await.expect(status);
+    }
+    let apple = json!({ "kind": "apns", "token": REFUSED_TOKEN, "app": "com.example.rides" });
+    for person in [format!("riders/{rider}"), format!("drivers/{driver}")] {
+        node.put(&format!("/v1/{person}/devices/phone"), &apple).await.ok();
+    }
+    let offer_ms = async || {
+        let offer = node.wait_for_offer(&driver).await;
+        offer["expires_in_ms"].as_u64().unwrap_or_else(|| panic!("{offer}"))
+    };
+
+    node.book(&rider, SQUARE).await;
+    let for_push_ms = offer_ms().await;
+    let trip = node.accept(&driver).await;
+    node.step(&driver, &trip, &["arrive"]).await;
+    let has_sms =
+        async || services.deliveries().iter().any(|it| it.what.contains("waits at the pickup"));
+    testkit::until("an SMS says that the car has arrived", has_sms).await;
+    testkit::until("the log has Apple's reason", async || {
+        cluster.read_log(1).contains("InvalidProviderToken")
+    })
+    .await;
+    node.step(&driver, &trip, &["start", "end"]).await;
+    node.wait_until_free(&driver).await;
+    node.ping(&driver, SQUARE).await;
+
+    let caller =
+        node.register_rider("bob", json!({ "phone": UNSUBSCRIBED_PHONE })).await.text("rider_id");
+    let call = testkit::merged(testkit::booking_body(SQUARE), json!({ "by_staff": true }));
+    node.book_with(&caller, &call).await;
+    let without_push_ms = offer_ms().await;
+    assert!(
+        without_push_ms <= 20_000,
+        "nothing rings, so {without_push_ms} ms and not {for_push_ms}"
+    );
+    node.accept(&driver).await;
+    let mut desk = node.request("GET /v1/live?layers=jobs").stream().await;
+    testkit::read_stream_until(&mut desk, r#""sms_failed":true"#).await;
 }
 
 #[tokio::test]

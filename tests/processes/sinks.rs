@@ -1,7 +1,7 @@
 //! The sinks of events with their real counterparts: NATS JetStream, a Kafka cluster, and a
 //! receiver of webhooks. `postgres` has the one with a database.
 
-use crate::support::commands::run_busy;
+use crate::support::commands::{run, run_busy};
 use crate::support::events::wait_for_sink_cursors;
 use crate::support::nodes::{Cluster, ELECTION_TIMEOUT_MS, hansom, table_from};
 use crate::support::skip::{self, skip};
@@ -14,6 +14,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use connectors::events::Sink as _;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use parking_lot::Mutex;
 use proto::consumer::{Verdict, classify};
@@ -25,7 +26,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{ChildStdout, Command, Stdio};
 use std::sync::Arc;
 use tempfile::{NamedTempFile, TempDir};
-use testkit::{Ride, SQUARE, WAIT_TIMEOUT, eventually, now_ms, within};
+use testkit::{Ride, SQUARE, WAIT_TIMEOUT, eventually, now_ms, until, within};
 
 /// What Python needs for the Kafka cluster. `tests/requirements-dev.txt` pins it.
 const KAFKA: &str = "confluent_kafka";
@@ -82,7 +83,7 @@ struct Kafka {
 }
 
 impl Kafka {
-    fn start(topics: &[&str]) -> Option<Self> {
+    fn start(round_trip_ms: u32, topics: &[&str]) -> Option<Self> {
         let known = Command::new("python3").args(["-c", &format!("import {KAFKA}")]).output();
         if !known.is_ok_and(|output| output.status.success()) {
             skip(skip::KAFKA);
@@ -90,7 +91,12 @@ impl Kafka {
         }
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/kafka.py");
         let mut command = Command::new("python3");
-        command.arg(script).args(topics).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command
+            .arg(script)
+            .arg(round_trip_ms.to_string())
+            .args(topics)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
         let mut process = KillOnDrop(command.stderr(Stdio::null()).spawn().unwrap());
         let mut records = BufReader::new(process.stdout.take().unwrap()).lines();
         let brokers = records.next().unwrap().unwrap();
@@ -102,14 +108,18 @@ impl Kafka {
 async fn kafka_gets_the_messages_of_a_partition_in_order() {
     let topics = ["trip.created", "trip.started", "trip.completed"];
     let turn = ClusterPermit::acquire();
-    let Some(mut kafka) = Kafka::start(&topics) else { return };
+    let Some(mut kafka) = Kafka::start(0, &topics) else { return };
     let sinks = NamedTempFile::new().unwrap();
     let address = format!("kafka://{}", kafka.brokers);
-    let sink = json!([{ "name": "log", "kind": "kafka", "address": address, "topics": topics }]);
+    let sink = json!([
+        { "name": "log", "kind": "kafka", "address": address, "topics": topics },
+        { "name": "wide", "kind": "kafka", "address": address, "topics": ["booking.created", "person.erased"] },
+    ]);
     std::fs::write(&sinks, sink.to_string()).unwrap();
     let flags = [&table_from("sinks", sinks.path()), "--partitions=3"];
     let mut cluster = Cluster::start_in(turn, 3, &flags, HeaderMap::new()).await;
     wait_for_sink_cursors(&cluster, "log").await;
+    wait_for_sink_cursors(&cluster, "wide").await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let mut expected = Vec::new();
     for name in ["ada", "bob"] {
@@ -149,6 +159,60 @@ async fn kafka_gets_the_messages_of_a_partition_in_order() {
     found.sort();
     expected.sort();
     assert_eq!(found, expected);
+
+    // Nobody was erased, but that topic is named too.
+    let reason = "the brokers lack the topics booking.created, person.erased";
+    until("the sink's state and `hansom ring` name the missing topics", async || {
+        let mut ring = hansom();
+        ring.args(["ring", "--node", &format!("http://{}", cluster.http(1))]);
+        let (_, printed, _) = run(ring).await;
+        printed.contains(reason) && cluster.get(1, "/v1/sinks/wide").await.text.contains(reason)
+    })
+    .await;
+    assert!(!cluster.read_log(1).contains("sink recovered sink=\"wide\""));
+}
+
+#[tokio::test]
+async fn a_distant_kafka_gets_a_backlog_in_all_topics_once() {
+    const BACKLOG: u64 = 270;
+    let document: Value =
+        serde_json::from_str(include_str!("../../api/fixtures/openapi.json")).unwrap();
+    let topics: Vec<&str> =
+        document["webhooks"].as_object().unwrap().keys().map(String::as_str).collect();
+    let Some(mut kafka) = Kafka::start(150, &topics) else { return };
+    let brokers = kafka.brokers.split(',').map(str::to_owned).collect();
+    let names = topics.iter().map(|topic| (*topic).to_owned()).collect();
+    let sink = connectors::events::kafka::Kafka::new(brokers, names, None, None);
+    let event = |(index, topic): (u64, &&str)| -> Event {
+        let id = format!("evt_1_{index}_0");
+        let booking = testkit::unknown(1).booking;
+        let event = json!({
+            "event_id": id, "previous_event_id": id, "event_type": topic, "timestamp": "", "booking_id": booking, "driver_id": "drv_1",
+        });
+        serde_json::from_str(&event.to_string()).unwrap()
+    };
+    let events: Vec<Event> = (1..=BACKLOG).zip(topics.iter().cycle()).map(event).collect();
+    let (first, second) = events.split_at(200);
+    sink.deliver(first).await.unwrap();
+
+    // One topic fails again and again, and the others must not be written each time.
+    let stranger = Event { event_type: "no.such_topic".to_owned(), ..second[0].clone() };
+    for _ in 0..2 {
+        sink.deliver(&[second, std::slice::from_ref(&stranger)].concat()).await.unwrap_err();
+    }
+    sink.deliver(second).await.unwrap();
+    let last: Vec<Event> = (BACKLOG + 1..).zip(&topics).map(event).collect();
+    sink.deliver(&last).await.unwrap();
+
+    let mut missing: BTreeSet<String> =
+        events.iter().chain(&last).map(|it| it.event_id.to_string()).collect();
+    while !missing.is_empty() {
+        let record: Value = serde_json::from_str(&kafka.records.next().unwrap().unwrap()).unwrap();
+        assert!(
+            missing.remove(record["value"]["event_id"].as_str().unwrap()),
+            "a duplicate: {record}"
+        );
+    }
 }
 
 /// What a receiver of webhooks has got.

@@ -184,7 +184,7 @@ async fn the_directory_of_a_build_before_the_first_release_is_refused_and_left_u
     let data = cluster.data(1);
     for identity in files(&data).iter().filter(|file| file.ends_with("identity")) {
         let line = fs::read_to_string(identity).unwrap();
-        fs::write(identity, line.replace("format 10", "format 9")).unwrap();
+        fs::write(identity, line.replace("format 11", "format 10")).unwrap();
     }
     let contents = || {
         BTreeMap::from_iter(

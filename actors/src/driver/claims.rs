@@ -42,7 +42,7 @@ impl DriverActor {
         let contacts = || self.store.applied::<Contacts>(Key::Contacts(Party::Driver(self.id)));
         if response == ClaimResponse::Granted
             && !self.tracker.presence.has_live_session(self.id, self.env.clock.mono())
-            && contacts().is_some_and(|contacts| !contacts.devices.is_empty())
+            && contacts().is_some_and(|it| self.store.notifications.can_push(self.id, &it.devices))
         {
             return ClaimResponse::GrantedAway;
         }

@@ -264,6 +264,10 @@ impl Explanations for Fakes {
 
 impl Notifications for Fakes {
     fn committed(&self, _: GroupId, _: u64) {}
+
+    fn can_push(&self, _: DriverId, devices: &[proto::record::notifications::Device]) -> bool {
+        !devices.is_empty()
+    }
 }
 
 impl Alarms for Fakes {

@@ -83,6 +83,9 @@ pub struct LiveJob {
     /// The number to call: the passenger's, or else the rider's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phone: Option<String>,
+    /// True if the last SMS to the caller or passenger has failed, so that they may not know of their car.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sms_failed: bool,
     /// The rider's own reference, such as the number of a room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,

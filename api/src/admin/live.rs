@@ -180,6 +180,8 @@ api_enum! {
         NodeMissing,
         /// A node is alive, but too slow or unreachable for a majority. The others do its work.
         NodeDegraded,
+        /// Writes to a node's disk have hung for 5 s. The others do its work.
+        DiskStalled,
         /// The link between two live nodes is down, or too slow for Raft.
         LinkBroken,
         /// A node of another cluster calls a member, or is among its seeds.
@@ -194,6 +196,10 @@ api_enum! {
         Clock,
         /// Less than 20 % of a disk is free.
         Disk,
+        /// Writes to a node's disk take longer than Raft waits for a response.
+        DiskSlow,
+        /// Events cannot be delivered to a sink.
+        SinkFailing,
         /// A partition has fewer replicas than planned, or one is over 128 entries behind.
         ReplicaLate,
         /// Work waits in a node for more than 40 ms.

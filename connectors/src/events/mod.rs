@@ -100,6 +100,11 @@ impl fmt::Debug for ConfiguredSink {
 impl ConfiguredSink {
     /// Returns true if the sink gets messages of a topic.
     pub fn wants(&self, topic: &str) -> bool {
-        self.topics.is_empty() && !OPT_IN_TOPICS.contains(&topic) || self.topics.contains(topic)
+        is_selected(&self.topics, topic)
     }
+}
+
+/// Returns true if a sink with the setting `topics` gets messages of a topic.
+pub fn is_selected(topics: &BTreeSet<String>, topic: &str) -> bool {
+    topics.is_empty() && !OPT_IN_TOPICS.contains(&topic) || topics.contains(topic)
 }

@@ -1,6 +1,7 @@
 //! The services in the table `channels` of the configuration.
 
 use super::apns::Apns;
+use super::device::BadDevice;
 use super::fcm::Fcm;
 use super::inbound::{Form, InboundSms};
 use super::mail::{Mail, SmtpError};
@@ -12,7 +13,7 @@ use arc_swap::ArcSwap;
 use domain::policy::tenants::Tenants;
 use domain::quota::Shares;
 use futures_util::future::BoxFuture;
-use proto::record::notifications::DeviceKind;
+use proto::record::notifications::{Device, DeviceKind};
 use proto::units::Clock;
 use proto::{Scope, Tenancy};
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// A kind of service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Service {
     /// Apple's push service.
     Apns,
@@ -47,15 +48,20 @@ impl Service {
         }
     }
 
+    /// Returns the service that reaches a kind of device.
+    pub const fn of_device(kind: DeviceKind) -> Self {
+        match kind {
+            DeviceKind::Apns => Self::Apns,
+            DeviceKind::Fcm => Self::Fcm,
+            DeviceKind::Web => Self::WebPush,
+        }
+    }
+
     /// Returns the service that reaches a recipient. `None` for dispatch centres, which are not in
     /// the file.
     pub const fn of(recipient: &Recipient) -> Option<Self> {
         match recipient {
-            Recipient::Device(device) => Some(match device.kind {
-                DeviceKind::Apns => Self::Apns,
-                DeviceKind::Fcm => Self::Fcm,
-                DeviceKind::Web => Self::WebPush,
-            }),
+            Recipient::Device(device) => Some(Self::of_device(device.kind)),
             Recipient::Phone(_) => Some(Self::Sms),
             Recipient::Mail(_) => Some(Self::Mail),
             Recipient::Centre(_) => None,
@@ -215,6 +221,18 @@ impl Channels {
     /// Returns true if the platform or any tenant has this service.
     pub fn has_for_any(&self, service: Service) -> bool {
         self.adapters.load().has_for_any(service)
+    }
+
+    /// Refuses the subscription of a browser at a push service that nodes do not call. A device whose kind of service is
+    /// not set up passes, because its app would not register it again when that changes.
+    pub fn check_device(&self, tenant: Option<&str>, device: &Device) -> Result<(), BadDevice> {
+        let adapters = self.adapters.load();
+        let web_push = adapters.of(tenant, Service::WebPush).web_push.as_ref();
+        if device.kind == DeviceKind::Web && web_push.is_some_and(|it| !it.can_reach(device)) {
+            let what = "is a subscription at a push service that is not in channels.web_push.hosts";
+            return Err(BadDevice { field: "token", what });
+        }
+        Ok(())
     }
 
     /// Returns the public VAPID key in base64url, which browsers need to subscribe to pushes.

@@ -38,14 +38,28 @@ impl Form {
         self.0.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value)
     }
 
-    /// Returns true if the owner of the token has sent these parameters to the URL.
+    /// Returns true if the owner of the token has sent these parameters to the URL. Twilio signs it with or without its
+    /// port, so both count, as in Twilio's own libraries.
     pub(super) fn is_signed(&self, url: &str, signature: &str, token: &Secret) -> bool {
-        let parameters = self.0.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]);
-        let signed: String = std::iter::once(url).chain(parameters).collect();
+        let Ok(tag) = STANDARD.decode(signature) else { return false };
         let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, token.0.as_bytes());
-        let tag = STANDARD.decode(signature);
-        tag.is_ok_and(|tag| hmac::verify(&key, signed.as_bytes(), &tag).is_ok())
+        std::iter::once(url).chain(with_port_toggled(url).as_deref()).any(|url| {
+            let parameters =
+                self.0.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]);
+            let signed: String = std::iter::once(url).chain(parameters).collect();
+            hmac::verify(&key, signed.as_bytes(), &tag).is_ok()
+        })
     }
+}
+
+/// Returns a URL without its port, or with the scheme's default port if it has none. A parser would hide the difference.
+fn with_port_toggled(url: &str) -> Option<String> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    Some(match authority.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()) {
+        Some((host, _)) => format!("{scheme}://{host}{path}"),
+        None => format!("{scheme}://{authority}:{}{path}", if scheme == "http" { 80 } else { 443 }),
+    })
 }
 
 #[cfg(test)]
@@ -65,6 +79,11 @@ mod tests {
         assert!(is_signed(url, body, tag, "12345"));
         let repeated = "Sid=CA123&SidAccount=AC123&Digits=5678&Digits=1234";
         assert!(is_signed(url, repeated, "IK+Dwps556ElfBT0I3Rgjkr1wJU=", "12345"));
+        assert!(is_signed("https://mycompany.com:8443/myapp.php?foo=1&bar=2", body, tag, "12345"));
+        assert!(
+            is_signed(url, body, "kvajT1Ptam85bY51eRf/AJRuM3w=", "12345"),
+            "it was signed with :443"
+        );
 
         assert!(!is_signed(url, body, tag, "12346"));
         assert!(!is_signed(url, body, "", "12345"));

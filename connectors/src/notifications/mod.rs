@@ -24,6 +24,7 @@ pub use device::{BadDevice, checked_device};
 pub use inbound::InboundSms;
 pub use mail::SmtpError;
 pub use settings::{BadChannels, ChannelSettings};
+pub use sms::with_gsm_punctuation;
 pub use web_push::new_vapid_keys;
 
 use domain::quota::Holder;

@@ -40,6 +40,20 @@ const CONTACTS_PER_HOUR: NonZeroU32 = NonZeroU32::new(600).expect("it is not zer
 /// The longest pause after `Retry-After`. Messages about emergencies wait for it too.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 
+/// Replaces typographic signs by those of the GSM alphabet (3GPP TS 23.038). A single other character makes a whole SMS
+/// UCS-2, in which a part holds 67 characters instead of 153. Letters stay, because names must be right.
+pub fn with_gsm_punctuation(text: &str) -> String {
+    let plain = |sign| match sign {
+        '‘' | '’' | '‚' | '‛' | '′' | 'ʼ' | '´' | '`' | '‹' | '›' => '\'',
+        '“' | '”' | '„' | '‟' | '″' | '«' | '»' => '"',
+        '\u{2010}'..='\u{2015}' | '−' | '•' | '·' => '-',
+        '\t' | '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' => ' ',
+        '×' => 'x',
+        other => other,
+    };
+    text.replace('…', "...").chars().map(plain).collect()
+}
+
 /// The service with the account of an operator.
 pub(super) struct Sms {
     url: Url,
@@ -177,7 +191,7 @@ impl Sms {
         let form = [
             ("To", to.to_string()),
             ("From", self.from.clone()),
-            ("Body", notification.text.clone()),
+            ("Body", with_gsm_punctuation(&notification.text)),
             ("ValidityPeriod", valid_s.to_string()),
         ];
         let Self { account, auth_token, .. } = self;
@@ -209,6 +223,12 @@ mod tests {
         }
         let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
         Sms::new(serde_json::from_value(settings).unwrap(), &clock, Shares::new).unwrap()
+    }
+
+    #[test]
+    fn typographic_signs_become_those_of_gsm() {
+        let text = with_gsm_punctuation("O’Néill waits at “Mill\u{a0}Road” – gate 4…");
+        assert_eq!(text, "O'Néill waits at \"Mill Road\" - gate 4...");
     }
 
     #[test]

@@ -19,8 +19,13 @@ use sha2::Sha256;
 
 /// The push services of Chrome, Firefox, Safari and Edge. Browsers choose the address, so nodes
 /// must not call every address that an app registers.
-const HOSTS: [&str; 4] =
-    ["fcm.googleapis.com", "push.services.mozilla.com", "push.apple.com", "notify.windows.com"];
+const HOSTS: [&str; 5] = [
+    "fcm.googleapis.com",
+    "jmt17.google.com",
+    "push.services.mozilla.com",
+    "push.apple.com",
+    "notify.windows.com",
+];
 /// How long a signed token is valid, in seconds. Push services accept at most a day.
 const TOKEN_TTL_S: u64 = 3_600;
 /// The size of the only record, in bytes. No push is larger.
@@ -114,6 +119,11 @@ impl WebPush {
         Ok(Self { client, scheme, hosts, contact, key, public_key })
     }
 
+    /// Returns true if a subscription is at one of the push services that this node calls.
+    pub(super) fn can_reach(&self, device: &Device) -> bool {
+        Browser::read(&device.token.0).is_some_and(|browser| self.serves(&browser.endpoint))
+    }
+
     /// Returns true if an address belongs to a push service.
     fn serves(&self, endpoint: &Url) -> bool {
         let host = endpoint.host_str().unwrap_or_default();
@@ -163,7 +173,10 @@ impl WebPush {
             // The push services of browsers share no format of errors, but none sends a web page.
             _ if response.is_html => Err(http::failure(&response, "")),
             404 | 410 => Err(Failed::UnknownDevice),
-            _ => Err(http::failure(&response, "of the push service")),
+            _ => {
+                let reason = response.json["reason"].as_str(); // Apple's
+                Err(http::failure(&response, reason.unwrap_or("of the push service")))
+            }
         }
     }
 }

@@ -67,11 +67,13 @@ struct StripeError {
     intent: Option<Box<IntentBody>>,
     /// True if an earlier request had the same idempotency key and other parameters.
     key_reused: bool,
+    /// True if an object that the request names does not exist.
+    is_missing: bool,
 }
 
 impl From<ProviderError> for StripeError {
     fn from(error: ProviderError) -> Self {
-        Self { error, status: None, intent: None, key_reused: false }
+        Self { error, status: None, intent: None, key_reused: false, is_missing: false }
     }
 }
 
@@ -336,7 +338,8 @@ impl Stripe {
         let is_refused = response.verdict(is_stripe_error) == ResponseClass::Refused;
         let status = StatusCode::from_u16(response.status).ok().filter(|_| is_refused);
         let key_reused = body.kind.as_deref() == Some("idempotency_error");
-        Err(StripeError { error, status, intent: body.payment_intent, key_reused })
+        let is_missing = body.code.as_deref() == Some("resource_missing");
+        Err(StripeError { error, status, intent: body.payment_intent, key_reused, is_missing })
     }
 
     /// Sends a change of an intent, and returns its state. After a refusal, the response may have
@@ -348,9 +351,9 @@ impl Stripe {
     ) -> Result<Intent, StripeError> {
         match self.send(request).await {
             Ok(body) => Ok(intent(&self.settings, body)?),
-            Err(StripeError { intent: Some(body), error, status, key_reused }) => {
+            Err(StripeError { intent: Some(body), error, status, key_reused, is_missing }) => {
                 let intent = intent(&self.settings, *body)?;
-                let refused = StripeError { error, status, intent: None, key_reused };
+                let refused = StripeError { error, status, intent: None, key_reused, is_missing };
                 if explains(&intent.state) { Ok(intent) } else { Err(refused) }
             }
             Err(denied) => Err(denied),
@@ -500,20 +503,27 @@ impl Stripe {
         }
     }
 
-    /// Returns the rider's customer. A rider without one gets one.
-    async fn customer(
+    /// Posts a form with the rider's customer. A rider gets a new customer if they have none, or if the service does
+    /// not know theirs, as after the change from test keys to live keys.
+    async fn post_for_customer<T: DeserializeOwned>(
         &self,
-        rider: RiderId,
-        known: Option<String>,
-    ) -> Result<String, ProviderError> {
+        path: &'static str,
+        (rider, known): (RiderId, Option<String>),
+        form: &[(&str, String)],
+    ) -> Result<T, ProviderError> {
+        let post =
+            |customer| self.send(self.post(path, &[&[("customer", customer)], form].concat()));
         if let Some(customer) = known {
-            return Ok(customer);
+            match post(customer).await {
+                Err(StripeError { is_missing: true, .. }) => {}
+                response => return Ok(response?),
+            }
         }
         // Without an idempotency key: the service would repeat a 500 response for a day. An
         // additional customer without a card has no effect.
         let request = self.post("customers", &[("metadata[rider]", rider.to_string())]);
         let new: CustomerBody = self.send(request).await?;
-        reference(new.id)
+        Ok(post(reference(new.id)?).await?)
     }
 
     /// Starts to save a card on a page of the service: Stripe Checkout in setup mode. The browser
@@ -526,13 +536,13 @@ impl Stripe {
     ) -> Result<Checkout, ProviderError> {
         let form = [
             ("mode", "setup".to_owned()),
-            ("customer", self.customer(rider, customer).await?),
             ("payment_method_types[]", "card".to_owned()),
             ("setup_intent_data[metadata][rider]", rider.to_string()),
             ("success_url", return_url.clone()),
             ("cancel_url", return_url),
         ];
-        let session: SessionBody = self.send(self.post("checkout/sessions", &form)).await?;
+        let session: SessionBody =
+            self.post_for_customer("checkout/sessions", (rider, customer), &form).await?;
         let url =
             session.url.and_then(|url| page_url(&self.settings, &url)).ok_or_else(unreadable)?;
         Ok(Checkout { reference: reference(session.id)?, url })
@@ -562,12 +572,12 @@ impl Stripe {
         customer: Option<String>,
     ) -> Result<Setup, ProviderError> {
         let form = [
-            ("customer", self.customer(rider, customer).await?),
             ("usage", "off_session".to_owned()),
             ("payment_method_types[]", "card".to_owned()),
             ("metadata[rider]", rider.to_string()),
         ];
-        let setup: SetupBody = self.send(self.post("setup_intents", &form)).await?;
+        let setup: SetupBody =
+            self.post_for_customer("setup_intents", (rider, customer), &form).await?;
         Ok(Setup {
             reference: reference(setup.id)?,
             client_secret: setup.client_secret,

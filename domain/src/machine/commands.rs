@@ -281,6 +281,10 @@ impl Machine {
                 self.change_logins(at, person, change, min_generation, effects)
             }
             Command::RevokeLinks { booking } => self.revoke_links(booking),
+            Command::SetSmsFailed { booking, has_failed } => {
+                self.bookings.edit(&booking).ok_or(Code::BookingNotFound)?.sms_failed = has_failed;
+                Ok(Entity::Nothing)
+            }
             Command::MoveCursors { slot, moves } => self.move_cursors(slot, moves),
             Command::RemoveCursor { slot, sink } => self.remove_cursor(slot, &sink),
             Command::Readmit { driver, offer, trip, after } => {

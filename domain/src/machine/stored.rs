@@ -68,6 +68,10 @@ impl StateMachine for Machine {
         self.execute(at.into(), level, command, true)
     }
 
+    fn check_invariants(&self) {
+        Self::check_invariants(self);
+    }
+
     fn execute(&mut self, time: LogTime, _: Level, command: &[u8], wants_outcome: bool) -> Applied {
         let mut effects = Effects { time, ..Effects::default() };
         let outcome = match codec::decode::<Proposal>(command) {

@@ -287,7 +287,7 @@ pub struct Draft {
     /// The ids that the app needs to show more.
     pub ids: BTreeMap<&'static str, String>,
     /// True if it is only for a party whom nothing better reaches: a push if their app has no
-    /// connection, and an SMS if they have no device for pushes.
+    /// connection, and an SMS if no service has accepted the push.
     pub if_away: bool,
     /// The number of another person, who gets an SMS instead of the party.
     pub phone: Option<Phone>,
@@ -539,6 +539,17 @@ fn to_rider(trip: &Trip, message: Message, valid_ms: u64) -> Draft {
     Draft::new(Party::Rider(trip.rider), Medium::Push, message, valid_ms).about(trip)
 }
 
+/// Returns what tells a rider where their trip stands. `None` after its end.
+pub fn state_of_trip(trip: &Trip) -> Option<Draft> {
+    let message = match trip.state {
+        TripState::Assigned => Message::Assigned,
+        TripState::Arrived => Message::Arrived,
+        TripState::InProgress | TripState::Paused => Message::Started,
+        TripState::Completed | TripState::Cancelled => return None,
+    };
+    Some(to_rider(trip, message, RIDE_TTL_MS).with_driver(trip))
+}
+
 /// Returns a push to a rider, and the same as an SMS. The first SMS of a ride names the driver who
 /// comes. So another one follows whenever that driver does not come.
 fn with_sms(push: Draft) -> Vec<Draft> {
@@ -546,7 +557,7 @@ fn with_sms(push: Draft) -> Vec<Draft> {
     vec![push, sms]
 }
 
-/// Returns a push to a rider, and the same as an SMS if they have no device for pushes.
+/// Returns a push to a rider, and the same as an SMS if no service accepts the push.
 fn with_sms_if_away(push: Draft) -> Vec<Draft> {
     let sms = Draft { medium: Medium::Sms, topic: None, if_away: true, ..push.clone() };
     vec![push, sms]

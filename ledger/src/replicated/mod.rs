@@ -7,9 +7,10 @@
 //! | `offline` | inspects, verifies and recovers the data directory of a stopped node |
 //! | `backup` | cuts all groups at one moment, hands their state out, and restores it |
 //! | `rollback` | detects a disk that went back in time |
+//! | `disk_monitor` | detects a disk that is slow or hangs |
 //! | `open` | opens the stores and starts the background tasks |
 //! | `peer_requests` | responds to other ledgers |
-//! | `tasks` | background tasks: the first start, feature levels, heartbeats and elections, members, old replicas, sweeps, healing |
+//! | `tasks` | background tasks: feature levels, heartbeats and elections, members, old replicas, sweeps, healing |
 //! | `ledger_impl` | the `Ledger` trait, for the actors |
 //! | `cluster_changes` | requests to group 0: documents, split cells |
 //! | `leader_hints` | the probable leader of a group |
@@ -32,6 +33,7 @@ pub mod bootstrap;
 mod clocks;
 pub(crate) mod cluster;
 mod cluster_changes;
+mod disk_monitor;
 #[cfg(test)]
 mod fixtures;
 #[cfg(test)]
@@ -309,6 +311,11 @@ impl Replicated {
             }
         };
         self.local_replicas().into_iter().map(status).collect()
+    }
+
+    /// Panics if the state of a replica violates the invariants of its state machine. For simulations.
+    pub fn check_invariants(&self) {
+        self.local_replicas().iter().for_each(|here| here.replica.store().check_invariants());
     }
 
     /// Returns counters since the start: writes and syncs of the write-ahead log, frames, commands

@@ -1,5 +1,6 @@
 //! Starts the replicas from what is on disk.
 
+use super::bootstrap::MemberRecord;
 use super::cluster::{CLUSTER_GROUP, ClusterMachine};
 use super::handover::HandOvers;
 use super::images::Images;
@@ -11,6 +12,7 @@ use super::settings::RolledBack;
 use super::stats::{OldLeader, Takeovers};
 use super::{OpenReplicatedError, Parts, Replicated, Settings};
 use crate::contract::Leadership;
+use crate::replicated::ReplicaPlacement;
 use crate::replicated::raft::log::{self, GroupLog, StoredLog};
 use crate::replicated::raft::network::{PeerSender, RaftClientFactory};
 use crate::replicated::raft::reads::ReadIndexQueue;
@@ -20,7 +22,7 @@ use crate::replicated::raft::state_machine_store::{StateMachineStore, StoreDeps}
 use crate::replicated::shared::{LocalReplica, Shared};
 use crate::replicated::state::segment_files::{SegmentFiles, Segments};
 use crate::replicated::state::snapshot_files::{self, LoadedSnapshot, SnapshotIndex, Snapshots};
-use crate::store::{Pages, Store};
+use crate::store::{Batch, Pages, Store};
 use crate::task_monitor::TaskMonitor;
 use parking_lot::{Mutex, RwLock};
 use proto::GroupId;
@@ -35,6 +37,8 @@ use tokio::time::timeout;
 /// How long a message for a group without a replica here waits while another replica is started or
 /// removed. A small part of a frame's time limit.
 const REPLICA_LOCK_TIMEOUT: Duration = Duration::from_millis(100);
+/// If the preferred leader of a new group has not been elected within this time, the other members campaign too.
+const PREFERRED_LEADER_TIMEOUT_MS: u64 = 2_000;
 
 /// Proposals in progress. Each is a few kilobytes. At 10,000 per second this is half a second of
 /// work; further proposals are refused at once.
@@ -111,6 +115,28 @@ async fn read_stores<S: Store>(
     })
 }
 
+/// Stores the first entry of each group that an initial node holds, before any replica starts. Returns those groups,
+/// with their members.
+///
+/// That entry lists the group's members, and is the same on all of them. A replica that voted before it had the entry
+/// could never campaign, and its group would have no leader if the first one died.
+async fn store_first_entries(
+    member: &MemberRecord,
+    logs: &mut BTreeMap<GroupId, StoredLog>,
+    journal: &Journal,
+) -> Result<ReplicaPlacement, OpenReplicatedError> {
+    debug_assert!(logs.is_empty(), "a replica has run before its first entry was stored");
+    let mut plan = member.initial.cluster().desired_placement();
+    plan.retain(|_, voters| voters.contains(&member.node));
+    let mut batch = Batch::default();
+    for (group, voters) in &plan {
+        batch.append(logs.entry(*group).or_default().insert_first_entry(*group, voters));
+    }
+    origin::mark_groups_started(&mut batch);
+    journal.write_through(batch).await.map_err(|_| OpenReplicatedError::Journal)?;
+    Ok(plan)
+}
+
 impl Replicated {
     /// Reads the stores and starts their replicas. Returns before any of them has a leader.
     /// [`crate::contract::Ledger::leadership`] then shows the groups that it leads, and
@@ -127,7 +153,7 @@ impl Replicated {
         let StoredState {
             origin,
             has_begun,
-            logs: tails,
+            logs: mut tails,
             loaded_snapshots: kept,
             snapshot_index: shelf,
             files,
@@ -145,6 +171,10 @@ impl Replicated {
             let newest = tails.keys().chain(kept.keys()).filter_map(last).max();
             clock.resume(newest.filter(|at| at.0 > 0));
         }
+        let new_groups = match !has_begun && member.cluster.version == 1 {
+            true => store_first_entries(&member, &mut tails, &journal).await?,
+            false => ReplicaPlacement::new(),
+        };
         let node = member.node;
         let machines = move |group: GroupId| -> Box<dyn StateMachine> {
             match group {
@@ -204,20 +234,37 @@ impl Replicated {
         // uses the cluster as it was when it became a member.
         ledger.0.update_cluster(ledger.0.member.cluster.clone(), false);
         ledger.0.read_cluster();
-        let monitor = &ledger.0.monitor;
-        let mut tasks = ledger.0.tasks();
-        if !has_begun && ledger.0.member.cluster.version == 1 {
-            tasks.spawn(monitor.must_not_panic("first start", ledger.clone().start_groups()));
-        }
-        tasks.spawn(monitor.must_run("maintenance", ledger.clone().run_maintenance()));
-        tasks.spawn(monitor.must_not_panic("feature level", ledger.clone().run_level_reporter()));
-        tasks.spawn(monitor.must_run("clocks", ledger.clone().compare_clocks()));
-        tasks.spawn(monitor.must_run("healing", ledger.clone().heal()));
-        tasks.spawn(monitor.must_run("sweeps", ledger.clone().sweep()));
-        tasks.spawn(ledger.clone().watch_failures());
-        tasks.spawn(ledger.clone().finish_removals());
-        drop(tasks);
+        ledger.begin_first_elections(&new_groups).await;
+        ledger.spawn_tasks();
         Ok(ledger)
+    }
+
+    /// Lets the preferred leader of each new group campaign at once. The others wait, because initial nodes do not
+    /// start at the same moment, and the first one would win all elections.
+    async fn begin_first_elections(&self, groups: &ReplicaPlacement) {
+        let later = self.0.clock.mono().plus_ms(PREFERRED_LEADER_TIMEOUT_MS);
+        for (group, voters) in groups {
+            match self.find_replica(*group) {
+                Some(here) if voters.first() == Some(&self.0.me()) => here.replica.campaign().await,
+                Some(here) => here.heard_at.store(later.0, Ordering::Relaxed),
+                None => {}
+            }
+        }
+    }
+
+    fn spawn_tasks(&self) {
+        let monitor = &self.0.monitor;
+        let mut tasks = self.0.tasks();
+        tasks.spawn(monitor.must_run("maintenance", self.clone().run_maintenance()));
+        tasks.spawn(monitor.must_not_panic("feature level", self.clone().run_level_reporter()));
+        tasks.spawn(monitor.must_run("clocks", self.clone().compare_clocks()));
+        tasks.spawn(monitor.must_run("healing", self.clone().heal()));
+        tasks.spawn(monitor.must_run("sweeps", self.clone().sweep()));
+        let core = Arc::clone(&self.0);
+        let probes = async move { core.sender.disk_monitor.run(&core.journal, &*core.clock).await };
+        tasks.spawn(monitor.must_not_panic("disk monitor", probes));
+        tasks.spawn(self.clone().watch_failures());
+        tasks.spawn(self.clone().finish_removals());
     }
 
     /// Starts a replica for each group that has a log or a snapshot on this disk.
@@ -251,7 +298,7 @@ impl Replicated {
     }
 
     /// Starts a replica from its log and snapshot, and watches its role.
-    pub(super) async fn start_replica(
+    async fn start_replica(
         &self,
         group: GroupId,
         tail: StoredLog,
@@ -316,11 +363,6 @@ impl Replicated {
     }
 
     /// Returns the replica of a group. Starts a blank one if there is none.
-    pub(super) async fn ensure_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, String> {
-        let _turn = self.0.replica_change_lock.lock().await;
-        self.replica(group).await
-    }
-
     async fn replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, String> {
         match self.find_replica(group) {
             Some(here) => Ok(here),

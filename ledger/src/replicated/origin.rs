@@ -16,8 +16,8 @@ use std::time::Duration;
 
 const ORIGIN_KEY: &[u8] = b"iorigin";
 const ADDRESSES_KEY: &[u8] = b"iaddresses";
-/// Present once an initial node has started its groups. They may have moved to other nodes since,
-/// so a blank replica here must never be initialised again.
+/// Present once an initial node has stored the first entries of its groups. They may have moved to other nodes since,
+/// so a blank replica here must never get that entry again.
 const GROUPS_STARTED_KEY: &[u8] = b"ibegun";
 const WITNESSED_KEY: &[u8] = b"iwitnessed";
 /// Present once this disk has turned out to have gone back in time, with the node that knew.
@@ -94,8 +94,8 @@ pub(crate) fn has_started_groups(log: &dyn Store) -> Result<bool, StoreError> {
     Ok(log.get(GROUPS_STARTED_KEY)?.is_some())
 }
 
-pub(crate) async fn mark_groups_started(journal: &Journal) -> Result<(), JournalFailed> {
-    journal.put(GROUPS_STARTED_KEY.to_vec(), codec::encode(&())).await
+pub(crate) fn mark_groups_started(batch: &mut Batch) {
+    batch.put(GROUPS_STARTED_KEY.to_vec(), codec::encode(&()));
 }
 
 impl Replicated {

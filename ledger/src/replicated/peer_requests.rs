@@ -44,7 +44,10 @@ impl Replicated {
         if core.knows_other_disk(from, disk) {
             return Reply::UnknownNode;
         }
-        if !core.sender.rollback.check(from, stamp) || core.broken.borrow().is_some() {
+        if !core.sender.rollback.check(from, stamp)
+            || core.broken.borrow().is_some()
+            || core.sender.is_withdrawn(&body)
+        {
             return Reply::Busy;
         }
         // A sender that is not in this node's list yet is served too. It may lead the groups from

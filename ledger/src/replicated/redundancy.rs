@@ -46,9 +46,10 @@ impl Replicated {
 
     /// Returns the redundancy of a group that this node leads.
     pub(super) async fn redundancy_of(&self, group: GroupId) -> Result<Redundancy, Refused> {
-        let voters = self.confirmed_leader_replica(group).await?.replica.members().voters;
+        let here = self.confirmed_leader_replica(group).await?;
+        let voters = here.replica.members().voters;
         let is_whole = voters.len() >= self.0.cluster_info().cluster.voters_expected()
-            && voters.is_subset(&(self.0.live_nodes)());
+            && voters.is_subset(&self.responsive(&here, &(self.0.live_nodes)()));
         Ok(if is_whole { Redundancy::Whole } else { Redundancy::Quorum })
     }
 }

@@ -284,6 +284,10 @@ impl State {
         self.feed.after(after)
     }
 
+    pub(crate) fn check_invariants(&self) {
+        self.machine.check_invariants();
+    }
+
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {
         self.machine.open_work()
     }

@@ -7,6 +7,7 @@ use crate::replicated::state::archive::Extent;
 use crate::replicated::state::values::Track;
 use parking_lot::Mutex;
 use proto::machine::Class;
+use proto::record::admin::map::DiskFault;
 use proto::{GroupId, MonoMs, NodeId, WallMs};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -144,6 +145,17 @@ impl Replicated {
     pub fn wanted_bytes(&self) -> u64 {
         let replicas = self.local_replicas().into_iter();
         replicas.map(|here| here.replica.store().wanted_bytes()).max().unwrap_or(0)
+    }
+
+    /// Returns how long a write to the write-ahead log takes to become durable, in milliseconds. It keeps growing
+    /// while the disk hangs.
+    pub fn write_latency_ms(&self) -> u64 {
+        self.0.sender.disk_monitor.latency_ms()
+    }
+
+    /// Returns what is wrong with the disk. It is slow if a follower on it would miss Raft's time limit for a response.
+    pub fn disk_fault(&self) -> Option<DiskFault> {
+        self.0.sender.disk_monitor.fault(self.0.settings.timers.response_timeout_ms().into())
     }
 
     /// Returns the state of the history on this node.

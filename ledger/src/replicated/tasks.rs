@@ -2,7 +2,6 @@
 
 pub(super) mod clocks;
 pub(super) mod feature_level;
-pub(super) mod first_start;
 pub(super) mod healing;
 pub(super) mod leadership;
 pub(super) mod maintenance;

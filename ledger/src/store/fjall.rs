@@ -7,8 +7,8 @@
 //!
 //! # Damage
 //!
-//! Tables are checked by checksum when they are read. A journal is not always checked: fjall
-//! silently drops everything after a place that it cannot parse, and a sequence number has no
+//! Tables are checked by checksum when they are read, and journals before they are opened; see
+//! [`torn_write`](super::torn_write). That does not reveal a missing file, or a damaged sequence number, which has no
 //! checksum. So each write gets a number that is stored in three places, and a store with a missing
 //! number is refused.
 //! * The last number is in a small file beside the pages. This reveals a missing end.
@@ -22,6 +22,7 @@ use super::directory::{
     Directory, DirectoryError, StoreSummary, catch_panic, io_error, sync_directory,
 };
 use super::identity::DiskId;
+use super::torn_write::{WriteStamp, drop_torn_write};
 use super::{Batch, Pair, Store, StoreError, StoreReader, scan_from};
 use crate::store::last_synced::LastSynced;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode};
@@ -62,8 +63,6 @@ const INTERNAL_PREFIX: u8 = 0;
 const USER_PREFIX: u8 = 1;
 /// The identity, also stored inside the pages.
 const OWNER_KEY: &[u8] = &[INTERNAL_PREFIX, b'i'];
-/// The number of the last write.
-const LAST_WRITE_KEY: &[u8] = &[INTERNAL_PREFIX, b'l'];
 /// Prefix of the rows with the numbers of single writes.
 const WRITE_MARKER_PREFIX: &[u8] = &[INTERNAL_PREFIX, b'm'];
 /// How many writes keep their own row, by the last bits of their number.
@@ -77,8 +76,9 @@ pub struct LogStore {
     /// Readers have weak references, so that they do not keep the files open.
     rows: Arc<Keyspace>,
     pages: Database,
-    /// The number of the last write.
+    /// The number of the last write, and of the last one that is synced.
     writes: u64,
+    synced: u64,
     last_synced: LastSynced,
     /// Last, so that the directory is unlocked after the pages are closed.
     directory: Directory,
@@ -111,6 +111,9 @@ impl LogStore {
             let named = directory.has_identity_file();
             return Err(if named { DirectoryError::NoPages } else { DirectoryError::NoIdentity });
         }
+        if directory.has_identity_file() {
+            drop_torn_write(directory.path(), &path)?;
+        }
         let (pages, rows, mark, writes) = catch_panic(|| {
             let (pages, rows) = open_pages(&path, memtable_bytes)?;
             let mark = rows.get(OWNER_KEY).map_err(StoreError::from)?.map(|mark| mark.to_vec());
@@ -130,7 +133,11 @@ impl LogStore {
         if !directory.has_identity_file() {
             directory.name(identity)?;
         }
-        Ok(Self { rows: Arc::new(rows), pages, writes, last_synced: witness, directory })
+        let rows = Arc::new(rows);
+        let mut store = Self { rows, pages, writes, synced: 0, last_synced: witness, directory };
+        // A killed process leaves writes that only the page cache has. The caller takes all that it reads for durable.
+        store.sync()?;
+        Ok(store)
     }
 }
 
@@ -145,7 +152,7 @@ fn create_pages(directory: &Directory, memtable_bytes: u64) -> Result<(), Direct
     let (pages, rows) = open_pages(&draft, memtable_bytes)?;
     let mut first = BTreeMap::new();
     first.insert(OWNER_KEY.to_vec(), Some(directory.owner_marker()));
-    write(&pages, &rows, first, 1)?;
+    write(&pages, &rows, first, WriteStamp { number: 1, synced: 0 })?;
     pages.persist(PersistMode::SyncAll).map_err(StoreError::from)?;
     sync_directory(&draft)?;
     drop((rows, pages)); // the database would keep using the old path
@@ -174,13 +181,13 @@ fn open_pages(path: &Path, memtable_bytes: u64) -> Result<(Database, Keyspace), 
     Ok((pages, rows))
 }
 
-/// Writes one batch with its number. All changes of an fjall batch have one sequence number, so
+/// Writes one batch with its stamp. All changes of an fjall batch have one sequence number, so
 /// each key may occur only once.
 fn write(
     pages: &Database,
     rows: &Keyspace,
     changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
-    number: u64,
+    stamp: WriteStamp,
 ) -> Result<(), StoreError> {
     let mut batch = pages.batch();
     for (key, value) in changes {
@@ -189,8 +196,8 @@ fn write(
             None => batch.remove(rows, key),
         }
     }
-    batch.insert(rows, LAST_WRITE_KEY, number.to_be_bytes());
-    batch.insert(rows, mark_key(number), number.to_be_bytes());
+    batch.insert(rows, WriteStamp::KEY, stamp.to_bytes());
+    batch.insert(rows, mark_key(stamp.number), stamp.number.to_be_bytes());
     Ok(batch.commit()?)
 }
 
@@ -216,8 +223,8 @@ fn last_write(rows: &Keyspace) -> Result<u64, DirectoryError> {
         numbers.push(number);
     }
     let last = check_contiguous(numbers)?;
-    let newest = rows.get(LAST_WRITE_KEY).map_err(StoreError::from)?;
-    let newest = newest.map_or(Ok(0), |value| parse_number(LAST_WRITE_KEY, &value))?;
+    let newest = rows.get(WriteStamp::KEY).map_err(StoreError::from)?;
+    let newest = newest.and_then(|value| WriteStamp::from_bytes(&value)).map_or(0, |it| it.number);
     if newest == last {
         Ok(last)
     } else {
@@ -272,12 +279,14 @@ impl Store for LogStore {
     fn write(&mut self, batch: Batch) -> Result<(), StoreError> {
         let changes = batch.into_changes().map(|(key, value)| (user_key(&key), value)).collect();
         self.writes += 1;
-        write(&self.pages, &self.rows, changes, self.writes)
+        let stamp = WriteStamp { number: self.writes, synced: self.synced };
+        write(&self.pages, &self.rows, changes, stamp)
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
         self.pages.persist(PersistMode::SyncData)?;
-        self.last_synced.record(self.writes)
+        self.synced = self.writes;
+        self.last_synced.record(self.synced)
     }
 
     fn writes(&self) -> u64 {

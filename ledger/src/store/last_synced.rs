@@ -57,4 +57,9 @@ impl LastSynced {
         let twice = [number, number].concat();
         self.0.write_all_at(&twice, 0).map_err(io_error("write the number of synced writes"))
     }
+
+    /// Makes the recorded number survive a power cut.
+    pub(super) fn sync(&self) -> Result<(), StoreError> {
+        self.0.sync_data().map_err(io_error("sync the number of synced writes"))
+    }
 }

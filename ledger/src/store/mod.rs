@@ -9,6 +9,7 @@ mod identity;
 mod last_synced;
 mod memory;
 mod pages;
+mod torn_write;
 
 pub use self::fjall::LogStore;
 pub use capped::CappedStore;

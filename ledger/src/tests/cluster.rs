@@ -687,6 +687,45 @@ async fn a_leader_that_lost_its_quorum_for_a_while_serves_again() {
     assert!(cluster.up[&leader].replicas().iter().any(|replica| replica.group == group));
 }
 
+/// Lets an initial node lose power while it stores the first entries of its groups. `kept` is 1 if they reach the disk.
+async fn crash_at_first_start(cluster: &mut Cluster, node: NodeId, kept: usize) {
+    let record = cluster.up[&node].member().clone();
+    cluster.crash(node, 0).await;
+    cluster.wipe(node);
+    cluster.enroll(DiskId(node.0.into()), record).await;
+    let log = cluster.disks[&node].log.clone();
+    log.set_stalled(true);
+    assert!(tokio::time::timeout(Duration::from_millis(1), cluster.start(node)).await.is_err());
+    assert_eq!(log.unsynced_writes(), 1, "all first entries are in one batch");
+    log.crash(kept);
+    log.set_stalled(false);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_at_the_first_start_is_harmless_even_if_the_groups_have_moved_since() {
+    for (kept, is_replaced) in [(0, false), (1, false), (0, true), (1, true)] {
+        // The last node has only just started, so no other has heard of its disk.
+        let (mut cluster, late) = (Cluster::of(3).await, NodeId(3));
+        cluster.board.isolate(&[late], &[1, 2, 3].map(NodeId));
+        crash_at_first_start(&mut cluster, late, kept).await;
+        cluster.board.heal();
+        for group in groups() {
+            cluster.set(group, "a=1").await;
+        }
+        if is_replaced {
+            cluster.start(NodeId(4)).await.unwrap();
+            cluster.until_whole().await;
+        }
+        cluster.start(late).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        cluster.until_whole().await;
+        for group in groups() {
+            assert_eq!(cluster.get(group, "a").await.as_deref(), Some("1"));
+        }
+        cluster.check_equal();
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_initial_node_that_comes_back_late_does_not_begin_again_what_has_moved() {
     let mut cluster = Cluster::of(3).await;

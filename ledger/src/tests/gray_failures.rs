@@ -1,7 +1,8 @@
-//! Leaders move away from nodes that are alive, but badly connected.
+//! Leaders move away from nodes that are alive, but badly connected, or whose disk hangs.
 
 use super::cluster::{Cluster, groups};
 use proto::NodeId;
+use proto::record::admin::map::DiskFault;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -47,4 +48,43 @@ async fn the_node_that_reaches_both_ends_of_a_cut_link_leads_until_it_is_repaire
     cluster
         .until("node 1 leads again", |it| groups().any(|g| it.leader(g) == Some(NODES[0])))
         .await;
+}
+
+/// The cluster is idle, so only the probes can notice, and the node's replicas never lag.
+#[tokio::test(start_paused = true)]
+async fn a_node_with_a_stalled_disk_leads_nothing_until_the_disk_recovers() {
+    let cluster = Cluster::of(3).await;
+    cluster.until_whole().await;
+    let (node, disk) = (&cluster.up[&NODES[0]], &cluster.disks[&NODES[0]].log);
+    disk.set_stalled(true);
+    let took_ms = cluster.until("the stall is noticed", |_| node.disk_fault().is_some()).await;
+    assert!((4_900..=7_200).contains(&took_ms), "{took_ms}");
+    assert!(matches!(node.disk_fault(), Some(DiskFault::Stalled { .. })));
+    sleep(Duration::from_secs(3)).await;
+    let terms = || cluster.up[&NODES[1]].replicas().iter().map(|it| it.term).collect::<Vec<_>>();
+    let before = terms();
+    for _ in 0..300 {
+        assert!(groups().all(|group| cluster.leader(group).is_some_and(|it| it != NODES[0])));
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(terms(), before, "a group was handed to the node");
+
+    disk.set_stalled(false);
+    cluster.until("it leads again", |it| groups().any(|g| it.leader(g) == Some(NODES[0]))).await;
+    assert_eq!(node.disk_fault(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_disk_is_named_and_one_slow_write_is_not() {
+    let cluster = Cluster::of(3).await;
+    cluster.until_whole().await;
+    let (node, disk) = (&cluster.up[&NODES[0]], &cluster.disks[&NODES[0]].log);
+    disk.slow_down(Duration::from_millis(400));
+    cluster.until("a probe is slow", |_| node.write_latency_ms() >= 390).await;
+    assert_eq!(node.disk_fault(), None);
+    cluster
+        .until("the disk is slow", |_| matches!(node.disk_fault(), Some(DiskFault::Slow { .. })))
+        .await;
+    disk.slow_down(Duration::ZERO);
+    cluster.until("the disk is fast again", |_| node.disk_fault().is_none()).await;
 }

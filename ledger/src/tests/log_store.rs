@@ -17,7 +17,7 @@ const MEMTABLE_BYTES: u64 = 16 << 10;
 const ME: DiskId = DiskId(1);
 const OTHER: DiskId = DiskId(2);
 
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let target = to.join(entry.file_name());
@@ -34,14 +34,14 @@ fn open(directory: &Path) -> Result<LogStore, DirectoryError> {
     LogStore::open_sized(directory, ME, MEMTABLE_BYTES)
 }
 
-fn put(store: &mut impl Store, key: &[u8], value: &[u8]) {
+pub(super) fn put(store: &mut impl Store, key: &[u8], value: &[u8]) {
     let mut batch = Batch::default();
     batch.put(key.into(), value.into());
     store.write(batch).unwrap();
 }
 
 /// Reads all pairs, in small steps.
-fn all(store: &impl Store) -> Result<Vec<Pair>, StoreError> {
+pub(super) fn all(store: &impl Store) -> Result<Vec<Pair>, StoreError> {
     let mut pairs = Vec::new();
     let mut after = Vec::new();
     pairs.extend(store.get(b"")?.map(|value| (Vec::new(), value))); // a scan starts after this key
@@ -53,13 +53,13 @@ fn all(store: &impl Store) -> Result<Vec<Pair>, StoreError> {
     }
 }
 
-fn entry_key(group: u16, index: u64) -> Vec<u8> {
+pub(super) fn entry_key(group: u16, index: u64) -> Vec<u8> {
     [&b"l"[..], &group.to_be_bytes(), &index.to_be_bytes()].concat()
 }
 
 /// Returns a value of the size of a log entry, or sometimes of a part of a snapshot. No two are
 /// alike.
-fn entry(index: u64) -> Vec<u8> {
+pub(super) fn entry(index: u64) -> Vec<u8> {
     let length = if index.is_multiple_of(40) { 30_000 } else { 50 + index % 300 };
     (0..length).map(|n| u8::try_from((((index + n) * 0x9E37_79B9) >> 13) % 256).unwrap()).collect()
 }
@@ -174,7 +174,7 @@ fn a_log_directory_is_one_nodes_and_open_once() {
     assert_eq!(DiskId::read_from_directory(path).unwrap(), Some(ME));
     // The identity file of another directory does not help, because the pages contain the identity
     // too.
-    fs::write(path.join("identity"), format!("{OTHER}, format 10\n")).unwrap();
+    fs::write(path.join("identity"), format!("{OTHER}, format 11\n")).unwrap();
     let refused = LogStore::open(path, OTHER);
     assert!(matches!(refused, Err(DirectoryError::Foreign { .. })), "{refused:?}");
 }
@@ -237,7 +237,7 @@ fn a_log_directory_that_lost_a_part_is_refused() {
     assert!(matches!(refused, Err(DirectoryError::LostWrites { .. })), "{refused:?}");
 }
 
-fn files(directory: &Path) -> Vec<PathBuf> {
+pub(super) fn files(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
@@ -247,7 +247,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     found
 }
 
-fn is_journal(file: &Path) -> bool {
+pub(super) fn is_journal(file: &Path) -> bool {
     file.extension().is_some_and(|ending| ending == "jnl")
 }
 

@@ -16,4 +16,5 @@ mod log_store;
 mod random_faults;
 mod removed;
 mod splits;
+mod torn_writes;
 pub(crate) mod toy;

@@ -148,10 +148,11 @@ fn a_log_purged_above_its_snapshots_is_caught() {
     let caught = simulated(async {
         let mut cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
         cluster.until_led().await;
-        for n in 0..5_000u64 {
+        // The first purge follows the second snapshot, which is due after at most 8,192 entries.
+        for n in 0..9_000u64 {
             cluster.set(GroupId(1), &format!("n={n}")).await;
         }
-        let purged = |c: &Cluster| c.up[&NodeId(1)].replicas()[1].entries < 4_000;
+        let purged = |c: &Cluster| c.up[&NodeId(1)].replicas()[1].entries < 8_000;
         cluster.until("the log was purged", purged).await;
         cluster.crash(NodeId(1), 0).await;
         cluster.start(NodeId(1)).await

@@ -155,8 +155,12 @@ function age({ status, since_ms, pickup_at_ms, city_id }, now) {
 /** @param {LiveJob} job @param {number} now @param {string} why it has no car, if it is late */
 function cells(job, now, why) {
     const { status, car, passenger_name, rider_name, payment_status, price_minor } = job;
-    const { shape, text } = STATUSES[status];
+    const { group, shape, text } = STATUSES[status];
     const offered = status === 'SEARCHING' && job.offers > 0;
+    const isWaiting = ['Needs a car', 'Car is coming', 'Later'].includes(group);
+    const note = [why, job.sms_failed && isWaiting && 'Our SMS has failed. Call them.']
+        .filter(Boolean)
+        .join(' ');
     const paid = PAYMENTS[payment_status ?? ''];
     const cell = (/** @type {string} */ name, /** @type {import('../dom.js').Child[][]} */ ...lines) =>
         h('div', { class: name }, ...lines.map((line) => h('div', ...line)));
@@ -187,6 +191,6 @@ function cells(job, now, why) {
             [price_minor ? money(price_minor, job.currency) : '–'],
             [price_minor ? (paid ?? words(job.payment_method)) : ''],
         ),
-        why && h('div', { class: 'why' }, why),
+        note && h('div', { class: 'why' }, note),
     ];
 }

@@ -107,13 +107,14 @@ export class Page {
 
     /**
      * Opens a browser. Paths are relative to `base`, and `at` is its position. With `watched: false`, it
-     * does not record its requests, which costs time.
+     * does not record its requests, which costs time. `flags` are further arguments of Chromium.
      */
     static async open(base, options = {}) {
         const { width = 1440, height = 900, theme = 'light', at, language, watched = true } = options;
+        const args = [...FLAGS, ...(options.flags ?? []), ...(language ? [`--accept-lang=${language}`] : [])];
         const url = await (driver ??= startDriver());
         const alwaysMatch = {
-            'goog:chromeOptions': { args: language ? [...FLAGS, `--accept-lang=${language}`] : FLAGS },
+            'goog:chromeOptions': { args },
             timeouts: { script: WAIT_MS },
             'goog:loggingPrefs': { browser: 'SEVERE', ...(watched && { performance: 'INFO' }) },
         };

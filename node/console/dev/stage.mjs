@@ -210,9 +210,9 @@ class Stage extends Region {
         return this.second ? [this, this.second] : [this];
     }
 
-    /** Opens a browser, with the options of `Page.open`. `signIn(role)` opens the console as staff. */
+    /** Opens a browser, with the options of `Page.open`, and perhaps the `base` of a proxy. `signIn(role)` opens the console as staff. */
     async browser(options) {
-        const page = await Page.open(this.url, options);
+        const page = await Page.open(options?.base ?? this.url, options);
         for (const { url, sos } of this.regions.flatMap(({ nodes }) => nodes))
             for (const address of [url, `http://${sos}`]) page.allow(address);
         page.signIn = async (role = 'operator', name = role) => {

@@ -17,6 +17,7 @@ use proto::code::Refusal;
 use proto::envelope::Route;
 use proto::ids::IdError;
 use proto::machine::Level;
+use proto::record::admin::map::DiskFault;
 use proto::{BookingId, Code, DriverId, NodeId, OfferId, Point, RiderId, Slot, TripId, ZoneId};
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -45,6 +46,13 @@ impl ClusterInfo {
     pub fn ready(&self) -> Result<(), String> {
         if self.ledger.has_resigned() {
             return Err("is stopping".to_owned());
+        }
+        // A slow disk is no reason, because the disks of all nodes may be as slow.
+        if let Some(DiskFault::Stalled { latency_ms }) = self.ledger.disk_fault() {
+            return Err(format!(
+                "has a stalled disk: a write has waited for {} s",
+                latency_ms / 1_000
+            ));
         }
         let view = self.membership.view();
         if view.broken_links().is_degraded(view.me()) {

@@ -23,10 +23,11 @@ use std::sync::Arc;
 /// Used if every address is on this machine's loopback and no key is given, so that a first try
 /// needs no key. It is public, so it protects nothing.
 const LOOPBACK_SECRET: &str = "hansom on loopback, known to all";
-/// The default log filter. tarpc's span around each call costs more than the call. openraft logs
+/// The default log filter. tarpc's span around each call costs more than the call, and it warns of each call that a dead
+/// peer has left unanswered. openraft logs
 /// every error that it returns, and the ledger decides which of them matter. openraft also logs
 /// each heartbeat that was under way when a replica stopped.
-const DEFAULT_LOG_FILTER: &str = "info,tarpc=warn,chitchat=warn,fjall=warn,lsm_tree=warn,rskafka=error,\
+const DEFAULT_LOG_FILTER: &str = "info,tarpc=error,chitchat=warn,fjall=warn,lsm_tree=warn,rskafka=error,\
                    openraft=error,openraft::raft=off,openraft::core::heartbeat=off";
 /// The peer port of a cluster of one node, and the first in the documentation's examples.
 const PEER_PORT: u16 = 7101;
@@ -293,7 +294,8 @@ Examples:
 
 #[expect(clippy::unnecessary_wraps, reason = "clap's value_parser requires a Result")]
 pub(super) fn parse_secret(text: &str) -> Result<Secret, String> {
-    Ok(Secret::new(text))
+    // A variable from a Kubernetes Secret that was made with `echo` ends with a line break.
+    Ok(Secret::new(text.trim()))
 }
 
 impl Flags {

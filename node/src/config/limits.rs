@@ -1,6 +1,7 @@
 //! The limits for clients, and for the use of the machine.
 
 use super::ConfigError;
+use rustix::process::{Resource, getrlimit};
 use std::num::{NonZeroU32, NonZeroUsize};
 
 /// The limits, as flags.
@@ -27,9 +28,9 @@ pub struct Limits {
     pub http_body_max_bytes: usize,
 
     /// Most client connections at once, including drivers' WebSockets and riders' streams. A further one replaces one that has
-    /// shown no token, or whose client has more than their share.
-    #[arg(long, env = "HANSOM_CONNECTIONS_MAX", default_value_t = 16_384, value_name = "N")]
-    pub connections_max: usize,
+    /// shown no token, or whose client has more than their share [default: 16384, or fewer if the limit of open files requires it]
+    #[arg(long, env = "HANSOM_CONNECTIONS_MAX", value_name = "N")]
+    pub connections_max: Option<usize>,
 
     /// Most requests in progress at once. Further ones are refused with OVERLOADED.
     #[arg(long, env = "HANSOM_IN_FLIGHT_MAX", default_value_t = 4_096, value_name = "N")]
@@ -54,7 +55,25 @@ pub struct Limits {
 /// The largest configurable body. Its content must still fit in a frame between peers.
 const BODY_LIMIT_MAX: usize = proto::envelope::PAYLOAD_MAX / 2;
 
+const DEFAULT_CONNECTIONS_MAX: usize = 16_384;
+/// Open files besides those of clients: 4,096 phones at `--sos`, 256 gateways, 400 connections of
+/// peers, and the stores.
+pub(crate) const RESERVED_FILE_DESCRIPTORS: usize = 6_000;
+
+/// Returns how many clients fit into a limit of open files. Under a low limit, they and the reserve each get half.
+fn connections_within(open_files_max: usize) -> usize {
+    let reserved = RESERVED_FILE_DESCRIPTORS.min(open_files_max / 2);
+    DEFAULT_CONNECTIONS_MAX.min(open_files_max - reserved)
+}
+
 impl Limits {
+    /// Returns the most client connections at once.
+    pub(crate) fn connections_max(&self) -> usize {
+        let open_files_max = getrlimit(Resource::Nofile).maximum.and_then(|it| it.try_into().ok());
+        self.connections_max
+            .unwrap_or_else(|| connections_within(open_files_max.unwrap_or(usize::MAX)))
+    }
+
     /// Returns the number of threads for clients and dispatch. The default regards the CPU quota of a
     /// container.
     pub(crate) fn threads(&self) -> NonZeroUsize {
@@ -69,13 +88,28 @@ impl Limits {
             let sentence = format!("--http-body-max-bytes must be 1024 to {BODY_LIMIT_MAX}");
             return Err(ConfigError::new(sentence));
         }
-        let Self { connections_max, in_flight_max, .. } = self;
-        let counts = [("--connections-max", connections_max), ("--in-flight-max", in_flight_max)];
+        let counts = [
+            ("--connections-max", self.connections_max()),
+            ("--in-flight-max", self.in_flight_max),
+        ];
         for (flag, value) in counts {
             if value == 0 {
                 return Err(ConfigError::new(format!("{flag} must be 1 or more")));
             }
         }
         Ok(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_of_connections_follows_the_limit_of_open_files() {
+        assert_eq!(
+            [usize::MAX, 22_384, 20_000, 4_096].map(connections_within),
+            [16_384, 16_384, 14_000, 2_048]
+        );
     }
 }

@@ -6,7 +6,7 @@
 mod args;
 mod cluster_keys;
 mod environment;
-mod limits;
+pub(crate) mod limits;
 pub(crate) mod log;
 mod map;
 mod policy;
@@ -156,6 +156,11 @@ pub struct Config {
 }
 
 impl Config {
+    /// Returns the origins whose pages may call a node under any host name: the firm's own, and those of its web apps.
+    pub(crate) fn permitted_origins(&self) -> Vec<WebOrigin> {
+        self.public_url.iter().chain(&self.web_origins).cloned().collect()
+    }
+
     /// Returns the settings without which this node can't keep a promise, each with what follows.
     /// The log and `hansom ring` show them.
     pub(crate) fn missing_settings(&self) -> impl Iterator<Item = &'static str> {

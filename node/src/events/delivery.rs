@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use proto::record::events::sink::SinkCursor;
 use proto::units::Clock;
 use proto::{GroupId, MonoMs, Scope, WallMs};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -39,13 +40,14 @@ pub(crate) struct DeliveryDeps {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) seeded_bugs: SeededBugs,
+    pub(crate) progresses: ProgressTable,
 }
 
 /// Limits the concurrency and the failure logs of this node's deliveries to one sink.
 #[derive(Debug)]
 pub(crate) struct SinkLimiter {
     permits: Semaphore,
-    /// When a failure was logged. `None` if the last delivery succeeded.
+    /// When a failure was logged. `None` once the sink has recovered.
     warned_at: Mutex<Option<MonoMs>>,
 }
 
@@ -56,9 +58,9 @@ impl Default for SinkLimiter {
 }
 
 impl SinkLimiter {
-    /// Records a success. Returns true if the sink failed before.
-    fn record_success(&self) -> bool {
-        self.warned_at.lock().take().is_some()
+    /// Records a success. Returns true if the sink failed before, and no longer fails for another partition.
+    fn record_success(&self, still_fails: impl FnOnce() -> bool) -> bool {
+        self.warned_at.lock().take_if(|_| !still_fails()).is_some()
     }
 
     /// Records a failure. Returns true if it must be logged.
@@ -72,6 +74,15 @@ impl SinkLimiter {
     }
 }
 
+/// The progress of all deliveries of a node, by partition and sink.
+pub(crate) type ProgressTable = Arc<Mutex<BTreeMap<(GroupId, String), Arc<Progress>>>>;
+
+/// Returns the sinks whose last delivery from some partition has failed, each with one of the reasons.
+pub(crate) fn failing_sinks(progresses: &ProgressTable) -> BTreeMap<String, String> {
+    let progresses = progresses.lock();
+    progresses.iter().filter_map(|((_, sink), it)| Some((sink.clone(), it.error()?))).collect()
+}
+
 /// How far a delivery is.
 #[derive(Debug)]
 pub(crate) struct Progress {
@@ -82,6 +93,7 @@ pub(crate) struct Progress {
     /// Messages since the last signal that the cursor should be stored.
     since_checkpoint: AtomicU64,
     checkpoint_due: Arc<Notify>,
+    error: Mutex<Option<String>>,
 }
 
 impl Progress {
@@ -92,7 +104,13 @@ impl Progress {
             oldest_pending_ms,
             since_checkpoint: AtomicU64::new(0),
             checkpoint_due,
+            error: Mutex::new(None),
         }
+    }
+
+    /// Returns why the cursor does not move. `None` if the last delivery succeeded.
+    pub(crate) fn error(&self) -> Option<String> {
+        self.error.lock().clone()
     }
 
     /// Returns how far the sink has everything.
@@ -142,6 +160,7 @@ impl Delivery {
             let newest = deps.feed.partitions().ledger().newest(*group).ok().map(mark);
             if newest.is_none() || newest == read_upto {
                 progress.oldest_pending_ms.store(0, Ordering::Relaxed);
+                *progress.error.lock() = None;
                 sleep(POLL_INTERVAL).await;
                 continue;
             }
@@ -212,7 +231,10 @@ impl Delivery {
             }
             match delivered {
                 Ok(()) => {
-                    if limiter.record_success() {
+                    *progress.error.lock() = None;
+                    if limiter.record_success(|| {
+                        failing_sinks(&deps.progresses).contains_key(&target.name)
+                    }) {
                         tracing::info!(sink = target.name, "event sink recovered");
                     }
                     sender.on_stored(count);
@@ -229,8 +251,12 @@ impl Delivery {
                         );
                     }
                     match sender.on_failed(&error) {
-                        ErrorAction::RetryAfter { ms } => return Some(Duration::from_millis(ms)),
+                        ErrorAction::RetryAfter { ms } => {
+                            *progress.error.lock() = Some(error.to_string());
+                            return Some(Duration::from_millis(ms));
+                        }
                         ErrorAction::Skip => {
+                            *progress.error.lock() = None;
                             self.count_outcome("dead_letter", 1);
                             progress.advance(sender.cursor(), 1);
                         }
@@ -258,9 +284,10 @@ mod tests {
     fn the_log_has_the_current_reason_of_a_failure() {
         let room = SinkLimiter::default();
         let warns = |ms| room.should_log_failure(MonoMs(ms));
-        assert!(!room.record_success(), "nothing has failed");
+        assert!(!room.record_success(|| false), "nothing has failed");
         assert_eq!([1, 2, 60_000, 60_001, 60_002].map(warns), [true, false, false, true, false]);
-        assert!(room.record_success() && !room.record_success());
+        assert!(!room.record_success(|| true), "another partition still fails");
+        assert!(room.record_success(|| false) && !room.record_success(|| false));
         assert!(warns(60_003), "the next failure is a new one");
     }
 }

@@ -218,7 +218,7 @@ fn known_sink(name: String, responses: Responses<Option<SinkState>>) -> Result<S
 }
 
 fn partition(group: GroupId, state: SinkState) -> SinkPartition {
-    let SinkState { position, lag_ms, dead } = state;
+    let SinkState { position, lag_ms, dead, error } = state;
     let dead_letters = dead
         .into_iter()
         .map(|letter| DeadLetter { event_id: letter.event.id(group), status: letter.status });
@@ -227,6 +227,7 @@ fn partition(group: GroupId, state: SinkState) -> SinkPartition {
         position: position.id(group),
         lag_ms,
         dead_letters: dead_letters.collect(),
+        error,
     }
 }
 
@@ -312,7 +313,8 @@ mod tests {
 
     #[test]
     fn a_partition_without_a_leader_is_missing() {
-        let state = || SinkState { position: Mark::default(), lag_ms: 7, dead: Vec::new() };
+        let state =
+            || SinkState { position: Mark::default(), lag_ms: 7, dead: Vec::new(), error: None };
         let known = |group| (GroupId(group), Ok(Some(state())));
         let unknown = |group| (GroupId(group), Ok(None));
         let silent = |group| (GroupId(group), Err(Refusal::from(Code::Retry).into()));

@@ -1,9 +1,9 @@
 //! Relays the outbox: runs the deliveries of the partitions that this node leads.
 
 use super::Sinks;
-use super::delivery::{DeliveryDeps, SinkLimiter};
+use super::delivery::{DeliveryDeps, ProgressTable, SinkLimiter, failing_sinks};
 use super::feed::Feed;
-use super::partition::{Partition, ProgressTable};
+use super::partition::Partition;
 use crate::telemetry::metrics::{Metrics, SinkLabel, SinkLabels};
 use arc_swap::ArcSwap;
 use connectors::events::ConfiguredSink;
@@ -81,6 +81,7 @@ impl Outbox {
             clock,
             metrics,
             seeded_bugs: self.seeded_bugs,
+            progresses: self.progresses(),
         };
         let mut leadership = self.ledger.leadership();
         let mut sinks = self.sinks.watch();
@@ -93,7 +94,7 @@ impl Outbox {
                 if let Some(term) = led.get(group)
                     && !running.contains_key(group)
                 {
-                    let delivering = self.deliver(deps.clone(), *group, targets.clone());
+                    let delivering = deliver(deps.clone(), *group, targets.clone());
                     running.insert(*group, (*term, AbortOnDrop(tokio::spawn(delivering))));
                 }
             }
@@ -114,18 +115,13 @@ impl Outbox {
         }
     }
 
-    /// Returns the task that sends the events of a partition.
-    fn deliver(
-        &self,
-        deps: DeliveryDeps,
-        group: GroupId,
-        targets: Vec<(ConfiguredSink, Arc<SinkLimiter>)>,
-    ) -> impl Future<Output = ()> + use<> {
-        let progresses = Arc::clone(&self.progresses);
-        restart_on_panic("events of a partition", move || {
-            let progresses = Arc::clone(&progresses);
-            Partition::new(deps.clone(), group, targets.clone(), progresses).run()
-        })
+    pub(crate) fn progresses(&self) -> ProgressTable {
+        Arc::clone(&self.progresses)
+    }
+
+    /// Returns the sinks to which this node cannot deliver, each with the reason.
+    pub(crate) fn failing_sinks(&self) -> BTreeMap<String, String> {
+        failing_sinks(&self.progresses)
     }
 
     /// Sets the lag of each sink: how long the oldest event has waited that it lacks.
@@ -143,6 +139,16 @@ impl Outbox {
         let mut measured = self.sinks_with_gauge.lock();
         set_lags(&self.metrics, &mut measured, lags);
     }
+}
+
+/// Returns the task that sends the events of a partition.
+fn deliver(
+    deps: DeliveryDeps,
+    group: GroupId,
+    targets: Vec<(ConfiguredSink, Arc<SinkLimiter>)>,
+) -> impl Future<Output = ()> {
+    let start = move || Partition::new(deps.clone(), group, targets.clone()).run();
+    restart_on_panic("events of a partition", start)
 }
 
 /// Sets the lags of all sinks, in milliseconds by name. Removes those of former sinks. Otherwise an

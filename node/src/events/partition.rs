@@ -5,7 +5,6 @@ use super::feed::{mark, predecessors};
 use connectors::events::{ConfiguredSink, Start};
 use domain::machine::system;
 use ledger::{Refused, restart_on_panic};
-use parking_lot::Mutex;
 use proto::codec::{self, CodecError};
 use proto::record::Key;
 use proto::record::command::{Command, Entity, Outcome};
@@ -21,9 +20,6 @@ use tokio::time::timeout;
 
 /// How often the cursors are stored. After a crash, a sink gets the messages of this time again.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The progress of all deliveries of a node, by partition and sink.
-pub(crate) type ProgressTable = Arc<Mutex<BTreeMap<(GroupId, String), Arc<Progress>>>>;
 
 /// Why the cursors are not known.
 #[derive(Debug, thiserror::Error)]
@@ -58,7 +54,6 @@ pub(crate) struct Partition {
     group: GroupId,
     slot: Slot,
     targets: Vec<(ConfiguredSink, Arc<SinkLimiter>)>,
-    progresses: ProgressTable,
     running: BTreeMap<String, RunningDelivery>,
     /// Dropping it stops the deliveries.
     tasks: JoinSet<()>,
@@ -71,7 +66,7 @@ impl Drop for Partition {
         let is_own = |known: &Arc<Progress>| {
             self.running.values().any(|running| Arc::ptr_eq(&running.progress, known))
         };
-        let mut progresses = self.progresses.lock();
+        let mut progresses = self.deps.progresses.lock();
         progresses.retain(|_, known| !is_own(known));
     }
 }
@@ -81,13 +76,12 @@ impl Partition {
         deps: DeliveryDeps,
         group: GroupId,
         targets: Vec<(ConfiguredSink, Arc<SinkLimiter>)>,
-        progresses: ProgressTable,
     ) -> Self {
         let slot = deps.feed.partitions().first_slot(group);
         let running = BTreeMap::new();
         let tasks = JoinSet::new();
         let checkpoint_due = Arc::default();
-        Self { deps, group, slot, targets, progresses, running, tasks, checkpoint_due }
+        Self { deps, group, slot, targets, running, tasks, checkpoint_due }
     }
 
     /// Runs until it is dropped.
@@ -193,7 +187,7 @@ impl Partition {
     fn start(&mut self, target: ConfiguredSink, limiter: Arc<SinkLimiter>, cursor: &SinkCursor) {
         let name = target.name.clone();
         let progress = Arc::new(Progress::new(cursor.clone(), Arc::clone(&self.checkpoint_due)));
-        let mut progresses = self.progresses.lock();
+        let mut progresses = self.deps.progresses.lock();
         progresses.insert((self.group, name.clone()), Arc::clone(&progress));
         drop(progresses);
         let deps = self.deps.clone();

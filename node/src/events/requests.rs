@@ -1,6 +1,7 @@
 //! Serves the requests about events and sinks. They go to the leader of a partition, like those to
 //! its actors.
 
+use super::delivery::ProgressTable;
 use super::feed::{Feed, predecessors};
 use crate::router::Service;
 use actors::deps::Context;
@@ -38,6 +39,7 @@ const REWIND_ATTEMPTS_MAX: usize = 3;
 pub(crate) struct EventServer {
     feed: Feed,
     clock: Arc<dyn Clock>,
+    progresses: ProgressTable,
     permits: FairPool,
 }
 
@@ -61,8 +63,8 @@ impl Service<EventRequest> for EventServer {
 }
 
 impl EventServer {
-    pub(crate) fn new(feed: Feed, clock: Arc<dyn Clock>) -> Self {
-        Self { feed, clock, permits: FairPool::new(CONCURRENT_REQUESTS_MAX) }
+    pub(crate) fn new(feed: Feed, clock: Arc<dyn Clock>, progresses: ProgressTable) -> Self {
+        Self { feed, clock, progresses, permits: FairPool::new(CONCURRENT_REQUESTS_MAX) }
     }
 
     async fn read(&self, request: ReadEvents) -> Result<EventPage, Refusal> {
@@ -147,7 +149,8 @@ impl EventServer {
         let group = self.feed.partitions().group(slot);
         let next = self.feed.next_event_time(group, position).await.map_err(refusal)?;
         let now = self.clock.wall();
-        Ok(Some(SinkState { position, lag_ms: next.map_or(0, |at| now.since(at)), dead }))
+        let error = self.progresses.lock().get(&(group, sink)).and_then(|it| it.error());
+        Ok(Some(SinkState { position, lag_ms: next.map_or(0, |at| now.since(at)), dead, error }))
     }
 
     async fn rewind(&self, request: RewindSink) -> Result<bool, Refusal> {

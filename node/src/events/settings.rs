@@ -5,7 +5,9 @@ use connectors::events::kafka::{Kafka, Mechanism};
 use connectors::events::nats::{Credentials, Nats, Servers};
 use connectors::events::postgres::{self, Postgres};
 use connectors::events::webhook::{Webhook, key};
-use connectors::events::{ConfiguredSink, DRIVER_LOCATION, LocationSink, MAIL, Sink, Start, tls};
+use connectors::events::{
+    ConfiguredSink, DRIVER_LOCATION, LocationSink, MAIL, Sink, Start, is_selected, tls,
+};
 use connectors::secret::Secret;
 use proto::record::events::sink::{NAME_MAX, SINKS_MAX};
 use proto::units::Clock;
@@ -122,7 +124,11 @@ fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Configured
         let (secret, clock) = (credentials.clone(), Arc::clone(clock));
         Ok(match kind {
             Kind::Nats => Arc::new(Nats::new(parse_nats(&address, secret)?, clock)),
-            Kind::Kafka => Arc::new(parse_kafka(&address, secret, sasl.unwrap_or_default())?),
+            Kind::Kafka => {
+                let needed =
+                    topics().filter(|topic| is_selected(&wanted, topic)).map(str::to_owned);
+                Arc::new(parse_kafka(&address, needed.collect(), secret, sasl.unwrap_or_default())?)
+            }
             Kind::Postgresql => Arc::new(parse_postgres(&address, secret, clock)?),
             Kind::Webhook => Arc::new(parse_webhook(&address, secret, clock)?),
         })
@@ -188,18 +194,20 @@ fn host_and_port(text: &str, port: u16) -> Result<(String, String), String> {
     Ok((host.trim_matches(['[', ']']).to_owned(), address))
 }
 
-/// Takes `sslrootcert` out of the address of a database, because the client library does not know
+/// Takes `sslrootcert` out of the address of a database or broker, because no client library knows
 /// it. Returns the rest and the file. As in libpq, the value `system` names no file.
 fn extract_root_cert(address: &str) -> (String, Option<PathBuf>) {
     let Some((base, query)) = address.split_once('?') else { return (address.to_owned(), None) };
     let (own, rest): (Vec<_>, Vec<_>) =
         query.split('&').partition(|it| it.starts_with("sslrootcert="));
     let file = own.last().and_then(|it| it.split_once('=')).map(|(_, file)| file);
-    (format!("{base}?{}", rest.join("&")), file.filter(|file| *file != "system").map(PathBuf::from))
+    let rest = if rest.is_empty() { base.to_owned() } else { format!("{base}?{}", rest.join("&")) };
+    (rest, file.filter(|file| *file != "system").map(PathBuf::from))
 }
 
 fn parse_nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> {
-    let (encrypted, rest) = without_scheme(address, "nats", "tls")?;
+    let (address, authority) = extract_root_cert(address);
+    let (encrypted, rest) = without_scheme(&address, "nats", "tls")?;
     let host = |text| {
         let (host, address) = host_and_port(text, NATS_PORT)?;
         Ok((address, ServerName::try_from(host).map_err(|error| format!("address: {error}"))?))
@@ -211,21 +219,23 @@ fn parse_nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> 
         }
         None => Credentials::None,
     };
-    Ok(Servers { hosts, encrypted, tls: tls::client(None)?, credentials })
+    Ok(Servers { hosts, encrypted, tls: tls::client(authority.as_deref())?, credentials })
 }
 
 fn parse_kafka(
     address: &str,
+    topics: BTreeSet<String>,
     secret: Option<Secret>,
     mechanism: Mechanism,
 ) -> Result<Kafka, String> {
-    let (encrypted, rest) = without_scheme(address, "kafka", "kafkas")?;
+    let (address, authority) = extract_root_cert(address);
+    let (encrypted, rest) = without_scheme(&address, "kafka", "kafkas")?;
     let brokers: Result<Vec<String>, String> =
         rest.split(',').map(|one| Ok(host_and_port(one, KAFKA_PORT)?.1)).collect();
     let user = secret.map(user_and_password).transpose()?;
     let sasl = user.map(|(user, password)| mechanism.of(&user, &password));
-    let tls = encrypted.then(|| tls::client(None)).transpose()?;
-    Ok(Kafka::new(brokers?, tls, sasl))
+    let tls = encrypted.then(|| tls::client(authority.as_deref())).transpose()?;
+    Ok(Kafka::new(brokers?, topics, tls, sasl))
 }
 
 fn user_and_password(secret: Secret) -> Result<(String, Secret), String> {
@@ -319,6 +329,14 @@ mod tests {
             (json!({ "topics": [DRIVER_LOCATION], "location_interval_ms": 0 }), "1000 to 60000"),
             (json!({ "topics": [DRIVER_LOCATION], "kind": "postgresql" }), "cannot get"),
             (json!({ "kind": "kafka" }), "kafka:// or kafkas://"),
+            (
+                json!({ "kind": "kafka", "address": "kafkas://a.b,c.d?sslrootcert=/nowhere" }),
+                "sslrootcert /nowhere",
+            ),
+            (
+                json!({ "kind": "nats", "address": "tls://a.b?sslrootcert=/nowhere" }),
+                "sslrootcert /nowhere",
+            ),
             (json!({ "kind": "postgresql" }), "postgresql://"),
             (
                 json!({ "kind": "postgresql", "address": "postgresql://a.b?sslrootcert=/nowhere" }),

@@ -49,7 +49,7 @@ pub(crate) async fn common_middleware(
     let route = request.extensions().get::<MatchedPath>();
     let path = route.map_or("none", MatchedPath::as_str).to_owned();
 
-    let mut response = match origin_check::check(&request, &app.web_origins, app.local_only) {
+    let mut response = match origin_check::check(&request, &app.permitted_origins, app.local_only) {
         Ok(()) => timeout(REQUEST_TIMEOUT, next.run(request)).await.unwrap_or_else(|_| {
             refusal(Code::Retry, "the request timed out, but may still take effect").into_response()
         }),

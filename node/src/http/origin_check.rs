@@ -1,5 +1,5 @@
 //! Refuses requests that a browser sends for a page of another origin, or that a proxy sends for a
-//! client on another machine. Pages of `--web-origins` are permitted.
+//! client on another machine. Pages of `--public-url` and `--web-origins` are permitted.
 //!
 //! A browser adds `Origin` to requests that a page sends to another host. Without this check, any
 //! page could control a node on the same machine. A page whose own host name points to 127.0.0.1
@@ -25,7 +25,7 @@ fn is_proxy_header(name: &HeaderName) -> bool {
         || name.ends_with("-client-ip")
 }
 
-/// Checks a request. `permitted` are the origins of web apps on other hosts. `local_only` is true
+/// Checks a request. `permitted` are the origins besides the one in `Host`, which proxies replace. `local_only` is true
 /// if the node trusts the identity headers. The error is the reason why it must be refused.
 pub(crate) fn check(
     request: &Request,
@@ -68,7 +68,9 @@ fn check_origin(
     let is_own = own.is_some_and(|(own, host)| own.eq_ignore_ascii_case(host));
     match is_own || permitted.iter().any(|known| known.as_str() == origin) {
         true => Ok(()),
-        false => Err("the page is from another origin, which --web-origins does not list"),
+        false => Err(
+            "the page is from another origin, which is neither --public-url nor in --web-origins",
+        ),
     }
 }
 

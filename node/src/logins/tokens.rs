@@ -7,10 +7,12 @@ use crate::App;
 use crate::auth::TokenError;
 use crate::http::access::access;
 use crate::http::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
+use crate::http::guard::admit_sheddable;
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
 use crate::net::connections::ClientAddress;
+use actors::ReadPermit;
 use actors::deps::Context;
 use api::{DeviceSecret, IssuedToken};
 use axum::extract::{FromRequestParts, State};
@@ -19,7 +21,7 @@ use axum::http::request::Parts;
 use axum::response::IntoResponse;
 use domain::logins::device;
 use proto::code::{Code, Refusal};
-use proto::record::logins::{Digest, LoginsChange};
+use proto::record::logins::{Digest, Logins, LoginsChange};
 use std::ops::RangeInclusive;
 
 /// How long the token of a rider or driver lasts, in milliseconds. Other regions accept it too, so a
@@ -30,15 +32,33 @@ const STAFF_TOKEN_TTL_MS: u64 = 15 * 60 * 1_000;
 /// The length of a secret, in bytes. 128 bits take 32 hex digits.
 const SECRET_LEN: RangeInclusive<usize> = 32..=128;
 
-/// The context of a request without a token that has passed the rate limit for its address.
-pub(super) struct AnonymousRequest(Context);
+/// A request without a token.
+///
+/// Mobile carriers put many phones behind one address, so a flood from that address must not lock its known devices
+/// out. Beyond the address's rate limit, a request is therefore still read, unless the node is shedding load. But it
+/// only succeeds with the secret of a device, and learns nothing from a refusal.
+pub(super) struct AnonymousRequest {
+    context: Context,
+    /// The refusal of the rate limit, and the permit for the read.
+    over_limit: Option<(Refusal, Option<ReadPermit>)>,
+}
 
 impl FromRequestParts<App> for AnonymousRequest {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let source = ClientAddress::of(&parts.extensions, &parts.headers, &app.emergencies.proxies);
-        app.rate_limits.admit_sign_in(source)?;
-        Ok(Self(app.router.internal_context(REQUEST_TIMEOUT_MS)))
+        let over_limit = match app.rate_limits.admit_sign_in(source) {
+            Ok(()) => None,
+            Err(refusal) => Some((refusal, admit_sheddable(app).await?)),
+        };
+        Ok(Self { context: app.router.internal_context(REQUEST_TIMEOUT_MS), over_limit })
+    }
+}
+
+impl AnonymousRequest {
+    /// Refuses a request that has not proved a device's secret, if its address is over the rate limit.
+    fn admit_stranger(&self) -> Result<(), Refusal> {
+        self.over_limit.as_ref().map_or(Ok(()), |(refusal, _)| Err(refusal.clone()))
     }
 }
 
@@ -69,22 +89,42 @@ access!(issue: signed);
 )]
 pub(super) async fn issue(
     State(app): State<App>,
-    AnonymousRequest(context): AnonymousRequest,
+    request: AnonymousRequest,
     sent: JsonBody<DeviceSecret>,
 ) -> Reply {
     if !SECRET_LEN.contains(&sent.value.secret.len()) {
         return Err(Problem::bad_request("secret", "must have 32 to 128 random characters"));
     }
-    let issued = sign_in(&app, context, sent.value).await;
+    let issued = sign_in(&app, &request, sent.value).await;
     let issued =
         issued.map_err(|no| if no.code.retryable() { no } else { invalid_credentials() })?;
     Ok((StatusCode::CREATED, Json(issued)).into_response())
 }
 
-async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<IssuedToken, Refusal> {
-    let holder: LoginOwner = sent.person.parse().map_err(|_| invalid_credentials())?;
-    let secret = Digest::of(&sent.secret);
-    let logins = holder.logins(app, context).await?;
+/// Returns the owner and the logins that a request names. Refuses a stranger whose address is over the rate limit.
+async fn find_logins(
+    app: &App,
+    request: &AnonymousRequest,
+    sent: &DeviceSecret,
+) -> Result<Option<(LoginOwner, Logins)>, Refusal> {
+    let Ok(holder) = sent.person.parse::<LoginOwner>() else {
+        return request.admit_stranger().map(|()| None);
+    };
+    let logins = holder.logins(app, request.context).await;
+    if !logins.as_ref().is_ok_and(|logins| device(logins, Digest::of(&sent.secret)).is_some()) {
+        request.admit_stranger()?;
+    }
+    Ok(Some((holder, logins?)))
+}
+
+async fn sign_in(
+    app: &App,
+    request: &AnonymousRequest,
+    sent: DeviceSecret,
+) -> Result<IssuedToken, Refusal> {
+    let (holder, logins) =
+        find_logins(app, request, &sent).await?.ok_or_else(invalid_credentials)?;
+    let (context, secret) = (request.context, Digest::of(&sent.secret));
     let (invited_at, redeem) = match device(&logins, secret) {
         Some(device) => (device.invited_at, None),
         None => {
@@ -140,14 +180,14 @@ access!(revoke: signed);
 )]
 pub(super) async fn revoke(
     State(app): State<App>,
-    AnonymousRequest(context): AnonymousRequest,
+    request: AnonymousRequest,
     sent: JsonBody<DeviceSecret>,
 ) -> Reply {
     let secret = Digest::of(&sent.value.secret);
-    if let Ok(holder) = sent.value.person.parse::<LoginOwner>()
-        && device(&holder.logins(&app, context).await?, secret).is_some()
+    if let Some((holder, logins)) = find_logins(&app, &request, &sent.value).await?
+        && device(&logins, secret).is_some()
     {
-        holder.change(&app, context, LoginsChange::SignOut { secret }, None).await?;
+        holder.change(&app, request.context, LoginsChange::SignOut { secret }, None).await?;
     }
     Ok(StatusCode::NO_CONTENT.into_response())
 }

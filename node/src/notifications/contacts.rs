@@ -13,7 +13,7 @@ use axum::extract::{FromRequestParts, Path, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use proto::record::command::{Command, Idempotency};
-use proto::record::notifications::{Contact, ContactsChange, Private};
+use proto::record::notifications::{Contact, ContactsChange, Device, Private};
 use proto::record::people::party::Party;
 use proto::rpc::GetReach;
 use proto::{DriverId, RiderId};
@@ -60,6 +60,14 @@ async fn change(
         app.router.submit(command, idempotency, call.context()).await,
         |reader, contacts| views::contacts(reader, party, contacts, web_push_key(app, party)),
     )
+}
+
+/// Returns the change that registers a device, unless no push could reach it.
+fn set_device(app: &App, party: Party, device: Device) -> Result<ContactsChange, Problem> {
+    let tenants = app.documents.current().tenants();
+    let checked = app.channels.check_device(tenants.name(tenants.scope_of(party.slot())), &device);
+    checked.map_err(|bad| Problem::bad_request(bad.field, bad.what))?;
+    Ok(ContactsChange::SetDevice(device))
 }
 
 access!(rider_contact: RIDER | GATEWAY | SUPPORT, Rider);
@@ -154,7 +162,7 @@ pub(crate) async fn set_rider_device(
     sent: JsonBody<NewDevice>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    let new = ContactsChange::SetDevice(validate::device(device, sent.value)?);
+    let new = set_device(&app, Party::Rider(rider), validate::device(device, sent.value)?)?;
     change(&app, &call, Party::Rider(rider), new, idempotency).await
 }
 
@@ -273,7 +281,7 @@ pub(crate) async fn set_driver_device(
     sent: JsonBody<NewDevice>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    let new = ContactsChange::SetDevice(validate::device(device, sent.value)?);
+    let new = set_device(&app, Party::Driver(driver), validate::device(device, sent.value)?)?;
     change(&app, &call, Party::Driver(driver), new, idempotency).await
 }
 

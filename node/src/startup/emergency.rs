@@ -73,7 +73,7 @@ impl Emergency {
             sos: Sos::start(deps, &threads.handle(), journal, incidents),
             verifier,
             local_only: config.auth_keys.is_none() && !config.insecure_dev_auth,
-            web_origins: config.web_origins.clone(),
+            web_origins: config.permitted_origins(),
             proxies: config.trusted_proxies.clone(),
         };
         let sos = Arc::clone(&app.sos);

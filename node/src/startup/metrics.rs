@@ -65,6 +65,8 @@ fn update_ledger_metrics(metrics: &Metrics, ledger: &Replicated) {
     let counts = ledger.counts();
     metrics.journal_writes.inner().store(counts.writes, Ordering::Relaxed);
     metrics.journal_syncs.inner().store(counts.syncs, Ordering::Relaxed);
+    let latency = Duration::from_millis(ledger.write_latency_ms());
+    metrics.journal_latency_seconds.set(latency.as_secs_f64());
     metrics.ledger_commands.inner().store(counts.commands, Ordering::Relaxed);
     metrics.ledger_reads.inner().store(counts.reads, Ordering::Relaxed);
     metrics.partitions_led.set(gauge(ledger.leadership().borrow().len()));

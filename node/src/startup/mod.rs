@@ -28,6 +28,7 @@ pub use threads::{PriorityThreads, threads};
 
 use super::print;
 use crate::clock::SystemClock;
+use crate::config::limits::RESERVED_FILE_DESCRIPTORS;
 use crate::config::log::LogFormat;
 use crate::config::{Args, Config, ConfigError};
 use crate::peer::discovery::Discovery;
@@ -55,10 +56,6 @@ const SOS_STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a stop waits until other nodes lead the partitions of this one.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Open files besides those of clients: 4,096 phones at `--sos`, 256 gateways, 400 connections of
-/// peers, and the stores.
-const RESERVED_FILE_DESCRIPTORS: u64 = 6_000;
 
 /// A running node. Dropping it closes its listeners and stops its actors, but gossip continues
 /// until the async runtime ends. A simulation crashes a node by dropping that runtime.
@@ -198,7 +195,7 @@ async fn run_on_threads(args: Args, config: Config, pace: Pace) -> ExitCode {
     if let Err(error) = log::start(&config.log, log_format) {
         return report_fatal_error(log_format, &error, 1);
     }
-    raise_file_limit(config.limits.connections_max);
+    raise_file_limit(config.limits.connections_max());
     let hangups = hangups.inspect_err(|error| {
         tracing::warn!(%error, "failed to install SIGHUP handler; new keys and settings need a restart");
     });
@@ -236,7 +233,7 @@ fn raise_file_limit(clients_max: usize) {
     let Rlimit { current: _, maximum } = getrlimit(Resource::Nofile);
     let _as_before = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let needed = clients_max as u64 + RESERVED_FILE_DESCRIPTORS;
+    let needed = (clients_max + RESERVED_FILE_DESCRIPTORS) as u64;
     if limit < needed {
         tracing::warn!(
             open_file_limit = limit,

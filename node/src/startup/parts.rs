@@ -145,7 +145,10 @@ impl NodeParts {
                 let known = self.ledger.watch_cluster_info();
                 move || known.borrow().cluster.recovery.map(|recovery| recovery.at)
             }),
-            figures: Arc::new(move || node_stats(&ledger, &discovery, &metrics, &config)),
+            figures: Arc::new({
+                let outbox = Arc::clone(&self.outbox);
+                move || node_stats(&ledger, &discovery, &metrics, &config, &outbox)
+            }),
             seeded_bugs: self.config.seeded_bugs,
             panic_injector: self.panic_injector.clone(),
         });
@@ -154,7 +157,7 @@ impl NodeParts {
         self.membership.set_weight(RING_WEIGHT).await;
         let clock = Arc::clone(&self.clock);
         let services = self.router.services();
-        services.events.attach(Arc::new(EventServer::new(feed, clock)));
+        services.events.attach(Arc::new(EventServer::new(feed, clock, self.outbox.progresses())));
         services.regions.attach(Arc::new(RegionServer::new(Arc::clone(&self.regions))));
         services.actors.attach(Arc::new(runtime.clone()));
         let _ = self.runtime.set(runtime);

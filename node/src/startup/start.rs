@@ -182,7 +182,7 @@ async fn bind_listeners(
 ) -> Result<(Listeners, SocketAddr, Option<SocketAddr>), StartError> {
     let clients = bind(net, config.http, "clients").await?;
     let http = address(&*clients, config.http);
-    let clients = ClientListener::new(clients, config.limits.connections_max, tls.clone());
+    let clients = ClientListener::new(clients, config.limits.connections_max(), tls.clone());
     let gateways = match config.edge {
         Some(at) => Some(bind(net, at, "edge gateways").await?),
         None => None,
@@ -219,6 +219,7 @@ fn assemble(
     let (notifications, committed) =
         NotificationQueue::new(Arc::clone(channels), off, Arc::clone(&metrics));
     let notifier = Arc::new(Notifier::new(NotifierDeps {
+        queue: Arc::clone(&notifications),
         ledger: ledger.clone(),
         router: Arc::clone(&router),
         documents: documents.clone(),
@@ -452,7 +453,7 @@ impl NodeParts {
             eta: Arc::clone(&self.eta),
             node: self.ledger.member().node,
             applied: self.ledger.applied(),
-            connections_max: self.config.limits.connections_max,
+            connections_max: self.config.limits.connections_max(),
         });
         spawn_restarting(tasks, "streams", &streams, Streams::run);
         let node_parts = Arc::clone(self);
@@ -499,6 +500,7 @@ impl NodeParts {
             tenancy: self.config.tenancy,
             local_only: self.config.auth_keys.is_none() && !self.config.insecure_dev_auth,
             web_origins: self.config.web_origins.clone(),
+            permitted_origins: self.config.permitted_origins(),
             rate_limits: RateLimits::new(
                 self.config.limits.rate_per_subject,
                 self.config.limits.backups_per_minute,

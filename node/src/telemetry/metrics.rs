@@ -209,6 +209,7 @@ pub struct Metrics {
     pub journal_writes: Counter,
     /// See `journal_writes`.
     pub journal_syncs: Counter,
+    pub journal_latency_seconds: Gauge<f64, AtomicU64>,
     /// Commands committed by the partitions that this node leads.
     pub ledger_commands: Counter,
     /// Linearizable reads of those partitions.
@@ -361,6 +362,11 @@ impl Default for Metrics {
             notifications: new(r, "notices", "Notifications to riders and drivers"),
             journal_writes: new(r, "journal_writes", "Appends and votes made durable"),
             journal_syncs: new(r, "journal_syncs", "Syncs of the write-ahead log"),
+            journal_latency_seconds: new(
+                r,
+                "journal_latency_seconds",
+                "Time until a write to the write-ahead log is durable; it keeps growing while the disk hangs",
+            ),
             ledger_commands: new(r, "ledger_commands", "Commands committed by partitions led here"),
             ledger_reads: new(r, "ledger_reads", "Linearizable reads of partitions led here"),
             partitions_led: new(r, "partitions_led", "Partitions led, including group 0"),

@@ -1,5 +1,6 @@
 //! Tests of web apps on other hosts: what a node permits them, and that it refuses all others.
 
+use crate::firm::{Firm, PUBLIC_URL};
 use crate::support::solo;
 use proto::RiderId;
 use testkit::{Client, Response};
@@ -56,4 +57,22 @@ async fn only_listed_apps_get_permission_also_to_read_errors() {
         assert_eq!(made.status, 201, "{origin}");
     }
     node.stop().await;
+}
+
+/// nginx puts the name of its upstream into `Host`, unless it is told otherwise.
+#[tokio::test]
+async fn the_firms_own_address_is_no_other_origin_behind_a_proxy() {
+    let firm = Firm::open("").await;
+    let proxied = firm.operator().with_header("host", "hansom");
+    for (origin, status) in [(PUBLIC_URL, 200), ("http://taxi.example", 403), (OTHER, 403)] {
+        let page = proxied.with_header("origin", origin);
+        assert_eq!(page.request("GET /v1/cluster").send_as_is().await.status, status, "{origin}");
+        let emergencies = page.at(firm.node.inner.sos());
+        assert_eq!(
+            emergencies.request("GET /v1/sos").send_as_is().await.status,
+            status,
+            "{origin}"
+        );
+    }
+    firm.node.stop().await;
 }

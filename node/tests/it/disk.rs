@@ -114,3 +114,32 @@ async fn a_directory_that_has_lost_only_its_log_is_refused() {
     assert!(error.contains("has lost its folder `log`"), "{error}");
     assert!(!directory.path().join("log").exists());
 }
+
+/// Appends the beginning and the end of a write to a store's journal, with a lost block between them.
+fn tear(store: &Path) {
+    let journal = store.join("pages/0.jnl");
+    let mut bytes = std::fs::read(&journal).unwrap();
+    bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1);
+    // The first batch of every store has this length at least.
+    let torn = [&bytes[..40], &[0; 32], &bytes[72..]].concat();
+    std::fs::write(journal, [bytes, torn].concat()).unwrap();
+}
+
+#[tokio::test]
+async fn a_node_starts_with_its_riders_and_open_emergencies_after_a_torn_write_in_each_store() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = in_directory(directory.path(), "");
+    let node = TestNode::start(config.clone(), NodeDeps::real().unwrap()).await;
+    let rider = node.rider("ada").await;
+    let incident = node.as_rider(&rider).post("/v1/sos/tap", &json!({})).await.text("incident_id");
+    node.stop().await;
+    for store in ["log", "snapshots", "incidents"] {
+        tear(&directory.path().join(store));
+    }
+
+    let node = TestNode::start(config, NodeDeps::real().unwrap()).await;
+    assert_eq!(node.read(&format!("/v1/riders/{rider}")).await["name"], "ada");
+    assert!(node.read("/v1/sos").await.to_string().contains(&incident));
+    assert!(directory.path().join("incidents/torn-write").exists());
+    node.stop().await;
+}

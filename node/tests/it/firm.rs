@@ -12,6 +12,8 @@ use testkit::{Client, Keys, Response, eventually, merged};
 use tokio::net::TcpListener;
 
 pub(crate) const PUBLIC_URL: &str = "https://taxi.example";
+const GOOGLE_ACCOUNT: &str =
+    include_str!("../../../connectors/src/notifications/tests/service-account.json");
 
 pub(crate) struct Firm {
     pub(crate) node: TestNode,
@@ -32,15 +34,21 @@ impl Firm {
             keep.lock().push((form["To"].clone(), form["Body"].clone()));
             ready((axum::http::StatusCode::CREATED, "{}"))
         });
+        // Google's push service, which accepts everything.
+        let accept = async || r#"{ "access_token": "stub", "expires_in": 3599 }"#;
+        let stub = stub.route("/google/{*path}", axum::routing::post(accept));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let sms = listener.local_addr().unwrap();
         tokio::spawn(async move { axum::serve(listener, stub).await });
 
+        let mut google: toml::Table = serde_json::from_str(GOOGLE_ACCOUNT).unwrap();
+        google.insert("token_uri".into(), format!("http://{sms}/google/token").into());
         let (keys, file) = (Keys::default(), NamedTempFile::new().unwrap());
         let settings = format!(
             "public_url = '{PUBLIC_URL}'\nauth_keys = '{path}'\nseal_keys = '{path}'\n\
              [channels.sms]\nurl = 'http://{sms}'\naccount = 'AC1'\nauth_token = 'stub'\nfrom = '+15550100'\n\
-             bookings = {{ url = '{PUBLIC_URL}/v1/sms', near = {{ lat = 40.75, lng = -73.98 }} }}",
+             bookings = {{ url = '{PUBLIC_URL}/v1/sms', near = {{ lat = 40.75, lng = -73.98 }} }}\n\
+             [channels.fcm]\nurl = 'http://{sms}/google'\n[channels.fcm.service_account]\n{google}",
             path = keys.path().display()
         );
         std::fs::write(&file, settings).unwrap();

@@ -356,3 +356,25 @@ async fn invitations_cannot_pump_sms() {
     assert!((28..=30).contains(&sent), "{sent} SMS");
     firm.node.stop().await;
 }
+
+#[tokio::test]
+async fn a_flood_from_its_address_does_not_lock_a_known_device_out() {
+    let firm = Firm::open("").await;
+    let ada = firm.rider("ada", PHONE).await;
+    firm.sign_in(&ada, 1).await;
+    let link = firm.reveal(&ada).await;
+    let post = async |body: Value| {
+        firm.node.request("POST /v1/tokens").json(&body).send_once().await.status
+    };
+    let flood = async {
+        for _ in 0..100 {
+            post(json!({ "person": ada, "secret": secret(7) })).await;
+        }
+        assert_eq!(post(json!({ "person": ada, "secret": secret(7) })).await, 429);
+        assert_eq!(post(json!({ "person": "nobody", "secret": secret(1) })).await, 429);
+        assert_eq!(post(redeem_request(&link, 2)).await, 429, "codes cannot be guessed faster");
+        assert_eq!(post(json!({ "person": ada, "secret": secret(1) })).await, 201);
+    };
+    firm.clock.stopped_during(flood).await;
+    firm.node.stop().await;
+}

@@ -87,6 +87,27 @@ async fn a_webhook_that_arrives_three_times_books_one_ride() {
 }
 
 #[tokio::test]
+async fn a_thumbs_up_during_a_ride_gets_its_state() {
+    let firm = firm().await;
+    let office = firm.operator();
+    let booked = reply(&firm, "SM1", "Station to iris").await;
+    assert!(reply(&firm, "SM2", "👍").await.contains("We are looking for your driver"));
+    let driver = office.free_driver("dee", (40.75, -73.98)).await;
+    office.patch(&format!("/v1/drivers/{driver}"), &json!({ "name": "Dee O’Hara" })).await.ok();
+    let dee = firm.user("driver", &driver);
+    let trip = dee.accept(&driver).await;
+    firm.sms(ADA, "Dee O'Hara is coming").await;
+    dee.step(&driver, &trip, &["arrive"]).await;
+    let liked = format!(
+        "Liked “{}”",
+        booked.trim_start_matches("<Response><Message>").split(", about").next().unwrap()
+    );
+    let state = reply(&firm, "SM3", &liked).await;
+    assert!(state.contains("Dee O'Hara waits at the pickup"), "{state}");
+    firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn a_caller_books_and_cancels_in_portuguese() {
     let firm = firm().await;
     name_firm(&firm).await;

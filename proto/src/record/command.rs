@@ -632,6 +632,11 @@ commands! {
         fare: Box<Fare>,
         minor: u32,
     } => Key::Rider(payment.payer);
+    /// Records whether the last SMS to the caller or passenger of a booking has failed.
+    SetSmsFailed {
+        booking: BookingId,
+        has_failed: bool,
+    } => Key::Booking(*booking);
 }
 
 impl Command {

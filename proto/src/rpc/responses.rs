@@ -356,6 +356,8 @@ pub struct SinkState {
     pub lag_ms: u64,
     /// The last messages that it refused for ever, oldest first.
     pub dead: Vec<DeadLetter>,
+    /// Why the last delivery failed. `None` if it succeeded.
+    pub error: Option<String>,
 }
 
 /// What a drill has counted: the copies of trips on drivers' phones, and their restoration in

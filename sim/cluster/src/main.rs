@@ -162,7 +162,7 @@ fn parse_seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
 }
 
 fn parse_fault_kind(text: &str) -> Result<Kind, String> {
-    let all = || Kind::RANDOM.into_iter().chain([Kind::Blank]);
+    let all = || Kind::RANDOM.into_iter().chain([Kind::Blank, Kind::HungDisk]);
     all().find(|kind| kind.as_str() == text).ok_or_else(|| {
         let names: Vec<&str> = all().map(Kind::as_str).collect();
         format!("must be one of {}", names.join(", "))

@@ -23,11 +23,12 @@ use proto::WallMs;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The version of manifests and objects. Lower numbers are from builds before release 0.1.0.
-pub(super) const FORMAT: u32 = 4;
+pub(super) const FORMAT: u32 = 5;
 const MANIFESTS: &str = "manifests";
 const OBJECTS: [&str; 3] = ["states", "segments", "incidents"];
 /// Ends the name of an object that is not encrypted. Other names end with the id of their key.
@@ -109,6 +110,25 @@ pub(super) fn name_of(at: WallMs) -> String {
     api::rfc3339(at).replace(':', "-")
 }
 
+/// Reads the variables that begin with `AWS_`, without the line break that a Secret made with `echo` has at its end.
+/// Refuses one that no HTTP header could carry, because the library panics then.
+fn s3_settings(
+    variables: impl Iterator<Item = (OsString, OsString)>,
+) -> Result<AmazonS3Builder, String> {
+    let mut builder = AmazonS3Builder::new();
+    for (name, value) in variables {
+        let Some(name) = name.to_str().filter(|name| name.starts_with("AWS_")) else { continue };
+        let Ok(key) = name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>() else { continue };
+        // A certificate has several lines.
+        let is_usable =
+            |text: &&str| name.ends_with("_CERTIFICATE") || !text.contains(char::is_control);
+        let value = value.to_str().map(str::trim).filter(is_usable);
+        builder =
+            builder.with_config(key, value.ok_or(format!("{name} must be one line of text"))?);
+    }
+    Ok(builder)
+}
+
 /// Refuses the settings from which the library would build an invalid URL, because it panics then. No error has a
 /// value, because an endpoint may contain a password.
 fn check_s3(builder: &AmazonS3Builder, bucket: &str) -> Result<(), &'static str> {
@@ -146,7 +166,9 @@ impl Repository {
         let (store, folder): (Box<dyn ObjectStore>, _) = match url.split_once("://") {
             Some(("s3", rest)) => {
                 let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-                let builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
+                let builder = s3_settings(std::env::vars_os())
+                    .map_err(|why| usage(&why))?
+                    .with_bucket_name(bucket);
                 check_s3(&builder, bucket).map_err(|why| usage(&why))?;
                 let bucket = builder.build();
                 (Box::new(PrefixStore::new(bucket.map_err(|error| usage(&error))?, prefix)), None)
@@ -363,6 +385,19 @@ impl Repository {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_line_break_after_a_key_is_dropped_and_one_within_it_is_refused_by_name() {
+        let read = |value: &str| {
+            let builder = s3_settings([("AWS_ACCESS_KEY_ID".into(), value.into())].into_iter())?;
+            Ok::<_, String>(builder.get_config_value(&AmazonS3ConfigKey::AccessKeyId))
+        };
+        assert_eq!(read("AKIA1\n"), Ok(Some("AKIA1".to_owned())));
+        assert_eq!(
+            read("AKIA1\nAKIA2"),
+            Err("AWS_ACCESS_KEY_ID must be one line of text".to_owned())
+        );
+    }
 
     #[test]
     fn a_wrong_setting_of_s3_is_named() {

@@ -166,14 +166,16 @@ impl Contract {
         self.refused_card(emulator, &rider).await;
     }
 
-    /// The error of a service that does not know the customer of the saved card.
+    /// The error of a service that refuses all requests, because its address has a wrong path.
     async fn refused_card(&mut self, emulator: &Emulator, rider: &str) {
-        let other = Emulator::start(&[]).await;
-        std::fs::copy(other.file(), emulator.file()).unwrap();
+        let mut services: serde_json::Value =
+            serde_json::from_slice(&std::fs::read(emulator.file()).unwrap()).unwrap();
+        services[0]["url"] = format!("{}/wrong", services[0]["url"].as_str().unwrap()).into();
+        std::fs::write(emulator.file(), services.to_string()).unwrap();
         let card = format!("POST /v1/riders/{rider}/card");
         for node in self.cluster.running() {
             self.cluster.send_sighup(node);
-            eventually("a node uses the other service", async || {
+            eventually("a node uses the wrong address", async || {
                 let response = self.cluster.request(node, &card).rider(rider).send().await;
                 (response.json["code"] == "CARD_NOT_READY").then_some(())
             })

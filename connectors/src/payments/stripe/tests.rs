@@ -325,7 +325,17 @@ async fn a_rider_uses_only_a_card_that_they_have_saved() {
         "POST /v1/setup_intents customer=cus_1 usage=off_session payment_method_types[]=card \
          metadata[rider]={ada}"
     );
-    assert_eq!(service.received(), [customer, start]);
+    assert_eq!(service.received(), [customer.clone(), start.clone()]);
+
+    // The live account does not know a customer of the test account.
+    let (_, missing) = not_found();
+    service.responds_with([
+        (400, missing),
+        (200, json!({ "id": "cus_1" })),
+        (200, setup("requires_payment_method")),
+    ]);
+    service.stripe.start_setup(ada, Some("cus_test".to_owned())).await.unwrap();
+    assert_eq!(service.received(), [start.replace("cus_1", "cus_test"), customer, start]);
 
     service.responds_with([
         (200, setup("requires_payment_method")),
@@ -417,7 +427,7 @@ async fn a_card_is_saved_on_the_page_of_the_service() {
     let started = service.stripe.start_checkout(ada, Some("cus_1".into()), back.into()).await;
     assert_eq!(started.unwrap(), Checkout { reference: "cs_1".into(), url: page.into() });
     let create = format!(
-        "POST /v1/checkout/sessions mode=setup customer=cus_1 payment_method_types[]=card \
+        "POST /v1/checkout/sessions customer=cus_1 mode=setup payment_method_types[]=card \
          setup_intent_data[metadata][rider]={ada} success_url={back} cancel_url={back}"
     );
     assert_eq!(service.received(), [create]);

@@ -33,7 +33,10 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
         booking.quote.original = Some(before.baseline());
     }
     if let Some(new) = &passenger {
-        booking.link_generation = link_generation(booking, new.as_ref());
+        let generation = link_generation(booking, new.as_ref());
+        // No SMS has gone to a new number yet.
+        booking.sms_failed &= generation == booking.link_generation;
+        booking.link_generation = generation;
     }
     let old = *booking.desk.take().unwrap_or_default();
     let new = DeskDetails {

@@ -23,7 +23,11 @@ impl StateMachineStore {
         }
         let mut held = self.lock();
         let id = entry.log_id();
-        held.applied = Some(id);
+        let before = held.applied.replace(id);
+        debug_assert!(
+            before.is_none_or(|it| it.index < id.index),
+            "{id} is applied after {before:?}"
+        );
         Ok(match &entry.payload {
             EntryPayload::Blank => EntryResult(None),
             EntryPayload::Normal(stamped) if is_awaited => {

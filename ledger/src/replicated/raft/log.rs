@@ -28,7 +28,7 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use proto::machine::Level;
 use proto::{GroupId, NodeId, WallMs};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
@@ -197,12 +197,8 @@ impl StoredLog {
         }
     }
 
-    /// Adds the entry with which the Raft library bootstraps a group to an empty log. Returns the write that stores it.
-    pub(crate) fn insert_first_entry(
-        &mut self,
-        group: GroupId,
-        voters: &BTreeSet<NodeId>,
-    ) -> Batch {
+    /// Adds the entry with which a group begins to an empty log. Returns the write that stores it.
+    pub(crate) fn insert_first_entry(&mut self, group: GroupId, voters: &[NodeId]) -> Batch {
         let voters = voters.iter().map(|node| node.0).collect();
         let members = Membership::new_with_defaults(vec![voters], []);
         let entry = Entry::new_membership(LogId::new_term_index(0, 0), members);
@@ -248,6 +244,8 @@ pub(crate) struct GroupLog {
     /// entries five times a second. They are committed, so they never change.
     last_read: (Range<u64>, Vec<Entry>),
     seeded_bugs: SeededBugs,
+    /// True only in tests, such as the Raft library's suite, that write logs that no replica could have.
+    allows_gaps: bool,
 }
 
 pub(in crate::replicated) fn failed(
@@ -264,7 +262,14 @@ impl GroupLog {
         seeded_bugs: SeededBugs,
     ) -> Self {
         let tail = Arc::new(Mutex::new(tail));
-        Self { group, journal, tail, last_read: Default::default(), seeded_bugs }
+        Self {
+            group,
+            journal,
+            tail,
+            last_read: Default::default(),
+            seeded_bugs,
+            allows_gaps: false,
+        }
     }
 
     /// Returns the index of the last entry.
@@ -272,9 +277,9 @@ impl GroupLog {
         self.tail.lock().last().map_or(0, |id| id.index)
     }
 
-    /// Returns true if the log has no entry, and none was purged.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.tail.lock().is_tombstone()
+    /// Returns the index of the last purged entry, or 0.
+    pub(crate) fn purged(&self) -> u64 {
+        self.tail.lock().purged.map_or(0, |id| id.index)
     }
 
     /// Returns the term and index of the last entry.
@@ -413,7 +418,12 @@ impl RaftLogStorage<Types> for GroupLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        self.tail.lock().vote = Some(*vote);
+        let before = self.tail.lock().vote.replace(*vote);
+        debug_assert!(
+            before.is_none_or(|before| before.leader_id.term <= vote.leader_id.term),
+            "the term of {} goes back from {before:?} to {vote}",
+            self.group
+        );
         if self.seeded_bugs.has(SeededBug::VoteNotWritten) {
             return Ok(());
         }
@@ -430,6 +440,12 @@ impl RaftLogStorage<Types> for GroupLog {
             let mut tail = self.tail.lock();
             for entry in entries {
                 let index = entry.log_id().index;
+                debug_assert!(
+                    self.allows_gaps || index == tail.last().map_or(0, |last| last.index + 1),
+                    "entry {index} of {} does not follow {:?}",
+                    self.group,
+                    tail.last()
+                );
                 batch.put(entry_key(self.group, index), format::encode(&entry));
                 tail.entries.insert(index, entry);
             }
@@ -442,8 +458,16 @@ impl RaftLogStorage<Types> for GroupLog {
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let from = last.map_or(0, |last| last.index + 1);
         let mut batch = Batch::default();
-        for index in self.tail.lock().entries.split_off(&from).into_keys() {
-            batch.delete(entry_key(self.group, index));
+        {
+            let mut tail = self.tail.lock();
+            debug_assert!(
+                tail.purged.is_none_or(|purged| purged.index < from) && tail.evicted.end <= from,
+                "{} is truncated from the committed entry {from} on",
+                self.group
+            );
+            for index in tail.entries.split_off(&from).into_keys() {
+                batch.delete(entry_key(self.group, index));
+            }
         }
         // The next append is durable only together with this, because the journal keeps the order.
         self.journal.write_lazily(batch).await.map_err(failed)

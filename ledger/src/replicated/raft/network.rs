@@ -2,6 +2,7 @@
 //! sent in parts on a separate connection.
 
 use crate::peers::{FRAME_BYTES_MAX, Lane, Peers};
+use crate::replicated::disk_monitor::DiskMonitor;
 use crate::replicated::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
 use crate::replicated::raft::format::{self, Format};
 use crate::replicated::raft::types::{Entry, Snapshot, Types, Vote};
@@ -60,6 +61,7 @@ pub(crate) struct PeerSender {
     me: NodeId,
     disk: DiskId,
     pub(crate) rollback: RollbackDetector,
+    pub(crate) disk_monitor: DiskMonitor,
     peers: Arc<dyn Peers>,
     queues: Mutex<BTreeMap<(NodeId, bool), mpsc::Sender<OutgoingMessage>>>,
     snapshots: Semaphore,
@@ -86,6 +88,7 @@ impl PeerSender {
             me,
             disk,
             rollback,
+            disk_monitor: DiskMonitor::default(),
             peers,
             queues: Mutex::default(),
             snapshots: Semaphore::new(SNAPSHOT_CONCURRENCY),
@@ -164,6 +167,11 @@ impl PeerSender {
         }
     }
 
+    /// Returns true for a Raft message while the disk is stalled. Such a message is neither sent nor served.
+    pub(crate) fn is_withdrawn(&self, body: &Body) -> bool {
+        matches!(body, Body::RaftRequest(_) | Body::Snapshot(..)) && self.disk_monitor.is_stalled()
+    }
+
     /// Sends one frame and returns the reply.
     pub(crate) async fn call(
         &self,
@@ -172,6 +180,9 @@ impl PeerSender {
         within: Duration,
         body: Body,
     ) -> Result<Reply, String> {
+        if self.is_withdrawn(&body) {
+            return Err("the disk of this node is stalled".to_owned());
+        }
         self.frames.fetch_add(1, Ordering::Relaxed);
         let stamp = self.rollback.stamp_for(to);
         let frame = codec::encode(&Frame { from: self.me, disk: self.disk, stamp, body });

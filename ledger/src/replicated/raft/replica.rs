@@ -8,7 +8,7 @@ use crate::replicated::raft::types::{LogId, Types};
 use crate::replicated::settings::Timers;
 use crate::replicated::state::StampedCommand;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, InitializeError, LinearizableReadError, RaftError};
+use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 use openraft::{
     ChangeMembers, Config, EmptyNode, Instant, Raft, ReadPolicy, ServerState, SnapshotPolicy,
 };
@@ -51,16 +51,6 @@ impl Replica {
 
     pub(crate) const fn store(&self) -> &StateMachineStore {
         &self.store
-    }
-
-    /// Bootstraps the group. Idempotent: safe to call on every initial node and repeatedly, with
-    /// the same initial nodes.
-    pub(crate) async fn bootstrap(&self, initial_nodes: &BTreeSet<NodeId>) -> Result<(), String> {
-        let members: BTreeSet<u64> = initial_nodes.iter().map(|node| node.0).collect();
-        match self.raft.initialize(members).await {
-            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(error) => Err(error.to_string()),
-        }
     }
 
     /// Proposes a command. Returns once it is committed and applied here. Dropping the future does
@@ -107,14 +97,13 @@ impl Replica {
         u64::try_from(acked.elapsed().as_millis()).ok()
     }
 
-    /// Returns true if every other member has acknowledged a message that this leader sent within
-    /// this time.
-    pub(crate) fn all_acked_within(&self, time: Duration) -> bool {
+    /// Returns the members that have acknowledged no message that this leader sent within this time.
+    pub(crate) fn silent_members(&self, time: Duration) -> BTreeSet<NodeId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let Some(acknowledged) = &metrics.heartbeat else { return false };
-        let mut others = acknowledged.iter().filter(|(node, _)| **node != metrics.id);
-        others.all(|(_, sent)| sent.is_some_and(|sent| sent.elapsed() < time))
+        let others = metrics.heartbeat.iter().flatten().filter(|(node, _)| **node != metrics.id);
+        let silent = others.filter(|(_, sent)| sent.is_none_or(|sent| sent.elapsed() >= time));
+        silent.map(|(node, _)| NodeId(*node)).collect()
     }
 
     pub(crate) async fn send_heartbeat(&self) {

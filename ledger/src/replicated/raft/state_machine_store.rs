@@ -206,6 +206,10 @@ impl StateMachineStore {
         (held.applied.map_or(0, |id| id.index), held.state.current().fingerprint())
     }
 
+    pub(crate) fn check_invariants(&self) {
+        self.lock().state.check_invariants();
+    }
+
     /// Returns the index of the last applied entry, and the number of values at the last write-back.
     pub(crate) fn applied_index_and_len(&self) -> (u64, usize) {
         let held = self.lock();

@@ -156,9 +156,29 @@ impl Replicated {
         let Settings { timers, pace, .. } = &self.0.settings;
         let (applied, _) = here.replica.store().applied_index_and_len();
         let has_news = memory.announced.insert(here.replica.group, applied) != Some(applied);
+        let last_beat = Duration::from_millis(timers.heartbeat_ms * 3 / 2);
         beat.is_multiple_of(2)
             || has_news && pace.interval().is_zero()
-            || !here.replica.all_acked_within(Duration::from_millis(timers.heartbeat_ms * 3 / 2))
+            || !here.replica.silent_members(last_beat).is_empty()
+    }
+
+    /// Returns the live nodes, without those that do not respond to this group's leader. A node with a stalled disk
+    /// is live, and in a quiet group it does not even lag.
+    pub(in crate::replicated) fn responsive(
+        &self,
+        here: &LocalReplica,
+        living: &BTreeSet<NodeId>,
+    ) -> BTreeSet<NodeId> {
+        let timeout = Duration::from_millis(self.0.settings.timers.quorum_timeout_ms());
+        living - &here.replica.silent_members(timeout)
+    }
+
+    /// Returns true if a live member does not respond in a group that this node leads. That member does not know
+    /// the group's leader, so it cannot pass requests on.
+    pub fn has_silent_member(&self) -> bool {
+        let living = (self.0.live_nodes)();
+        let mut led = self.local_replicas().into_iter().filter(|here| here.replica.role().leads);
+        led.any(|here| self.responsive(&here, &living) != living)
     }
 
     /// Adapts the node's pace to the entries since the last heartbeat.
@@ -242,7 +262,12 @@ impl Replicated {
     async fn compact_log(&self, here: &LocalReplica, memory: &mut MaintenanceState) {
         let group = here.replica.group;
         let (applied, values) = here.replica.store().applied_index_and_len();
+        let purged = here.log.purged();
         let covered = self.0.deps.snapshots.newest(group).unwrap_or(0);
+        debug_assert!(
+            purged <= covered || here.log.was_removed(),
+            "{group} is purged up to {purged}, but its snapshot ends at {covered}"
+        );
         let least = self.0.settings.retention.snapshot_entries;
         here.log.evict_before(applied.saturating_sub(least / CACHED_ENTRIES_DIVISOR));
         let written = values + here.replica.store().archived_segment_count();
@@ -310,6 +335,7 @@ impl Replicated {
             return None;
         }
         let known = self.agreed()?;
+        let living = &self.responsive(here, living);
         let wanted: BTreeSet<NodeId> =
             known.plan.get(&here.replica.group)?.iter().copied().collect();
         let listen = match here.replica.group {
@@ -396,6 +422,7 @@ impl Replicated {
         let mut rivals = members.voters.clone();
         rivals.retain(|voter| !is_leaving || *voter != self.0.me());
         let lags = here.replica.follower_lags();
+        let living = self.responsive(here, living);
         let fit = |node: &NodeId| {
             *node != self.0.me()
                 && members.voters.contains(node)

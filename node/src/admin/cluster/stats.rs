@@ -1,6 +1,7 @@
 //! Node statistics that do not come from the actors.
 
 use crate::config::Config;
+use crate::events::Outbox;
 use crate::peer::discovery::Discovery;
 use crate::telemetry::metrics::Metrics;
 use ledger::Replicated;
@@ -18,6 +19,7 @@ pub(crate) fn node_stats(
     discovery: &Discovery,
     metrics: &Metrics,
     config: &Config,
+    outbox: &Outbox,
 ) -> NodeStats {
     let short = |long: u64| u32::try_from(long).unwrap_or(u32::MAX);
     let replica = |it: ReplicaProgress| ReplicaStats {
@@ -39,6 +41,8 @@ pub(crate) fn node_stats(
         is_time_in_doubt: ledger.is_time_in_doubt(),
         requests: metrics.requests.load(Ordering::Relaxed),
         disk_free_pct: disk_free_pct(&config.data_dir),
+        disk_fault: ledger.disk_fault(),
+        failing_sinks: outbox.failing_sinks().into_iter().collect(),
         lacks: config.missing_settings().map(str::to_owned).collect(),
         replicas: ledger.progress().into_iter().map(replica).collect(),
         takeovers: ledger.takeovers(TAKEOVERS_MAX).into_iter().map(takeover).collect(),

@@ -3,7 +3,7 @@
 use super::state::{ClusterState, NodeState};
 use api::{Warning, WarningKind};
 use ledger::replicated::NodeStatus;
-use proto::record::admin::map::{Damage, NodeStats, ReplicaStats};
+use proto::record::admin::map::{Damage, DiskFault, NodeStats, ReplicaStats};
 use proto::time::CLOCK_SKEW_TOLERANCE_MS;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,11 +34,13 @@ pub fn warnings(state: &ClusterState) -> Vec<Warning> {
             warnings.extend(foreign_nodes(*node, figures));
             warnings.extend(damaged_storage(*node, figures));
             warnings.extend(clock_skew(*node, figures));
+            warnings.extend(disk_fault(*node, figures));
             warnings.extend(low_disk_space(*node, figures));
             warnings.extend(lagging_replicas(*node, figures, state));
             warnings.extend(overload_warning(*node, figures));
         }
     }
+    warnings.extend(failing_sinks(state));
     warnings.extend(possible_data_loss(state));
     warnings.extend(mixed_versions(state));
     warnings.extend(not_configured(state));
@@ -227,6 +229,36 @@ fn clock_skew(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     Some(node_warning(WarningKind::Clock, id, text))
 }
 
+fn disk_fault(id: NodeId, figures: &NodeStats) -> Option<Warning> {
+    Some(match figures.disk_fault? {
+        DiskFault::Stalled { latency_ms } => {
+            let text = format!(
+                "The disk of {id} is stalled: a write has waited for {} s. {id} stores nothing and leads no partition, \
+                 so do not stop another node. Check the disk. If it does not recover, stop {id} and replace it.",
+                latency_ms / 1_000
+            );
+            node_warning(WarningKind::DiskStalled, id, text)
+        }
+        DiskFault::Slow { latency_ms } => {
+            let text = format!(
+                "The disk of {id} is slow: a write takes {latency_ms} ms, which is longer than Raft waits. Check the \
+                 disk. If all disks are always this slow, raise --election-timeout-ms on all nodes."
+            );
+            node_warning(WarningKind::DiskSlow, id, text)
+        }
+    })
+}
+
+/// Names each sink once, with the reason that one of the nodes has.
+fn failing_sinks(state: &ClusterState) -> impl Iterator<Item = Warning> {
+    let figures = state.nodes.values().filter_map(|node| node.figures.as_ref());
+    let errors: BTreeMap<_, _> = figures.flat_map(|it| it.failing_sinks.iter().cloned()).collect();
+    errors.into_iter().map(|(sink, error)| {
+        let text = format!("The sink {sink} fails, and its events wait in the cluster: {error}");
+        Warning { kind: WarningKind::SinkFailing, node: None, partition: None, text }
+    })
+}
+
 fn low_disk_space(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     let free_pct = figures.disk_free_pct.filter(|free_pct| *free_pct < DISK_FREE_MIN_PCT)?;
     let text = format!(
@@ -337,10 +369,10 @@ mod tests {
     #[test]
     fn each_condition_has_its_warning_and_a_healthy_cluster_has_none() {
         use WarningKind::{
-            BuildsDiffer, Disk, ForeignCluster, Lossy, NoLeader, NodeMissing, Overloaded,
-            ReplicaLate, UnderReplicated,
+            BuildsDiffer, Disk, DiskSlow, DiskStalled, ForeignCluster, Lossy, NoLeader,
+            NodeMissing, Overloaded, ReplicaLate, SinkFailing, UnderReplicated,
         };
-        let cases: [(&str, Change, &[WarningKind]); 15] = [
+        let cases: [(&str, Change, &[WarningKind]); 18] = [
             ("healthy", |_| {}, &[]),
             ("a node is gone", |it| *node(it, 2) = dead_node(), &[NodeMissing]),
             ("a leader did not respond", |it| node(it, 0).figures = None, &[]),
@@ -363,6 +395,25 @@ mod tests {
             ),
             ("data may be lost", |it| it.lossy_recoveries = 1, &[Lossy]),
             ("a disk is full", |it| stats_mut(it, 1).disk_free_pct = Some(19), &[Disk]),
+            (
+                "a disk is slow",
+                |it| stats_mut(it, 1).disk_fault = Some(DiskFault::Slow { latency_ms: 400 }),
+                &[DiskSlow],
+            ),
+            (
+                "a disk hangs",
+                |it| stats_mut(it, 1).disk_fault = Some(DiskFault::Stalled { latency_ms: 6_000 }),
+                &[DiskStalled],
+            ),
+            (
+                "a sink fails at two nodes",
+                |it| {
+                    (0..2).for_each(|at| {
+                        stats_mut(it, at).failing_sinks = vec![("log".into(), "no".into())]
+                    })
+                },
+                &[SinkFailing],
+            ),
             ("a replica is late", |it| stats_mut(it, 1).replicas[0].applied = 871, &[ReplicaLate]),
             ("a replica is in time", |it| stats_mut(it, 1).replicas[0].applied = 872, &[]),
             ("a replica is missing", |it| stats_mut(it, 2).replicas.clear(), &[ReplicaLate]),

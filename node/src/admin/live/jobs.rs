@@ -77,6 +77,7 @@ pub(crate) fn job(late_at: Option<WallMs>, job: DeskJob) -> LiveJob {
         rider_name,
         passenger_name: passenger.map(|passenger| passenger.name.clone()),
         phone: phone.map(|phone| phone.0),
+        sms_failed: booking.sms_failed,
         reference: booking.reference().map(str::to_owned),
         stops: booking.stops.len(),
         vehicle_type: booking.need.kind,

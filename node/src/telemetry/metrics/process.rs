@@ -31,7 +31,12 @@ impl ProcessMetrics {
     pub(super) fn register(&self, r: &mut Registry) {
         // A gauge, because the text format of Prometheus lacks the type `info` of OpenMetrics.
         let build = Family::<[(&str, &str); 2], Gauge>::default();
-        build.get_or_create(&[("version", crate::VERSION), ("commit", crate::COMMIT)]).set(1);
+        build
+            .get_or_create(&[
+                ("version", crate::VERSION),
+                ("commit", crate::COMMIT.unwrap_or_default()),
+            ])
+            .set(1);
         r.register("hansom_build_info", "Always 1; its labels name the build", build);
         r.register("process_cpu_seconds", "CPU time of the process", self.cpu_seconds.clone());
         let resident = self.resident_bytes.clone();

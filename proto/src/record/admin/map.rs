@@ -289,6 +289,18 @@ pub struct NodeStats {
     /// How far the machine's clock is ahead of the other machines or of the agreed time, in milliseconds.
     pub clock_ahead_ms: i64,
     pub is_time_in_doubt: bool,
+    pub disk_fault: Option<DiskFault>,
+    /// The sinks to which the node cannot deliver events, each with the reason.
+    pub failing_sinks: Vec<(String, String)>,
+}
+
+/// What is wrong with a node's disk. `latency_ms` is how long a write takes to become durable, or has waited so far.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DiskFault {
+    /// Writes take longer than Raft waits for a response.
+    Slow { latency_ms: u64 },
+    /// Writes hang, and the node has left its Raft groups.
+    Stalled { latency_ms: u64 },
 }
 
 /// What is wrong with the replicas of a node.

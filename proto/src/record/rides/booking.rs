@@ -343,6 +343,8 @@ pub struct Booking {
     pub variants: Variants,
     /// `None` unless its city has moved to another region.
     pub transfer: Option<Transfer>,
+    /// True if the last SMS to its caller or passenger has failed. They have no app, so the desk must ring them.
+    pub sms_failed: bool,
 }
 
 impl Booking {
@@ -390,6 +392,7 @@ impl Booking {
             variants,
             reserve_minor: payment.reserve_minor,
             transfer: None,
+            sms_failed: false,
         }
     }
 

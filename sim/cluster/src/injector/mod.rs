@@ -24,6 +24,8 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// Interval at which waiting faults are tried, replicas are compared, and partitions are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Interval at which each replica checks the invariants of its state machine.
+const INVARIANTS_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval at which a flapping link changes.
 const FLAP_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -51,6 +53,7 @@ pub struct FaultInjector {
     /// They may have seen a sync fail, and may still stop.
     stopping: BTreeMap<usize, (usize, Duration)>,
     last_poll: Duration,
+    last_invariants_check: Duration,
     /// When a fault last began or ended.
     last_change: Duration,
     healed: bool,
@@ -97,6 +100,7 @@ impl FaultInjector {
             happened: BTreeMap::new(),
             stopping: BTreeMap::new(),
             last_poll: Duration::ZERO,
+            last_invariants_check: Duration::ZERO,
             last_change: Duration::ZERO,
             healed: false,
             equality: ReplicaComparer::default(),
@@ -147,6 +151,10 @@ impl FaultInjector {
             self.last_poll = now;
             self.restart_late_stoppers(targets);
             self.look(targets);
+        }
+        if now >= self.last_invariants_check + INVARIANTS_INTERVAL {
+            self.last_invariants_check = now;
+            cluster.check_invariants();
         }
         if now >= self.plan.heal && !self.healed {
             self.heal(targets);
@@ -217,6 +225,7 @@ impl FaultInjector {
             Fault::SlowDisk(_, ms) => {
                 cluster.with_disks(victims[0], |disk| disk.slow_down(Duration::from_millis(ms)));
             }
+            Fault::HungDisk(_) => cluster.with_disks(victims[0], |disk| disk.set_stalled(true)),
             Fault::FailingDisk(_) => cluster.with_disks(victims[0], |disk| disk.fail(true)),
             Fault::ClockJump(_, ms) => cluster.set_clock(victims[0], ms),
             Fault::ClockAtStart(_, ms) => victims.extend(self.power_cycle(targets, victims[0], ms)),
@@ -346,7 +355,9 @@ impl FaultInjector {
                 self.restart(targets, &victims);
                 targets.city.lines.set_known(victims[0], true);
             }
-            Fault::Pause(_) => cluster.with_disks(victims[0], |disk| disk.set_stalled(false)),
+            Fault::Pause(_) | Fault::HungDisk(_) => {
+                cluster.with_disks(victims[0], |disk| disk.set_stalled(false))
+            }
             Fault::SlowLink(..) | Fault::JitteryLink(..) => {
                 self.set_latency(targets, victims[0], None)
             }

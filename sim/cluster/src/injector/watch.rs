@@ -86,6 +86,7 @@ impl FaultInjector {
                     | Fault::JitteryLink(..)
                     | Fault::LossyLink(..)
                     | Fault::SlowDisk(..)
+                    | Fault::HungDisk(_)
                     | Fault::FailingDisk(_)
             )
         });

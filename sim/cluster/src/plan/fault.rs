@@ -76,6 +76,8 @@ pub enum Fault {
     LossyLink(NodeSelector, u64),
     /// A disk sync takes this many milliseconds.
     SlowDisk(NodeSelector, u64),
+    /// No disk sync finishes until the fault ends. The node must leave its work to the others.
+    HungDisk(NodeSelector),
     /// Disk syncs fail. The node must stop itself. It is restarted at the end, with a working disk.
     FailingDisk(NodeSelector),
     /// A wall clock is wrong by this many milliseconds. Monotonic time stays right.
@@ -118,6 +120,7 @@ pub enum Kind {
     SlowLink,
     LossyLink,
     SlowDisk,
+    HungDisk,
     FailingDisk,
     ClockJump,
     ClockAtStart,
@@ -130,7 +133,8 @@ pub enum Kind {
 
 impl Kind {
     /// All kinds that ordinary runs use. A blank disk under an old id ends a node, so that kind has
-    /// tests of its own. Only runs in two regions lose one.
+    /// tests of its own. Only runs in two regions lose one. Hung disks take the place of the slowest ones,
+    /// so that recorded seeds keep their faults.
     pub const RANDOM: [Self; 21] = [
         Self::Crash,
         Self::CrashInSync,
@@ -174,6 +178,7 @@ impl Kind {
             Self::SlowLink => "slow-link",
             Self::LossyLink => "lossy-link",
             Self::SlowDisk => "slow-disk",
+            Self::HungDisk => "hung-disk",
             Self::FailingDisk => "failing-disk",
             Self::ClockJump => "clock-jump",
             Self::ClockAtStart => "clock-at-start",
@@ -219,6 +224,7 @@ impl Fault {
             Self::SlowLink(..) | Self::JitteryLink(..) => Kind::SlowLink,
             Self::LossyLink(..) => Kind::LossyLink,
             Self::SlowDisk(..) => Kind::SlowDisk,
+            Self::HungDisk(_) => Kind::HungDisk,
             Self::FailingDisk(_) => Kind::FailingDisk,
             Self::ClockJump(..) => Kind::ClockJump,
             Self::ClockAtStart(..) => Kind::ClockAtStart,
@@ -246,6 +252,7 @@ impl Fault {
             | Self::SlowLink(whom, _)
             | Self::LossyLink(whom, ..)
             | Self::SlowDisk(whom, _)
+            | Self::HungDisk(whom)
             | Self::FailingDisk(whom)
             | Self::JitteryLink(whom, ..)
             | Self::ClockJump(whom, _)

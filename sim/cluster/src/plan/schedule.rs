@@ -72,6 +72,10 @@ const LIVE_MAP_SEEDS: [u64; 4] = [2, 48, 55, 62];
 /// When the first of two regions is lost, in milliseconds. Then there are trips under way, and the
 /// second region serves for at least 16 s before all faults end.
 const REGION_LOST_MS: std::ops::Range<u64> = 15_000..25_000;
+/// A disk whose syncs would take this many milliseconds hangs instead. That is half of the slow disks.
+const HUNG_FROM_MS: u64 = 775;
+/// How long a disk hangs, in milliseconds. Its node notices that after 5 to 7 s.
+const HUNG_DISK_MS: std::ops::Range<u64> = 6_000..25_000;
 /// The error of a wall clock after a jump, in milliseconds, ahead or back.
 const JUMP_MS: i64 = 3_600_000;
 
@@ -176,7 +180,12 @@ impl Schedule {
             .filter(|(kind, _)| *kind != Kind::ClockJump || seed.is_multiple_of(2))
             .copied()
             .collect();
-        let faults = choose_faults(&weights, FIRST_FAULT_AT_MS, HEAL_MS, &mut rng);
+        let mut faults = choose_faults(&weights, FIRST_FAULT_AT_MS, HEAL_MS, &mut rng);
+        for due in faults.iter_mut().filter(|_| !is_pinned(seed)) {
+            if let Fault::SlowDisk(whom, HUNG_FROM_MS..) = due.fault {
+                (due.fault, due.lasts) = (Fault::HungDisk(whom), rng.ms(HUNG_DISK_MS));
+            }
+        }
         let heal = Duration::from_millis(HEAL_MS);
         let end = Duration::from_millis(END_MS);
         // The seed is odd then, so there are no clock jumps.
@@ -412,6 +421,7 @@ fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
         Kind::SlowLink => (Fault::SlowLink(whom, number(20..300)), 1_000..6_000),
         Kind::LossyLink => (Fault::LossyLink(whom, number(20..400)), 1_000..6_000),
         Kind::SlowDisk => (Fault::SlowDisk(whom, number(50..1_500)), 1_000..6_000),
+        Kind::HungDisk => (Fault::HungDisk(whom), HUNG_DISK_MS),
         Kind::FailingDisk => (Fault::FailingDisk(whom), 1_000..6_000),
         Kind::ClockJump => {
             let ahead = number(0..2) == 0;
@@ -469,7 +479,7 @@ mod tests {
         let plans: Vec<Schedule> = (0..100).map(|seed| Schedule::random(seed, &usual())).collect();
         let kinds: BTreeSet<Kind> =
             plans.iter().flat_map(|plan| &plan.faults).map(|due| due.fault.kind()).collect();
-        assert_eq!(kinds, Kind::RANDOM.into());
+        assert_eq!(kinds, Kind::RANDOM.into_iter().chain([Kind::HungDisk]).collect());
         let sizes: BTreeSet<usize> = plans.iter().map(|plan| plan.initial_nodes).collect();
         assert_eq!(sizes, [3, 5, 7].into());
     }

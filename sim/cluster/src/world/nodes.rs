@@ -464,6 +464,13 @@ impl Cluster {
         Replicas(machines.iter().filter_map(of).collect(), self.machines_of_nodes())
     }
 
+    /// Panics if a running replica violates the invariants of its state machine.
+    pub fn check_invariants(&self) {
+        for machine in self.machines.borrow().iter() {
+            machine.ledger.borrow().iter().for_each(Replicated::check_invariants);
+        }
+    }
+
     /// How often each running node has served its part of the live map since its start.
     pub fn map_requests(&self) -> BTreeMap<usize, u64> {
         let labels = RequestLabels { request: "GetMapView", outcome: "OK" };

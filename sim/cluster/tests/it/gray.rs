@@ -1,4 +1,4 @@
-//! With default settings, the healthy nodes serve all towns while a node or some links are broken, and
+//! With default settings, the healthy nodes serve all towns while a node, its disk or some links are broken, and
 //! their warnings say what is wrong. Each town has one car, and a ring key of its own.
 
 use futures_util::future::join_all;
@@ -9,6 +9,7 @@ use sim_cluster::plan::variant::{GRAY_DELAY_MS, GRAY_DURATION};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::{quiet_plan, visit_plan, visit_with};
 use sim_cluster::world::libc_overrides::now;
+use sim_cluster::world::nodes::Cluster;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::spawn_local;
@@ -40,26 +41,33 @@ fn all_towns_ride(healthy: &'static [usize], named: &'static [&str], fault: fn(&
             Box::pin(async move {
                 open(&[0, 1, 2]).await;
                 let lines = ClientContext::to(healthy.to_vec(), LONGEST, RetryMode::UntilEndOfRun);
-                join_all((0..TOWNS).map(|town| serve(town, LATER_RIDES, &lines))).await;
-                let mut stream = live_map::open(2, "nodes").await?;
-                let mut warnings = Value::Null;
-                // The first event may come before the other nodes have reported.
-                for _ in 0..3 {
-                    warnings = live_map::next_event(&mut stream, "nodes").await?["warnings"].take();
-                }
-                let mut texts =
-                    warnings.as_array().into_iter().flatten().map(|it| text(it, "text"));
-                assert!(
-                    texts.any(|text| named.iter().all(|node| text.contains(node))),
-                    "{warnings}"
-                );
-                Ok(())
+                join_all((0..TOWNS).map(|town| serve(town, booking_times(LATER_RIDES), &lines)))
+                    .await;
+                expect_warning(named).await
             })
         },
     );
 }
 
-async fn serve(town: u8, later_rides: u32, lines: &Rc<ClientContext>) {
+/// Fails unless one warning of `n3` contains all of `named`.
+async fn expect_warning(named: &[&str]) -> turmoil::Result {
+    let mut stream = live_map::open(2, "nodes").await?;
+    let mut warnings = Value::Null;
+    // The first event may come before the other nodes have reported.
+    for _ in 0..3 {
+        warnings = live_map::next_event(&mut stream, "nodes").await?["warnings"].take();
+    }
+    let mut texts = warnings.as_array().into_iter().flatten().map(|it| text(it, "text"));
+    assert!(texts.any(|text| named.iter().all(|node| text.contains(node))), "{warnings}");
+    Ok(())
+}
+
+/// Returns when a town books: as the fault begins, and then `later_rides` times until it has lasted 40 s.
+fn booking_times(later_rides: u32) -> impl Iterator<Item = Duration> {
+    (0..=later_rides).map(|number| FAULT_AT + GRAY_DURATION * number / LATER_RIDES)
+}
+
+async fn serve(town: u8, booking_times: impl Iterator<Item = Duration>, lines: &Rc<ClientContext>) {
     let phone = |party, name| Phone::new(party, SeededRng::of(town.into(), name), Rc::clone(lines));
     let place = move |lat: f64| json!({ "lat": lat, "lng": f64::from(town) });
     let mut office = phone(Party::Nobody, "office");
@@ -81,8 +89,8 @@ async fn serve(town: u8, later_rides: u32, lines: &Rc<ClientContext>) {
     let rider =
         expect_success("registering", office.post("/v1/riders", json!({ "name": "ada" })).await);
     let mut rider = phone(Party::Rider(text(&rider, "rider_id")), "rider");
-    for number in 0..=later_rides {
-        sleep((FAULT_AT + GRAY_DURATION * number / LATER_RIDES).saturating_sub(now())).await;
+    for (number, at) in booking_times.enumerate() {
+        sleep(at.saturating_sub(now())).await;
         let ride = async {
             let route = json!({ "pickup": place(10.0), "destination": place(10.003) });
             expect_success("booking", rider.post("/v1/bookings", route).await);
@@ -169,7 +177,7 @@ fn all_towns_ride_while_two_pairs_reach_each_other_only_through_the_fifth_node()
             Box::pin(async {
                 open(&NODES).await;
                 let lines = ClientContext::to(NODES.to_vec(), LONGEST, RetryMode::UntilEndOfRun);
-                join_all((0..TOWNS).map(|town| serve(town, 0, &lines))).await;
+                join_all((0..TOWNS).map(|town| serve(town, booking_times(0), &lines))).await;
                 // The towns may miss a partition, and phones avoid a node that fails.
                 poll_until("all nodes name the same leaders", async || {
                     let named = join_all(NODES.map(leaders)).await;
@@ -180,6 +188,67 @@ fn all_towns_ride_while_two_pairs_reach_each_other_only_through_the_fifth_node()
             })
         },
     );
+}
+
+async fn is_ready(node: usize) -> bool {
+    matches!(get_once(node, "/readyz").await, Ok((200, _)))
+}
+
+/// With five nodes, some forward to `n1` for partitions of which they have no replica.
+#[test]
+fn all_towns_ride_while_the_disk_of_one_node_hangs_for_good() {
+    const NODES: [usize; 5] = [0, 1, 2, 3, 4];
+    let mut plan = quiet_plan(1, &[]);
+    plan.initial_nodes = NODES.len();
+    visit_plan(
+        plan,
+        LONGEST,
+        |sim, cluster| cluster.with_disks(0, |disk| disk.set_stalled(sim.elapsed() >= FAULT_AT)),
+        || {
+            Box::pin(async {
+                open(&NODES).await;
+                // Phones that were connected to `n1` stay there.
+                let lines = ClientContext::to(NODES.to_vec(), LONGEST, RetryMode::UntilEndOfRun);
+                let towns = join_all((0..TOWNS).map(|town| serve(town, booking_times(1), &lines)));
+                let readiness = async {
+                    sleep((FAULT_AT + Duration::from_secs(15)).saturating_sub(now())).await;
+                    assert_eq!(
+                        join_all(NODES.map(is_ready)).await,
+                        [false, true, true, true, true]
+                    );
+                };
+                tokio::join!(biased; towns, readiness);
+                let named = join_all(NODES.map(leaders)).await;
+                assert!(named.iter().all(|it| it.is_some() && *it == named[0]), "{named:?}");
+                expect_warning(&["The disk of n1 is stalled"]).await
+            })
+        },
+    );
+}
+
+#[test]
+fn no_node_exits_while_all_disks_hang_for_two_minutes_and_rides_resume() {
+    const ENDS_AT: Duration = FAULT_AT.saturating_add(Duration::from_mins(2));
+    const LONGEST: Duration = Duration::from_mins(3);
+    let step = |sim: &mut turmoil::Sim<'_>, cluster: &Cluster| {
+        let hang = (FAULT_AT..ENDS_AT).contains(&sim.elapsed());
+        (0..3).for_each(|node| cluster.with_disks(node, |disk| disk.set_stalled(hang)));
+        assert_eq!(cluster.exit_errors(), []);
+    };
+    visit_with(1, &[], LONGEST, step, || {
+        Box::pin(async {
+            open(&[0, 1, 2]).await;
+            let lines = ClientContext::to(vec![0, 1, 2], LONGEST, RetryMode::UntilEndOfRun);
+            let towns = join_all((0..2).map(|town| serve(town, [ENDS_AT].into_iter(), &lines)));
+            let warning = async {
+                sleep(Duration::from_mins(1)).await;
+                expect_warning(&["The disk of n2 is stalled"]).await
+            };
+            tokio::join!(biased; towns, warning).1?;
+            assert_eq!(join_all([0, 1, 2].map(is_ready)).await, [true; 3]);
+            Ok(())
+        })
+    });
 }
 
 /// Returns the leaders of all partitions as a node knows them, or `None` if it lacks one.

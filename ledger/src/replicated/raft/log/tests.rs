@@ -34,9 +34,10 @@ impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
             seeded_bugs: SeededBugs::default(),
         };
         let store = StateMachineStore::new(group, None, deps);
+        let log = GroupLog::new(group, journal, StoredLog::default(), SeededBugs::default());
         Ok((
             (),
-            GroupLog::new(group, journal, StoredLog::default(), SeededBugs::default()),
+            GroupLog { allows_gaps: true, ..log },
             store.expect("an empty state needs no snapshot"),
         ))
     }
@@ -192,6 +193,7 @@ async fn a_log_with_a_gap_is_refused() {
     let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
     let mut log =
         GroupLog::new(GroupId(7), journal.clone(), StoredLog::default(), SeededBugs::default());
+    log.allows_gaps = true;
     let id = |index| openraft::alias::LogIdOf::<Types>::new_term_index(3, index);
     let entries = (0..20).filter(|index| *index != 9).map(|index| Entry::new_blank(id(index)));
     log.append(entries, IOFlushed::noop()).await.unwrap();
