@@ -76,6 +76,8 @@ counters! {
     searches_partial;
     /// Searches of waiting bookings that were delayed because the node was overloaded.
     searches_deferred;
+    /// Searches beyond 8 km that this node has served. Each goes to all nodes.
+    searches_far;
     /// Searches sent to a copy of cells because their owner was slow or gone.
     searches_hedged;
     /// Searches that a copy of cells responded to in time.

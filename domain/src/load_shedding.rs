@@ -37,6 +37,11 @@ const REPEAT_RATE_MAX: u64 = 2_000_000;
 const REPEAT_RATE_MIN: u64 = 50_000;
 /// Increase of that rate after each step without overload.
 const REPEAT_RATE_INCREASE: u64 = 10_000;
+/// Maximum rate of the far searches of quotes in the whole cluster, in thousandths per second. Every node serves each
+/// of them, so without this limit a node's work would grow with the cluster.
+const FAR_QUOTE_RATE_MAX: u64 = 100_000;
+/// How long their unused admissions are saved, in milliseconds. One of 64 nodes then admits a quote with seven classes.
+const FAR_QUOTE_BURST_MS: u64 = 5_000;
 /// Duration of one step, in milliseconds.
 const STEP_MS: u64 = 100;
 /// Maximum number of steps after one window. From the maximum to the minimum it takes 13.
@@ -76,13 +81,17 @@ const RETRY_AFTER_MAX_MS: u32 = 3_000;
 /// Work that can wait, the least urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
+    /// A quote's search that goes to all nodes. A quote can do without it.
+    FarQuote {
+        /// The number of nodes in the ring.
+        nodes: usize,
+    },
     /// A repeated search of a booking.
     RepeatedSearch,
     /// A new booking.
     NewBooking,
 }
 
-/// A token bucket that holds the admissions of [`BURST_MS`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct TokenBucket {
     /// The saved admissions, in millionths.
@@ -92,12 +101,12 @@ struct TokenBucket {
 }
 
 impl TokenBucket {
-    /// Returns true at most at `rate`, in thousandths per second.
-    fn admits(&mut self, now: MonoMs, rate: u64) -> bool {
-        let saved_ms = now.since(self.credited_at).min(BURST_MS);
+    /// Returns true at most at `rate`, in thousandths per second. Unused admissions are saved for `burst_ms`.
+    fn admits(&mut self, now: MonoMs, rate: u64, burst_ms: u64) -> bool {
+        let saved_ms = now.since(self.credited_at).min(burst_ms);
         self.credited_at = self.credited_at.max(now);
         self.credit =
-            (self.credit + rate * saved_ms).min((rate * BURST_MS).max(MILLIONTHS_PER_TOKEN));
+            (self.credit + rate * saved_ms).min((rate * burst_ms).max(MILLIONTHS_PER_TOKEN));
         let may = self.credit >= MILLIONTHS_PER_TOKEN;
         if may {
             self.credit -= MILLIONTHS_PER_TOKEN;
@@ -142,7 +151,7 @@ impl AdmissionControl {
     }
 
     fn admits(&mut self, now: MonoMs) -> bool {
-        self.limit.is_none_or(|limit| self.bucket.admits(now, limit))
+        self.limit.is_none_or(|limit| self.bucket.admits(now, limit, BURST_MS))
     }
 }
 
@@ -161,6 +170,7 @@ pub struct Overload {
     /// The admitted rate of repeated searches, in thousandths per second.
     repeat_rate: u64,
     repeated_searches: TokenBucket,
+    far_quotes: TokenBucket,
     reads: ReadLimit,
     new_bookings: AdmissionControl,
 }
@@ -175,6 +185,7 @@ impl Default for Overload {
             mean_us: 0,
             repeat_rate: REPEAT_RATE_MAX,
             repeated_searches: TokenBucket::default(),
+            far_quotes: TokenBucket::default(),
             reads: ReadLimit::default(),
             new_bookings: AdmissionControl::default(),
         }
@@ -253,7 +264,12 @@ impl Overload {
     /// Returns true if work that can wait may run now.
     pub fn admits(&mut self, now: MonoMs, work: Work) -> bool {
         match work {
-            Work::RepeatedSearch => self.repeated_searches.admits(now, self.repeat_rate),
+            Work::FarQuote { nodes } => {
+                let rate = FAR_QUOTE_RATE_MAX / nodes.max(1) as u64;
+                self.far_quotes.admits(now, rate, FAR_QUOTE_BURST_MS)
+                    && self.admits(now, Work::RepeatedSearch)
+            }
+            Work::RepeatedSearch => self.repeated_searches.admits(now, self.repeat_rate, BURST_MS),
             Work::NewBooking => self.new_bookings.admits(now),
         }
     }

@@ -10,7 +10,7 @@
 //!
 //! | | soft state: cells | durable state: partitions |
 //! |---|---|---|
-//! | owner | [`View::cell_owner`]: the ring over *live* members | its group's leader; `ledger` agrees on the replicas with [`Ring::lookup_n`] |
+//! | owner | [`View::cell_owner`]: the ring over *live* members | its group's leader; `ledger` agrees on the replicas |
 //! | when a member dies | its cells pass to others within a second | a replica takes over, see `ledger` |
 //! | two members may disagree | yes, for a gossip round or as long as a network is split | about the leader, for a moment; only one can commit |
 //!

@@ -135,8 +135,10 @@ impl Matcher {
         let of_booking = Policy { pickup_cap_ms, ..policy.clone() };
         let mut outlook = Outlook::NoCar;
         for (attempt, radius_m, max) in searches {
+            let work =
+                Work::FarQuote { nodes: self.searcher.topology.placement().view.members().len() };
             let is_shed = radius_m > WIDEST_RADIUS_M
-                && !self.shedder.overload().admits(self.env.clock.mono(), Work::RepeatedSearch);
+                && !self.shedder.overload().admits(self.env.clock.mono(), work);
             let radius_m = if is_shed { WIDEST_RADIUS_M } else { radius_m };
             let wanted = CarQuery { scope, need, pickup, radius_m, max };
             let (mut nearby, _) = self.search_cells(policy, wanted, None).await;

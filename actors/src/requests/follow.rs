@@ -34,7 +34,9 @@ const READ_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum size of the responses in one reply, in bytes. A frame takes 1
 /// MiB. A query whose response does not fit gets it the next time.
 const REPLY_BYTES_MAX: usize = 700_000;
-/// Maximum number of partitions in a request for changes. Each has up to 20 KB of them.
+/// Maximum number of one partition's changes in a response: 20 KB. Older ones are reported as unknown.
+const CHANGES_PER_FEED_MAX: usize = 1_024;
+/// Maximum number of partitions in a request for changes.
 pub const FEEDS_PER_REQUEST_MAX: usize = 32;
 
 /// Returns true if a response contains the records.
@@ -68,7 +70,15 @@ impl Followers {
             return Err(Code::TooLarge.into());
         }
         let ledger = self.store.partitions.ledger();
-        Ok(after.iter().map(|(group, after)| ledger.changes(*group, *after).ok()).collect())
+        let newest = |&(group, after): &(GroupId, u64)| {
+            let mut changes = ledger.changes(group, after).ok()?;
+            if let Some(&(position, _)) = changes.topics.get(CHANGES_PER_FEED_MAX) {
+                changes.unknown_upto = position;
+                changes.topics.truncate(CHANGES_PER_FEED_MAX);
+            }
+            Some(changes)
+        };
+        Ok(after.iter().map(newest).collect())
     }
 
     /// Responds to each query from its log position on.

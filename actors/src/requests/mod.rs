@@ -26,6 +26,7 @@ use crate::supply::search::Searcher;
 use crate::trip::Trips;
 use crate::{driver, payments};
 use backup::PhoneBackups;
+use domain::matching::dispatch::WIDEST_RADIUS_M;
 use domain::rides::booking::transfer;
 use domain::rides::trip::StepInitiator;
 use follow::Followers;
@@ -89,6 +90,7 @@ impl Handlers {
             Search(rpc) => {
                 let began_us = self.env.stage_begins();
                 let post = rpc.post;
+                self.env.counters.searches_far.add(u64::from(rpc.radius_m > WIDEST_RADIUS_M));
                 let found = self.searcher.serve_search(rpc).await;
                 if let Some(Demand { booking, age_ms, .. }) = post {
                     let part = DispatchPart::Cells { age_ms, node: self.env.node };

@@ -25,7 +25,7 @@ use proto::record::{Booking, Driver, DriverStatus, Key, Trip};
 use proto::rpc::{Accept, CreateBooking, DriverStep, Pings, Rpc, Submit};
 use proto::slot::SlotMap;
 use proto::units::Clock;
-use proto::{BookingId, DriverId, OfferId, Point, RegionId, Scope, codec};
+use proto::{BookingId, DriverId, OfferId, Point, RegionId, RiderId, Scope, codec};
 use samples::{ada, dee, point};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -97,8 +97,7 @@ impl World {
         });
         fakes.runtime.get_or_init(|| runtime.clone());
         let world = Self { runtime, fakes, next_panic };
-        world.submit(samples::register_rider(samples::rider(ada(), "ada"))).await;
-        world.submit(Command::SetCard { rider: ada(), card: Some(samples::card()) }).await;
+        world.add_rider(ada()).await;
         world
     }
 
@@ -134,6 +133,11 @@ impl World {
 
     fn offer_to(&self, driver: DriverId) -> OfferId {
         self.driver(driver).offered().expect("the driver has an offer").id
+    }
+
+    async fn add_rider(&self, rider: RiderId) {
+        self.submit(samples::register_rider(samples::rider(rider, "ada"))).await;
+        self.submit(Command::SetCard { rider, card: Some(samples::card()) }).await;
     }
 
     async fn add_driver(&self, driver: DriverId, at: Point) {
@@ -185,9 +189,13 @@ impl World {
 
     /// Books a ride, and leaves a second for the search.
     async fn book(&self) -> BookingId {
+        self.book_for(ada()).await
+    }
+
+    async fn book_for(&self, rider: RiderId) -> BookingId {
         let terms = samples::terms_paid_by(Method::Card, 0);
         let request = CreateBooking {
-            rider: ada(),
+            rider,
             draft: Ok(samples::draft(samples::details(), terms)),
             idempotency: None,
             replaces: None,

@@ -1,7 +1,9 @@
 //! The supply, dispatch and trip actors when nothing fails.
 
 use super::*;
-use proto::rpc::Decline;
+use futures_util::future::join_all;
+use proto::record::rides::trail::{TrailPiece, TrailPoint};
+use proto::rpc::{AddTrail, Decline};
 
 #[tokio::test(start_paused = true)]
 async fn a_supply_actor_tracks_free_cars_and_drops_its_cell_when_it_is_empty() {
@@ -49,6 +51,29 @@ async fn a_trip_under_way_needs_no_actors() {
     world.ping(dee(), point()).await;
     world.end_trip(&trip).await.unwrap();
     assert_eq!(world.free_cars().await, [dee()]);
+}
+
+/// A node with 16,500 trips gets as many, because each phone uploads every 15 s.
+#[tokio::test(start_paused = true)]
+async fn a_node_accepts_1100_trail_uploads_within_one_second() {
+    const UPLOADS: u64 = 1_100;
+    let world = World::new(Policy::default()).await;
+    let mut trips = Vec::new();
+    for n in 1..=UPLOADS {
+        let (rider, driver) = (RiderId::of_name(&n.to_string()), DriverId::from_raw(n));
+        world.add_rider(rider).await;
+        world.add_driver(driver, point()).await;
+        world.book_for(rider).await;
+        trips.push(world.accept(driver).await.unwrap());
+    }
+    tokio::time::sleep(world.fakes.clock.wall().until_next_multiple(1_000)).await;
+    let uploads = (0..).zip(&trips).map(async |(n, trip)| {
+        advance(1 + n * 990 / UPLOADS).await;
+        let recorded_at = world.fakes.clock.wall();
+        let piece = TrailPiece::pack(&[TrailPoint { point: point(), recorded_at, accuracy_m: 5 }]);
+        world.request(AddTrail { trip: trip.id, driver: trip.driver, piece }).await
+    });
+    assert_eq!(join_all(uploads).await.iter().filter(|it| it.is_err()).count(), 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,5 @@
 //! The trail actor of a partition: collects what phones record on its trips, and proposes it as one
-//! batch a second. A phone gets its response when its points are durable.
+//! batch a second, or sooner if the batch is full. A phone gets its response when its points are durable.
 
 use super::Trips;
 use crate::env::Env;
@@ -23,6 +23,8 @@ const FLUSH_INTERVAL_MS: u64 = 1_000;
 /// Maximum size of a batch, in bytes. It holds some 12,000 points of moving cars, and is below the
 /// log's limit for a command.
 const BATCH_BYTES_MAX: usize = 128 << 10;
+/// A batch with this many pieces does not wait for the interval, because each piece holds one of the node's permits.
+const FULL_BATCH_PIECES: usize = 128;
 /// Maximum size of a piece without its points, in bytes.
 const ENTRY_BYTES: usize = 40;
 /// An actor without new points stops after this time.
@@ -66,7 +68,9 @@ impl Actor for TrailActor {
                 self.bytes += bytes;
                 self.pieces.push((trip, driver, piece));
                 self.waiters.push(reply);
-                if !self.is_flush_scheduled {
+                if self.pieces.len() == FULL_BATCH_PIECES {
+                    self.flush().await;
+                } else if !self.is_flush_scheduled {
                     self.is_flush_scheduled = true;
                     let now = self.env.clock.mono();
                     // Busy partitions, and all those of a busy node, flush at the same moment. So they share
@@ -80,7 +84,10 @@ impl Actor for TrailActor {
                     ctx.send_after(wait, Message::Flush);
                 }
             }
-            Message::Flush => self.flush().await,
+            Message::Flush => {
+                self.is_flush_scheduled = false;
+                self.flush().await;
+            }
             Message::IdleCheck => {
                 if self.was_active || self.is_flush_scheduled {
                     self.was_active = false;
@@ -116,7 +123,6 @@ impl TrailActor {
     }
 
     async fn flush(&mut self) {
-        self.is_flush_scheduled = false;
         self.flushed_at = Some(self.env.clock.mono());
         self.bytes = 0;
         let pieces = std::mem::take(&mut self.pieces);

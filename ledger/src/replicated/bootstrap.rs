@@ -81,7 +81,7 @@ impl InitialSet {
             status: NodeStatus::Active,
             level: Level::FIRST,
         };
-        Cluster {
+        let mut cluster = Cluster {
             version: 1,
             partitions: self.layout.partitions,
             replicas: self.layout.replicas,
@@ -90,7 +90,9 @@ impl InitialSet {
             level: Level::FIRST,
             last_id: self.disks.len() as u64,
             ..Cluster::default()
-        }
+        };
+        cluster.rebalance();
+        cluster
     }
 
     /// Returns what a disk stores to become an initial node. `None` if it is not in the set.

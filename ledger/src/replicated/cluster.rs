@@ -1,16 +1,17 @@
 //! The state machine of group 0. It stores the cluster's nodes with their disks, the split cells
-//! and the documents. From the nodes alone it calculates where the replicas of each partition
+//! and the documents. Whenever the nodes change, it adjusts where the replicas of each partition
 //! should be.
 
 pub(super) mod documents;
+pub(super) mod placement;
 pub(super) mod rejected;
 pub(super) mod splits;
 
 use crate::replicated::cluster::documents::{Documents, NewDocument};
+use crate::replicated::cluster::placement::ReplicaPlacement;
 use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::splits::{SplitCell, Splits};
 use crate::store::DiskId;
-use membership::Ring;
 use proto::Tenancy;
 use proto::codec::{self, CodecError};
 use proto::machine::{Applied, Level, StateMachine};
@@ -75,6 +76,11 @@ pub struct Cluster {
     pub recovery: Option<Recovery>,
     /// The time of the newest state that is in a complete backup.
     pub backed_up_at: Option<WallMs>,
+    /// Where the replicas should be. The leader of each group moves them there, one at a time.
+    pub placement: ReplicaPlacement,
+    /// The placement before its last change. If that change was the loss or the drain of a node, the node gets its
+    /// partitions back when it returns, because it may still have their data.
+    pub previous_placement: ReplicaPlacement,
 }
 
 /// Tells clusters apart that have the same name and key. It is as random as the ids of their disks.
@@ -133,39 +139,19 @@ pub(crate) enum Change {
     BackedUp(WallMs),
 }
 
-/// The nodes that should hold each group, preferred leader first. A pure function of the cluster.
-pub type ReplicaPlacement = BTreeMap<GroupId, Vec<NodeId>>;
-
 impl Cluster {
-    /// Returns where replicas should be: the first distinct active nodes on the ring, in distinct
-    /// zones while there are any. Leaders are spread by count, because the ring alone gives one of
-    /// three nodes up to half of them.
-    pub fn desired_placement(&self) -> ReplicaPlacement {
-        let active = || self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Active);
-        // A node without a zone counts as a zone of its own. If all such nodes shared one zone, the
-        // first nodes with a named zone would each get a replica of every group. No zone name
-        // contains a NUL.
-        let alone = |id: &NodeId| format!("\0{id}");
-        let zone = |(id, node): (&NodeId, &NodeEntry)| match node.zone.as_str() {
-            "" => alone(id),
-            named => named.into(),
-        };
-        let ring = Ring::new(active().map(|listed| (*listed.0, 1, zone(listed))));
-        let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
-        let groups = std::iter::once(CLUSTER_GROUP).chain(self.slots().groups());
-        groups
-            .map(|group| {
-                let mut nodes = ring.lookup_n(u64::from(group.0), usize::from(self.replicas));
-                let count = |node: &NodeId| leads.get(node).copied().unwrap_or(0);
-                let first = (0..nodes.len()).min_by_key(|at| (count(&nodes[*at]), *at));
-                if let Some(first) = first {
-                    let leader = nodes.remove(first);
-                    *leads.entry(leader).or_default() += 1;
-                    nodes.insert(0, leader);
-                }
-                (group, nodes)
-            })
-            .collect()
+    /// Adjusts the placement to the active nodes.
+    pub(crate) fn rebalance(&mut self) {
+        for group in std::iter::once(CLUSTER_GROUP).chain(self.slots().groups()) {
+            self.placement.entry(group).or_default();
+        }
+        let active = self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Active);
+        let zones = active.map(|(id, node)| (*id, node.zone.as_str())).collect();
+        let before = self.placement.clone();
+        placement::rebalance(&mut self.placement, &zones, self.replicas.into());
+        if self.placement != before {
+            self.previous_placement = before;
+        }
     }
 
     /// Returns which partition holds which slot.
@@ -278,6 +264,11 @@ impl Cluster {
                     return Err(ChangeRejected::TooOld { agreed });
                 }
                 known.status = status;
+                if status == NodeStatus::Active
+                    && self.previous_placement.values().any(|nodes| nodes.contains(&node))
+                {
+                    self.placement = std::mem::take(&mut self.previous_placement);
+                }
             }
             Change::Know(node, level) => {
                 let known = self.nodes.get(&node).ok_or(ChangeRejected::Unknown)?.level;
@@ -298,7 +289,10 @@ impl Cluster {
             }
         }
         // Version 0 means that the cluster is not bootstrapped yet.
-        self.version += u64::from(self.version > 0);
+        if self.version > 0 {
+            self.version += 1;
+            self.rebalance();
+        }
         Ok(())
     }
 }

@@ -55,6 +55,8 @@ fn cluster() -> Cluster {
         last_id: 5,
         recovery: Some(RECOVERY),
         backed_up_at: Some(AT.plus_ms(1)),
+        placement: [(GROUP, Vec::new())].into(),
+        previous_placement: [(GROUP, vec![NODE])].into(),
     }
 }
 

@@ -29,7 +29,7 @@ impl Replicated {
         }
         let known = self.0.cluster_info();
         if self.has_voters(group) {
-            let wanted = known.plan.get(&group).is_some_and(|it| it.contains(&me));
+            let wanted = known.cluster.placement.get(&group).is_some_and(|it| it.contains(&me));
             if let Some(word) = leader_from_local_replica(heard, wanted, |node| {
                 (self.0.live_nodes)().contains(&node)
             }) {
@@ -37,7 +37,7 @@ impl Replicated {
             }
         }
         let living = (self.0.live_nodes)();
-        let planned = known.plan.get(&group).into_iter().flatten().copied();
+        let planned = known.cluster.placement.get(&group).into_iter().flatten().copied();
         heard.into_iter().chain(planned).find(|node| *node != me && living.contains(node))
     }
 
@@ -61,6 +61,13 @@ impl Replicated {
                 None => heard.remove(&group),
             };
         }
+    }
+
+    /// Forgets the leaders that other nodes have reported. Leadership returns to the plan, and without requests to a
+    /// group this node would not notice that.
+    pub(super) fn expire_leader_hints(&self) {
+        let groups: Vec<GroupId> = self.0.leader_hints().keys().copied().collect();
+        groups.into_iter().for_each(|group| self.set_leader_hint(group, None));
     }
 
     /// Returns true if this node has a replica of the group that has received the list of voters.

@@ -46,7 +46,7 @@ impl Ledger for Replicated {
     }
 
     fn replicas(&self, group: GroupId) -> Vec<NodeId> {
-        self.0.cluster_info().plan.get(&group).cloned().unwrap_or_default()
+        self.0.cluster_info().cluster.placement.get(&group).cloned().unwrap_or_default()
     }
 
     fn page(

@@ -63,7 +63,7 @@ pub use clocks::AgreedClock;
 pub use cluster::documents::{Document, DocumentVersions, NewDocument, StoredVersion};
 pub use cluster::rejected::{ChangeRejected, DOCUMENT_BYTES_MAX};
 pub use cluster::{
-    CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Recovery, ReplicaPlacement,
+    CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Recovery, placement::ReplicaPlacement,
 };
 pub use journal::{Journal, JournalFailed};
 pub use origin::{LastAddresses, Origin, last_addresses};

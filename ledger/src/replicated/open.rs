@@ -126,7 +126,7 @@ async fn store_first_entries(
     journal: &Journal,
 ) -> Result<ReplicaPlacement, OpenReplicatedError> {
     debug_assert!(logs.is_empty(), "a replica has run before its first entry was stored");
-    let mut plan = member.initial.cluster().desired_placement();
+    let mut plan = member.initial.cluster().placement;
     plan.retain(|_, voters| voters.contains(&member.node));
     let mut batch = Batch::default();
     for (group, voters) in &plan {

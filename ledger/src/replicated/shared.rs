@@ -1,7 +1,7 @@
 //! The state that all parts of a replicated ledger share, and its updates.
 
 use super::bootstrap::MemberRecord;
-use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Cluster, ReplicaPlacement, SPLITS_KEY};
+use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Cluster, SPLITS_KEY};
 use super::handover::HandOvers;
 use super::journal::Journal;
 use super::seeded_bugs::SeededBug;
@@ -117,14 +117,12 @@ pub(super) struct Shared {
     pub(super) monitor: TaskMonitor,
 }
 
-/// The cluster, and the plan that follows from it.
+/// What this node knows of the state of group 0.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterInfo {
     /// The nodes as stored in group 0. Until this node has received them, the nodes at the time
     /// when it became a member.
     pub cluster: Cluster,
-    /// Where replicas should be.
-    pub plan: ReplicaPlacement,
     /// True if `cluster` comes from group 0, directly or in a reply of its leader.
     pub agreed: bool,
     /// The split cells, as this node's replica of group 0 last had them.
@@ -163,7 +161,6 @@ impl Shared {
             let news = (cluster.version, agreed) > (known.cluster.version, known.agreed);
             if news {
                 let known = Arc::make_mut(known);
-                known.plan = cluster.desired_placement();
                 known.cluster = cluster;
                 known.agreed = agreed;
             }

@@ -16,7 +16,8 @@ const SOON: WallMs = WallMs(10_000_000);
 /// the next command that it commits.
 async fn jump(cluster: &Cluster) -> (NodeId, WallMs) {
     cluster.until_whole().await;
-    let preferred = cluster.up[&NodeId(1)].watch_cluster_info().borrow().plan[&GROUP][0];
+    let preferred =
+        cluster.up[&NodeId(1)].watch_cluster_info().borrow().cluster.placement[&GROUP][0];
     cluster.until("the preferred node leads", |c| c.leader(GROUP) == Some(preferred)).await;
     cluster.set_clock(preferred, YEAR_MS);
     let committed = cluster.up[&preferred].propose(GROUP, b"a=1".to_vec()).await;

@@ -391,7 +391,8 @@ impl Cluster {
                 .filter_map(|(node, all)| Some((*node, all.iter().find(|r| r.group == group)?)))
                 .collect();
             let Some(leader) = self.leader(group) else { return false };
-            let plan = self.up[&leader].watch_cluster_info().borrow().plan[&group].clone();
+            let plan =
+                self.up[&leader].watch_cluster_info().borrow().cluster.placement[&group].clone();
             let voters = &replicas[&leader].voters;
             let of_leader = self.up[&leader].watch_cluster_info().borrow().clone();
             of_leader.agreed
@@ -448,7 +449,7 @@ async fn three_nodes_found_a_cluster_and_agree() {
     cluster.check_equal();
     let known = cluster.up[&NodeId(1)].watch_cluster_info();
     assert_eq!(known.borrow().cluster.nodes.len(), 3);
-    assert_eq!(known.borrow().plan[&CLUSTER_GROUP].len(), 3);
+    assert_eq!(known.borrow().cluster.placement[&CLUSTER_GROUP].len(), 3);
 }
 
 #[tokio::test(start_paused = true)]
@@ -549,7 +550,7 @@ async fn a_node_without_its_disk_is_replaced_under_a_new_id() {
     cluster.start(NodeId(4)).await.unwrap();
     cluster.until_whole().await;
     let known = cluster.up[&NodeId(1)].watch_cluster_info();
-    assert!(known.borrow().plan.values().all(|nodes| !nodes.contains(&wiped)));
+    assert!(known.borrow().cluster.placement.values().all(|nodes| !nodes.contains(&wiped)));
     cluster.check_equal();
     // Now the first node too, so that every group has at most one original replica left.
     cluster.crash(NodeId(1), 0).await;
@@ -609,7 +610,7 @@ async fn a_survivor_of_a_lost_majority_goes_on_alone_and_says_so() {
 async fn a_node_without_some_partition_does_not_go_on_alone() {
     let mut cluster = Cluster::of(4).await;
     cluster.until_whole().await;
-    let plan = cluster.up[&NodeId(1)].watch_cluster_info().borrow().plan.clone();
+    let plan = cluster.up[&NodeId(1)].watch_cluster_info().borrow().cluster.placement.clone();
     let lacks = |node: NodeId| groups().filter(|group| !plan[group].contains(&node)).count();
     let node = (1..=4).map(NodeId).find(|node| lacks(*node) > 0).unwrap();
     cluster.crash(node, 0).await;

@@ -76,7 +76,8 @@ async fn a_replica_that_never_heard_that_it_votes_no_more_is_removed_all_the_sam
     cluster.until_whole().await;
     let all = (1..=4).map(NodeId).collect::<Vec<_>>();
     let group = GroupId(1);
-    let voter = |c: &Cluster| c.up[&NodeId(1)].watch_cluster_info().borrow().plan[&group][1];
+    let voter =
+        |c: &Cluster| c.up[&NodeId(1)].watch_cluster_info().borrow().cluster.placement[&group][1];
     let node = voter(&cluster);
     cluster.board.isolate(&[node], &all);
     let requested = *all.iter().find(|other| **other != node).unwrap();
@@ -156,7 +157,8 @@ async fn a_lost_node_is_replaced_before_any_that_works() {
     cluster.crash(lost, 0).await;
     cluster.start(NodeId(4)).await.unwrap();
     let working = BTreeSet::from([NodeId(1), NodeId(2)]);
-    let plan = |c: &Cluster| c.up[&NodeId(1)].watch_cluster_info().borrow().plan.clone();
+    let plan =
+        |c: &Cluster| c.up[&NodeId(1)].watch_cluster_info().borrow().cluster.placement.clone();
     let mut was_planned = false;
     cluster
         .until("the lost node is dead", |c| {
@@ -187,8 +189,8 @@ async fn a_learner_that_died_gets_no_vote() {
     };
     let learns = |own: &ReplicaStatus| own.learners.contains(&new) && own.group != GroupId(0);
     cluster
-        .until("some groups have the new node", |c| {
-            led(c).iter().filter(|it| learns(it)).count() > 3
+        .until("its three partitions have the new node", |c| {
+            led(c).iter().filter(|it| learns(it)).count() == 3
         })
         .await;
     // It catches up before the next pass, which would give it votes.

@@ -147,7 +147,7 @@ impl ClusterInfo {
         let shares = view.ring().shares();
         let known = self.ledger.watch_cluster_info().borrow().clone();
         let led = |node: NodeId| -> Vec<u16> {
-            let groups = known.plan.keys().filter(|group| **group != CLUSTER_GROUP);
+            let groups = known.cluster.placement.keys().filter(|group| **group != CLUSTER_GROUP);
             groups.filter(|group| self.ledger.leader(**group) == Some(node)).map(|g| g.0).collect()
         };
         let members = view.members().iter().map(|member| Member {

@@ -20,6 +20,9 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+/// Eight for each node of the largest cluster. With more, adjusting the placement would delay consensus.
+const PARTITIONS_MAX: u16 = 512;
+
 /// Used if every address is on this machine's loopback and no key is given, so that a first try
 /// needs no key. It is public, so it protects nothing.
 const LOOPBACK_SECRET: &str = "hansom on loopback, known to all";
@@ -347,8 +350,8 @@ impl Flags {
             let sentence = "--cluster must have 1 to 64 bytes, and at most 51 with a --region";
             return Err(ConfigError::new(sentence));
         }
-        if self.partitions == Some(0) {
-            return Err(ConfigError::new("--partitions must be 1 or more"));
+        if self.partitions.is_some_and(|partitions| !(1..=PARTITIONS_MAX).contains(&partitions)) {
+            return Err(ConfigError::new(format!("--partitions must be 1 to {PARTITIONS_MAX}")));
         }
         if self.zone.len() > membership::config::NAME_LEN_MAX {
             return Err(ConfigError::new("--zone must have at most 64 bytes"));

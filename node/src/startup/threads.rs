@@ -60,12 +60,7 @@ pub(super) fn start_paced_threads(
         // A thread that finds tasks waiting does not look at its sockets, unless a task yields.
         tokio::spawn(tokio::task::yield_now());
     };
-    let mut builder = runtime_builder(name);
-    // First in, first out: the task that writes to a peer then finds the messages of the whole round. Packages are built
-    // without the flag that offers this, because it also makes tokio instrument each task.
-    #[cfg(tokio_unstable)]
-    builder.disable_lifo_slot();
-    builder.worker_threads(count.get()).on_thread_park(wait_for_next_round).build()
+    runtime_builder(name).worker_threads(count.get()).on_thread_park(wait_for_next_round).build()
 }
 
 /// Measures how long the threads of a pool wait for a core.

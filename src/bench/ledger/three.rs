@@ -104,8 +104,8 @@ pub(super) async fn start(args: &LedgerArgs, dir: &Path) -> Result<Vec<Replicate
     for _ in 0..1_200 {
         let known = list.first().map(|ledger| ledger.watch_cluster_info().borrow().clone());
         let settled = known.is_some_and(|known| {
-            !known.plan.is_empty()
-                && known.plan.iter().all(|(group, nodes)| {
+            !known.cluster.placement.is_empty()
+                && known.cluster.placement.iter().all(|(group, nodes)| {
                     let leads =
                         |ledger: &Replicated| ledger.leadership().borrow().contains_key(group);
                     let preferred =

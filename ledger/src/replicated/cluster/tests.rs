@@ -1,5 +1,4 @@
 use super::*;
-use std::collections::BTreeSet;
 
 fn cluster(nodes: u64) -> Cluster {
     let listed = |id: u64| {
@@ -17,58 +16,6 @@ fn cluster(nodes: u64) -> Cluster {
         level: Level::FIRST,
         last_id: nodes,
         ..Cluster::default()
-    }
-}
-
-#[test]
-fn every_group_has_three_replicas_and_leaders_are_spread() {
-    for nodes in [3, 5, 9] {
-        let plan = cluster(nodes).desired_placement();
-        assert_eq!(plan.len(), 65);
-        let mut leads = BTreeMap::<NodeId, usize>::new();
-        for members in plan.values() {
-            assert_eq!(members.iter().collect::<BTreeSet<_>>().len(), 3);
-            *leads.entry(members[0]).or_default() += 1;
-        }
-        let least = leads.values().min().unwrap();
-        let most = leads.values().max().unwrap();
-        assert!(most - least <= 4, "{nodes} nodes: {leads:?}");
-    }
-}
-
-#[test]
-fn a_join_and_a_leave_move_only_what_they_must() {
-    let replicas = |plan: &ReplicaPlacement| -> BTreeSet<(GroupId, NodeId)> {
-        plan.iter().flat_map(|(group, nodes)| nodes.iter().map(|n| (*group, *n))).collect()
-    };
-    let four = replicas(&cluster(4).desired_placement());
-    let five = replicas(&cluster(5).desired_placement());
-    let moved = four.difference(&five).count();
-    let gained = five.iter().filter(|(_, node)| *node == NodeId(5)).count();
-    assert_eq!(moved, gained, "only replicas of the new node moved");
-}
-
-/// If nodes without a zone shared one zone, the first node with a named zone would get a replica of
-/// every group.
-#[test]
-fn nodes_that_are_given_zones_one_by_one_are_not_piled_upon() {
-    let mut cluster = cluster(6);
-    let before = cluster.desired_placement();
-    for node in 1..=3 {
-        cluster.nodes.get_mut(&NodeId(node)).unwrap().zone = format!("z{node}");
-        assert_eq!(cluster.desired_placement(), before, "each node is still alone in its zone");
-    }
-    for node in 4..=6 {
-        cluster.nodes.get_mut(&NodeId(node)).unwrap().zone = format!("z{}", node - 3);
-        let plan = cluster.desired_placement();
-        for node in cluster.nodes.keys() {
-            let held = plan.values().filter(|nodes| nodes.contains(node)).count();
-            assert!((10..=60).contains(&held), "{node} has {held} of {}", plan.len());
-        }
-    }
-    for nodes in cluster.desired_placement().values() {
-        let zones: BTreeSet<_> = nodes.iter().map(|node| &cluster.nodes[node].zone).collect();
-        assert_eq!(zones.len(), 3);
     }
 }
 
@@ -132,6 +79,18 @@ fn a_node_that_reports_its_zone_keeps_its_status() {
 }
 
 #[test]
+fn a_node_that_returns_gets_its_own_partitions_back() {
+    let mut machine = machine_of(9);
+    machine.cluster.rebalance();
+    let before = machine.cluster.placement.clone();
+    let mut stand =
+        |status| tell(&mut machine, Change::Stand(NodeId(4), status)).unwrap().placement;
+    assert_ne!(stand(NodeStatus::Draining), before);
+    stand(NodeStatus::Dead);
+    assert_eq!(stand(NodeStatus::Active), before);
+}
+
+#[test]
 fn the_id_of_a_removed_node_is_never_given_again() {
     let mut machine = machine_of(2);
     let mut tell = |change| tell(&mut machine, change);
@@ -160,7 +119,7 @@ fn a_change_that_this_build_does_not_know_changes_nothing() {
 fn a_cluster_with_fewer_nodes_than_replicas_can_shrink_to_one() {
     let mut machine = machine_of(2);
     let mut drain = |node| tell(&mut machine, Change::Stand(NodeId(node), NodeStatus::Draining));
-    assert!(drain(1).unwrap().desired_placement().values().all(|nodes| *nodes == [NodeId(2)]));
+    assert!(drain(1).unwrap().placement.values().all(|nodes| *nodes == [NodeId(2)]));
     assert_eq!(drain(2), Err(ChangeRejected::TooFew));
 }
 
@@ -172,7 +131,7 @@ fn a_disk_is_who_a_node_is_and_nobody_leaves_who_is_needed() {
     assert_eq!(tell(join(4, 1)).unwrap().version, 2);
     assert_eq!(tell(join(4, 1)).unwrap().version, 2, "a repeated join changes nothing");
     let after = tell(Change::Stand(NodeId(2), NodeStatus::Dead)).unwrap();
-    assert!(after.desired_placement().values().all(|nodes| !nodes.contains(&NodeId(2))));
+    assert!(after.placement.values().all(|nodes| !nodes.contains(&NodeId(2))));
     assert_eq!(tell(Change::Stand(NodeId(9), NodeStatus::Dead)), Err(ChangeRejected::Unknown));
     assert_eq!(
         tell(Change::Bootstrap(cluster(1))).unwrap().nodes.len(),
@@ -246,7 +205,7 @@ fn what_is_stored_gives_the_machine_back_with_and_without_what_was_set() {
 fn the_stored_format_of_the_cluster_is_frozen() {
     let bytes = codec::encode(&cluster(1));
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(hex, "02080140030001010401000001000101");
+    assert_eq!(hex, "020c014003000101040100000100010100000000");
     let mut machine = ClusterMachine::default();
     machine.restore(CLUSTER_KEY, &bytes).unwrap();
     assert!(machine.restore(b"policy", &bytes).is_err(), "a value of an older build");

@@ -4,8 +4,9 @@
 use proto::machine::{RecentChanges, Topic};
 use std::collections::VecDeque;
 
-/// Maximum number of changes in a feed: 16 KiB, or those of some forty rides.
-const CHANGES_MAX: usize = 1_024;
+/// Maximum number of changes in a feed: 128 KiB, or those of some 400 rides. Idle streams poll every 10 s, and get all
+/// their records again if the feed covers less.
+const CHANGES_MAX: usize = 8_192;
 
 /// A ring buffer of changes with their log positions, newest first.
 #[derive(Debug, Default)]

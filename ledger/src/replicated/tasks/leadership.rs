@@ -45,6 +45,9 @@ impl Replicated {
                             Ok(true) | Err(_) => continue,
                         }
                     }
+                    if self.0.broken.borrow().is_some() {
+                        return; // a ledger that has failed publishes nothing, so this would repeat for ever
+                    }
                     if here.replica.role() == role {
                         self.record_takeover(group, &here.old_leader);
                         self.0.set_leader_term(group, Some(role.term));

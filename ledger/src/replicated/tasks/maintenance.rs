@@ -20,6 +20,8 @@ use tokio::time::timeout;
 
 /// Number of heartbeats between two maintenance passes over all logs and members.
 const HEARTBEATS_PER_PASS: u64 = 4;
+/// Number of heartbeats after which the leaders that other nodes have named are forgotten: about 10 s.
+const HEARTBEATS_PER_HINT_EXPIRY: u64 = 32 * HEARTBEATS_PER_PASS;
 /// A group with more history segments than this in memory gets a snapshot: 8 MiB.
 const UNSAVED_SEGMENTS_MAX: usize = 32;
 /// A quiet group takes a snapshot after this many sweeps. What was erased or has expired leaves the
@@ -36,6 +38,9 @@ const CACHED_ENTRIES_DIVISOR: u64 = 16;
 const LAG_ENTRIES_MAX: u64 = 128;
 /// A preferred leader must be fit for this many passes before it gets its group back: 3 s.
 const STABLE_PASSES: u32 = 10;
+/// A node flaps if it is lost twice within this time. It then gets no group back until this time has passed without a
+/// loss, because each loss of a leader stops its partitions for a second.
+const FLAP_WINDOW_MS: u64 = 60_000;
 /// A better connected voter gets a group after this many passes. By then all nodes have reported the fault.
 const BROKEN_LINK_PASSES: u32 = 4;
 /// Leadership does not move for balance when a lost node is to be replaced within this time.
@@ -53,8 +58,12 @@ const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// What is remembered from pass to pass.
 #[derive(Default)]
 struct MaintenanceState {
-    /// For how many passes each group's preferred leader has been fit to lead.
-    eligible_passes: BTreeMap<GroupId, u32>,
+    /// The node that should take each group, and for how many passes it has been fit to.
+    successors: BTreeMap<GroupId, (NodeId, u32)>,
+    /// The nodes that were live at the last pass.
+    living: BTreeSet<NodeId>,
+    /// The last loss of each node, if it is more recent than [`FLAP_WINDOW_MS`].
+    losses: BTreeMap<NodeId, Loss>,
     /// Since when a node has been unreachable.
     unreachable_since: BTreeMap<NodeId, MonoMs>,
     /// Since when this node leads each group.
@@ -73,7 +82,24 @@ struct MaintenanceState {
     counted: Option<(MonoMs, u64)>,
 }
 
+struct Loss {
+    at: MonoMs,
+    is_repeated: bool,
+}
+
 impl MaintenanceState {
+    fn record_living(&mut self, living: &BTreeSet<NodeId>, now: MonoMs) {
+        self.losses.retain(|_, loss| now.since(loss.at) < FLAP_WINDOW_MS);
+        for node in &std::mem::replace(&mut self.living, living.clone()) - living {
+            let is_repeated = self.losses.contains_key(&node);
+            self.losses.insert(node, Loss { at: now, is_repeated });
+        }
+    }
+
+    fn is_flapping(&self, node: NodeId) -> bool {
+        self.losses.get(&node).is_some_and(|loss| loss.is_repeated)
+    }
+
     /// Removes the entries of groups that have no replica here any more.
     fn retain_groups(&mut self, all: &[Arc<LocalReplica>]) {
         let here: BTreeSet<GroupId> = all.iter().map(|here| here.replica.group).collect();
@@ -116,6 +142,9 @@ impl Replicated {
             if beat % HEARTBEATS_PER_PASS != 0 {
                 continue;
             }
+            if beat % HEARTBEATS_PER_HINT_EXPIRY == 0 {
+                self.expire_leader_hints();
+            }
             self.0.read_cluster();
             for here in &all {
                 self.compact_log(here, &mut memory).await;
@@ -125,9 +154,12 @@ impl Replicated {
             }
             let mut leading = leading;
             leading.retain(|here| !without_quorum.contains(&here.replica.group));
-            memory.eligible_passes.retain(|group, _| !without_quorum.contains(group));
+            memory
+                .successors
+                .retain(|group, _| leading.iter().any(|it| it.replica.group == *group));
             let mut living = (self.0.live_nodes)();
             living.insert(self.0.me());
+            memory.record_living(&living, self.0.clock.mono());
             // Each pass starts with another group, so that none waits behind changes that fail.
             let first = beat / HEARTBEATS_PER_PASS % leading.len().max(1) as u64;
             for here in leading.iter().cycle().skip(first as usize).take(leading.len()) {
@@ -137,7 +169,7 @@ impl Replicated {
                     tokio::spawn(take(step, Arc::clone(here), turn));
                 }
             }
-            self.transfer_to_preferred_leader(&leading, &living, &mut memory).await;
+            self.transfer_to_preferred_leader(&leading, &mut memory).await;
             self.run_cluster_maintenance(&living, &mut memory).await;
             self.remove_stale_replicas(&all, &leaving);
             memory.retain_groups(&all);
@@ -243,7 +275,7 @@ impl Replicated {
         }
         let group = here.replica.group;
         let known = self.0.cluster_info();
-        let nodes = known.plan.get(&group).map_or(&[][..], Vec::as_slice);
+        let nodes = known.cluster.placement.get(&group).map_or(&[][..], Vec::as_slice);
         let places = nodes.len().max(1) as u64;
         let place = nodes.iter().position(|node| *node == self.0.me());
         let place = place.map_or(places - 1, |place| place as u64);
@@ -337,7 +369,7 @@ impl Replicated {
         let known = self.agreed()?;
         let living = &self.responsive(here, living);
         let wanted: BTreeSet<NodeId> =
-            known.plan.get(&here.replica.group)?.iter().copied().collect();
+            known.cluster.placement.get(&here.replica.group)?.iter().copied().collect();
         let listen = match here.replica.group {
             // All nodes that are not dead receive the log of group 0.
             CLUSTER_GROUP => {
@@ -368,7 +400,6 @@ impl Replicated {
     async fn transfer_to_preferred_leader(
         &self,
         leading: &[&Arc<LocalReplica>],
-        living: &BTreeSet<NodeId>,
         memory: &mut MaintenanceState,
     ) {
         let known = self.agreed();
@@ -376,12 +407,13 @@ impl Replicated {
         let grace_ms = self.0.settings.grace_ms;
         let dead_soon = |since: &MonoMs| now.since(*since) + REPLACED_SOON_MS >= grace_ms;
         let waits = memory.unreachable_since.values().any(dead_soon)
-            && known.as_ref().is_some_and(|known| plan_changes_soon(&known.cluster, living));
+            && known
+                .as_ref()
+                .is_some_and(|known| plan_changes_soon(&known.cluster, &memory.living));
         let has_resigned = self.has_resigned();
         let mut handed = false;
         for here in leading {
             let group = here.replica.group;
-            let looks = memory.eligible_passes.entry(group).or_default();
             let members = here.replica.members();
             let voted_out = !members.voters.contains(&self.0.me());
             let is_worse = !self.is_best_connected(self.0.me(), &members.voters);
@@ -391,51 +423,57 @@ impl Replicated {
                 (false, true) => BROKEN_LINK_PASSES,
                 (false, false) => STABLE_PASSES,
             };
-            match self.preferred_successor(known.as_deref(), here, living, must_go) {
-                None => *looks = 0,
-                Some(node) => {
-                    *looks += 1;
-                    if *looks >= enough && (must_go || !(handed || waits)) {
-                        *looks = 0;
-                        handed |= !must_go;
-                        self.0.hand_overs.begin(group, self.0.clock.mono());
-                        here.replica.hand_over(node).await;
-                    }
-                }
+            let previous = memory.successors.remove(&group);
+            let Some(node) = self.preferred_successor(known.as_deref(), here, memory, must_go)
+            else {
+                continue;
+            };
+            let passes = 1 + previous
+                .filter(|(it, _)| must_go || *it == node)
+                .map_or(0, |(_, passes)| passes);
+            if passes >= enough && (must_go || !(handed || waits)) {
+                handed |= !must_go;
+                self.0.hand_overs.begin(group, self.0.clock.mono());
+                here.replica.hand_over(node).await;
+            } else {
+                memory.successors.insert(group, (node, passes));
             }
         }
     }
 
-    /// Returns the node that should lead a group instead of this one: the planned leader, once it
-    /// is fit. If this node must go, any fit voter will do. The plan cannot decide then, because
+    /// Returns the node that should lead a group instead of this one: the first that comes before it in the plan, is
+    /// fit, and does not flap. If this node must go, any fit voter will do. The plan cannot decide then, because
     /// group 0, which stores it, may be the group that waits. A node that loses its vote or stops
     /// accepts a successor that is worse connected than itself.
     fn preferred_successor(
         &self,
         known: Option<&ClusterInfo>,
         here: &LocalReplica,
-        living: &BTreeSet<NodeId>,
+        memory: &MaintenanceState,
         must_go: bool,
     ) -> Option<NodeId> {
+        let me = self.0.me();
         let members = here.replica.members();
-        let is_leaving = !members.voters.contains(&self.0.me()) || self.has_resigned();
+        let is_leaving = !members.voters.contains(&me) || self.has_resigned();
         let mut rivals = members.voters.clone();
-        rivals.retain(|voter| !is_leaving || *voter != self.0.me());
+        rivals.retain(|voter| !is_leaving || *voter != me);
         let lags = here.replica.follower_lags();
-        let living = self.responsive(here, living);
+        let living = self.responsive(here, &memory.living);
         let fit = |node: &NodeId| {
-            *node != self.0.me()
+            *node != me
                 && members.voters.contains(node)
                 && living.contains(node)
                 && self.is_best_connected(*node, &rivals)
                 && matches!(lags.get(node), Some(Some(lag)) if *lag <= LAG_ENTRIES_MAX)
         };
-        let planned = known.and_then(|known| known.plan.get(&here.replica.group));
-        let planned = planned.map_or(&[][..], Vec::as_slice);
-        let wanted = planned.first().copied().filter(|node| !members.joint && fit(node));
-        // The order of the plan spreads the groups of a node over the others.
-        let any_voter = || planned.iter().chain(&members.voters).copied().find(fit);
-        wanted.or_else(|| if must_go { any_voter() } else { None })
+        let planned = known.and_then(|known| known.cluster.placement.get(&here.replica.group));
+        let planned = planned.into_iter().flatten().copied();
+        if must_go {
+            let voters = planned.chain(members.voters.iter().copied());
+            return voters.filter(fit).min_by_key(|node| memory.is_flapping(*node));
+        }
+        let mut preferred = planned.take_while(|node| *node != me);
+        preferred.find(|node| !members.joint && fit(node) && !memory.is_flapping(*node))
     }
 
     /// The work of group 0's leader: it stores the bootstrapped cluster, and marks nodes as dead
@@ -699,6 +737,20 @@ mod tests {
             last_id: N as u64,
             ..Cluster::default()
         }
+    }
+
+    #[test]
+    fn a_node_flaps_from_its_second_loss_until_a_minute_after_its_last() {
+        let mut memory = MaintenanceState::default();
+        let mut flaps_at = |second: u64, is_live: bool| {
+            let living = if is_live { nodes([1, 2]) } else { nodes([1]) };
+            memory.record_living(&living, MonoMs(second * 1_000));
+            memory.is_flapping(NodeId(2))
+        };
+        let history =
+            [(0, false), (1, true), (10, false), (12, true), (20, false), (79, true), (80, true)];
+        let flaps = history.map(|(second, is_live)| flaps_at(second, is_live));
+        assert_eq!(flaps, [false, false, false, false, true, true, false]);
     }
 
     #[test]

@@ -63,7 +63,7 @@ impl Replicated {
         let Some(known) = self.agreed() else { return false };
         let group = here.replica.group;
         let me = self.0.me();
-        let wanted = known.plan.get(&group).is_none_or(|nodes| nodes.contains(&me));
+        let wanted = known.cluster.placement.get(&group).is_none_or(|nodes| nodes.contains(&me));
         let led = MonoMs(here.led_at.load(Ordering::Relaxed));
         let listens = self.0.clock.mono().since(led) < STALE_REPLICA_MS;
         // Its log may still list this node as a voter, because it has not received the entry that
@@ -76,7 +76,8 @@ impl Replicated {
     /// Queries the group's leader whether this node is still a member, the probable leader first.
     /// Returns true only if a confirmed leader replies that it is not.
     async fn is_removal_confirmed(&self, group: GroupId) -> bool {
-        let planned = self.0.cluster_info().plan.get(&group).cloned().unwrap_or_default();
+        let planned =
+            self.0.cluster_info().cluster.placement.get(&group).cloned().unwrap_or_default();
         let mut unasked = (self.0.live_nodes)();
         unasked.remove(&self.0.me());
         for node in self.probable_leader(group).into_iter().chain(planned) {

@@ -51,7 +51,7 @@ impl ClusterInfo {
             version: known.cluster.version,
             level: known.cluster.level.0,
             nodes: known.cluster.nodes.iter().map(node).collect(),
-            partitions: known.plan.iter().map(partition).collect(),
+            partitions: known.cluster.placement.iter().map(partition).collect(),
         }
     }
 

@@ -81,7 +81,7 @@ impl ClusterInfo {
             broken_links: view.broken_links().clone(),
             isolated_node: is_cut_off.then(|| view.me()),
             nodes: all.into_iter().map(&mut node).collect(),
-            plan: known.plan.clone(),
+            plan: known.cluster.placement.clone(),
             lossy_recoveries: known.cluster.lossy,
             voters_expected: known.cluster.voters_expected(),
         }

@@ -258,7 +258,8 @@ impl City {
             |seen: &&Observation| matches!(seen.operation, Operation::BookingAcked { .. });
         let booked_ms = self.history.read().iter().rfind(is_booked).map_or(0, |seen| seen.at_ms);
         let age = Duration::from_millis(self.history.now_ms().saturating_sub(booked_ms));
-        (libc_overrides::now() + converged::SEARCH).saturating_sub(age)
+        let search = converged::SEARCH + converged::POOL_EXTRA_TIME * u32::from(self.plan.nexts);
+        (libc_overrides::now() + search).saturating_sub(age)
     }
 
     /// Waits until all riders have finished. Those who wait for too long are recorded and stopped.

@@ -12,6 +12,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest search: 5 s, then 2.5 s for its last offer, and half a second to store and read its end. A booking that the
 /// cluster confirms only some seconds after the last fault may rightly search beyond [`TIMEOUT`], as in seed 81020.
 pub const SEARCH: Duration = Duration::from_secs(8);
+/// How much longer a booking may search in a run with a pool of waiting riders, as in seed 8800058.
+pub const POOL_EXTRA_TIME: Duration = Duration::from_secs(5);
 /// Additional time for riders who have a driver by then: several may have queued for one of three
 /// drivers.
 pub const RIDE_GRACE: Duration = Duration::from_secs(3);

@@ -119,6 +119,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let plan = ClusterSpec {
         seed,
         initial_nodes: NODES,
+        partitions: PARTITIONS,
         regions: 1,
         seeds_wait: false,
         sync_takes: rng.ms(1..10),

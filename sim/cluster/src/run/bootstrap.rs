@@ -77,6 +77,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let plan = ClusterSpec {
         seed: job.seed,
         initial_nodes: seeds,
+        partitions: PARTITIONS,
         regions: 1,
         seeds_wait: true,
         sync_takes: rng.ms(1..40),

@@ -11,7 +11,7 @@ use crate::invariants::recovered::{self, Served};
 use crate::invariants::takeover::Takeover;
 use crate::invariants::{Violation, no_panic, regions};
 use crate::plan::fault::Kind;
-use crate::plan::schedule::{Scenario, Schedule};
+use crate::plan::schedule::{PARTITIONS, Scenario, Schedule};
 use crate::plan::seeded_bugs::UNBOUNDED_RETRIES;
 use crate::world::actor_panics::{ActorPanics, PanicCounts};
 use crate::world::centre::{SETTINGS, SimulatedCentre};
@@ -352,6 +352,7 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     let start = ClusterSpec {
         seed: job.seed,
         initial_nodes,
+        partitions: PARTITIONS,
         regions,
         seeds_wait: false,
         sync_takes,
@@ -565,6 +566,7 @@ pub fn quiet_plan(seed: u64, flags: &[&str]) -> ClusterSpec {
     ClusterSpec {
         seed,
         initial_nodes,
+        partitions: PARTITIONS,
         regions,
         seeds_wait: false,
         sync_takes,

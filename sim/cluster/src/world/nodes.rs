@@ -2,7 +2,6 @@
 //! shipped code. Only sockets, time, randomness and disks are simulated.
 
 use crate::plan::fault::DiskState;
-use crate::plan::schedule::PARTITIONS;
 use crate::random::SeededRng;
 use crate::world::actor_panics::ActorPanics;
 use crate::world::centre::SimulatedCentre;
@@ -57,6 +56,8 @@ pub struct ClusterSpec {
     pub seed: u64,
     /// Number of nodes that bootstrap the cluster of each region.
     pub initial_nodes: usize,
+    /// Number of partitions. Faults and invariants assume [`crate::plan::schedule::PARTITIONS`].
+    pub partitions: u16,
     /// Number of regions.
     pub regions: usize,
     /// Whether empty seeds wait for a call from a cluster that exists, as they do by default. Runs
@@ -86,7 +87,7 @@ fn config(index: usize, region: usize, plan: &ClusterSpec, seeds: &[usize]) -> C
         ["node", "--seeds", &seeds.join(","), "--peer", &peer, "--http", &http]
             .map(Into::into)
             .into();
-    words.push(format!("--partitions={PARTITIONS}"));
+    words.push(format!("--partitions={}", plan.partitions));
     if !plan.seeds_wait {
         words.push("--bootstrap-wait-ms=0".into());
     }
@@ -499,7 +500,7 @@ impl Cluster {
             )
         });
         let newest = known.filter(|known| known.agreed).max_by_key(|known| known.cluster.version);
-        let plan = newest.map(|known| known.plan.clone()).unwrap_or_default();
+        let plan = newest.map(|known| known.cluster.placement.clone()).unwrap_or_default();
         let machines = self.machines_of_nodes();
         plan.into_iter()
             .map(|(group, nodes)| {

@@ -27,7 +27,7 @@ fn run_with_panics(seed: u64, detail: Detail) -> Run {
 
 #[test]
 fn every_kind_of_actor_panics_at_every_fail_point_and_no_invariant_breaks() {
-    let outcomes = [101, 105].map(|seed| run_with_panics(seed, Detail::Excerpt).outcome);
+    let outcomes = [101, 105, 109].map(|seed| run_with_panics(seed, Detail::Excerpt).outcome);
     let SearchReport { actor_panics: all, waiting_bills: bills, .. } = SearchReport::of(&outcomes);
     let WaitingBillStats { paid, reduced, waived, after_notice, objections, lost_races, tips } =
         bills;

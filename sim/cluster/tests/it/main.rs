@@ -20,6 +20,7 @@ mod outside;
 mod races;
 mod regions;
 mod rush;
+mod scale;
 #[cfg(feature = "seeded-bugs")]
 mod seeded_bugs;
 mod silence;
