@@ -132,10 +132,12 @@ impl Town {
         }
     }
 
-    /// Returns the car with an estimate from the straight distance.
+    /// Returns the car with an estimate from the straight distance. It has been idle since the start, so its reach in a
+    /// shortage grows as time passes.
     fn prospect(&self, car: Candidate) -> Prospect {
         let Policy { speed_cms, detour_pct, .. } = self.policy;
-        Prospect::free(car, geo::eta_ms(car.distance_m, speed_cms, detour_pct), WallMs(0))
+        let eta_ms = geo::eta_ms(car.distance_m, speed_cms, detour_pct);
+        Prospect { idle_ms: self.now.0, ..Prospect::free(car, eta_ms, WallMs(0)) }
     }
 
     fn search(&self, n: usize, radius_m: u32) -> Event {
