@@ -120,7 +120,6 @@ impl DriverPresence {
             if at < known.at {
                 return Some(Conflict::Left(ring_key, known.at));
             }
-            // The same point gets another ring key when its cell is split or merged.
             if point != known.point
                 && quality::keep(known.quality, quality, at.since(known.at)).is_some()
             {
@@ -128,7 +127,11 @@ impl DriverPresence {
             }
         }
         *seen = Some(Report { ring_key, sighting, reported_at: now });
-        before.map(|before| Conflict::Left(before.ring_key, at))
+        // The same fix gets another ring key when its cell is split or merged. The former cell hands
+        // its drivers over and closes by itself. Telling it to forget them would lose them if the
+        // change were reversed at once: each cell would then remove the drivers of the other.
+        let has_moved = |before: &Report| (before.sighting.point, before.sighting.at) != (point, at);
+        before.filter(has_moved).map(|before| Conflict::Left(before.ring_key, at))
     }
 
     /// Begins to wait for a report about a driver, unless this node already waits.
@@ -288,6 +291,17 @@ mod tests {
         assert_eq!(report(east, 5, MonoMs(REORDER_WINDOW_MS - 1)), Some(Left(east, WallMs(13))));
         assert_eq!(report(east, 6, MonoMs(REORDER_WINDOW_MS)), Some(Left(west, WallMs(6))));
         assert_eq!(presence.ring_key(dee), Some(east));
+    }
+
+    #[test]
+    fn cells_that_are_split_and_merged_do_not_remove_each_others_drivers() {
+        let presence = DriverPresence::default();
+        let dee = DriverId::from_raw(9);
+        let [parent, child] = [1, 2];
+        for cell in [child, parent, child] {
+            assert_eq!(presence.record_sighting(cell, sighting(dee, 10), MonoMs(0)), None);
+            assert_eq!(presence.ring_key(dee), Some(cell));
+        }
     }
 
     #[test]

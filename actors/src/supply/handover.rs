@@ -34,8 +34,8 @@ impl SupplyActor {
             cold.extend(
                 replicas.iter().filter(|it| **it != me && placement.is_cold(**it, ring_key)),
             );
-            if !owns && placement.is_cold(me, ring_key) {
-                // A former owner forwards availabilities to the new one, but nobody does to a copy.
+            if placement.is_cold(me, ring_key) {
+                // Changes of availability went to the former replicas, or to another ring key.
                 state.supply.mark_for_refresh(now, |_| true);
             }
         }
