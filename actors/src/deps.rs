@@ -88,6 +88,9 @@ pub trait Notifications: Send + Sync + 'static {
 
     /// Returns true if a push can be expected to reach one of a driver's devices.
     fn can_push(&self, driver: DriverId, devices: &[Device]) -> bool;
+
+    /// Returns true if this node sends SMS for a tenant.
+    fn can_send_sms(&self, tenant: Option<&str>) -> bool;
 }
 
 /// A rider who needs help, or may need it.

@@ -39,12 +39,13 @@ impl Photon {
 
     /// Returns the places that fit a text, the best first. Without a text, it returns those at `near`.
     /// `address` is left empty. Each place comes with all texts that Photon has about it, such as its city.
-    /// The error says why there is no result.
+    /// `is_number_first` puts house numbers before their streets. The error says why there is no result.
     pub async fn search(
         &self,
         holder: Holder,
         text: Option<&str>,
         near: LatLng,
+        is_number_first: bool,
     ) -> Result<Vec<(FoundPlace, Vec<String>)>, String> {
         let _permit = self.permits.try_acquire(holder).ok_or("too many searches wait for it")?;
         let mut url = self.url.clone();
@@ -58,16 +59,17 @@ impl Photon {
         let response = self.caller.call(self.http.get(url)).await.map_err(|why| why.to_string())?;
         let features = response.json["features"].as_array();
         let features = features.ok_or(format!("status {} without GeoJSON", response.status))?;
-        Ok(features.iter().filter_map(place).collect())
+        Ok(features.iter().filter_map(|it| place(it, is_number_first)).collect())
     }
 }
 
 /// Reads a feature of GeoJSON. `None` if it has no position or no name.
-fn place(feature: &Value) -> Option<(FoundPlace, Vec<String>)> {
+fn place(feature: &Value, is_number_first: bool) -> Option<(FoundPlace, Vec<String>)> {
     let text = |key: &str| feature["properties"][key].as_str();
     let coordinates = &feature["geometry"]["coordinates"];
     let at = LatLng { lat: coordinates[1].as_f64()?, lng: coordinates[0].as_f64()? };
     let house = text("street").map(|street| match text("housenumber") {
+        Some(number) if is_number_first => format!("{number} {street}"),
         Some(number) => format!("{street} {number}"),
         None => street.to_owned(),
     });

@@ -1,24 +1,62 @@
-//! The rules of invitations and lock-outs. An invitation signs in one device, within a day.
+//! The rules of invitations, sign-ups and lock-outs. An invitation signs in one device, within a day.
 
+use proto::record::Rider;
 use proto::record::logins::{Digest, Generation, Login, Logins, LoginsChange};
+use proto::record::people::party::is_banned;
 use proto::{Code, WallMs};
 
 /// How long an invitation is valid, in milliseconds: a day.
 pub const INVITATION_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Maximum number of invitations of a person in a day. Each may cost an SMS.
 pub const INVITATIONS_MAX: usize = 5;
+/// How long the link of a sign-up is valid, in milliseconds.
+pub const SIGN_UP_TTL_MS: u64 = 15 * 60 * 1_000;
 /// Maximum number of devices of a person. A further one replaces the oldest.
 const DEVICES_MAX: usize = 5;
+/// A sign-up opens a known rider only after a ride or sign-up within this time, in milliseconds. Carriers give an unused
+/// number to a new customer after 45 days at the earliest in the United States (47 CFR 52.15).
+const RECENT_USE_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
+
+/// What a known rider means for a person who signs up with that rider's phone number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KnownRider {
+    /// The person gets this record.
+    Open,
+    /// The number may have a new owner, so the person gets a new record. Only staff can invite them to this one.
+    Protected,
+    /// The rider has a ban or a debt, which a new record must not get around.
+    ReferToOffice,
+}
+
+/// Decides what a sign-up may do with a known rider.
+pub fn known_rider(rider: &Rider, logins: &Logins, now: WallMs) -> KnownRider {
+    let balances = &rider.wallet.balances;
+    let has_debt = !rider.unpaid.is_empty() || balances.values().any(|minor| *minor < 0);
+    let has_money = rider.card.is_some() || !balances.is_empty() || rider.profile.account;
+    let has_other_login = rider.external_id.is_some() || logins.generation > Generation::default();
+    // A ride or a sign-up shows that the number was the rider's. One from before the number was entered does not:
+    // support could enter their own, and sign up.
+    let last_use = rider.last_trip.map(|last| last.trip.created_at()).max(logins.sign_up_link_at);
+    let is_recent = last_use > logins.phone_changed_at
+        && last_use.is_some_and(|at| now.since(at) <= RECENT_USE_MS);
+    if has_debt || is_banned(rider.ban.as_ref(), now) {
+        KnownRider::ReferToOffice
+    } else if has_money || has_other_login || !is_recent {
+        KnownRider::Protected
+    } else {
+        KnownRider::Open
+    }
+}
 
 /// Returns the device with this secret.
 pub fn device(logins: &Logins, secret: Digest) -> Option<Login> {
     logins.devices.iter().copied().find(|device| device.secret == secret)
 }
 
-/// Returns true if the person has ever had an invitation. Their phone number is then a way into their account.
+/// Returns true if the person has ever had an invitation or signed up. Their phone number is then a way into their account.
 pub fn was_invited(logins: &Logins) -> bool {
     // Other regions get a copy of the devices, but not of the invitations.
-    !logins.invited_at.is_empty() || !logins.devices.is_empty()
+    !logins.invited_at.is_empty() || !logins.devices.is_empty() || logins.sign_up_link_at.is_some()
 }
 
 /// Moves a person to a generation. A higher one ends their devices and their invitation. The times of the
@@ -26,7 +64,14 @@ pub fn was_invited(logins: &Logins) -> bool {
 pub fn raise_generation(logins: &mut Logins, generation: Generation) {
     if generation > logins.generation {
         let invited_at = std::mem::take(&mut logins.invited_at);
-        *logins = Logins { generation, invited_at, ..Logins::default() };
+        let Logins { sign_up_link_at, phone_changed_at, .. } = *logins;
+        *logins = Logins {
+            generation,
+            invited_at,
+            sign_up_link_at,
+            phone_changed_at,
+            ..Logins::default()
+        };
     }
 }
 
@@ -69,7 +114,18 @@ pub fn change(
             push(&mut logins.invited_at, at, INVITATIONS_MAX);
         }
         // The device has not got the first response.
-        LoginsChange::Redeem { secret, .. } if device(logins, secret).is_some() => {}
+        LoginsChange::Redeem { secret, .. } | LoginsChange::SignUp { secret, .. }
+            if device(logins, secret).is_some() => {}
+        LoginsChange::SignUp { link_at, secret } => {
+            // A lock-out may have come after the node chose this record.
+            let generation = logins.generation.max(min_generation.unwrap_or_default());
+            if logins.sign_up_link_at >= Some(link_at) || generation > Generation::default() {
+                return Err(Code::Unauthenticated);
+            }
+            logins.sign_up_link_at = Some(link_at);
+            let device = Login { secret, invited_at: link_at, signed_in_at: at };
+            push(&mut logins.devices, device, DEVICES_MAX);
+        }
         LoginsChange::Redeem { code, secret } => {
             let invited_at = invitation(logins, code, at).ok_or(Code::Unauthenticated)?;
             logins.code = None;
@@ -114,6 +170,28 @@ mod tests {
         assert_eq!(logins.devices.len(), 1);
         change(&mut logins, LoginsChange::LockOut, None, WallMs(5)).unwrap();
         assert_eq!(redeem(&mut logins, "code", "phone", 6), Err(Code::Unauthenticated));
+    }
+
+    #[test]
+    fn a_sign_up_link_works_once_and_leaves_an_invitation_open() {
+        let sign_up = |logins: &mut Logins, link_at, secret| {
+            let (link_at, secret) = (WallMs(link_at), Digest::of(secret));
+            change(logins, LoginsChange::SignUp { link_at, secret }, None, WallMs(9))
+        };
+        let mut logins = Logins::default();
+        invite(&mut logins, "code", 0).unwrap();
+        assert_eq!(
+            [sign_up(&mut logins, 2, "phone"), sign_up(&mut logins, 2, "phone")],
+            [Ok(()); 2]
+        );
+        let secret = Digest::of("phone");
+        change(&mut logins, LoginsChange::SignOut { secret }, None, WallMs(9)).unwrap();
+        for link_at in [1, 2] {
+            assert_eq!(sign_up(&mut logins, link_at, "thief"), Err(Code::Unauthenticated));
+        }
+        assert_eq!(redeem(&mut logins, "code", "tablet", 10), Ok(()));
+        change(&mut logins, LoginsChange::LockOut, None, WallMs(11)).unwrap();
+        assert_eq!(sign_up(&mut logins, 12, "thief"), Err(Code::Unauthenticated));
     }
 
     #[test]

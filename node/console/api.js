@@ -1,6 +1,6 @@
 // Requests to the node: tokens, retries, errors, and server-sent events.
 
-/** @import { Problem, Config } from './dev/types' */
+/** @import { BodyOf, Config, MethodOf, Problem, ResponseOf } from './dev/types' */
 
 import { Url, url } from './url.js';
 
@@ -28,12 +28,12 @@ export class Refusal extends Error {
 }
 
 /** The node's configuration for the page. @type {Config} */
-export const config = { build: '', tokens: false, demo: false };
+export const config = { build: '', tokens: false, demo: false, countries: {} };
 
 /** Reads the configuration. Returns true if the node has another build of this page. */
 export async function readConfig() {
     const known = config.build;
-    Object.assign(config, await get(url`config.json`, { anonymous: true }));
+    Object.assign(config, await get(url('config.json'), { anonymous: true }));
     return known !== '' && known !== config.build;
 }
 
@@ -121,7 +121,8 @@ function limited(ms, signal) {
 
 /**
  * An `anonymous` request has no token, and does not wait for one. `origin` names another node than the page's.
- * @typedef {{ body?: unknown, headers?: Record<string, string>, signal?: AbortSignal,
+ * @template [Body=unknown]
+ * @typedef {{ body?: Body, headers?: Record<string, string>, signal?: AbortSignal,
  *     retry_timeout_ms?: number, response_timeout_ms?: number, key?: string, anonymous?: boolean,
  *     origin?: string }} Options
  */
@@ -130,10 +131,12 @@ function limited(ms, signal) {
  * Sends a request and returns the JSON of its response. While the node says to retry, it retries
  * with exponential backoff and the same idempotency key. After 401 it waits for a new token. Throws
  * a {@link Refusal}.
- * @param {string} method
- * @param {Url} path
- * @param {Options} [options]
- * @returns {Promise<any>}
+ * @template {string} P
+ * @template {MethodOf<P>} M
+ * @param {M} method
+ * @param {Url<P>} path
+ * @param {Options<BodyOf<M, P>>} [options]
+ * @returns {Promise<ResponseOf<M, P>>}
  */
 export async function request(method, path, options = {}) {
     const {
@@ -165,7 +168,8 @@ export async function request(method, path, options = {}) {
                 signal: limit.signal,
             });
             limit.extend();
-            if (response.ok) return response.status === 204 ? null : await response.json();
+            if (response.ok)
+                return await (response.status === 204 ? /** @type {any} */ (null) : response.json());
             problem = await problemOf(response);
         } catch (error) {
             if (signal?.aborted) throw error;
@@ -190,8 +194,8 @@ export function newKey() {
         .join('');
 }
 
-/** @param {Url} path @param {Options} [options] */
-export const get = (path, options) => request('GET', path, options);
+/** @type {<P extends string>(path: Url<P>, options?: Options<never>) => Promise<ResponseOf<'GET', P>>} */
+export const get = (path, options) => request('GET', /** @type {Url} */ (path), options);
 
 /** Returns the headers that say who sends a request. @returns {Record<string, string>} */
 export function authorization() {

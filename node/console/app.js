@@ -20,6 +20,7 @@ import { h, icon, mark, show } from './dom.js';
 import { pageOf, time } from './format.js';
 import { callerOf, onIncidents, openIncidents, watchIncidents } from './incidents.js';
 import { readWarnings, warningCount } from './live.js';
+import { readCountry } from './names.js';
 import { currentLogin, renewToken, resumeSession, signOut } from './session.js';
 import { failure, head, say, showDialog } from './ui.js';
 import * as map from './pages/map.js';
@@ -73,13 +74,13 @@ const cluster = h('span', { class: 'cluster' });
 let visit = new AbortController();
 /** A request for each page that some staff may not open. @type {Record<string, Url>} */
 const GUARDED = {
-    map: url`/v1/zones`,
-    desk: url`/v1/bookings?limit=1`,
-    emergencies: url`/v1/sos?limit=1`,
-    bills: url`/v1/payments?limit=1`,
-    holds: url`/v1/holds?limit=1`,
-    settings: url`/v1/books`,
-    cluster: url`/v1/cluster/partitions`,
+    map: url('/v1/zones'),
+    desk: url('/v1/bookings', { limit: 1 }),
+    emergencies: url('/v1/sos', { limit: 1 }),
+    bills: url('/v1/payments', { limit: 1 }),
+    holds: url('/v1/holds', { limit: 1 }),
+    settings: url('/v1/books'),
+    cluster: url('/v1/cluster/partitions'),
 };
 /** The pages that the user's token does not open. @type {Set<string>} */
 let closed = new Set();
@@ -225,6 +226,7 @@ function signIn(why) {
                     document.querySelector('.tabs [aria-current]')?.getAttribute('href')?.slice(2) || 'map',
                 );
                 void nameCluster();
+                await readCountry();
                 resolve();
             } catch (error) {
                 refused.replaceChildren(failure(error));
@@ -265,11 +267,11 @@ function signIn(why) {
 
 /** Keeps a token if it belongs to staff. @param {string} text */
 async function check(text) {
-    const response = await probe(url`/v1/cluster`, text);
+    const response = await probe(url('/v1/cluster'), text);
     if (response.status === 401) throw new Refusal(await response.json());
     await readRole(text);
     if (['desk', 'emergencies', 'holds'].every((name) => closed.has(name))) {
-        const problem = await (await probe(url`/v1/sos`, text)).json();
+        const problem = await (await probe(url('/v1/sos'), text)).json();
         closed = new Set();
         throw new Refusal({ ...problem, detail: 'The token does not belong to staff.' });
     }
@@ -293,7 +295,7 @@ async function readRole(text) {
 
 /** Shows the name of the cluster, so that no operator changes the wrong one. */
 async function nameCluster() {
-    const { cluster: name } = await get(url`/v1/cluster`);
+    const { cluster: name } = await get(url('/v1/cluster'));
     cluster.textContent = name;
     cluster.hidden = name === 'hansom';
 }
@@ -302,7 +304,7 @@ async function nameCluster() {
 async function isFirstDay() {
     if (currentLogin()?.role !== 'operator' || location.hash.length > '#/'.length) return false;
     /** @type {{ documents: { name: string }[] }} */
-    const { documents } = await get(url`/v1/documents`);
+    const { documents } = await get(url('/v1/documents'));
     return !documents.some(({ name }) => name.startsWith('city.'));
 }
 
@@ -395,6 +397,7 @@ await renewToken().catch(() => {});
 const held = token();
 if (held) await readRole(held).catch(() => {});
 else if (config.tokens) void signIn('');
+if (held || !config.tokens) await readCountry();
 if (await isFirstDay().catch(() => false)) history.replaceState(null, '', '#/settings');
 void route();
 void nameCluster().catch(() => {});

@@ -79,7 +79,7 @@ export class BaseMap {
         this.#paint = belowNames;
         this.info = new Promise((resolve) => {
             const ask = () =>
-                read(url`/v1/map`, signal).then(resolve, () => signal.aborted || setTimeout(ask, RETRY_MS));
+                read(url('/v1/map'), signal).then(resolve, () => signal.aborted || setTimeout(ask, RETRY_MS));
             void ask();
         });
         void this.info.then(({ raster_url, credit, credit_url }) => {
@@ -144,7 +144,7 @@ function pictures(template, { loaded, belowNames, signal }) {
 /** Returns a painter for the node's tiles. @param {Parts} parts @returns {Painter} */
 function drawings({ loaded, belowNames, signal }) {
     const load = async (/** @type {Square} */ { z, x, y }) =>
-        prepare(await read(url`/v1/map/${z}/${x}/${y}`, signal));
+        prepare(await read(url('/v1/map/{z}/{x}/{y}', { z, x, y }), signal));
     const tiles = new Tiles({ pixels: 512, zoomMax: 16, load, loaded, signal });
     return (context, view) => {
         const placed = tiles.cover(view);

@@ -2,13 +2,26 @@
 
 import { locale, t } from './texts.js';
 
+/** @import { Country } from './dev/types' */
+
 const MINUTE = 60;
 const HOUR = 3_600;
 const DAY = 86_400;
+const FOOT_M = 0.3048;
+const MILE_M = 1_609.344;
 
 const whole = new Intl.NumberFormat(locale, { maximumFractionDigits: 0 });
 const tenth = new Intl.NumberFormat(locale, { maximumFractionDigits: 1 });
 const tenths = new Intl.NumberFormat(locale, { minimumFractionDigits: 1, maximumFractionDigits: 1 });
+
+/** The country whose forms the page uses; `null` until it is known, or if the city names none. @type {Country | null} */
+export let country = null;
+
+/** @param {Country | null | undefined} next */
+export const setCountry = (next) => void (country = next ?? null);
+
+/** Returns true if a country writes the month before the day. @param {Country | null} [place] */
+export const isMonthFirst = (place = country) => !!place?.date_pattern.startsWith('m');
 
 /** @param {number} value */
 export const number = (value) => whole.format(value);
@@ -39,10 +52,36 @@ export function duration(seconds) {
 /** @param {number} ms */
 export const milliseconds = (ms) => (ms < 1_000 ? `${whole.format(ms)} ms` : duration(ms / 1_000));
 
-/** @param {number} metres */
+/** Returns the length of a unit of distance, in metres. @param {string | undefined} unit `km` or `mi` */
+export const metresOf = (unit) => (unit === 'mi' ? MILE_M : 1_000);
+
+/** Returns a distance in the unit of the country. @param {number} metres */
 export function distance(metres) {
-    if (metres < 1_000) return `${whole.format(metres)} m`;
-    return `${(metres < 100_000 ? tenth : whole).format(metres / 1_000)} km`;
+    const unit = country?.distance_unit ?? 'km';
+    const length = metres / metresOf(unit);
+    if (unit === 'km' && length < 1) return `${whole.format(metres)} m`;
+    if (length < 0.1) return `${whole.format(metres / FOOT_M)} ft`;
+    return `${(length < 100 ? tenth : whole).format(length)} ${unit}`;
+}
+
+/** Returns the length of a ride to a tenth of the unit, for paper. @param {number} metres @param {Country | null} place */
+export function lengthOfRide(metres, place) {
+    const unit = place?.distance_unit ?? 'km';
+    return `${tenths.format(metres / metresOf(unit))} ${unit}`;
+}
+
+/**
+ * Formats a time with the clock of a country. In English, the country also orders day and month, because the
+ * browser may be set up for another one.
+ * @param {number} ms since 1970
+ * @param {Intl.DateTimeFormatOptions} options
+ * @param {Country | null} [place]
+ */
+export function moment(ms, options, place = country) {
+    if (!place) return new Date(ms).toLocaleString(locale, options);
+    const english = isMonthFirst(place) ? 'en-US' : 'en-GB';
+    const hourCycle = place.clock_hours === 12 ? 'h12' : 'h23';
+    return new Date(ms).toLocaleString(locale ?? english, { ...options, hourCycle });
 }
 
 /**
@@ -52,22 +91,22 @@ export function distance(metres) {
  */
 export function time(ms, timeZone) {
     const [at, now] = [new Date(ms), new Date()];
-    const clock = at.toLocaleTimeString(locale, { hourCycle: 'h23', timeZone });
+    const clock = moment(ms, { timeStyle: 'medium', hourCycle: 'h23', timeZone });
     const day = (/** @type {Date} */ date) => date.toLocaleDateString('sv', { timeZone });
     if (day(at) === day(now)) return clock;
     const year = day(at).slice(0, 4) === day(now).slice(0, 4) ? undefined : 'numeric';
-    const date = at.toLocaleDateString(locale, { day: 'numeric', month: 'short', year, timeZone });
+    const date = moment(ms, { day: 'numeric', month: 'short', year, timeZone });
     return `${date}, ${clock}`;
 }
 
-/** Returns date and time to the minute, for paper. @param {number} ms since 1970 @param {string} [timeZone] */
-export const dateAndTime = (ms, timeZone) =>
-    new Date(ms).toLocaleString(locale, {
-        dateStyle: 'medium',
-        timeStyle: 'short',
-        hourCycle: 'h23',
-        timeZone,
-    });
+/**
+ * Returns date and time to the minute, for paper.
+ * @param {number} ms since 1970
+ * @param {string} [timeZone]
+ * @param {Country | null} [place]
+ */
+export const dateAndTime = (ms, timeZone, place) =>
+    moment(ms, { dateStyle: 'medium', timeStyle: 'short', hourCycle: 'h23', timeZone }, place);
 
 /** @param {number} ms since 1970 @param {number} [now] */
 export const ago = (ms, now = Date.now()) => `${duration(Math.max(0, Math.round((now - ms) / 1_000)))} ago`;

@@ -58,7 +58,7 @@ export async function watchIncidents(begun) {
         try {
             /** @type {Incident[]} */
             const incidents = (
-                await get(url`/v1/sos`, { retry_timeout_ms: 0, response_timeout_ms: RESPONSE_TIMEOUT_MS })
+                await get(url('/v1/sos'), { retry_timeout_ms: 0, response_timeout_ms: RESPONSE_TIMEOUT_MS })
             ).incidents;
             const before = new Set(known.map(({ incident_id }) => incident_id));
             known = byUrgency(incidents);

@@ -79,7 +79,10 @@ export async function readWarnings() {
     if (!isSeen() || performance.now() - warnings.at < WARNINGS_MS) return;
     warnings.at = performance.now();
     const { signal } = new AbortController();
-    for await (const { event, data } of events(url`/v1/live?layers=nodes`, { signal, silence_ms: LOST_MS })) {
+    for await (const { event, data } of events(url('/v1/live', { layers: 'nodes' }), {
+        signal,
+        silence_ms: LOST_MS,
+    })) {
         if (event !== 'nodes') continue;
         countWarnings(data);
         return;
@@ -184,9 +187,8 @@ export class Live {
     /** Reads one stream. Returns true if the cluster has no cars. @param {AbortSignal} signal */
     async #follow(signal) {
         const { box, layers, city } = this.#view;
-        const place = url`${box ? url`&box=${box.text()}` : ''}${city ? url`&city=${city}` : ''}`;
         const refused = () => this.#change('refused');
-        const path = url`/v1/live?layers=${layers.join(',')}${place}`;
+        const path = url('/v1/live', { layers: layers.join(','), box: box?.text(), city: city || undefined });
         for await (const { event, data } of events(path, { signal, refused, silence_ms: LOST_MS })) {
             if (signal.aborted) return false;
             this.heard = performance.now();

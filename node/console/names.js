@@ -1,7 +1,8 @@
-// Names of people and cities for pages that get only ids, and the time zones of cities.
+// Names of people and cities for pages that get only ids, and the time zones and countries of cities.
 
 import { get } from './api.js';
-import { url } from './url.js';
+import { setCountry } from './format.js';
+import { personUrl, url } from './url.js';
 
 /** Names that the tab keeps. */
 const KEPT_MAX = 5_000;
@@ -26,9 +27,8 @@ let documents = null;
  */
 async function read(id, signal) {
     const options = { signal, retry_timeout_ms: 0 };
-    const kind = { drv: 'drivers', rdr: 'riders' }[id.slice(0, 3)];
-    if (kind) return (await get(url`/v1/${kind}/${id}?stale_ok=true`, options)).name;
-    documents ??= get(url`/v1/documents`).then((list) =>
+    if (/^(drv|rdr)_/.test(id)) return (await get(personUrl(id, { stale_ok: true }), options)).name;
+    documents ??= get(url('/v1/documents')).then((list) =>
         list.documents.map((/** @type {{ name: string }} */ { name }) => name),
     );
     const city = `city.${id}`;
@@ -37,7 +37,8 @@ async function read(id, signal) {
         throw error;
     });
     if (!names.includes(city)) return '';
-    const { name, time_zone, rings } = (await get(url`/v1/documents/${city}`, options)).body;
+    const { body } = await get(url('/v1/documents/{name}', { name: city }), options);
+    const { name, time_zone, rings } = /** @type {any} */ (body);
     borders.set(id, rings);
     if (isZone(time_zone)) zones.set(id, time_zone);
     return name;
@@ -64,6 +65,20 @@ export const nameOf = (id) => known.get(String(id)) ?? '';
  */
 export const zoneOf = (city) => zones.get(String(city));
 
+/** The key under which the browser keeps the city that was last open at the desk. */
+export const DESK_CITY = 'hansom.city';
+
+/** Lets the console use the units, clock and dates of the desk's city. A failure leaves them as they are. */
+export async function readCountry() {
+    const path = url('/v1/city', { city_id: Number(localStorage.getItem(DESK_CITY)) || null });
+    const city = await get(path, { retry_timeout_ms: 0, response_timeout_ms: 2_000 }).catch(() => null);
+    if (city) setCountry(city.country);
+}
+
+/** Returns the currency of the standard tariff, which applies without cities. @returns {Promise<string>} */
+export const readCurrency = async () =>
+    /** @type {any} */ (await get(url('/v1/policy'))).policy.tariff.currency;
+
 /** Returns the rings of a city whose name is known, or else none. @param {number} city */
 export const borderOf = (city) => borders.get(String(city)) ?? [];
 
@@ -87,7 +102,7 @@ export function signOf(driver, loaded) {
     const entry = { text, at: now };
     signs.set(driver, entry);
     signsPending += 1;
-    void get(url`/v1/drivers/${driver}?stale_ok=true`)
+    void get(url('/v1/drivers/{id}', { id: driver, stale_ok: true }))
         .then(({ vehicle }) => (entry.text = vehicle.call_sign ?? ''))
         .catch(() => {})
         .finally(() => {

@@ -4,10 +4,8 @@
 /** @import { Receipt, Seller } from './dev/types' */
 
 import { h } from './dom.js';
-import { dateAndTime, duration, money } from './format.js';
+import { dateAndTime, duration, lengthOfRide, money } from './format.js';
 import { locale, t } from './texts.js';
-
-const TENTHS = { minimumFractionDigits: 1, maximumFractionDigits: 1 };
 
 /** How a ride was paid, by its method. @type {Record<string, string>} */
 const PAID = {
@@ -104,8 +102,8 @@ const taxName = (bp) => t('Tax {rate} %', { rate: (bp / 100).toLocaleString(loca
  * @param {Receipt} receipt
  */
 export function receiptView(receipt) {
-    const { fare, currency, trip_summary: summary } = receipt;
-    const when = dateAndTime(receipt.started_at_ms ?? receipt.ended_at_ms, receipt.time_zone);
+    const { fare, currency, trip_summary: summary, country = null } = receipt;
+    const when = dateAndTime(receipt.started_at_ms ?? receipt.ended_at_ms, receipt.time_zone, country);
     const isPaid = receipt.payment_status === 'PAID';
     const paid = isPaid ? (PAID[receipt.payment_method ?? ''] ?? t('Paid')) : t('Not paid yet');
     const isCollected = receipt.payment_method && billedMinor(receipt) > 0;
@@ -118,7 +116,7 @@ export function receiptView(receipt) {
         [
             t('Ride'),
             summary &&
-                `${summary.distance_km.toLocaleString(locale, TENTHS)} km, ${duration(summary.duration_sec)}`,
+                `${lengthOfRide(summary.distance_km * 1_000, country)}, ${duration(summary.duration_sec)}`,
         ],
         [t('Driver'), [receipt.driver, receipt.plate].filter(Boolean).join(', ')],
         [t('Payment'), isCollected && (receipt.payment_status === 'WRITTEN_OFF' ? t('Waived') : paid)],

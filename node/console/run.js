@@ -30,7 +30,7 @@ export async function follow(signal, changed) {
     while (!run.end) {
         await seen(signal);
         try {
-            for await (const { event, data } of events(url`/demo/events`, { signal: whileSeen(signal) })) {
+            for await (const { event, data } of events(url('/demo/events'), { signal: whileSeen(signal) })) {
                 // Each stream has all events, so a new one starts again.
                 if (event === 'start') run = { ...begin(), start: data };
                 else if (event === 'fault') run.faults.push(data);

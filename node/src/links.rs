@@ -3,7 +3,7 @@
 //!
 //! A tracking link is a sealed [`TrackingTarget`]. So any node makes one without a log entry, and none is
 //! stored. It is no JWT, so it opens no other endpoint. The key of a tracker app is a sealed [`TrackerGrant`], and a
-//! payment link is a sealed [`PaymentId`].
+//! payment link is a sealed [`PaymentId`]. The link of a sign-up is a sealed [`SignUpLink`].
 
 use crate::auth::Verifier;
 use crate::backup::SealKeys;
@@ -16,11 +16,11 @@ use connectors::limiter::Limiter;
 use governor::Quota;
 use membership::{KeyRing, Seal};
 use proto::code::{Code, Refusal};
-use proto::record::Booking;
 use proto::record::logins::{Generation, Grant};
+use proto::record::{Booking, CityId, Phone};
 use proto::slot::frozen_hash;
 use proto::units::Clock;
-use proto::{BookingId, DriverId, IncidentId, PaymentId, codec};
+use proto::{BookingId, DriverId, IncidentId, PaymentId, WallMs, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -33,6 +33,8 @@ const SEAL_CONTEXT: &str = "links/tracking";
 const TRACKER_CONTEXT: &str = "links/tracker";
 /// The same for payment links.
 const PAYMENT_CONTEXT: &str = "links/payment";
+/// The same for the links of sign-ups.
+const SIGN_UP_CONTEXT: &str = "links/sign-up";
 /// The longest token that is opened, in characters. One has 90 to 130.
 const TOKEN_LEN_MAX: usize = 160;
 /// Requests a second with one link. A page polls every three seconds, so 15 people can share it.
@@ -40,6 +42,8 @@ const RATE_PER_LINK: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
 /// Requests per second for all links of one booking or incident together. A rider can make any
 /// number of links.
 const RATE_PER_TARGET: NonZeroU32 = NonZeroU32::new(25).expect("it is not zero");
+/// Redemptions of one sign-up link in a minute. They allow for retries during an election.
+const REDEMPTIONS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
 const TOO_MANY: &str = "this link has sent too many requests";
 
 /// What a tracking link shows. It is revoked once the record has a higher generation.
@@ -71,6 +75,18 @@ pub(crate) struct TrackerGrant {
     pub(crate) generation: Generation,
     /// The device that must still be signed in, by the first bits of its hash. `None` in a cluster without tokens.
     pub(crate) device: Option<u64>,
+}
+
+/// Proves that its holder gets the SMS to a number.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SignUpLink {
+    /// In its international form.
+    pub(crate) phone: Phone,
+    pub(crate) city: CityId,
+    /// When the link was made.
+    pub(crate) at: WallMs,
+    /// Random. The id of a new rider follows from it.
+    pub(crate) nonce: u64,
 }
 
 /// Seals values for one purpose, as text for a URL.
@@ -119,10 +135,12 @@ pub(crate) struct Links {
     http: OnceLock<SocketAddr>,
     link_seal: TokenSeal,
     payment_seal: TokenSeal,
+    sign_up_seal: TokenSeal,
     tracker_seal: TokenSeal,
     rng: Arc<SeededRandom>,
     link_limiter: Limiter<u64>,
     target_limiter: Limiter<TrackingTarget>,
+    redemption_limiter: Limiter<u64>,
 }
 
 impl Links {
@@ -140,12 +158,14 @@ impl Links {
         Self {
             link_seal: seal(SEAL_CONTEXT, fallback.clone()),
             payment_seal: seal(PAYMENT_CONTEXT, fallback.clone()),
+            sign_up_seal: seal(SIGN_UP_CONTEXT, fallback.clone()),
             tracker_seal: seal(TRACKER_CONTEXT, fallback),
             config,
             http: OnceLock::new(),
             rng,
             link_limiter: Limiter::new(Quota::per_second(RATE_PER_LINK), clock),
             target_limiter: Limiter::new(Quota::per_second(RATE_PER_TARGET), clock),
+            redemption_limiter: Limiter::new(Quota::per_minute(REDEMPTIONS_PER_MINUTE), clock),
         }
     }
 
@@ -169,6 +189,21 @@ impl Links {
     /// Returns a new tracking link.
     pub(crate) fn tracking(&self, tracked: TrackingTarget) -> String {
         self.page_url("track", &self.link_seal.seal(&self.rng, &tracked))
+    }
+
+    /// Returns the link of a sign-up.
+    pub(crate) fn sign_up(&self, link: &SignUpLink) -> String {
+        self.page_url("ride", &format!("join={}", self.sign_up_seal.seal(&self.rng, link)))
+    }
+
+    /// Opens the code of a sign-up link. The caller checks its age.
+    pub(crate) fn open_sign_up(&self, code: &str) -> Option<SignUpLink> {
+        self.sign_up_seal.open(code)
+    }
+
+    /// Counts a redemption of a sign-up link.
+    pub(crate) fn admit_redemption(&self, link: &SignUpLink) -> Result<(), Refusal> {
+        self.redemption_limiter.admit_one(&link.nonce, TOO_MANY)
     }
 
     pub(crate) fn tracker_key(&self, grant: TrackerGrant) -> String {

@@ -13,8 +13,10 @@ pub(crate) struct Feature {
     pub(crate) kind: Kind,
     /// May be empty. For an address, the house number.
     pub(crate) name: String,
-    /// The street of an address, or the street and number of a named place. May be empty.
+    /// The street of an address or a named place. May be empty.
     pub(crate) street: String,
+    /// The house number of a named place. May be empty.
+    pub(crate) number: String,
     /// Its other names, separated by semicolons.
     pub(crate) aliases: String,
     /// The town of its postal address. May be empty.
@@ -29,8 +31,8 @@ pub(crate) struct Feature {
 
 impl Feature {
     pub(crate) fn nameless(kind: Kind, line: Vec<Point>) -> Self {
-        let [name, street, aliases, town, postal] = Default::default();
-        Self { kind, name, street, aliases, town, postal, line }
+        let [name, street, number, aliases, town, postal] = Default::default();
+        Self { kind, name, street, number, aliases, town, postal, line }
     }
 }
 

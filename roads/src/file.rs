@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 const MAGIC: &[u8; 16] = b"hansom roads\n\0\0\0";
 /// The version that this build writes, and the only one that it reads.
-pub(crate) const VERSION: u32 = 5;
+pub(crate) const VERSION: u32 = 6;
 /// Number of values in a frame. A value has at most 11 bytes, so a frame is well below the codec's
 /// bound.
 const FRAME_VALUES: usize = 1 << 16;

@@ -46,7 +46,9 @@ mod table;
 mod tests;
 
 pub use address::Address;
-pub use atlas::gazetteer::{Found, FoundKind, Gazetteer, unmatched_words};
+pub use atlas::gazetteer::{
+    AddressOrder, Found, FoundKind, Gazetteer, SearchOptions, unmatched_words,
+};
 pub use atlas::{ClippedFeature, Tile, ZOOM_MAX};
 pub use build::{BuildError, BuildInput, build};
 pub use cli::output::{one_line, print, print_message, printable};
@@ -57,6 +59,6 @@ pub use map::{Map, Road, UnknownJunction};
 pub use matrix::{JUNCTIONS_MAX, Matrix, MatrixError, UNREACHABLE};
 pub use places::Places;
 pub use report::{Read, Report, Restrictions};
-pub use roads::{OFF_ROAD_MAX_M, Roads, Settings};
+pub use roads::{OFF_ROAD_MAX_M, Roads, Settings, line_through};
 pub use routing::index::{Snap, SnapError};
 pub use routing::route::Route;

@@ -2,7 +2,7 @@
 //! from many to one, and the line of a drive.
 
 use crate::address::{Address, address};
-use crate::atlas::gazetteer::{Found, FoundKind, Gazetteer};
+use crate::atlas::gazetteer::{AddressOrder, Found, FoundKind, Gazetteer};
 use crate::atlas::{Atlas, Tile, ZOOM_MAX};
 use crate::build::{BuildError, network_of};
 use crate::feature::{Feature, Geometry, Kind};
@@ -155,14 +155,14 @@ impl Roads {
     }
 
     /// Names a position after the nearest house or landmark, or else after its street.
-    pub fn name_of(&self, at: Point) -> Option<Found> {
+    pub fn name_of(&self, at: Point, order: AddressOrder) -> Option<Found> {
         let near = self.atlas().near(at, NAMING_RADIUS_M).map(|it| &self.network.features[it]);
         // The name of a kiosk or a district does not help a driver.
         let is_door = |it: &&Feature| {
             matches!(it.kind, Kind::Address | Kind::Hotel | Kind::Station | Kind::Hospital)
         };
         let apart_m = |found: &Found| metres(found.at, at);
-        let doors = near.filter(is_door).filter_map(Found::of);
+        let doors = near.filter(is_door).filter_map(|it| Found::of(it, order));
         let doors = doors.filter(|found| apart_m(found) <= NAMING_RADIUS_M);
         let found = doors.min_by(|a, b| apart_m(a).total_cmp(&apart_m(b))).or_else(|| {
             let street = address(&self.network, &self.index, at, true)?.street;
@@ -301,4 +301,27 @@ impl Roads {
         }
         legs
     }
+}
+
+/// Returns the fastest way from a car through stops, in their order, and whether all of it follows streets. A leg
+/// without streets is a straight line.
+pub fn line_through(
+    roads: Option<&Roads>,
+    car: Option<Point>,
+    stops: &[Point],
+) -> (Vec<Point>, bool) {
+    let places = [car.as_slice(), stops].concat();
+    let mut points = Vec::from_iter(places.first().copied());
+    let mut on_roads = true;
+    for leg in places.windows(2) {
+        let snap = if car == Some(leg[0]) { Roads::snap_car } else { Roads::snap };
+        let line = roads.and_then(|roads| {
+            Some(roads.line_between(&snap(roads, leg[0]).ok()?, &roads.snap(leg[1]).ok()?))
+        });
+        on_roads &= line.is_some();
+        points.extend(line.unwrap_or_default());
+        points.push(leg[1]);
+    }
+    points.dedup();
+    (points, on_roads)
 }

@@ -21,7 +21,7 @@ Examples:
   hansom policy
   hansom policy pickup_cap_ms=240000 offer_ttl_ms=12000
   hansom policy 'also_vehicles=[\"SUV\"]'
-  hansom policy tariff.per_km_minor=150")]
+  hansom policy tariff.per_distance_minor=150")]
 pub(crate) struct PolicyArgs {
     /// Value to set, as in pickup_cap_ms=240000; lists and objects as JSON.
     #[arg(value_name = "NAME=VALUE", value_parser = parse_assignment)]
@@ -134,10 +134,11 @@ mod tests {
 
     #[test]
     fn a_name_with_a_dot_sets_one_field() {
-        let policy = json!({ "seats": 4, "tariff": { "base_minor": 250, "per_km_minor": 120 } });
+        let policy =
+            json!({ "seats": 4, "tariff": { "base_minor": 250, "per_distance_minor": 120 } });
         let set = |text| changes(policy.as_object().unwrap(), &[parse_assignment(text).unwrap()]);
-        let tariff = json!({ "tariff": { "base_minor": 250, "per_km_minor": 95 } });
-        assert_eq!(Value::Object(set("tariff.per_km_minor=95").unwrap()), tariff);
+        let tariff = json!({ "tariff": { "base_minor": 250, "per_distance_minor": 95 } });
+        assert_eq!(Value::Object(set("tariff.per_distance_minor=95").unwrap()), tariff);
         assert_eq!(Value::Object(set("seats=6").unwrap()), json!({ "seats": 6 }));
         assert!(set("tariff.per_mile=1").is_err() && set("seats.front=1").is_err());
     }

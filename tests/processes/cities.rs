@@ -31,7 +31,7 @@ fn city(name: &str, currency: &str, (lat, lng): LatLng) -> Value {
 fn policy(first: u32, second: u32) -> Value {
     let fixed = |conditions: Value, price: u32| {
         let tariff = json!({
-            "base_minor": price, "per_km_minor": 0, "per_minute_minor": 0,
+            "base_minor": price, "per_distance_minor": 0, "per_minute_minor": 0,
             "per_paused_minute_minor": 0, "minimum_minor": 0, "tax_bp": 0,
         });
         json!({ "where": conditions, "set": { "tariff": tariff } })

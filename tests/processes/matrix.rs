@@ -32,7 +32,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /v1/nearby", "GOP"),
     ("GET /v1/supply", "GOP"),
     ("GET /v1/launch", "RrGO"),
-    ("GET /v1/city", "RrDdGO"),
+    ("GET /v1/city", "RrDdGOPSA"),
     ("GET /v1/texts/{locale}", "RrDdGO"),
     ("POST /ofrep/v1/evaluate/flags", "RrDdGO"),
     ("POST /ofrep/v1/evaluate/flags/{key}", "RrDdGO"),
@@ -90,6 +90,10 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/invitations", "O"),
     ("GET /v1/logins/{person}", "OPS"),
     ("POST /v1/revocations", "OS"),
+    ("GET /v1/sign-up", "RrDdGOPSAVB"),
+    // Without SMS, nobody can sign up. `node/tests/it/sign_up.rs` has a firm where strangers can.
+    ("POST /v1/sign-up", ""),
+    ("POST /v1/sign-up/redeem", ""),
     // Only the secret of a device counts.
     ("POST /v1/tokens", ""),
     ("POST /v1/tokens/revoke", "RrDdGOPSAVB"),
@@ -284,6 +288,10 @@ fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value)
         "POST /v1/invitations" => json!({ "person": ada, "reveal": true }),
         "POST /v1/tokens" | "POST /v1/tokens/revoke" => {
             json!({ "person": ada, "secret": "7".repeat(32) })
+        }
+        "POST /v1/sign-up" => json!({ "phone": "+12025550100" }),
+        "POST /v1/sign-up/redeem" => {
+            json!({ "code": "AA", "secret": "7".repeat(32), "name": "eve" })
         }
         "POST /v1/places/search" => json!({ "near": { "lat": 1, "lng": 1 } }),
         "POST /v1/search" => json!({ "text": "nobody" }),

@@ -53,7 +53,7 @@ async fn a_policy_is_set_on_all_nodes_at_once_and_survives_their_restart() {
     let (status, _, stderr) = policy(&["offer_ttl_ms=6000"]).await;
     assert_eq!(status, 1, "an offer must not be shown after its end");
     assert!(stderr.contains("offer_shown_ms"), "{stderr}");
-    let (status, _, stderr) = policy(&[r#"tariff={"per_km_minor":95}"#]).await;
+    let (status, _, stderr) = policy(&[r#"tariff={"per_distance_minor":95}"#]).await;
     assert_eq!(status, 1, "a tariff needs all prices");
     assert!(stderr.contains("currency") && stderr.contains("`hansom policy` shows"), "{stderr}");
     let late = json!({ "version": 0, "set": { "offer_ttl_ms": 12_000 } });

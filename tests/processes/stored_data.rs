@@ -41,6 +41,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DATA: &str = "data.tar.gz";
 const KEYS: &str = "keys.json";
 const EXPECTED: &str = "expected.json";
+/// The member of staff who has signed in.
+const STAFF: &str = "ann";
 /// Maximum size that a release adds to the repository. A full segment and the log up to a snapshot do not
 /// compress when they are encrypted, so node 1 and the backup alone take 1.8 MB.
 const RELEASE_BYTES_MAX: u64 = 3_200_000;
@@ -102,7 +104,8 @@ impl Release {
     }
 
     async fn is_served(&self) {
-        let expected = serde_json::from_slice(&fs::read(self.file(EXPECTED)).unwrap()).unwrap();
+        let mut expected: Expected =
+            serde_json::from_slice(&fs::read(self.file(EXPECTED)).unwrap()).unwrap();
         let unpacked = tempfile::tempdir().unwrap();
         self.tar(unpacked.path(), &["-x", "--no-same-owner"]);
 
@@ -123,7 +126,12 @@ impl Release {
         self.hansom(&["backup", "verify", &backup]).await;
         self.hansom(&["backup", "restore", &backup, "--data-dir", &data]).await;
         cluster.restart(1).await;
+        // A device of staff may have been removed after the backup, so a restored cluster refuses them all.
+        let of_staff = expected.devices.iter().position(|it| it["person"] == STAFF).unwrap();
+        let of_staff = expected.devices.remove(of_staff);
+        expected.responses.remove(&format!("/v1/logins/{STAFF}"));
         assert_serves(&cluster, &expected).await;
+        cluster.post("/v1/tokens", Caller::Nobody, &of_staff).await.expect(401);
     }
 }
 
@@ -184,7 +192,7 @@ async fn the_directory_of_a_build_before_the_first_release_is_refused_and_left_u
     let data = cluster.data(1);
     for identity in files(&data).iter().filter(|file| file.ends_with("identity")) {
         let line = fs::read_to_string(identity).unwrap();
-        fs::write(identity, line.replace("format 11", "format 10")).unwrap();
+        fs::write(identity, line.replace("format 12", "format 11")).unwrap();
     }
     let contents = || {
         BTreeMap::from_iter(

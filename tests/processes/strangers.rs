@@ -238,7 +238,7 @@ async fn a_single_node_has_no_public_secret_and_does_not_wait_for_its_log() {
     };
     let (_one, _data, at, ada) = start("base_minor=250").await;
     let (_other, _data, forger, _) =
-        start("base_minor=0,per_km_minor=0,per_minute_minor=0,minimum_minor=0").await;
+        start("base_minor=0,per_distance_minor=0,per_minute_minor=0,minimum_minor=0").await;
 
     // A quote that was sealed without the node's own secret does not set the price.
     let mut new_booking = booking_body(SQUARE);

@@ -32,7 +32,7 @@ fn city(tenant: &str, price: u32) -> Value {
     let corners = [(-0.3, -0.3), (-0.3, 0.3), (0.3, 0.3), (0.3, -0.3)];
     let ring = corners.map(|(north, east)| [SQUARE.0 + north, SQUARE.1 + east]);
     let tariff = json!({
-        "base_minor": price, "per_km_minor": 0, "per_minute_minor": 0, "minimum_minor": 0, "tax_bp": 0,
+        "base_minor": price, "per_distance_minor": 0, "per_minute_minor": 0, "minimum_minor": 0, "tax_bp": 0,
     });
     json!({
         "name": "Sampletown", "tenant": tenant, "rings": [ring], "currency": "EUR",

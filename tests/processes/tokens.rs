@@ -134,17 +134,37 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
     send(&cluster, drain, &gateway, as_is).await.problem(403, "FORBIDDEN");
     send(&cluster, drain, &operator, as_is).await.problem(404, "NODE_NOT_FOUND");
 
-    // The log names the operator. It has no line for what riders and drivers do.
-    let logs: String = cluster.running().into_iter().map(|node| cluster.read_log(node)).collect();
-    let is_change = |line: &&str| line.contains("audit: change requested by staff");
-    let changes = logs.lines().filter(is_change).filter(|line| !line.contains("role=\"gateway\""));
-    let changes: Vec<&str> = changes.collect();
-    assert!(!changes.is_empty(), "no node has logged the request");
-    for change in changes {
-        for part in ["olga@example.com", "POST", "/v1/cluster/nodes/77/drain"] {
-            assert!(change.contains(part), "no {part} in {change}");
-        }
+    // The audit trail says whose data staff have reached. It has nothing of what riders and drivers do.
+    let desk = issuer.token("dispatcher", None);
+    let trail = format!("GET /v1/trips/{trip}/trail");
+    for _ in 0..3 {
+        cluster.request(1, &trail).token(&desk).send().await.expect(200);
     }
+    let refund = format!("POST /v1/payments/{}/refunds", trip.replace("trp_", "pay_"));
+    cluster.request(1, &refund).token(&desk).send().await.problem(403, "FORBIDDEN");
+    let disguised = format!("GET /v1/riders/%72{}/can_book", &ada[1..]);
+    cluster.request(1, &disguised).token(&desk).send().await.expect(200);
+    let body =
+        testkit::merged(booking_body(SQUARE), json!({ "agreed_minor": 777, "note": "side door" }));
+    let request = cluster.request(1, "POST /v1/bookings").token(&desk).rider(&ada);
+    let booked = request.json(&body).send().await.expect(201).text("booking_id");
+    let logs = testkit::eventually("the booking has its record", async || {
+        let logs: String =
+            cluster.running().into_iter().map(|node| cluster.read_log(node)).collect();
+        logs.contains(&booked).then_some(logs)
+    })
+    .await;
+    let records: Vec<&str> =
+        logs.lines().filter(|line| line.contains("audit: request by staff")).collect();
+    let count = |parts: &[&str]| {
+        records.iter().filter(|it| parts.iter().all(|part| it.contains(part))).count()
+    };
+    assert_eq!(count(&["/trail", "role=\"dispatcher\"", "result=\"OK\"", &ada]), 1, "{records:#?}");
+    assert_eq!(count(&["/can_book", "role=\"dispatcher\"", &ada]), 1, "{records:#?}");
+    assert_eq!(count(&["/refunds", "result=\"FORBIDDEN\"", &ada]), 1, "{records:#?}");
+    assert_eq!(count(&[&booked, "agreed_minor=777", "payment_method=", &ada]), 1, "{records:#?}");
+    assert!(count(&["olga@example.com", "/v1/cluster/nodes/77/drain", "NODE_NOT_FOUND"]) > 0);
+    assert_eq!([count(&["side door"]), count(&["/start"]), count(&["role=\"rider"])], [0; 3]);
 }
 
 #[tokio::test]

@@ -34,7 +34,7 @@ async fn sends(cluster: &Cluster, driver: &str, trip: &str, part: &[Value]) -> V
 
 #[tokio::test]
 async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
-    let tariff = "--set=policy.tariff={ base_minor=100, per_km_minor=1000, per_minute_minor=0, \
+    let tariff = "--set=policy.tariff={ base_minor=100, per_distance_minor=1000, per_minute_minor=0, \
                   per_paused_minute_minor=0, minimum_minor=0, tax_bp=0, platform_bp=2000 }";
     // The test does not wait for the minute that this way takes.
     let flags = [tariff, "--set=policy.top_speed_kmh=0"];

@@ -130,7 +130,8 @@ impl DriverPresence {
         // The same fix gets another ring key when its cell is split or merged. The former cell hands
         // its drivers over and closes by itself. Telling it to forget them would lose them if the
         // change were reversed at once: each cell would then remove the drivers of the other.
-        let has_moved = |before: &Report| (before.sighting.point, before.sighting.at) != (point, at);
+        let has_moved =
+            |before: &Report| (before.sighting.point, before.sighting.at) != (point, at);
         before.filter(has_moved).map(|before| Conflict::Left(before.ring_key, at))
     }
 

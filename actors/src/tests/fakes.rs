@@ -268,6 +268,10 @@ impl Notifications for Fakes {
     fn can_push(&self, _: DriverId, devices: &[proto::record::notifications::Device]) -> bool {
         !devices.is_empty()
     }
+
+    fn can_send_sms(&self, _: Option<&str>) -> bool {
+        true
+    }
 }
 
 impl Alarms for Fakes {

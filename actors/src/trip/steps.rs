@@ -33,14 +33,19 @@ impl Trips {
 
     /// Returns the settings that the trip of a booking keeps. This node leads the partition of the booking,
     /// so its replica has the record.
-    fn rules_for(&self, booking: BookingId) -> TripRules {
+    fn rules_for(&self, id: BookingId) -> TripRules {
         let Env { policy, rng, .. } = &*self.env;
         let digits = || rng.pin();
         let book = policy.load();
-        let booking: Option<Booking> = self.store.applied(Key::Booking(booking));
+        let booking: Option<Booking> = self.store.applied(Key::Booking(id));
         let own = booking.as_ref().map(|booking| book.of(booking));
         let policy = own.as_deref().unwrap_or(&book);
+        let lacks_sms = booking.as_ref().is_some_and(|it| {
+            let tenant = book.cities().tenant_name(it.need.city);
+            it.origin.is_call() && !self.store.notifications.can_send_sms(tenant)
+        });
         let code = match policy.start_code {
+            _ if lacks_sms => CodeRule::None,
             StartRule::None => CodeRule::None,
             StartRule::PerTrip => CodeRule::Trip(digits()),
             StartRule::Pin => CodeRule::RiderOr(digits()),

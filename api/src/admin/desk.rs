@@ -123,6 +123,9 @@ pub struct LiveJob {
     /// The call sign of the car to which staff have promised the booking.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call_sign: Option<String>,
+    /// True if the car with that `call_sign` has refused the ride, or may no longer work. Any car may then get it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub promise_ended: bool,
     /// True if the passenger hailed the car in the street.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hail: bool,

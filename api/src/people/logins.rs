@@ -28,6 +28,49 @@ pub struct Invitation {
     pub link: Option<String>,
 }
 
+/// What a stranger sees of a firm before they sign in.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SignUpInfo {
+    /// True if riders can sign up with their mobile number.
+    pub is_open: bool,
+    /// The firm, if the city names one.
+    pub seller: Option<crate::Seller>,
+}
+
+/// A request for the link with which a rider signs up.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewSignUp {
+    /// The mobile number that gets the link. Without a country code, it has that of the SMS service.
+    pub phone: crate::input::PhoneNumber,
+    /// The city whose firm the rider joins. It is needed only in a cluster with tenants.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub city_id: Option<u16>,
+}
+
+/// The redemption of a sign-up link.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SignUpRedemption {
+    /// The end of the link, after `#join=`.
+    pub code: String,
+    /// 128 random bits or more, which the device has drawn and stored before it first sends them.
+    #[schema(min_length = 32, max_length = 128)]
+    pub secret: String,
+    /// The name that drivers see. A rider who is known keeps theirs.
+    pub name: crate::input::Name,
+}
+
+/// The rider whose device a sign-up has added.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SignedUp {
+    /// The id of the rider. Send it with the secret to `POST /v1/tokens`.
+    pub person: String,
+    /// True if the rider is new, although the firm has an earlier record with this number. The office can invite
+    /// them to that one.
+    pub has_earlier_record: bool,
+}
+
 /// How a device proves whose it is.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -104,6 +147,12 @@ macro_rules! debug_person_only {
 }
 
 debug_person_only!(Invitation, DeviceSecret, IssuedToken);
+
+impl fmt::Debug for SignUpRedemption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SignUpRedemption").finish_non_exhaustive()
+    }
+}
 
 /// Whose tokens are revoked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -29,7 +29,7 @@ pub struct PolicyAt {
 /// A setting of the policy of some bookings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PolicySetting {
-    /// The name. A part of a setting has a dot, as in `tariff.per_km_minor`.
+    /// The name. A part of a setting has a dot, as in `tariff.per_distance_minor`.
     pub name: String,
     /// The value.
     pub value: Value,

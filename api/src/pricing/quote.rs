@@ -45,6 +45,9 @@ pub struct NewQuote {
     /// `ride_max_km`, and may begin outside a city with `to_anywhere` if it ends there.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_staff: bool,
+    /// True adds the `route` to the response, for a map.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub with_route: bool,
 }
 
 fn one() -> u8 {
@@ -64,6 +67,7 @@ impl NewQuote {
             pickup_at: None,
             delivery: None,
             by_staff: false,
+            with_route: false,
         }
     }
 }
@@ -92,6 +96,9 @@ pub struct Quotes {
     pub time_zone: Option<String>,
     /// One ride for each vehicle type.
     pub rides: Vec<RideQuote>,
+    /// The fastest way through the places, if the request has `with_route`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route: Option<crate::RouteLine>,
 }
 
 /// The price of a ride with one vehicle type.

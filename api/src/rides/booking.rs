@@ -382,6 +382,9 @@ pub struct Booking {
     /// The call sign of the car to which staff have promised the booking.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call_sign: Option<String>,
+    /// Who has last set or removed `agreed_minor`. Only staff see it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub price_author: Option<PriceAuthor>,
     /// How long before the pickup the search begins, in milliseconds, if staff have chosen that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lead_ms: Option<u32>,
@@ -512,4 +515,13 @@ pub struct BookingsPage {
     pub bookings: Vec<Booking>,
     /// The `cursor` of the next page. `null` on the last one.
     pub next_cursor: Option<String>,
+}
+
+/// The member of staff who has named the price of a ride.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PriceAuthor {
+    /// The subject of their token.
+    pub staff: String,
+    /// When they did, in milliseconds since 1970.
+    pub at_ms: u64,
 }

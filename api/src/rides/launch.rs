@@ -40,7 +40,7 @@ macro_rules! parts {
 
 parts! {
     /// The city, or `NOT_SERVED`.
-    LaunchCity(City);
+    LaunchCity(Box<City>);
     /// Whether the rider may book.
     LaunchCanBook(Eligibility);
     /// The rider's booking that has not ended yet.
@@ -98,6 +98,26 @@ pub struct City {
     /// The firm, if the city names one.
     #[serde(default)]
     pub seller: Option<crate::Seller>,
+    /// How to write distances, times and dates. `null` if the city names no country.
+    #[serde(default)]
+    pub country: Option<Country>,
+    /// The number to dial in an emergency: the one that the operator has configured, or else that of the country.
+    #[serde(default)]
+    pub emergency_number: String,
+}
+
+/// How a country writes things. The API itself always has metres and milliseconds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Country {
+    /// Two capital letters (ISO 3166-1).
+    #[schema(example = "US")]
+    pub code: String,
+    /// The unit of distances on roads: `km` or `mi`.
+    pub distance_unit: String,
+    /// The hours on the clock: 12 or 24.
+    pub clock_hours: u8,
+    /// The order and the separator of a date in digits, such as `m/d/y` or `d.m.y`.
+    pub date_pattern: String,
 }
 
 /// A trip that the rider can rate.

@@ -78,6 +78,9 @@ pub struct Tracking {
     /// The firm, if the ride's city names one.
     #[serde(default)]
     pub seller: Option<crate::Seller>,
+    /// How to write distances, times and dates. `null` if the city names no country.
+    #[serde(default)]
+    pub country: Option<crate::Country>,
 }
 
 impl Tracking {
@@ -100,6 +103,7 @@ impl Tracking {
             trail: Vec::new(),
             time_zone: None,
             seller: None,
+            country: None,
         }
     }
 }

@@ -377,12 +377,14 @@ pub struct Trip {
 
 /// The prices that were fixed when a ride was booked, in minor units. Add base, distance, time and pauses, apply
 /// the surge, raise the sum to the minimum, and then add waiting and tax.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Rates {
     /// The fixed amount for every ride.
     pub base_minor: u32,
-    /// The price of a kilometre.
-    pub per_km_minor: u32,
+    /// The price of one `distance_unit`.
+    pub per_distance_minor: u32,
+    /// `km`, or `mi` for the mile of 1,609.344 m.
+    pub distance_unit: String,
     /// The price of a minute on the way.
     pub per_minute_minor: u32,
     /// The price of a minute in a pause, or of waiting at the pickup.
@@ -569,6 +571,9 @@ pub struct Receipt {
     /// The time zone of the city, such as `Europe/Lisbon`.
     #[serde(default)]
     pub time_zone: String,
+    /// How to write distances, times and dates. `null` if the city names no country.
+    #[serde(default)]
+    pub country: Option<crate::Country>,
     /// The booking's reference. Drivers do not see it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,

@@ -5,14 +5,17 @@ use super::device::BadDevice;
 use super::fcm::Fcm;
 use super::inbound::{Form, InboundSms};
 use super::mail::{Mail, SmtpError};
+use super::phone_numbers::InternationalNumber;
 use super::settings::{BadChannels, ChannelSettings};
 use super::sms::Sms;
 use super::web_push::WebPush;
 use super::{Channel, Delivered, Failed, Notification, Recipient};
 use arc_swap::ArcSwap;
 use domain::policy::tenants::Tenants;
-use domain::quota::Shares;
+use domain::quota::{Holder, Shares};
 use futures_util::future::BoxFuture;
+use proto::code::{Code, Refusal};
+use proto::record::Phone;
 use proto::record::notifications::{Device, DeviceKind};
 use proto::units::Clock;
 use proto::{Scope, Tenancy};
@@ -239,6 +242,34 @@ impl Channels {
     pub fn web_push_key(&self, tenant: Option<&str>) -> Option<String> {
         let adapters = self.adapters.load();
         adapters.of(tenant, Service::WebPush).web_push.as_ref().map(|push| push.public_key.clone())
+    }
+
+    /// Calls a function with the SMS service of a tenant, or else of the platform.
+    fn with_sms<T>(&self, tenant: Option<&str>, call: impl FnOnce(&Sms) -> T) -> Option<T> {
+        self.adapters.load().of(tenant, Service::Sms).sms.as_ref().map(call)
+    }
+
+    /// Returns the calling code that numbers without one get, such as 351.
+    pub fn calling_code(&self, tenant: Option<&str>) -> Option<u16> {
+        self.with_sms(tenant, |sms| sms.default_calling_code)?
+    }
+
+    /// Returns true if the SMS service has a list of countries and a budget for sign-ups.
+    pub fn takes_sign_ups(&self, tenant: Option<&str>) -> bool {
+        self.with_sms(tenant, Sms::takes_sign_ups) == Some(true)
+    }
+
+    /// Counts a sign-up link against the budgets of its number, of the address `source`, and of all sign-ups.
+    ///
+    /// # Errors
+    /// `BAD_REQUEST` for a number that gets no link, and `RATE_LIMITED` beyond a budget.
+    pub fn admit_sign_up(
+        &self,
+        tenant: Option<&str>,
+        phone: &Phone,
+        source: Holder,
+    ) -> Result<InternationalNumber, Refusal> {
+        self.with_sms(tenant, |sms| sms.admit_sign_up(phone, source)).ok_or(Code::Forbidden)?
     }
 
     /// Reads Twilio's webhook. Returns the SMS, and the tenant whose account has signed it. `None` if no

@@ -115,6 +115,8 @@ pub enum Budget {
     StoredContacts(Holder),
     /// Messages to emergency contacts that only a request has named.
     ClaimedContacts(Holder),
+    /// The link of a sign-up, which [`Channels::admit_sign_up`] has counted before the link was made.
+    SignUp,
     /// Messages to the people whom the node's configuration names. No client chooses their numbers.
     Unlimited,
 }

@@ -136,6 +136,11 @@ impl InternationalNumber {
         plans(self.code).iter().all(|plan| plan.id() == NO_COUNTRY)
     }
 
+    /// Returns false if the plans know it as a landline, or know no number of its length.
+    pub fn may_be_mobile(&self) -> bool {
+        matches!(self.fit(), NumberingPlanMatch::Mobile | NumberingPlanMatch::Length)
+    }
+
     /// Returns true if it is a premium-rate number.
     pub fn is_premium(&self) -> bool {
         let is_premium = |plan: &&Metadata| self.is(plan.descriptors().premium_rate());

@@ -14,6 +14,7 @@ use crate::secret::Secret;
 use domain::quota::{FairRate, Holder, Shares};
 use governor::Quota;
 use parking_lot::Mutex;
+use proto::code::{Code, Refusal};
 use proto::record::Phone;
 use proto::record::notifications::EMERGENCY_CONTACTS_MAX;
 use proto::record::people::party::Party;
@@ -37,6 +38,12 @@ const PER_HOUR: NonZeroU32 = NonZeroU32::new(3_600).expect("it is not zero");
 /// The default budget of a node for emergency contacts in an hour: 120 callers with five each.
 /// Stored contacts and those that only a request names each have a budget of this size.
 const CONTACTS_PER_HOUR: NonZeroU32 = NonZeroU32::new(600).expect("it is not zero");
+/// The default budget of a node for sign-ups in an hour. Strangers request these, so no other SMS shares it.
+const SIGN_UPS_PER_HOUR: u16 = 120;
+/// Sign-ups of one number in an hour: a first try, and two for an SMS that is slow.
+const SIGN_UPS_PER_NUMBER: NonZeroU32 = NonZeroU32::new(3).expect("it is not zero");
+/// Sign-ups from one address in an hour. The phones of a carrier or a hotel share addresses.
+const SIGN_UPS_PER_ADDRESS: usize = 10;
 /// The longest pause after `Retry-After`. Messages about emergencies wait for it too.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 
@@ -62,13 +69,15 @@ pub(super) struct Sms {
     account: String,
     auth_token: Secret,
     from: String,
-    default_calling_code: Option<u16>,
+    pub(super) default_calling_code: Option<u16>,
     countries: Option<Vec<u16>>,
     party_limiter: Limiter<Party>,
     number_limiter: Limiter<String>,
     rides: Mutex<FairRate>,
     stored_contacts: Mutex<FairRate>,
     claimed_contacts: Mutex<FairRate>,
+    /// `None` if riders cannot sign up.
+    sign_ups: Option<(Mutex<FairRate>, Limiter<String>)>,
     clock: Arc<dyn Clock>,
     /// The URL of the webhook, and the centre of the city, if riders can book by SMS.
     bookings: Option<(String, Point)>,
@@ -98,7 +107,16 @@ impl Sms {
         let bookings = settings.bookings.map(|SmsBookings { url, near }| {
             near.point().map(|near| (url, near)).map_err(|_| "bookings.near is not on the globe")
         });
+        // Without a list of countries, strangers could have links sent to the dearest numbers in the world.
+        let sign_ups = settings.sign_ups_per_hour.unwrap_or(SIGN_UPS_PER_HOUR);
+        let sign_ups = (sign_ups > 0 && countries.is_some()).then(|| {
+            // All strangers together get three quarters of a pool, and here they are its only users.
+            let pool = Shares::new((usize::from(sign_ups) * 4).div_ceil(3));
+            let by_address = FairRate::new(pool.per_person_max(SIGN_UPS_PER_ADDRESS), HOUR_MS);
+            (Mutex::new(by_address), Limiter::new(Quota::per_hour(SIGN_UPS_PER_NUMBER), clock))
+        });
         Ok(Self {
+            sign_ups,
             bookings: bookings.transpose()?,
             client: http::client(&url, |client| client)?,
             url,
@@ -117,13 +135,37 @@ impl Sms {
         })
     }
 
-    /// Returns the number to send to, and counts the SMS. The error says why none is sent.
-    fn admit(
+    pub(super) const fn takes_sign_ups(&self) -> bool {
+        self.sign_ups.is_some()
+    }
+
+    /// Returns the number that gets a sign-up link, and counts the SMS. `source` is the address of the request.
+    pub(super) fn admit_sign_up(
         &self,
-        key: &str,
         phone: &Phone,
-        budget: Budget,
-    ) -> Result<InternationalNumber, String> {
+        source: Holder,
+    ) -> Result<InternationalNumber, Refusal> {
+        let (by_address, by_number) = self.sign_ups.as_ref().ok_or(Code::Forbidden)?;
+        let to = self.recipient(phone).ok().filter(InternationalNumber::may_be_mobile);
+        let to = to.ok_or_else(|| {
+            Refusal::bad_request(
+                "phone",
+                "must be a mobile number of a country that this firm serves",
+            )
+        })?;
+        let detail = "too many links were requested; try again later, or call the office";
+        // The number comes first, or its refused requests would use up the budget of all.
+        by_number.admit_one(&to.to_string(), detail)?;
+        let spent = by_address.lock().try_spend(source, self.clock.mono());
+        spent.map_err(|ms| Refusal {
+            retry_after_ms: Some(ms),
+            ..Refusal::new(Code::RateLimited, detail)
+        })?;
+        Ok(to)
+    }
+
+    /// Returns the number to send to. The error says why it gets no SMS.
+    fn recipient(&self, phone: &Phone) -> Result<InternationalNumber, String> {
         let to = InternationalNumber::parse(&phone.0, self.default_calling_code);
         let to = to.ok_or("the number is not valid, or has no country code")?;
         let is_allowed = match &self.countries {
@@ -136,7 +178,17 @@ impl Sms {
         if to.is_premium() {
             return Err("the number has a premium rate".to_owned());
         }
-        let now = self.clock.mono();
+        Ok(to)
+    }
+
+    /// Returns the number to send to, and counts the SMS. The error says why none is sent.
+    fn admit(
+        &self,
+        key: &str,
+        phone: &Phone,
+        budget: Budget,
+    ) -> Result<InternationalNumber, String> {
+        let (to, now) = (self.recipient(phone)?, self.clock.mono());
         let for_rides = |of_recipient: Result<(), _>, holder| {
             of_recipient.map_err(|_| "the recipient has used up per_party_hour")?;
             let spent = self.rides.lock().try_spend(holder, now);
@@ -156,7 +208,7 @@ impl Sms {
             }
             Budget::StoredContacts(holder) => for_contacts(&self.stored_contacts, holder)?,
             Budget::ClaimedContacts(holder) => for_contacts(&self.claimed_contacts, holder)?,
-            Budget::Unlimited => {}
+            Budget::SignUp | Budget::Unlimited => {}
         }
         Ok(to)
     }

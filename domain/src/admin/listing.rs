@@ -2,6 +2,7 @@
 //! shows. A page begins at an id and ends at one. So a record that stays for the whole time is in
 //! exactly one page, whatever else comes or goes.
 
+use crate::rides::booking::promise;
 use proto::codec::{self, CodecError};
 use proto::record::admin::desk::DeskJob;
 use proto::record::admin::list::{
@@ -133,7 +134,7 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
         let phase = BookingPhase::from(&booking.state);
         let since = booking_since(&booking);
         let wanted = (phases.is_empty() || phases.contains(&phase))
-            && (promised_to.is_none() || promised_to == booking.promised_driver());
+            && (promised_to.is_none() || promised_to == promise::holder(&booking));
         if !wanted || !self.is_old(Some(since)) || !self.is_in(booking.need.city) {
             return Ok(None);
         }

@@ -138,10 +138,16 @@ impl Machine {
                 self.change_rider(at, rider, changes, effects)
             }
             Command::ChangeDriver { driver, changes, by } => {
-                let phone = changes.phone.as_ref();
-                let known = self.drivers.get(&driver);
                 let loses_phone =
-                    known.is_some_and(|it| profile::replaces_phone(phone, &it.profile));
+                    self.drivers.get(&driver).zip(changes.phone.as_ref()).is_some_and(
+                        |(it, new)| {
+                            profile::replaces_phone(
+                                it.profile.phone.as_ref(),
+                                new.as_ref(),
+                                changes.calling_code,
+                            )
+                        },
+                    );
                 let changed = self.update_driver(at, driver, effects, |driver, events| {
                     profile::change_driver(driver, changes, by, at, events)
                 })?;
@@ -282,9 +288,9 @@ impl Machine {
             }
             Command::RevokeLinks { booking } => self.revoke_links(booking),
             Command::SetSmsFailed { booking, has_failed } => {
-                self.bookings.edit(&booking).ok_or(Code::BookingNotFound)?.sms_failed = has_failed;
-                Ok(Entity::Nothing)
+                self.set_sms_failed(booking, has_failed)
             }
+            Command::EndPromise { booking, driver } => self.end_promise(booking, driver),
             Command::MoveCursors { slot, moves } => self.move_cursors(slot, moves),
             Command::RemoveCursor { slot, sink } => self.remove_cursor(slot, &sink),
             Command::Readmit { driver, offer, trip, after } => {

@@ -7,7 +7,7 @@ use proto::record::logins::{Generation, Login, Logins, LoginsChange, Person};
 use proto::record::notifications::ContactsChange;
 use proto::record::people::party::Party;
 use proto::record::{Booking, Rider};
-use proto::{BookingId, Code, WallMs};
+use proto::{BookingId, Code, RiderId, WallMs};
 
 impl Machine {
     /// Changes the logins of a person. A member of staff has no other record, so the proposer checks
@@ -83,6 +83,13 @@ impl Machine {
         }
         self.revoke_all_links(party);
         Ok(Entity::Nothing)
+    }
+
+    /// Keeps a sign-up with a rider's new number from opening their record.
+    pub(super) fn note_phone_change(&mut self, at: WallMs, rider: RiderId) {
+        let person = Person::Party(Party::Rider(rider));
+        let logins = self.logins.cloned(&person).unwrap_or_default();
+        self.logins.insert(person, logins).phone_changed_at = Some(at);
     }
 
     /// Ends all tracking links of a rider's open bookings, and not only their own: a stolen phone also has those

@@ -5,6 +5,7 @@ use super::{Effects, Machine};
 use crate::people::profile;
 use crate::pricing::collect::Action;
 use crate::pricing::fare;
+use crate::rides::booking::promise;
 use crate::rides::booking::{self, desk, schedule, transfer};
 use crate::rides::trip::{self, Stamp};
 use crate::rides::{history, rider, street};
@@ -84,6 +85,7 @@ impl Machine {
         let mut next = Booking::new(replacement, rider.id, details, terms, at);
         next.card.clone_from(&rider.card);
         desk::inherit(&mut next, old);
+        let redirected = desk::redirection(old.passenger(), &next);
         schedule::wait_or_open(&mut next, at);
         let mut without_old = rider.clone();
         rider::finish(&mut without_old, id);
@@ -107,6 +109,7 @@ impl Machine {
         })?;
         self.add_booking(next.clone(), effects);
         self.confirm(&next, confirm_rides, effects);
+        effects.emit(Key::Rider(next.rider), redirected);
         Ok(Entity::Booking(Box::new(next)))
     }
 
@@ -357,17 +360,26 @@ impl Machine {
         changes: RiderChanges,
         effects: &mut Effects,
     ) -> Outcome {
-        if self
-            .riders
-            .get(&id)
-            .is_some_and(|it| profile::replaces_phone(changes.phone.as_ref(), &it.profile))
-        {
+        let (replaces_phone, adds_phone) = match (self.riders.get(&id), &changes.phone) {
+            (Some(rider), Some(new)) => {
+                let old = rider.profile.phone.as_ref();
+                (
+                    profile::replaces_phone(old, new.as_ref(), changes.calling_code),
+                    old.is_none() && new.is_some(),
+                )
+            }
+            _ => (false, false),
+        };
+        if replaces_phone {
             self.revoke_old_phone(at, Party::Rider(id), effects)?;
         }
         let changed = self.update_rider(id, |rider| {
             profile::change_rider(rider, changes);
             Ok(())
         })?;
+        if replaces_phone || adds_phone {
+            self.note_phone_change(at, id);
+        }
         let Some(rider) = self.riders.get(&id) else { return Ok(changed) };
         for booking in rider.bookings().filter_map(|id| self.bookings.get(&id)) {
             let Some(trip) = booking.trip.and_then(|id| self.trips.edit(&id)) else { continue };
@@ -386,10 +398,14 @@ impl Machine {
         changes: BookingChanges,
         effects: &mut Effects,
     ) -> Outcome {
+        let mut news = Vec::new();
         let changed = self.update_booking(at, id, effects, |booking, _| match by {
             Some(rider) if rider != booking.rider => Err(Code::Unauthorized),
-            Some(_) | None => desk::change(booking, changes),
+            Some(_) | None => desk::change(booking, changes, at, &mut news),
         })?;
+        if let Some(booking) = self.bookings.get(&id) {
+            effects.emit(Key::Rider(booking.rider), news);
+        }
         if let Some(booking) = self.bookings.get(&id)
             && let Some(trip) = booking.trip.and_then(|id| self.trips.edit(&id))
         {
@@ -397,6 +413,30 @@ impl Machine {
             trip.quote = booking.quote;
         }
         Ok(changed)
+    }
+
+    /// Records whether an SMS has reached a caller or passenger. A caller who gets none, such as one on a landline,
+    /// cannot know the start code, so their trip needs none.
+    pub(super) fn set_sms_failed(&mut self, id: BookingId, has_failed: bool) -> Outcome {
+        let booking = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
+        booking.sms_failed = has_failed;
+        if has_failed
+            && booking.origin.is_call()
+            && let Some(trip) = booking.trip.and_then(|id| self.trips.edit(&id))
+            && matches!(trip.state, TripState::Assigned | TripState::Arrived)
+        {
+            trip.code = None;
+        }
+        Ok(Entity::Nothing)
+    }
+
+    /// Ends the promise of a ride for later, as if its driver had refused it.
+    pub(super) fn end_promise(&mut self, id: BookingId, driver: DriverId) -> Outcome {
+        let booking = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
+        if booking.state == BookingState::Scheduled && promise::holder(booking) == Some(driver) {
+            booking.passed_over.push(driver);
+        }
+        Ok(Entity::Nothing)
     }
 
     /// Replaces a booking that has no driver. The outcome is the new booking.

@@ -16,6 +16,8 @@
 //! | a trip was cancelled | the other party | push; SMS if it is the rider |
 //! | a trip is completed | the rider | push, and a bill by mail |
 //! | the driver or staff have changed stops or destination | the rider | push; the first time, SMS if they have no app |
+//! | the rider or staff have changed stops, destination, note or price | the driver, if the app is not connected | push |
+//! | staff have given the passenger another number | the rider | push, SMS |
 //! | a wallet ride is paid in another way | the rider and the driver | push; SMS to a rider without the app |
 //! | a bill waits | the rider | push; SMS and mail with the link to pay or object |
 //! | the payment of a bill has failed, or the office has reduced that bill | the rider | push |
@@ -25,6 +27,7 @@
 
 pub mod contact;
 
+use crate::policy::country::Country;
 use crate::rides::trip;
 use proto::record::Reason;
 use proto::record::command::Command;
@@ -100,7 +103,7 @@ const SALE_VALUES: &[&str] =
 const RIDE_VALUES: &[&str] = &[
     "destination",
     "driver",
-    "km",
+    "length",
     "minutes",
     "pickup",
     "plate",
@@ -125,15 +128,15 @@ const RIDE_VALUES: &[&str] = &[
 // Apps and documents of operators use these names, so they stay for ever.
 messages! {
     /// A driver has an offer.
-    Offer = "offer", ["fare", "km", "minutes", "pickup_minutes"];
+    Offer = "offer", ["fare", "length", "minutes", "pickup_minutes"];
     /// The ride of an offer is no longer available.
     OfferTaken = "offer_taken", [];
     /// A booking has a driver.
-    Assigned = "assigned", ["driver", "plate", "vehicle"];
+    Assigned = "assigned", ["driver", "plate", "vehicle", "code"];
     /// A booking has another driver, who arrives earlier.
-    Reassigned = "reassigned", ["driver", "plate", "vehicle"];
+    Reassigned = "reassigned", ["driver", "plate", "vehicle", "code"];
     /// The driver waits at the pickup.
-    Arrived = "arrived", ["driver", "plate", "vehicle"];
+    Arrived = "arrived", ["driver", "plate", "vehicle", "code"];
     /// The rider is on board.
     Started = "started", ["driver", "plate", "vehicle"];
     /// The rider is asked whether they are safe.
@@ -210,6 +213,12 @@ messages! {
     PaidByCardInstead = "paid_by_card_instead", [];
     /// A wallet ride has moved to another region, where it is paid in cash.
     PaidInCashInstead = "paid_in_cash_instead", [];
+    /// A stranger wants to sign up with this number. The link follows the text of the SMS.
+    SignUp = "sign_up", [];
+    /// Staff have given the passenger another number. `digits` are its last four.
+    PassengerChanged = "passenger_changed", ["digits"];
+    /// The way, the note or the price of a driver's job has changed.
+    JobChanged = "job_changed", [];
 }
 
 impl Message {
@@ -218,10 +227,13 @@ impl Message {
         matches!(self, Self::BillWaiting | Self::BillReferred)
     }
 
-    /// Returns true if it is about the payer's money, so that no passenger may get it in their place.
+    /// Returns true if it is about the payer's money or safety, so that no passenger may get it in their place.
     const fn is_for_payer(self) -> bool {
         self.has_payment_link()
-            || matches!(self, Self::DestinationChanged | Self::PaidByCardInstead)
+            || matches!(
+                self,
+                Self::DestinationChanged | Self::PaidByCardInstead | Self::PassengerChanged
+            )
     }
 }
 
@@ -376,7 +388,9 @@ fn source(event: &Event) -> Option<Source> {
         (
             _,
             EventKind::BookingConfirmed { booking, .. }
-            | EventKind::PaymentMethodChanged { booking },
+            | EventKind::PaymentMethodChanged { booking }
+            | EventKind::PassengerChanged { booking }
+            | EventKind::JobChanged { booking },
         ) => Some(Source::Booking(*booking)),
         (_, EventKind::OfferEnded { how, .. }) => {
             (*how == OfferEnd::Taken).then_some(Source::Nothing)
@@ -402,10 +416,10 @@ fn source(event: &Event) -> Option<Source> {
             }
             .then_some(Source::Trip(trip))
         }
-        (Key::Trip(trip), EventKind::TripMoved { from: Some(_), by, .. }) => {
-            (*by != Initiator::Rider).then_some(Source::Trip(trip))
-        }
-        (Key::Trip(trip), EventKind::SafetyCheck { .. }) => Some(Source::Trip(trip)),
+        (
+            Key::Trip(trip),
+            EventKind::TripMoved { from: Some(_), .. } | EventKind::SafetyCheck { .. },
+        ) => Some(Source::Trip(trip)),
         // The payer of a late tip sees its result in the app, and never owes it.
         (Key::Payment(payment), EventKind::PaymentChanged { state, .. }) if !payment.is_tip() => {
             match state {
@@ -426,12 +440,12 @@ fn source(event: &Event) -> Option<Source> {
     }
 }
 
-/// Returns the notifications of an event, with the record that [`sources`] has named.
-pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
+/// Returns the notifications of an event, with the record that [`sources`] has named. `country` is that of the ride.
+pub fn notifications(event: &Event, records: &Records, country: Country) -> Vec<Draft> {
     match (event.subject, &event.what, records) {
         (_, _, Records::Booking(booking)) if booking.is_hail() => Vec::new(),
         (_, EventKind::OfferPut { offer }, Records::Booking(booking)) => {
-            vec![offer_push(offer, booking)]
+            vec![offer_push(offer, booking, country)]
         }
         (Key::Driver(driver), EventKind::OfferEnded { offer, .. }, Records::Nothing) => {
             vec![offer_taken_push(driver, *offer)]
@@ -468,11 +482,20 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
         (_, EventKind::PaymentMethodChanged { .. }, Records::Booking(booking)) => {
             on_method_change(booking)
         }
+        (_, EventKind::PassengerChanged { .. }, Records::Booking(booking)) => {
+            passenger_changed(booking).map(with_sms).unwrap_or_default()
+        }
+        (_, EventKind::JobChanged { .. }, Records::Booking(booking)) => {
+            let BookingState::Assigned { driver, trip, .. } = booking.state else {
+                return Vec::new();
+            };
+            vec![job_changed(driver, booking.id, trip)]
+        }
         (_, EventKind::TripMoved { from, to, by }, Records::Trip(trip)) if *from == Some(*to) => {
             on_route_change(trip, *by)
         }
         (_, EventKind::TripMoved { to, by, .. }, Records::Trip(trip)) => {
-            on_trip_transition(trip, *to, *by)
+            on_trip_transition(trip, *to, *by, country)
         }
         (_, EventKind::SafetyCheck { .. }, Records::Trip(trip)) => {
             let driver = ("driver", trip.driver_card.name.clone());
@@ -482,7 +505,7 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
         (_, EventKind::PaymentChanged { state, .. }, Records::Payment(both))
             if both.1.state == *state =>
         {
-            on_payment_change(&both.0, &both.1)
+            on_payment_change(&both.0, &both.1, country)
         }
         (_, EventKind::PaymentRefunded { minor, .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;
@@ -504,18 +527,20 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
 const UNKNOWN: &str = "?";
 
 /// Returns the push of an offer. Like the offer in the app, it has distances and no addresses.
-fn offer_push(offer: &Offer, booking: &Booking) -> Draft {
+fn offer_push(offer: &Offer, booking: &Booking, country: Country) -> Draft {
     let quote = &booking.quote;
     let valid_ms = offer.shown_ms.into();
     let draft = Draft::new(Party::Driver(offer.driver), Medium::Push, Message::Offer, valid_ms);
     let total = amount(quote.total_minor, quote.tariff.currency);
-    let [fare, km, ride_minutes] = match quote.estimate {
-        Some(estimate) => [total, km(estimate.distance_m), minutes(estimate.duration_s.into())],
+    let [fare, length, ride_minutes] = match quote.estimate {
+        Some(estimate) => {
+            [total, country.distance(estimate.distance_m), minutes(estimate.duration_s.into())]
+        }
         None => [UNKNOWN; 3].map(str::to_owned),
     };
     of_offer(draft, offer.id).with([
         ("fare", fare),
-        ("km", km),
+        ("length", length),
         ("minutes", ride_minutes),
         ("pickup_minutes", minutes(offer.eta_s.into())),
     ])
@@ -573,12 +598,16 @@ pub fn may_go_to_passenger(draft: &Draft) -> bool {
 
 /// Addresses an SMS of the rider to the person who waits for the car: the passenger if the booking has
 /// their number, or the caller for whom staff have booked. Neither has an app, so no push replaces it.
+/// An SMS that names the car also gets the start code of the trip in `records`.
 /// Returns false, and changes nothing, for all other drafts and bookings.
-pub fn to_passenger(draft: &mut Draft, booking: &Booking) -> bool {
+pub fn to_passenger(draft: &mut Draft, booking: &Booking, records: &Records) -> bool {
     let phone = booking.passenger().and_then(|passenger| passenger.phone.clone());
     let applies = may_go_to_passenger(draft) && (phone.is_some() || booking.origin.is_call());
     if applies {
         (draft.phone, draft.if_away) = (phone, false);
+        if let Records::Trip(trip) = records {
+            draft.values.extend(trip.code.map(|code| ("code", code.pin.to_string())));
+        }
     }
     applies
 }
@@ -589,6 +618,23 @@ fn about_search(booking: &Booking, message: Message) -> Draft {
     draft.topic = Some(booking.id.to_string());
     draft.ids.insert("booking_id", booking.id.to_string());
     draft
+}
+
+/// Returns the push that tells a rider who now gets the messages about their ride.
+fn passenger_changed(booking: &Booking) -> Option<Draft> {
+    let Phone(number) = booking.passenger()?.phone.as_ref()?;
+    let digits: Vec<char> = number.chars().filter(char::is_ascii_digit).collect();
+    let last = digits[digits.len().saturating_sub(4)..].iter().collect();
+    let push = about_search(booking, Message::PassengerChanged).with([("digits", last)]);
+    // It has no topic, so that the next push about the ride does not replace it.
+    Some(Draft { topic: None, valid_ms: DIARY_TTL_MS, ..push })
+}
+
+/// Returns the push for a driver whose screen is locked. An open app shows the change itself.
+fn job_changed(driver: DriverId, booking: BookingId, trip: TripId) -> Draft {
+    let mut push = Draft::new(Party::Driver(driver), Medium::Push, Message::JobChanged, END_TTL_MS);
+    push.ids.extend([("booking_id", booking.to_string()), ("trip_id", trip.to_string())]);
+    Draft { topic: Some(booking.to_string()), if_away: true, ..push }
 }
 
 /// Returns the push that confirms what a dispatcher has booked or edited.
@@ -632,12 +678,12 @@ fn to_driver(trip: &Trip, message: Message) -> Draft {
 }
 
 /// Returns the notifications after a change of a trip's state.
-fn on_trip_transition(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
+fn on_trip_transition(trip: &Trip, to: TripState, by: Initiator, country: Country) -> Vec<Draft> {
     if trip.last_reason() == Some(&Reason::Settled) {
         return Vec::new(); // The region that ended the trip has informed both parties.
     }
     // A payment comes first. The rider then gets a receipt.
-    let mail = || bill(trip, None).filter(|_| trip.collection == Collection::External);
+    let mail = || bill(trip, None, country).filter(|_| trip.collection == Collection::External);
     match to {
         TripState::Assigned | TripState::Paused => Vec::new(),
         TripState::Arrived => {
@@ -696,13 +742,21 @@ fn cancellation_notifications(trip: &Trip, by: Initiator) -> Vec<Draft> {
 
 /// Returns the notifications after a step that has kept the trip's state, if that step has changed the route.
 fn on_route_change(trip: &Trip, by: Initiator) -> Vec<Draft> {
+    let step = trip.transitions.iter().rfind(|step| step.from == Some(step.to) && step.by == by);
+    if step.is_none_or(|step| step.reason != Some(Reason::StopsChanged)) {
+        return Vec::new();
+    }
+    let mut all = if by == Initiator::Rider { Vec::new() } else { route_change_to_rider(trip) };
+    all.extend((by != Initiator::Driver).then(|| job_changed(trip.driver, trip.booking, trip.id)));
+    all
+}
+
+/// Returns what a rider is told when the driver or staff have changed the route.
+fn route_change_to_rider(trip: &Trip) -> Vec<Draft> {
     let is_change = |step: &&Transition| {
         step.reason == Some(Reason::StopsChanged) && step.by != Initiator::Rider
     };
-    let step = trip.transitions.iter().rfind(|step| step.from == Some(step.to) && step.by == by);
-    let Some(destination) = step.filter(is_change).and(trip.destination.as_ref()) else {
-        return Vec::new();
-    };
+    let Some(destination) = &trip.destination else { return Vec::new() };
     let push = to_rider(trip, Message::DestinationChanged, END_TTL_MS).with([
         ("destination", address(destination)),
         ("total", amount(trip.quote.total_minor, trip.quote.tariff.currency)),
@@ -731,7 +785,7 @@ fn on_method_change(booking: &Booking) -> Vec<Draft> {
 }
 
 /// Returns what a payer is told about the state of their bill.
-fn on_payment_change(trip: &Trip, payment: &Payment) -> Vec<Draft> {
+fn on_payment_change(trip: &Trip, payment: &Payment, country: Country) -> Vec<Draft> {
     let push = |message| {
         let total = ("total", amount(payment.total_minor, payment.currency));
         let mut push = to_rider(trip, message, PAYMENT_TTL_MS).with([total]);
@@ -757,7 +811,7 @@ fn on_payment_change(trip: &Trip, payment: &Payment) -> Vec<Draft> {
         PaymentState::Failed(_) if payment.attempt == 1 || is_reduced => {
             vec![push(Message::PaymentDue)]
         }
-        PaymentState::Paid => bill(trip, Some(payment)).into_iter().collect(),
+        PaymentState::Paid => bill(trip, Some(payment), country).into_iter().collect(),
         PaymentState::Waiting(Wait::Objected)
         | PaymentState::Processing
         | PaymentState::Failed(_)
@@ -767,7 +821,7 @@ fn on_payment_change(trip: &Trip, payment: &Payment) -> Vec<Draft> {
 
 /// Returns the mail with the charge for a trip. `None` if the trip cost nothing. If the office has reduced the bill,
 /// the total is what was `paid`. The lines and the tax stay as billed, as on the printed receipt and in the accounts.
-fn bill(trip: &Trip, paid: Option<&Payment>) -> Option<Draft> {
+fn bill(trip: &Trip, paid: Option<&Payment>, country: Country) -> Option<Draft> {
     let currency = trip.quote.tariff.currency;
     let bill = trip.bill.as_ref().filter(|bill| bill.total_minor() > 0)?;
     let billed_minor = bill.total_minor();
@@ -802,7 +856,7 @@ fn bill(trip: &Trip, paid: Option<&Payment>) -> Option<Draft> {
         ("billed", amount(billed_minor, currency)),
         ("destination", destination.unwrap_or_else(|| UNKNOWN.to_owned())),
         ("driver", trip.driver_card.name.clone()),
-        ("km", km(*distance_m)),
+        ("length", country.distance(*distance_m)),
         ("minutes", minutes((moving_ms + paused_ms) / 1_000)),
         ("pickup", address(&trip.pickup)),
         ("plate", trip.driver_card.vehicle.plate.clone()),
@@ -842,11 +896,6 @@ pub fn amount(minor: u64, currency: Currency) -> String {
     format!("{} {currency}", money(minor, currency.decimals()))
 }
 
-fn km(distance_m: u32) -> String {
-    let tenths = distance_m.saturating_add(50) / 100;
-    format!("{}.{}", tenths / 10, tenths % 10)
-}
-
 /// Returns a duration in whole minutes, at least one.
 fn minutes(duration_s: u64) -> String {
     duration_s.div_ceil(60).max(1).to_string()
@@ -861,132 +910,4 @@ fn address(place: &Place) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::record::payments::Failure;
-
-    const DECLINED: PaymentState = PaymentState::Failed(Failure::CardDeclined);
-
-    fn drafts(subject: Key, what: EventKind, records: &Records) -> Vec<Draft> {
-        let event = Event { subject, what };
-        source(&event).map(|_| notifications(&event, records)).unwrap_or_default()
-    }
-
-    /// Returns the drafts for a change to `state`, if the payment of a fee of 6.42 is now as given.
-    fn of_payment(state: PaymentState, payment: Payment) -> Vec<Draft> {
-        let bill = Some(Bill::Ride {
-            fare: Fare { total_minor: 642, tax_minor: 42, ..Fare::default() },
-            distance_m: 0,
-            assumed_m: 0,
-            measured_minor: 642,
-            moving_ms: 0,
-            paused_ms: 0,
-            odometer_doubted: false,
-        });
-        let (subject, trip) =
-            (Key::Payment(payment.id), Trip { bill, ..samples::trip(&samples::nth_offer(1)) });
-        drafts(
-            subject,
-            EventKind::PaymentChanged { state, total_minor: 642 },
-            &Records::Payment(Box::new((trip, payment))),
-        )
-    }
-
-    fn payment(state: PaymentState) -> Payment {
-        Payment { state, ..samples::payment() }
-    }
-
-    #[test]
-    fn a_waiting_bill_reaches_its_payer_by_all_media_unless_they_have_answered() {
-        let objected = PaymentState::Waiting(Wait::Objected);
-        for (wait, message) in [
-            (Wait::Notice { charge_at: WallMs(9) }, Message::BillWaiting),
-            (Wait::Office, Message::BillReferred),
-        ] {
-            let state = PaymentState::Waiting(wait);
-            let told = of_payment(state, payment(state));
-            assert!(told.iter().map(|it| it.medium).eq([Medium::Push, Medium::Sms, Medium::Mail]));
-            assert!(told.iter().all(|it| it.message == message && !may_go_to_passenger(it)));
-            for answered in [objected, PaymentState::Paid] {
-                assert_eq!(of_payment(state, payment(answered)), []);
-            }
-        }
-        assert_eq!(of_payment(objected, payment(objected)), []);
-    }
-
-    #[test]
-    fn a_reduced_bill_is_requested_and_confirmed_with_its_new_amount() {
-        let reduced = |state| {
-            of_payment(state, Payment { total_minor: 400, attempt: 2, ..payment(state) })
-                .remove(0)
-                .values
-        };
-        assert_eq!(reduced(DECLINED)["total"], "4.00 EUR");
-        let receipt = reduced(PaymentState::Paid);
-        assert_eq!([&receipt["total"], &receipt["reduction"]], ["4.00 EUR", "2.42 EUR"]);
-        assert_eq!([&receipt["billed"], &receipt["tax"]], ["6.42 EUR", "0.42 EUR"]);
-    }
-
-    #[test]
-    fn a_late_tip_is_never_due_and_does_not_repeat_the_receipt() {
-        let id = PaymentId::of_tip(samples::trip_id(1));
-        for state in [DECLINED, PaymentState::Paid] {
-            assert_eq!(of_payment(state, Payment { id, ..payment(state) }), []);
-        }
-    }
-
-    #[test]
-    fn a_rider_hears_of_each_route_change_by_others_and_gets_one_sms() {
-        let mut trip = samples::trip(&samples::nth_offer(1));
-        let (from, to) = (Some(TripState::InProgress), TripState::InProgress);
-        for (by, reason, media) in [
-            (Initiator::Rider, Reason::StopsChanged, &[][..]),
-            (Initiator::Driver, Reason::StopsChanged, &[Medium::Push, Medium::Sms]),
-            (Initiator::System, Reason::StopsChanged, &[Medium::Push]),
-            (Initiator::Driver, Reason::Undeliverable, &[]),
-        ] {
-            trip.transitions.push(Transition {
-                sequence: 1,
-                from,
-                to,
-                by,
-                reason: Some(reason),
-                at: WallMs(1),
-                region: trip.region,
-                staff: None,
-                age_ms: None,
-            });
-            let records = Records::Trip(Box::new(trip.clone()));
-            let told = drafts(Key::Trip(trip.id), EventKind::TripMoved { from, to, by }, &records);
-            assert!(told.iter().map(|it| &it.medium).eq(media), "{told:?}");
-        }
-    }
-
-    #[test]
-    fn rider_and_driver_hear_that_a_wallet_ride_is_paid_in_cash() {
-        let Offer { id: offer, driver, .. } = samples::nth_offer(1);
-        let assigned = BookingState::Assigned { offer, driver, trip: samples::trip_id(1) };
-        let booking = Booking { method: Method::Cash, ..samples::booking(assigned) };
-        let (rider, changed) =
-            (booking.rider, EventKind::PaymentMethodChanged { booking: booking.id });
-        let told = drafts(Key::Rider(rider), changed, &Records::Booking(Box::new(booking)));
-        assert!(told.iter().all(|it| it.message == Message::PaidInCashInstead));
-        let pushes = told.iter().filter(|it| it.medium == Medium::Push);
-        assert!(pushes.map(|it| it.to).eq([Party::Rider(rider), Party::Driver(driver)]));
-    }
-
-    #[test]
-    fn amounts_are_written_for_people() {
-        assert_eq!([km(8_549), km(2_990), km(40)], ["8.5", "3.0", "0.0"]);
-        assert_eq!([0, 600, 1_000, 2_550].map(percent), ["0", "6", "10", "25.5"]);
-        assert_eq!([minutes(0), minutes(60), minutes(61)], ["1", "1", "2"]);
-        assert_eq!(amount(18_600, "INR".parse().unwrap()), "186.00 INR");
-    }
-
-    #[test]
-    fn each_message_has_a_name_of_its_own() {
-        let names: std::collections::BTreeSet<_> =
-            Message::ALL.iter().map(|message| message.name()).collect();
-        assert_eq!(names.len(), Message::ALL.len());
-    }
-}
+mod tests;

@@ -3,27 +3,64 @@
 use crate::rides::driver;
 use proto::record::command::{DriverChanges, RiderChanges};
 use proto::record::events::event::EventKind;
-use proto::record::{Driver, Initiator, Phone, Profile, Rider, Vehicle};
+use proto::record::{Driver, Initiator, Phone, Rider, Vehicle};
 use proto::{Code, WallMs};
+
+/// Returns a number without its separators. A trunk prefix that is written as "(0)" is not dialled.
+fn dialled(phone: &Phone) -> String {
+    phone.0.replace("(0)", "").replace([' ', '-', '.', '(', ')'], "")
+}
 
 /// Returns true if two phone numbers differ at most in their separators, or if both are missing.
 pub fn is_same_phone(one: Option<&Phone>, other: Option<&Phone>) -> bool {
-    // A trunk prefix that is written as "(0)" is not dialled.
-    let dialled = |phone: &Phone| phone.0.replace("(0)", "").replace([' ', '-', '.', '(', ')'], "");
     one.map(dialled) == other.map(dialled)
 }
 
-/// Returns true if the profile has a phone number, and a change replaces or deletes it.
-pub fn replaces_phone(new: Option<&Option<Phone>>, profile: &Profile) -> bool {
-    let old = profile.phone.as_ref();
-    old.is_some() && new.is_some_and(|new| !is_same_phone(new.as_ref(), old))
+/// Returns true if `international` is `national` with its calling code, as `+44 20…` is for `020…`.
+///
+/// SMS to the national number went to the country `home`, so another code corrects a wrong recipient. Without a
+/// `home`, no SMS could be sent to that number, and any code fits.
+fn is_with_calling_code(international: &Phone, national: &Phone, home: Option<u16>) -> bool {
+    let (international, national) = (dialled(international), dialled(national));
+    let Some(digits) = international.strip_prefix('+').or_else(|| international.strip_prefix("00"))
+    else {
+        return false;
+    };
+    let is_code = |code: &str| match home {
+        Some(home) => code == home.to_string(),
+        None => (1..=3).contains(&code.len()),
+    };
+    let forms = [national.as_str(), national.trim_start_matches('0')];
+    let is_at_home = home.is_none_or(|home| digits.starts_with(&home.to_string()));
+    digits == national && is_at_home
+        || forms.iter().any(|form| digits.strip_suffix(form).is_some_and(is_code))
+}
+
+/// Returns true if `new` deletes a phone number, or replaces it with one that reaches another phone. `home` is the
+/// calling code that the SMS service gives to numbers without one.
+pub fn replaces_phone(old: Option<&Phone>, new: Option<&Phone>, home: Option<u16>) -> bool {
+    let Some(old) = old else { return false };
+    new.is_none_or(|new| {
+        dialled(new) != dialled(old)
+            && !is_with_calling_code(new, old, home)
+            && !(home.is_some() && is_with_calling_code(old, new, home))
+    })
 }
 
 /// Changes the named details of a rider.
 pub fn change_rider(rider: &mut Rider, changes: RiderChanges) {
-    let RiderChanges { name, phone, pin, locale, quiet_ride, tier, account, daily_allowance_minor } =
-        changes;
-    let Rider { profile, .. } = rider;
+    let RiderChanges {
+        name,
+        phone,
+        pin,
+        locale,
+        quiet_ride,
+        tier,
+        account,
+        daily_allowance_minor,
+        calling_code: _,
+    } = changes;
+    let profile = &mut rider.profile;
     profile.phone = phone.unwrap_or(profile.phone.take());
     profile.pin = pin.unwrap_or(profile.pin);
     profile.locale = locale.unwrap_or(profile.locale.take());
@@ -46,7 +83,7 @@ pub fn change_driver(
     now: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
-    let DriverChanges { name, phone, locale, vehicle, city } = changes;
+    let DriverChanges { name, phone, locale, vehicle, city, calling_code: _ } = changes;
     // Dispatchers choose a car by its call sign, so a driver must not take a colleague's.
     let vehicle = vehicle.map(|new| match by {
         Initiator::Driver => Vehicle { call_sign: driver.vehicle.call_sign.clone(), ..new },
@@ -79,4 +116,27 @@ pub fn change_driver(
         driver::emit_availability(driver, events);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adding_the_calling_code_keeps_a_number_unless_its_sms_went_to_another_country() {
+        for (old, new, home, is_replaced) in [
+            ("(410) 555-0123", "+1 410 555 0123", Some(1), false),
+            ("1 410 555 0123", "+1 410 555 0123", Some(1), false),
+            ("+1 410 555 0123", "410.555.0123", Some(1), false),
+            ("07700 900123", "0044 7700 900123", Some(44), false),
+            ("07700 900123", "+44 (0)7700 900123", None, false),
+            ("912 345 678", "+34 912 345 678", Some(351), true),
+            ("+351 912 345 678", "+34 912 345 678", None, true),
+            ("555 0123", "+1 410 555 0123", None, true),
+            ("410 555 0123", "+1 410 555 0124", Some(1), true),
+        ] {
+            let [from, to] = [old, new].map(|text| Phone(text.to_owned()));
+            assert_eq!(replaces_phone(Some(&from), Some(&to), home), is_replaced, "{old}, {new}");
+        }
+    }
 }

@@ -4,6 +4,7 @@
 //! cluster with tenants there is none, and each city belongs to one tenant for ever. Only a city's own
 //! drivers serve its bookings, so cities of two tenants may have the same border.
 
+use super::country::Country;
 use super::rules::Rule;
 use super::tenants::Tenants;
 use crate::geo::{center_of, surrounds};
@@ -48,6 +49,10 @@ pub struct City {
     /// and rings that overlap are both served. A side
     /// goes the shorter way around the globe, so it may cross 180 degrees.
     pub rings: Vec<Vec<(f64, f64)>>,
+    /// The country, by its two capital letters (ISO 3166-1). It decides units, clock, dates, the order of
+    /// addresses and the emergency number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub country: Option<String>,
     /// The currency of all prices (ISO 4217).
     pub currency: String,
     /// Languages by their tags, the default first.
@@ -130,6 +135,7 @@ struct ValidatedCity {
     is_longitude_shifted: bool,
     south_west: (i32, i32),
     north_east: (i32, i32),
+    country: Option<Country>,
     currency: Currency,
     languages: Vec<String>,
     time_zone: TimeZone,
@@ -148,6 +154,7 @@ impl ValidatedCity {
         let City {
             name,
             rings,
+            country,
             currency,
             languages,
             time_zone,
@@ -205,6 +212,7 @@ impl ValidatedCity {
             is_longitude_shifted: is_turned,
             south_west,
             north_east,
+            country: country.as_deref().map(self::country).transpose()?,
             currency: self::currency(&currency).map_err(|why| format!("currency: {why}"))?,
             languages,
             time_zone: TimeZone::get(&time_zone)
@@ -228,6 +236,12 @@ impl ValidatedCity {
             && (west..=east).contains(&lng)
             && around.map(|(depth, _)| depth).max().is_some_and(|depth| depth.is_multiple_of(2))
     }
+}
+
+fn country(code: &str) -> Result<Country, String> {
+    Country::of(code).ok_or_else(|| {
+        format!("country `{code}` is not known; write its code of ISO 3166-1, such as US, GB or PT")
+    })
 }
 
 /// Reads the code of a currency that exists (ISO 4217). The error says what is wrong.
@@ -345,6 +359,11 @@ impl Cities {
         self.by_id.iter().filter(move |(_, city)| scope.covers(city.scope))
     }
 
+    /// Returns the name of a city's tenant. `None` in a cluster without tenants.
+    pub fn tenant_name(&self, city: CityId) -> Option<&str> {
+        self.tenants.name(self.scope(city))
+    }
+
     /// Returns the tenant of a city. An unknown city has [`Scope::All`], which no tenant covers.
     pub fn scope(&self, id: CityId) -> Scope {
         self.by_id.get(&id).map_or(Scope::All, |city| city.scope)
@@ -445,6 +464,23 @@ impl Cities {
         self.by_id.get(&id)?.seller.as_ref()
     }
 
+    /// Returns the country of a city, if its document names one.
+    pub fn named_country(&self, id: CityId) -> Option<Country> {
+        self.by_id.get(&id)?.country
+    }
+
+    /// Returns the conventions of a city.
+    pub fn country(&self, id: CityId) -> Country {
+        self.named_country(id).unwrap_or(Country::UNKNOWN)
+    }
+
+    /// Returns the conventions at a place: those of its city, or else those of the scope's first city.
+    pub fn country_at(&self, scope: Scope, point: Option<Point>) -> Country {
+        let city = point.and_then(|point| self.at(scope, point));
+        let first = || self.of(scope).next().map(|(id, _)| *id);
+        city.or_else(first).map_or(Country::UNKNOWN, |city| self.country(city))
+    }
+
     /// Returns the time zone of a city. It is UTC without city documents.
     pub fn time_zone(&self, id: CityId) -> TimeZone {
         self.by_id.get(&id).map_or(TimeZone::UTC, |city| city.time_zone.clone())
@@ -482,6 +518,7 @@ mod tests {
                 (lat + 1.0, lng + 1.0),
                 (lat + 1.0, lng),
             ]],
+            country: None,
             currency: "BRL".into(),
             languages: vec!["pt-BR".into()],
             time_zone: "America/Sao_Paulo".into(),
@@ -701,6 +738,7 @@ mod tests {
         let hole_at_the_border = square(41.10, -8.60, 41.12, -8.55);
         let porto = |currency: &str| City {
             name: "Porto".into(),
+            country: None,
             to_anywhere: false,
             classes: Vec::new(),
             rings: vec![town.clone(), airport.clone(), hole_at_the_border.clone()],

@@ -4,6 +4,7 @@
 
 pub mod app_version;
 pub mod city;
+pub mod country;
 pub mod flags;
 pub mod rulebook;
 pub mod rules;
@@ -16,7 +17,7 @@ use crate::pricing::surge::Limits;
 use proto::Point;
 use proto::record::payments::{Method, PaymentTerms};
 use proto::record::people::vehicle::VehicleTypes;
-use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
+use proto::record::pricing::fare::{DistanceUnit, ONE_BP, Quote, Tariff};
 use serde::{Deserialize, Serialize};
 
 /// Upper limit of `search_drivers`: as many as one search returns at most.
@@ -153,7 +154,7 @@ pub struct Policy {
     /// How long a driver must have waited without advice to get some, in milliseconds. A rider calls
     /// at most one car in this time.
     pub advice_rest_ms: u32,
-    /// The prices of rides. The currency is that of the city, if the city has a document.
+    /// The prices of rides. The currency is that of the city, and the unit of distance that of its country.
     pub tariff: Tariff,
     /// The tolls and surcharges that a driver may add to a private ride, at most eight.
     pub extras: Vec<AllowedExtra>,
@@ -290,7 +291,7 @@ impl Default for Policy {
             tariff: Tariff {
                 currency: "EUR".parse().expect("three capital letters"),
                 base_minor: 250,
-                per_km_minor: 120,
+                per_distance_minor: 120,
                 per_minute_minor: 30,
                 per_paused_minute_minor: 30,
                 minimum_minor: 600,
@@ -305,6 +306,7 @@ impl Default for Policy {
                 wait_free_ms: Tariff::usual_wait_free_ms(),
                 daily_allowance_minor: None,
                 notice_ms: Tariff::usual_notice_ms(),
+                distance_unit: DistanceUnit::Km,
             },
             extras: Vec::new(),
             surge_min_bp: ONE_BP,

@@ -49,7 +49,7 @@ struct MatchedRules {
 /// A setting of a booking's policy, and where its value comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting {
-    /// The name. A part of a setting has a dot, as in `tariff.per_km_minor`.
+    /// The name. A part of a setting has a dot, as in `tariff.per_distance_minor`.
     pub name: String,
     pub value: Value,
     /// The number of the last rule that set the value, from 1. `None` if no rule did. The city's
@@ -355,7 +355,7 @@ mod tests {
     #[test]
     fn each_setting_names_the_last_rule_that_set_it() {
         let book = book(&[
-            r#"{"where":{"vehicles":["SUV"]},"set":{"tariff":{"per_km_minor":180},"seats":6}}"#,
+            r#"{"where":{"vehicles":["SUV"]},"set":{"tariff":{"per_distance_minor":180},"seats":6}}"#,
             r#"{"where":{"vehicles":["BIKE"]},"set":{"seats":1}}"#,
             r#"{"where":{"tiers":[9]},"set":{"seats":5}}"#,
         ]);
@@ -364,7 +364,7 @@ mod tests {
             let setting = settings.iter().find(|setting| setting.name == name).unwrap();
             (setting.value.clone(), setting.rule)
         };
-        assert_eq!(named("tariff.per_km_minor"), (180.into(), Some(1)));
+        assert_eq!(named("tariff.per_distance_minor"), (180.into(), Some(1)));
         assert_eq!(named("tariff.base_minor"), (250.into(), None));
         assert_eq!(named("seats"), (5.into(), Some(3)));
         assert_eq!(named("start_code"), ("none".into(), None));

@@ -319,8 +319,9 @@ pub(super) fn apply_settings(base: &Policy, set: &Map<String, Value>) -> Result<
     {
         return Err(format!("set: {one} and {other} limit each other, so set both"));
     }
-    if set.get("tariff").is_some_and(|tariff| tariff.get("currency").is_some()) {
-        return Err("set: the currency comes from the city".to_owned());
+    let is_set = |name: &&str| set.get("tariff").is_some_and(|tariff| tariff.get(name).is_some());
+    if let Some(name) = ["currency", "distance_unit"].into_iter().find(is_set) {
+        return Err(format!("set: the {name} comes from the city"));
     }
     let mut whole = serde_json::to_value(base).map_err(|error| error.to_string())?;
     for (name, value) in set {
@@ -381,9 +382,10 @@ mod tests {
     fn a_rule_changes_only_what_it_may() {
         let set = |json: &str| -> Map<String, Value> { serde_json::from_str(json).unwrap() };
         let base = Policy::default();
-        let new =
-            apply_settings(&base, &set(r#"{"tariff":{"per_km_minor":180},"seats":6}"#)).unwrap();
-        let tariff = proto::record::pricing::fare::Tariff { per_km_minor: 180, ..base.tariff };
+        let new = apply_settings(&base, &set(r#"{"tariff":{"per_distance_minor":180},"seats":6}"#))
+            .unwrap();
+        let tariff =
+            proto::record::pricing::fare::Tariff { per_distance_minor: 180, ..base.tariff };
         assert_eq!(new, Policy { tariff, seats: 6, ..base.clone() });
         for (wrong, says) in [
             (r#"{"fresh_ms":5000}"#, "fresh_ms"),

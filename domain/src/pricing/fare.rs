@@ -121,7 +121,8 @@ fn fare_with_discount(
 ) -> Fare {
     let step = u64::from(rounding_step(tariff.currency));
     let base_minor = u64::from(tariff.base_minor);
-    let distance_minor = share(distance_mm, tariff.per_km_minor, KM_MM, step);
+    let distance_minor =
+        share(distance_mm, tariff.per_distance_minor, tariff.distance_unit.millimetres(), step);
     let time_minor = share(moving_ms, tariff.per_minute_minor, MINUTE_MS, step);
     let paused_minor = share(paused_ms, tariff.per_paused_minute_minor, MINUTE_MS, step);
     let plain = base_minor + distance_minor + time_minor + paused_minor;

@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn a_new_way_keeps_the_booked_prices_and_has_a_fixed_one_only_without_a_detour() {
         let (quote, usual) = (samples::quote(), samples::quote().tariff);
-        let raised = Tariff { per_km_minor: 999, ..usual };
+        let raised = Tariff { per_distance_minor: 999, ..usual };
         assert_eq!(with_new_tariff(quote, [raised, raised], true).tariff, usual);
 
         let airport = Tariff { fixed_minor: 2_500, ..usual };

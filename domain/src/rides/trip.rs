@@ -82,11 +82,17 @@ pub fn create(
     at: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Option<Trip> {
+    // A caller has no app, so they learn the code from an SMS.
+    let has_passenger_phone = booking.passenger().is_some_and(|it| it.phone.is_some());
+    let has_phone = has_passenger_phone || parties.rider.phone.is_some();
+    let is_unreachable = booking.origin.is_call() && (booking.sms_failed || !has_phone);
+    let is_texted = booking.origin.is_call() || has_passenger_phone;
     let pin = match parties.rules.code {
-        _ if booking.rider.is_street() => None, // They have no app that could show it.
+        _ if booking.rider.is_street() || is_unreachable => None,
         CodeRule::None => None,
         CodeRule::Trip(digits) => Some(digits),
-        CodeRule::RiderOr(digits) => Some(parties.pin.unwrap_or(digits)),
+        // The rider's own code lasts, so no SMS may disclose it.
+        CodeRule::RiderOr(digits) => Some(parties.pin.filter(|_| !is_texted).unwrap_or(digits)),
     };
     let accepted = |(_, state): &&(Offer, OfferState)| *state == OfferState::Accepted;
     let (offer, _) = booking.offers.iter().find(accepted)?;

@@ -99,6 +99,8 @@ pub struct Recovery {
     pub at: WallMs,
     /// The cluster that this one replaces.
     pub replaces: ClusterId,
+    /// When the cluster was last restored from a backup. A later `unsafe-recover` keeps this time.
+    pub restored_at: Option<WallMs>,
 }
 
 /// An empty node that requests an id.
@@ -201,7 +203,9 @@ impl Cluster {
             }
             Change::Recover(survivor, disk, recovery) => {
                 self.lossy += 1;
-                self.recovery = Some(recovery);
+                let restored_at =
+                    recovery.restored_at.or(self.recovery.and_then(|it| it.restored_at));
+                self.recovery = Some(Recovery { restored_at, ..recovery });
                 self.nodes.entry(survivor).and_modify(|node| node.disk = disk);
                 // The other nodes are given up, so that no group waits for them.
                 for (_, node) in self.nodes.iter_mut().filter(|(id, _)| **id != survivor) {

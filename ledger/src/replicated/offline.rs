@@ -219,7 +219,11 @@ pub(crate) fn single_voter_writes<S: Store>(
         Origin::load(log).map_err(describe_store_error(LOG_DIR))?.ok_or(OfflineError::NotJoined)?;
     let (_, member) = origin.member.as_mut().ok_or(OfflineError::NotJoined)?;
     let replaces = std::mem::replace(&mut member.cluster_id, new_id);
-    let change = Change::Recover(member.node, origin.disk, Recovery { at: now, replaces });
+    let change = Change::Recover(
+        member.node,
+        origin.disk,
+        Recovery { at: now, replaces, restored_at: None },
+    );
     let me = member.node;
     let partitions = member.cluster.partitions;
     let mut batch = origin.to_batch();

@@ -174,7 +174,7 @@ fn a_log_directory_is_one_nodes_and_open_once() {
     assert_eq!(DiskId::read_from_directory(path).unwrap(), Some(ME));
     // The identity file of another directory does not help, because the pages contain the identity
     // too.
-    fs::write(path.join("identity"), format!("{OTHER}, format 11\n")).unwrap();
+    fs::write(path.join("identity"), format!("{OTHER}, format 12\n")).unwrap();
     let refused = LogStore::open(path, OTHER);
     assert!(matches!(refused, Err(DirectoryError::Foreign { .. })), "{refused:?}");
 }

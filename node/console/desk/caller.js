@@ -92,7 +92,7 @@ export class Caller {
         this.input.value = text;
         this.#look((signal) =>
             id
-                ? get(url`/v1/riders/${id}`, { signal }).then((rider) => withRides(rider, signal))
+                ? get(url('/v1/riders/{id}', { id }), { signal }).then((rider) => withRides(rider, signal))
                 : this.#byText(signal),
         );
     }
@@ -120,13 +120,15 @@ export class Caller {
         if (text.length < 2 || (digitsOf(text) > 0 && digitsOf(text) < SEARCHED_MIN)) return UNKNOWN;
         await sleep(TYPING_MS, signal);
         /** @type {SearchResults} */
-        const { results, partial } = await request('POST', url`/v1/search`, { body: { text }, signal });
+        const { results, partial } = await request('POST', url('/v1/search'), { body: { text }, signal });
         // A rider can take a number as their name.
         const fits = results.filter(
             ({ kind, matched }) => kind === 'rider' && (!digitsOf(text) || matched === 'phone'),
         );
         /** @type {Rider[]} */
-        const matches = await Promise.all(fits.map(({ id }) => get(url`/v1/riders/${id}`, { signal })));
+        const matches = await Promise.all(
+            fits.map(({ id }) => get(url('/v1/riders/{id}', { id }), { signal })),
+        );
         const [only, other] = matches.filter(isConfirmed);
         if (only && !other) return withRides(only, signal);
         const isUnsure = partial && !matches.length;
@@ -241,6 +243,8 @@ const isConfirmed = ({ external_id }) => !external_id;
 
 /** @param {Rider} rider @param {AbortSignal} signal @returns {Promise<Found>} */
 async function withRides(rider, signal) {
-    const { bookings } = await get(url`/v1/riders/${rider.rider_id}/bookings?limit=${BOOKINGS}`, { signal });
+    const { bookings } = await get(url('/v1/riders/{id}/bookings', { id: rider.rider_id, limit: BOOKINGS }), {
+        signal,
+    });
     return { rider, bookings, matches: [] };
 }

@@ -17,9 +17,10 @@ export async function readLater(city) {
     const jobs = [];
     let [cursor, partial, pages] = ['', false, 0];
     do {
-        const filter = url`${city ? url`&city=${city}` : ''}${cursor ? url`&cursor=${cursor}` : ''}`;
         /** @type {{ bookings: ListedBooking[], next_cursor?: string | null, partial: boolean }} */
-        const page = await get(url`/v1/bookings?state=SCHEDULED&limit=200${filter}`);
+        const page = await get(
+            url('/v1/bookings', { state: 'SCHEDULED', limit: 200, city: city || undefined, cursor }),
+        );
         jobs.push(...page.bookings.flatMap(({ job }) => job ?? []));
         partial ||= page.partial;
         cursor = page.next_cursor ?? '';

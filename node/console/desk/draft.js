@@ -6,7 +6,7 @@ import { Refusal } from '../api.js';
 import { minorOf, typed } from '../format.js';
 import { newPlace } from '../geo.js';
 import { DAY_MS, local, momentsOf, offsetIfRepeated } from '../zones.js';
-import { DAYS_MAX, pickupsAt } from './when.js';
+import { DAYS_MAX, examples, pickupsAt } from './when.js';
 
 /** The most rides for later that a caller can have. */
 export const LATER_MAX = 50;
@@ -38,9 +38,10 @@ export class Mistake extends Refusal {
 export function timesOf({ when = '' }, now, zone) {
     const mistake = (/** @type {string} */ text) => new Mistake('when', text);
     const times = pickupsAt(when, now, zone);
+    const { evening, day, lastDay } = examples();
     if (!times)
         throw mistake(
-            'Enter a time such as 18:30, +45, fri 6:30, 24.12. 18:00 or mon-fri 7:30 until 31.1., within a year.',
+            `Enter a time such as ${evening}, +45, fri 6:30, ${day} ${evening} or mon-fri 7:30 until ${lastDay}, within a year.`,
         );
     if (times.length > LATER_MAX)
         throw mistake(

@@ -18,7 +18,7 @@ import { Caller } from './caller.js';
 import { laterOf } from './diary.js';
 import { detailsOf, LATER_MAX, Mistake, OUT_OF_RANGE, repeated, rideOf, timesOf } from './draft.js';
 import { addressOf } from './jobs.js';
-import { dateOf, dayAndTime, dayOf, pickupsAt } from './when.js';
+import { dateOf, dayAndTime, dayOf, examples, pickupsAt } from './when.js';
 
 const STOPS_MAX = 3;
 /** A price is requested after this pause in typing, in milliseconds. */
@@ -213,7 +213,7 @@ export class BookingForm {
             h(
                 'div',
                 { class: 'pairs' },
-                text('When', 'when', { placeholder: 'Now, or 18:30' }),
+                text('When', 'when', { placeholder: `Now, or ${examples().evening}` }),
                 choice('Class', 'class', []),
                 text('Name', 'name', { maxlength: 128 }),
                 text("Passenger's phone", 'phone', { type: 'tel', placeholder: "The caller's" }),
@@ -249,7 +249,7 @@ export class BookingForm {
             label,
             name,
             placeholder: 'Address or place',
-            search: (body, signal) => request('POST', url`/v1/places/search`, { body, signal }),
+            search: (body, signal) => request('POST', url('/v1/places/search'), { body, signal }),
             near: () => this.#desk.near(),
             suggestions: () => this.#caller.places(),
             onchange: () => {
@@ -361,7 +361,7 @@ export class BookingForm {
         body.destination ??= body.pickup;
         const options = { body, headers: this.#headers(), ...(signal && { signal }) };
         /** @type {Quotes} */
-        const quotes = await request('POST', url`/v1/quotes`, options);
+        const quotes = await request('POST', url('/v1/quotes'), options);
         this.#quoted = { of, quotes, at: performance.now() };
         return quotes;
     }
@@ -482,7 +482,7 @@ export class BookingForm {
         if (!done) return '';
         const [when, zone] = [this.#control('when'), zoneOf(this.#city)];
         const [next = 0] = momentsOf(String(steps[done]?.body.pickup_at), zone);
-        when.value = when.value.replace(/(from +\S+ +)?until/i, `from ${dateOf(next, zone)} until`);
+        when.value = when.value.replace(/(from +.+? +)?until/i, `from ${dateOf(next, zone)} until`);
         this.#changed();
         return ` ${done} of ${steps.length} rides are booked, without an SMS. The form now has the others.`;
     }
@@ -495,7 +495,7 @@ export class BookingForm {
         if (!trip || !keepsCar) return null;
         const { stops, destination } = rideOf({ ...draft, values: {} }, 0, undefined);
         const body = { stops, destination, stops_version: trip.stops_version ?? 0 };
-        return { method: 'PUT', path: url`/v1/trips/${trip.trip_id}/stops`, body };
+        return { method: 'PUT', path: url('/v1/trips/{id}/stops', { id: trip.trip_id }), body };
     }
 
     /** Refuses a series that would be booked only in part. @param {number} rides */
@@ -544,7 +544,7 @@ export class BookingForm {
             (await this.#quote()).currency,
             rider || phone ? name : 'Passenger',
         );
-        if (!rider && phone) this.#caller.registered(await this.#post(url`/v1/riders`, { name, phone }));
+        if (!rider && phone) this.#caller.registered(await this.#post(url('/v1/riders'), { name, phone }));
         const { pickup_at_ms } = await this.#quote();
         this.#draw();
         const ride = this.#ride();
@@ -559,8 +559,10 @@ export class BookingForm {
             quote: ride.quote,
         };
         if (this.#edited)
-            return [{ path: url`/v1/bookings/${this.#edited.booking.booking_id}/replace`, body }];
-        const path = url`/v1/bookings`;
+            return [
+                { path: url('/v1/bookings/{id}/replace', { id: this.#edited.booking.booking_id }), body },
+            ];
+        const path = url('/v1/bookings');
         if (times.length < 2) return [{ path, body }];
         // The quote is for the first date. The last ride sends the SMS about all.
         return times.map((pickup_at, n) => {

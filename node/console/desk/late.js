@@ -61,8 +61,8 @@ export class LateJobs {
         this.#isReading = true;
         const options = { signal: this.#signal, retry_timeout_ms: 0 };
         for (const id of due.slice(0, READS_MAX)) {
-            const paths = [url`/v1/bookings/${id}`, url`/v1/bookings/${id}/explain`];
-            const text = await Promise.all(paths.map((path) => get(path, options))).then(
+            const path = url('/v1/bookings/{id}', { id });
+            const text = await Promise.all([get(path, options), get(path.join('/explain'), options)]).then(
                 ([booking, explanation]) => whyNoCar(booking, explanation),
                 // The last reason stays, and the next round tries again.
                 () => this.reason(id),

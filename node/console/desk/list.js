@@ -4,7 +4,7 @@
 /** @import { LiveJob } from '../dev/types' */
 
 import { glyph, h, show } from '../dom.js';
-import { duration, money, number, sentence, words } from '../format.js';
+import { country, duration, money, number, sentence, words } from '../format.js';
 import { zoneOf } from '../names.js';
 import { empty } from '../ui.js';
 import { addressOf, groupOf, isLate, kindsOf, labelOf, nameIn, STATUSES } from './jobs.js';
@@ -94,6 +94,7 @@ export class JobList {
         const [dearest] = shown.toSorted((a, b) => b.price_minor - a.price_minor);
         const length = dearest ? money(dearest.price_minor, dearest.currency).length : 0;
         this.element.style.setProperty('--price', `${length}ch`);
+        this.element.classList.toggle('am-pm', country?.clock_hours === 12);
         const rows = new Map();
         const rowOf = (/** @type {LiveJob} */ job) => {
             const { booking_id: id } = job;
@@ -158,7 +159,12 @@ function cells(job, now, why) {
     const { group, shape, text } = STATUSES[status];
     const offered = status === 'SEARCHING' && job.offers > 0;
     const isWaiting = ['Needs a car', 'Car is coming', 'Later'].includes(group);
-    const note = [why, job.sms_failed && isWaiting && 'Our SMS has failed. Call them.']
+    const isUnpromised = job.promise_ended && status === 'SCHEDULED';
+    const note = [
+        why,
+        isUnpromised && `Car ${job.call_sign} will not come. Any car may get this ride.`,
+        job.sms_failed && isWaiting && 'Our SMS has failed. Call them.',
+    ]
         .filter(Boolean)
         .join(' ');
     const paid = PAYMENTS[payment_status ?? ''];
@@ -183,7 +189,7 @@ function cells(job, now, why) {
             car
                 ? [h('b', car.call_sign || car.plate), car.driver_name]
                 : job.call_sign
-                  ? [h('b', job.call_sign), 'promised']
+                  ? [h('b', job.call_sign), job.promise_ended ? 'promise ended' : 'promised']
                   : [labelOf(job.vehicle_type)],
         ),
         cell(

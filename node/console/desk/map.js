@@ -6,9 +6,8 @@
 /** @typedef {{ lat: number, lng: number }} LatLng */
 
 import { BaseMap } from '../base-map.js';
-import { glyph, h, icon, show } from '../dom.js';
+import { h, icon, show } from '../dom.js';
 import { drawBookings, drawCars, drawItinerary, drawPlace, drawTrail } from '../draw.js';
-import { number } from '../format.js';
 import { Box, latOf, lngOf, pointOf } from '../geo.js';
 import { marksOf } from '../itinerary.js';
 import { boxFor, Live } from '../live.js';
@@ -30,7 +29,6 @@ const GLIDING_MAX = 300;
 
 export class DeskMap {
     element = h('div', { class: 'map' });
-    #counts = h('div', { class: 'panel counts' });
     #hint = h('div', { class: 'panel pinning', role: 'status' });
     #tracks = new Tracks();
     /** @type {{ id: string, x: number, y: number, age_s: number }[]} */
@@ -84,13 +82,6 @@ export class DeskMap {
                     this.#tracks.smooth = !still() && event.id.length <= GLIDING_MAX;
                     this.#tracks.take(event, box, performance.now());
                     this.#view.animate();
-                    const free = [...event.state].filter((state) => state === 'F').length;
-                    show(
-                        this.#counts,
-                        glyph('F'),
-                        `${number(free)} free`,
-                        h('small', `of ${number(event.id.length)} here`),
-                    );
                 },
                 state: (state) => this.element.classList.toggle('stale', state === 'stale'),
             },
@@ -111,7 +102,12 @@ export class DeskMap {
             button('minus', 'Zoom out', () => this.#view.zoom(1 / 1.6)),
             button('fit', 'Show all cars', () => this.#showAll(true)),
         ];
-        this.element.append(this.#counts, this.#hint, h('div', { class: 'controls' }, h('div', ...buttons)));
+        this.element.append(this.#hint, h('div', { class: 'controls' }, h('div', ...buttons)));
+    }
+
+    /** Puts a panel on the map. @param {Element} panel */
+    cover(panel) {
+        this.#hint.before(panel);
     }
 
     centre() {

@@ -1,6 +1,5 @@
 // The chosen job: its details, and what a dispatcher can do with it. Each change has a key.
 
-/** @import { Url } from '../url.js' */
 /** @import { Booking, Itinerary, LiveJob, RouteLine, Trip } from '../dev/types' */
 /** @import { Change } from '../pages/booking-actions.js' */
 /** @import { Jobs } from './jobs.js' */
@@ -168,13 +167,14 @@ export class JobPanel {
 async function details({ booking_id, car, status }, signal) {
     const isDriven = car && ['ASSIGNED', 'ARRIVED', 'IN_PROGRESS'].includes(status);
     // The job can be handled without these two.
-    const optional = (/** @type {Url} */ path) =>
-        get(path, { signal, retry_timeout_ms: 0 }).catch(() => null);
+    const once = { signal, retry_timeout_ms: 0 };
     const [booking, trip, route, itinerary] = await Promise.all([
-        get(url`/v1/bookings/${booking_id}`, { signal }),
-        car ? get(url`/v1/trips/${car.trip_id}`, { signal }) : null,
-        optional(url`/v1/bookings/${booking_id}/route`),
-        isDriven ? optional(url`/v1/drivers/${car.driver_id}/itinerary`) : null,
+        get(url('/v1/bookings/{id}', { id: booking_id }), { signal }),
+        car ? get(url('/v1/trips/{id}', { id: car.trip_id }), { signal }) : null,
+        get(url('/v1/bookings/{id}/route', { id: booking_id }), once).catch(() => null),
+        isDriven
+            ? get(url('/v1/drivers/{id}/itinerary', { id: car.driver_id }), once).catch(() => null)
+            : null,
     ]);
     signal.throwIfAborted();
     /** @type {Itinerary['stops']} */
@@ -220,7 +220,7 @@ function rows(job, known, now) {
         ['To', line(addressOf(job.destination), job.status === 'IN_PROGRESS' && eta && h('strong', eta))],
         ['Recipient', line(recipient?.name, call(recipient?.phone))],
         ['Note', booking?.note || booking?.delivery?.note],
-        ['Promised to', job.call_sign],
+        ['Promised to', job.call_sign && job.promise_ended ? `${job.call_sign}, no longer` : job.call_sign],
         ['Driver', car && line(link(car.driver_id, car.driver_name), call(trip?.driver.phone))],
         [
             'Car',

@@ -56,13 +56,13 @@ test('requests and streams end if their node hangs', async () => {
             return Promise.resolve(new Response(new ReadableStream({ start })));
         },
     });
-    for (const path of [url`/request`, url`/body`]) {
+    for (const path of [url('/request'), url('/body')]) {
         await assert.rejects(get(path, { retry_timeout_ms: 0, response_timeout_ms: 20 }), /No node responds/);
     }
     const seen = [];
     const read = async () => {
         const { signal } = new AbortController();
-        for await (const { data } of events(url`/stream`, { signal, silence_ms: 20 })) seen.push(data);
+        for await (const { data } of events(url('/stream'), { signal, silence_ms: 20 })) seen.push(data);
     };
     await assert.rejects(read(), { name: 'AbortError' });
     assert.deepEqual([seen, closed], [[7], 3]);
@@ -434,7 +434,7 @@ test('a copied request has no token', () => {
         location: { origin: 'http://n1' },
         sessionStorage: { getItem: () => 'secret' },
     });
-    const text = curl('POST', url`/v1/search`, { body: { text: "O'Neil" } });
+    const text = curl('POST', url('/v1/search'), { body: { text: "O'Neil" } });
     assert.equal(
         text,
         `curl -X POST -H 'Content-Type: application/json' -d '{"text":"O'\\''Neil"}' 'http://n1/v1/search'`,
@@ -466,10 +466,10 @@ test('a search without a driver says what the free cars lack, once', async () =>
 
 test('no part changes the meaning of a path, and a finished path is refused', async () => {
     for (const id of ['rdr_1#', 'rdr_1?', 'a/b', 'a\\b', 'a&b=c', '', '.', '..', '%2E%2E']) {
-        const rider = url`/v1/riders/${id}`;
-        const { pathname, searchParams } = new URL(url`${rider}/ban?why=${id}`, 'http://node');
+        const rider = url('/v1/riders/{id}', { id });
+        const { pathname, searchParams } = new URL(rider.join('/ban', { why: id }), 'http://node');
         assert.match(pathname, /^\/v1\/riders\/[^/]+\/ban$/);
-        assert.deepEqual([...searchParams], [['why', id]]);
+        assert.deepEqual([...searchParams], id ? [['why', id]] : []);
     }
     await assert.rejects(get('/v1/riders/rdr_1#/ban'), TypeError);
 });

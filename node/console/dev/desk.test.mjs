@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { keptInside } from '../desk/border.js';
 import { copyOf, detailsOf, rideOf, timesOf } from '../desk/draft.js';
 import { groupOf, isLate, Jobs, matches } from '../desk/jobs.js';
+import { distance, setCountry } from '../format.js';
 import { dayAndTime, dayOf, pickupAt } from '../desk/when.js';
 
 const ZONE = 'Europe/Helsinki';
@@ -25,14 +26,57 @@ test('a time is the next one that fits, on the clocks of the city', () => {
         'fri 23:50': '2030-03-29T23:50',
         'Friday 6:30': '2030-04-05T06:30',
         'mon 0030': '2030-04-01T00:30',
+        '5:30 pm': '2030-03-30T17:30',
+        '5pm': '2030-03-30T17:00',
+        '12:05 a.m.': '2030-03-30T00:05',
+        'sun 12pm': '2030-03-31T12:00',
+        'Jan 5 9:00': '2031-01-05T09:00',
+        '5th April, at 9p': '2030-04-05T21:00',
         '2.4. 7': '2030-04-02T07:00',
         '2030-04-03 06:30': '2030-04-03T06:30',
     };
     for (const [text, at] of Object.entries(times)) assert.equal(pickupAt(text, NOW, ZONE), at, text);
-    for (const text of ['soon', '25', '6:75', '6:3', 't 6', '31.2. 6', '6 pm', '+'])
+    for (const text of [
+        'soon',
+        '25',
+        '6:75',
+        '6:3',
+        't 6',
+        '31.2. 6',
+        '13 pm',
+        '0:30 am',
+        '1/5 9:00',
+        'jan 5',
+        'smarch 5 9',
+        '+',
+    ])
         assert.equal(pickupAt(text, NOW, ZONE), null, text);
     const days = [0, 1, 49].map((hours) => dayOf(NOW + hours * 3_600_000, NOW, ZONE));
     assert.deepEqual(days, ['today', 'tomorrow', 'Monday 1 April']);
+});
+
+test('the country orders day and month, and chooses the clock and the unit', (t) => {
+    t.after(() => setCountry(null));
+    const read = (text) => pickupAt(text, NOW, ZONE);
+    const shown = () => [
+        dayAndTime(Date.parse('2030-04-05T14:30Z'), NOW, ZONE),
+        distance(8_549),
+        distance(100),
+    ];
+    setCountry({ distance_unit: 'mi', clock_hours: 12, date_pattern: 'm/d/y' });
+    assert.deepEqual(['1/5 9:00', '4/5/30 9am', '24/12 9'].map(read), [
+        '2031-01-05T09:00',
+        '2030-04-05T09:00',
+        null,
+    ]);
+    assert.deepEqual(shown(), ['Friday, April 5 at 5:30 PM', '5.3 mi', '328 ft']);
+    assert.equal(timesOf({ when: 'mon-fri 7:30 am from Apr 8 until 4/12' }, NOW, ZONE).length, 5);
+    setCountry({ distance_unit: 'km', clock_hours: 24, date_pattern: 'd/m/y' });
+    assert.deepEqual(['1/5 9:00', '24.12. 9'].map(read), ['2030-05-01T09:00', '2030-12-24T09:00']);
+    assert.deepEqual(shown(), ['Friday 5 April at 17:30', '8.5 km', '100 m']);
+    assert.match(dayOf(Date.parse(read('29 mar 9:00')), NOW, ZONE), /29 March 2031/);
+    setCountry({ distance_unit: 'km', clock_hours: 24, date_pattern: 'y-m-d' });
+    assert.deepEqual(['5/1 9', '5.1. 9', '5 jan 9'].map(read), [null, null, '2031-01-05T09:00']);
 });
 
 test('a series has the same time on each of its days, or is refused as a whole', () => {

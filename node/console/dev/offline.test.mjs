@@ -14,7 +14,7 @@ const drive = (from_s, to_s, metresAt = (s) => 10 * s) =>
 /** A metre costs one minor unit. */
 const RATES = {
     base_minor: 0,
-    per_km_minor: 1_000,
+    per_distance_minor: 1_000,
     per_minute_minor: 0,
     per_paused_minute_minor: 0,
     surge_bp: 10_000,
@@ -22,7 +22,7 @@ const RATES = {
     waited_ms: 0,
     added_tax_bp: 0,
 };
-const BY_SECOND = { ...RATES, per_km_minor: 0, per_minute_minor: 60 };
+const BY_SECOND = { ...RATES, per_distance_minor: 0, per_minute_minor: 60 };
 const TRIP = {
     pickup: east(0),
     destination: east(900),
@@ -38,6 +38,13 @@ function due(trail, { end_s = 90, end, ...trip } = {}) {
     ];
     return amountDue({ ...TRIP, ...trip }, steps, trail);
 }
+
+test('a tariff in miles charges by the mile', () => {
+    assert.equal(
+        due(drive(2, 88), { rates: { ...RATES, per_distance_minor: 250, distance_unit: 'mi' } }),
+        140,
+    );
+});
 
 test('a tunnel counts as a straight line, also if the phone repeats its last fix in it', () => {
     assert.equal(due([...drive(2, 30), ...drive(66, 88)]), 900);

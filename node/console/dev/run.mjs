@@ -17,6 +17,7 @@ const LONGEST = [
     // With HANSOM_FULL=1 it takes eight minutes.
     'phones-locked',
     'phones-kinds',
+    'countries',
     'paying',
     'phones-card',
     'phones-regions',

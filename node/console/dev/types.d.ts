@@ -2,11 +2,55 @@
 // API's document. The types of the live map and of search stand here, and `api/src/admin/live.rs`
 // explains them.
 
-import type { components } from 'hansom-api';
+import type { components, paths } from 'hansom-api';
+
+/** The API, and the two paths that only the pages use. */
+type Paths = paths & {
+    'config.json': { get: { responses: { 200: Json<Config> } } };
+    '/demo/events': { get: object };
+};
+type Json<T> = { content: { 'application/json': T } };
+type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
+type Operation<M extends string, P> = P extends Path
+    ? NonNullable<Paths[P][Lowercase<M> & keyof Paths[P]]>
+    : never;
+type Parameters<O, Where extends string> = O extends { parameters: { [_ in Where]?: infer T } }
+    ? NonNullable<T>
+    : never;
+/** `url` leaves a parameter out of the query if it is `null`. */
+type Optional<T> = { [Name in keyof T]?: T[Name] | null };
+type OrEmpty<T> = [T] extends [never] ? {} : T;
+
+/** The template of a path, such as `/v1/riders/{id}`. */
+export type Path = keyof Paths;
+/** Two pieces of a path together; `never` if the API has no such path. */
+export type Joined<Base extends string, Suffix extends string> = `${Base}${Suffix}` extends infer P
+    ? P extends Path
+        ? P
+        : never
+    : never;
+export type MethodOf<P> = string extends P
+    ? string
+    : { [M in Method]: [Operation<M, P>] extends [never] ? never : M }[Method];
+export type ParamsOf<P> = OrEmpty<Parameters<Operation<Method, P>, 'path'>> &
+    Optional<OrEmpty<Parameters<Operation<Method, P>, 'query'>>>;
+/** The names of a body's fields. Their values mostly come from forms, and the node checks them. */
+export type BodyOf<M extends string, P> = string extends P ? unknown : Fields<Operation<M, P>>;
+type Fields<O> = O extends { requestBody?: Json<infer T> } ? { [Name in keyof T]?: unknown } : never;
+/** The JSON of a successful response. A booking is an offer only for a driver, whose page does not read it. */
+export type ResponseOf<M extends string, P> = string extends P
+    ? any
+    : P extends '/v1/bookings/{id}'
+      ? Booking
+      : Success<Operation<M, P>>;
+type Success<O> = O extends { responses: infer R } ? Content<R[keyof R & (200 | 201 | 202 | 204)]> : never;
+type Content<R> = R extends Json<infer T> ? T : null;
 
 type Schemas = components['schemas'];
 
 export type City = Schemas['City'];
+export type Country = Schemas['Country'];
+export type SignUpInfo = Schemas['SignUpInfo'];
 export type Booking = Schemas['Booking'];
 export type ListedBooking = Schemas['ListedBooking'];
 export type BookingOffer = Schemas['BookingOffer'];
@@ -57,6 +101,7 @@ export type LatLng = Schemas['LatLng'];
 export type NewBackup = Schemas['NewBackup'];
 export type NewDelivery = Schemas['NewDelivery'];
 export type Offer = Schemas['Offer'];
+export type Hotspot = Schemas['Hotspot'];
 export type Place = Schemas['Place'];
 export type Regions = Schemas['Regions'];
 export type RideQuote = Schemas['RideQuote'];
@@ -73,6 +118,8 @@ export interface Config {
     build: string;
     tokens: boolean;
     demo: boolean;
+    /** The countries that a city can have, each with its unit of distance. */
+    countries: Record<string, string>;
 }
 
 export interface LiveExtent {

@@ -35,6 +35,7 @@ import { currentAdvice } from './advice.js';
 import { comingJobsRow } from './coming.js';
 import { canRing, duty, startDuty } from './duty.js';
 import { continueHail, followHail, hailButton, isOwnOffer } from './hail.js';
+import { busyAreas, busyAreasRow } from './hotspots.js';
 import { jobScreen } from './job.js';
 import {
     applied,
@@ -62,7 +63,7 @@ const ANSWER_MS = 60_000;
 let announced = '';
 
 /** @param {'online' | 'offline'} state */
-const go = (state) => send('duty', 'POST', url`${me.path}/${state}`, {}, ANSWER_MS);
+const go = (state) => send('duty', 'POST', me.path.join(`/${state}`), {}, ANSWER_MS);
 
 function carOf() {
     const { make, model, plate } = shift.driver?.vehicle ?? {};
@@ -74,6 +75,7 @@ function idleScreen(advice) {
     const waits = { disabled: isPending('duty') || !shift.driver };
     const lists = () =>
         rows(
+            isOnDuty() && busyAreasRow(),
             comingJobsRow(),
             row({
                 icon: 'receipt',
@@ -112,10 +114,11 @@ function idleScreen(advice) {
               button(t('Go online'), () => go('online'), 'main go', waits),
           ];
     const pins = advice ? [{ ...advice.place, kind: /** @type {const} */ ('destination') }] : [];
+    const areas = isOnDuty() ? busyAreas() : [];
     return {
         name: `idle ${isOnDuty()} ${advice?.until_ms}`,
-        scene: { pins },
-        frame: [here.last, ...pins],
+        scene: { pins, areas },
+        frame: [here.last, ...pins, ...areas.flatMap(({ extent }) => extent)],
         sheet,
     };
 }
@@ -147,8 +150,9 @@ function offerScreen(offer) {
           ? t('Shared ride')
           : t('New ride');
     const left = Math.max(0, offer.until_ms - Date.now());
-    const accept = () => send('accept', 'POST', url`/v1/trips/accept`, { offer_id }, ANSWER_MS);
-    const decline = () => send('decline', 'POST', url`/v1/offers/${offer_id}/decline`, {}, ANSWER_MS);
+    const accept = () => send('accept', 'POST', url('/v1/trips/accept'), { offer_id }, ANSWER_MS);
+    const decline = () =>
+        send('decline', 'POST', url('/v1/offers/{id}/decline', { id: offer_id }), {}, ANSWER_MS);
     const waits = { disabled: isPending('accept', 'decline') };
     const ride = dotted(
         !!ride_duration_sec && t('{duration} ride', { duration: minutes(ride_duration_sec) }),
@@ -304,7 +308,7 @@ function answered({ name }) {
     if (name === 'contacts') readContacts();
 }
 
-await startAccount('drivers', { title: t('Hansom Driver') });
+await startAccount({ title: t('Hansom Driver') });
 await startShift();
 await startCommands({
     prepare,

@@ -5,7 +5,6 @@ import { me } from '../phone/account.js';
 import { nameOf, row, when, who } from '../phone/parts.js';
 import { openPages } from '../phone/shell.js';
 import { t } from '../texts.js';
-import { url } from '../url.js';
 
 /** @import { PromisedBookings } from '../dev/types' */
 
@@ -29,6 +28,6 @@ function listView({ bookings, time_zone }) {
 /** Returns the row that opens the list. */
 export function comingJobsRow() {
     const title = t('Coming jobs');
-    const onclick = () => openPages(title, url`${me.path}/promises`, ([list]) => listView(list));
+    const onclick = () => openPages(title, me.path.join('/promises'), ([list]) => listView(list));
     return row({ icon: 'clock', title, onclick });
 }

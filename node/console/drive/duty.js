@@ -8,7 +8,6 @@ import { pendingSteps } from '../phone/commands.js';
 import { background, backoff, call, isSilent, network, origin } from '../phone/network.js';
 import { asPing, here } from '../phone/position.js';
 import { render } from '../phone/shell.js';
-import { url } from '../url.js';
 import { setAdvice } from './advice.js';
 import { actionOf, afterSteps } from './offline.js';
 import {
@@ -112,7 +111,7 @@ function tick(ticks) {
 /** For a network that lets no WebSocket through, and for the seconds until the next one is open. */
 const postPosition = background(async () => {
     if (!here.now || !isOnDuty() || !maySendPositions()) return;
-    await call('POST', url`${me.path}/location`, { body: asPing(here.now) });
+    await call('POST', me.path.join('/location'), { body: asPing(here.now) });
     noteSent();
 });
 
@@ -140,8 +139,7 @@ function noteSent() {
 }
 
 function connect() {
-    const query = url`?state=true&cursor=${cursor}`;
-    const address = `${origin()?.replace('http', 'ws')}${url`${me.path}/stream${query}`}`;
+    const address = `${origin()?.replace('http', 'ws')}${me.path.join('/stream', { state: true, cursor })}`;
     const own = new WebSocket(address, token() ? ['hansom', `hansom.token.${token()}`] : []);
     [socket, heardAt] = [own, Date.now()];
     own.onmessage = ({ data }) => own === socket && onMessage(JSON.parse(data));

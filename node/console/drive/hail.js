@@ -22,7 +22,7 @@ export function hailButton() {
     const effect = () => [h('p', t('The fare counts from here. You get no offers until the ride ends.'))];
     const hail = async () =>
         (await ask(t('Street ride'), effect, t('Start the ride'))) &&
-        send('hail', 'POST', url`${me.path}/hails`, {}, HAIL_MS);
+        send('hail', 'POST', me.path.join('/hails'), {}, HAIL_MS);
     const waits = isPending('hail') || !!shift.hail;
     return button(waits ? t('Sending…') : t('Street ride'), hail, 'main', { disabled: waits });
 }
@@ -36,7 +36,7 @@ export function followHail() {
     if (!hail || isPending('accept')) return;
     if (offer?.booking_id === hail.booking_id && offer.offer_id !== accepted) {
         accepted = offer.offer_id;
-        void send('accept', 'POST', url`/v1/trips/accept`, { offer_id: offer.offer_id });
+        void send('accept', 'POST', url('/v1/trips/accept'), { offer_id: offer.offer_id });
     } else if (Date.now() > hail.until_ms) {
         delete shift.hail;
         void save();

@@ -67,8 +67,9 @@ const CHANGE_MS = 60_000;
 const AMOUNT = { inputmode: 'decimal', pattern: '[0-9]+([.,][0-9]+)?' };
 const CODE = { inputmode: 'numeric', pattern: '[0-9]{4}', maxlength: 4, required: true };
 
-/** @param {Trip} trip @param {string} name the last part of the path @param {object} [body] */
-const step = ({ trip_id }, name, body) => send('step', 'POST', url`/v1/trips/${trip_id}/${name}`, body);
+/** @param {Trip} trip @param {'arrive' | 'start' | 'pause' | 'resume' | 'end' | 'cancel' | 'no-show' | 'undeliverable'} name @param {object} [body] */
+const step = ({ trip_id }, name, body) =>
+    send('step', 'POST', url('/v1/trips/{id}', { id: trip_id }).join(`/${name}`), body);
 
 /** Returns true while the next step must wait for the result of the last one. */
 const isSending = () => pendingSteps().length > stalledSteps().filter(isPredictable).length;
@@ -149,7 +150,7 @@ async function end({ trip, extras = [] }, broken_off = false) {
  * The button with which a driver stops waiting. It counts down until they may.
  * @param {Trip} trip
  * @param {string} label
- * @param {string} name of the step
+ * @param {'no-show' | 'undeliverable'} name of the step
  * @param {string} effect
  */
 function giveUp(trip, label, name, effect) {
@@ -245,7 +246,7 @@ async function changeDestination({ trip_id, pickup, stops = [], stops_version = 
     const place = placeInput({
         label: t('Destination'),
         required: true,
-        search: (body, signal) => patiently('POST', url`/v1/places/search`, { body, signal }),
+        search: (body, signal) => patiently('POST', url('/v1/places/search'), { body, signal }),
         near: () => point(here.last ?? pickup),
     });
     const fields = () => [h('p', t('The price may change, and the rider is told.')), kept(place)];
@@ -254,7 +255,7 @@ async function changeDestination({ trip_id, pickup, stops = [], stops_version = 
     if (!destination) return say(t('No place has this name.'));
     const ahead = stops.filter(({ status }) => status === 'AHEAD').map(newPlace);
     const body = { stops: ahead, destination, stops_version };
-    await send('stops', 'PUT', url`/v1/trips/${trip_id}/stops`, body, CHANGE_MS);
+    await send('stops', 'PUT', url('/v1/trips/{id}/stops', { id: trip_id }), body, CHANGE_MS);
 }
 
 /** @param {Job} job */
@@ -355,13 +356,14 @@ function underWay(job, { title, place, label, act, other }) {
         trip.rider.quiet_ride && t('Quiet ride'),
     );
     const isDriving = trip.status === 'DRIVER_ASSIGNED' || trip.status === 'IN_PROGRESS';
+    const leadsWithPlace = isDriving && !place.unknown;
+    const where =
+        trip.status === 'PAUSED' && !delivery ? t('Next: {place}', { place: nameOf(place) }) : nameOf(place);
     const remark = trip.note || delivery?.note;
     return [
         lead(
-            title,
-            trip.status === 'PAUSED' && !delivery
-                ? t('Next: {place}', { place: nameOf(place) })
-                : nameOf(place),
+            leadsWithPlace ? where : title,
+            leadsWithPlace ? title : where,
             isDriving && typeof eta_sec === 'number' && minutes(eta_sec),
         ),
         !!pickup_at_ms &&
@@ -377,7 +379,7 @@ function underWay(job, { title, place, label, act, other }) {
         ),
         place.approximate && warning(t('The pin may be off. Go by the address.')),
         remark && note(`“${remark}”`),
-        isDriving && !place.unknown && navigateButton(place),
+        leadsWithPlace && navigateButton(place),
         itinerary(trip),
         h(
             'div',
@@ -408,7 +410,7 @@ const isCashReported = (trip) => stepsOf(trip, pendingSteps()).some(({ name }) =
 function cash(trip, amount = total(money(trip.fare?.total_minor ?? 0, trip.currency), fareLines(trip))) {
     const name = firstName(trip.rider.name);
     const report = (/** @type {boolean} */ paid, slip = {}) =>
-        send('cash', 'POST', url`/v1/trips/${trip.trip_id}/cash`, { paid, ...slip });
+        send('cash', 'POST', url('/v1/trips/{id}/cash', { id: trip.trip_id }), { paid, ...slip });
     const { currency } = trip;
     const slipFields = () => [
         field(t('Number on the slip'), 'terminal_slip', { required: true, maxlength: 24 }),
@@ -483,7 +485,7 @@ function ended(job) {
     const rate = (/** @type {number} */ count) => {
         job.stars = count;
         void save();
-        return send('rating', 'POST', url`/v1/trips/${trip.trip_id}/rating`, { stars: count });
+        return send('rating', 'POST', url('/v1/trips/{id}/rating', { id: trip.trip_id }), { stars: count });
     };
     const share = !!earned_minor && total(money(earned_minor, trip.currency), shareText(trip));
     const done = button(t('Done'), () => dismiss(job), 'main');

@@ -1,6 +1,7 @@
 // A ride without a network: its state after the steps that wait, and the amount to collect. The amount follows
 // `domain/src/pricing/fare.rs`.
 
+import { metresOf } from '../format.js';
 import { measure } from './meter.js';
 
 /** @import { Command } from '../phone/commands.js' */
@@ -66,7 +67,7 @@ function measuredPrice(trip, steps, trail, waiting) {
     const ride = measure(trip, [from, to], trail, (until_ms) => timeIn('PAUSED', until_ms));
     const plain =
         rates.base_minor +
-        Math.round((ride.metres / 1_000) * rates.per_km_minor) +
+        Math.round((ride.metres / metresOf(rates.distance_unit)) * rates.per_distance_minor) +
         Math.round((timeIn('IN_PROGRESS', ride.moving_until_ms) / 60_000) * rates.per_minute_minor) +
         Math.round((timeIn('PAUSED', ride.until_ms) / 60_000) * rates.per_paused_minute_minor);
     const lines = Math.max(rates.minimum_minor, Math.round((plain * rates.surge_bp) / 10_000)) + waiting;

@@ -234,10 +234,9 @@ export function followRoute() {
 
 async function read() {
     const before = changes;
-    /** @type {[Driver, { stops: ItineraryStop[] }]} */
     const [driver, { stops }] = await Promise.all([
-        call('GET', me.path),
-        call('GET', url`${me.path}/itinerary`),
+        call('GET', url('/v1/drivers/{id}', { id: me.id })),
+        call('GET', me.path.join('/itinerary')),
     ]);
     const named = [
         driver.current_trip_id,
@@ -246,7 +245,7 @@ async function read() {
     ];
     /** @type {Trip[]} */
     const trips = await Promise.all(
-        [...new Set(named)].filter(Boolean).map((id) => call('GET', url`/v1/trips/${id}`)),
+        [...new Set(named)].flatMap((id) => (id ? call('GET', url('/v1/trips/{id}', { id })) : [])),
     );
     if (before !== changes) return readShift();
     // An exchange can also restore a trip without a move, in a region that has lost its disks.
@@ -260,7 +259,7 @@ async function read() {
     if (offer && !driver.current_offer_id && Date.now() > offer.until_ms) setOffer(null);
     await save();
     if (driver.current_offer_id && !offer)
-        setOffer((await call('GET', url`${me.path}/offers`)).offers[0] ?? null);
+        setOffer((await call('GET', me.path.join('/offers'))).offers[0] ?? null);
     readDetails();
 }
 
@@ -271,15 +270,16 @@ const readDetails = background(async () => {
     if (!job) return;
     const { trip_id, booking_id } = job.trip;
     if (isOver(job.trip)) {
-        job.earned_minor ??= (await call('GET', url`/v1/trips/${trip_id}/receipt`)).driver_minor ?? 0;
+        job.earned_minor ??=
+            (await call('GET', url('/v1/trips/{id}/receipt', { id: trip_id }))).driver_minor ?? 0;
     } else {
-        job.extras ??= (await call('GET', url`/v1/trips/${trip_id}/extras`)).extras;
+        job.extras ??= (await call('GET', url('/v1/trips/{id}/extras', { id: trip_id }))).extras;
         const leg = legOf(job.trip);
         if (shift.route?.leg !== leg) {
             const known = shift.stops;
             const [route, { stops }] = await Promise.all([
-                call('GET', url`/v1/bookings/${booking_id}/route`),
-                call('GET', url`${me.path}/itinerary`),
+                call('GET', url('/v1/bookings/{id}/route', { id: booking_id })),
+                call('GET', me.path.join('/itinerary')),
             ]);
             shift.route = { ...route, leg, read_at_ms: Date.now() };
             if (shift.stops === known) shift.stops = stops;
@@ -333,7 +333,7 @@ async function keepCopy(trip) {
 }
 
 async function runExchange() {
-    const post = (/** @type {unknown} */ body) => call('POST', url`${me.path}/backup`, { body });
+    const post = (/** @type {object} */ body) => call('POST', me.path.join('/backup'), { body });
     try {
         await exchange(APP, copies, post);
         await tidy();
@@ -366,7 +366,7 @@ async function restore() {
     for (const job of [...shift.dismissed, ...shift.jobs]) {
         const { trip_id } = job.trip;
         /** @type {Trip | null} */
-        let trip = await call('GET', url`/v1/trips/${trip_id}`).catch(unlessRetryable);
+        let trip = await call('GET', url('/v1/trips/{id}', { id: trip_id })).catch(unlessRetryable);
         if (!trip) {
             if (!isOver(job.trip) || isCashDue(job.trip))
                 say(t('A ride was lost in a failure of our system. Please call the office.'));
@@ -384,7 +384,7 @@ async function restore() {
         if (hasBegun(job.trip)) await upload(trip_id).catch(unlessRetryable);
     }
     if (isOnDuty() && !shift.jobs.some(({ trip }) => !isOver(trip)))
-        await call('POST', url`${me.path}/online`).catch(unlessRetryable);
+        await call('POST', me.path.join('/online')).catch(unlessRetryable);
     isNewRegion = false;
     backUp();
 }

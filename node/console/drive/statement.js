@@ -6,7 +6,6 @@ import { me } from '../phone/account.js';
 import { dotted, METHODS, row, rows, total, when } from '../phone/parts.js';
 import { openPages } from '../phone/shell.js';
 import { t } from '../texts.js';
-import { url } from '../url.js';
 
 /** @import { Statement } from '../dev/types' */
 
@@ -54,7 +53,7 @@ function entryRow(
 }
 
 export function openStatement() {
-    openPages(t('Statement'), url`${me.path}/statement`, (/** @type {Statement[]} */ pages) => {
+    openPages(t('Statement'), me.path.join('/statement'), (/** @type {Statement[]} */ pages) => {
         const entries = pages.flatMap(({ entries, time_zone }) =>
             entries.map((entry) => entryRow(entry, time_zone)),
         );

@@ -8,13 +8,11 @@ import { actions, icon, note, rows, warning } from '../phone/parts.js';
 import { complain, openPanel } from '../phone/shell.js';
 import { currentLogin } from '../session.js';
 import { t } from '../texts.js';
-import { url } from '../url.js';
 
-/** @import { Url } from '../url.js' */
 /** @import { Place } from '../dev/types' */
 
 /** By default the app is silent while a car stands, and a refused position holds back all later ones. */
-const SETTINGS = url`accuracy=highest&distance=0&interval=5&stop_detection=false&buffer=false&wakelock=true`;
+const SETTINGS = 'accuracy=highest&distance=0&interval=5&stop_detection=false&buffer=false&wakelock=true';
 /** An iPad calls itself a Macintosh. */
 const IS_APPLE = /iPhone|iPad|Macintosh/.test(navigator.userAgent);
 
@@ -26,21 +24,21 @@ export const tracker = { age_ms: null };
 
 /** Updates `tracker`. @param {number} sent_ms when the page itself last sent a position */
 export async function checkTracker(sent_ms) {
-    const seen = await call('GET', url`${me.path}/meta`, { response_timeout_ms: 3_000 }).catch(() => null);
-    tracker.age_ms = seen?.last_updated_ms > sent_ms ? Math.max(0, Date.now() - seen.last_updated_ms) : null;
+    const seen = await call('GET', me.path.join('/meta'), { response_timeout_ms: 3_000 }).catch(() => null);
+    const seen_ms = seen?.last_updated_ms ?? 0;
+    tracker.age_ms = seen_ms > sent_ms ? Math.max(0, Date.now() - seen_ms) : null;
 }
 
-/** A link to another app. A web address must not replace this page. @param {Url} to @param {(string | Element)[]} label */
-function appLink(to, ...label) {
-    const href = String(to);
+/** A link to another app. A web address must not replace this page. @param {string} href @param {(string | Element)[]} label */
+function appLink(href, ...label) {
     return h('a', { class: 'btn', href, target: href.startsWith('https:') ? '_blank' : null }, ...label);
 }
 
 /** Opens the phone's navigation app. It gets the address if the pin is only a guess. @param {Place} place */
 export function navigateButton({ lat, lng, address, approximate }) {
-    const goal = approximate && address ? address : url`${lat},${lng}`;
+    const goal = approximate && address ? encodeURIComponent(address) : `${lat},${lng}`;
     return appLink(
-        IS_APPLE ? url`https://maps.apple.com/?daddr=${goal}` : url`geo:${lat},${lng}?q=${goal}`,
+        IS_APPLE ? `https://maps.apple.com/?daddr=${goal}` : `geo:${lat},${lng}?q=${goal}`,
         icon('pin'),
         t('Navigate'),
     );
@@ -54,14 +52,14 @@ const steps = (key) => [
             'The free app Traccar Client sends your position while this page is hidden. Allow it to use your location at all times.',
         ),
     ),
-    appLink(url`https://www.traccar.org/client/`, t('1. Install the app')),
+    appLink('https://www.traccar.org/client/', t('1. Install the app')),
     appLink(
-        url`org.traccar.client://config?url=${`${origin()}/v1/tracker`}&id=${key}&${SETTINGS}`,
+        `org.traccar.client://config?${new URLSearchParams({ url: `${origin()}/v1/tracker`, id: key })}&${SETTINGS}`,
         t('2. Set up the app'),
     ),
     actions(
-        appLink(url`org.traccar.client://action/start`, t('3. Start the app')),
-        appLink(url`org.traccar.client://action/stop`, t('Stop the app')),
+        appLink('org.traccar.client://action/start', t('3. Start the app')),
+        appLink('org.traccar.client://action/stop', t('Stop the app')),
     ),
     pushRow()
         ? rows(pushRow())
@@ -82,7 +80,7 @@ const steps = (key) => [
 ];
 
 export const openTrackerSetup = () =>
-    patiently('POST', url`${me.path}/tracker`, { body: { secret: currentLogin()?.secret } }).then(
+    patiently('POST', me.path.join('/tracker'), { body: { secret: currentLogin()?.secret } }).then(
         ({ key }) => openPanel(t('Work with a locked screen'), () => steps(key)),
         complain,
     );

@@ -42,7 +42,9 @@ export async function upload(trip) {
     const unsent = await table.values(range(trip, uploaded.get(trip)));
     while (unsent.length) {
         const locations = unsent.splice(0, PIECE_MAX);
-        await call('POST', url`/v1/trips/${trip}/location`, { body: { locations, sent_at_ms: Date.now() } });
+        await call('POST', url('/v1/trips/{id}/location', { id: trip }), {
+            body: { locations, sent_at_ms: Date.now() },
+        });
         uploaded.set(trip, locations.at(-1).recorded_at_ms);
     }
 }

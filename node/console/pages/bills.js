@@ -13,7 +13,7 @@ import { url } from '../url.js';
 import { billChanges, buttonsFor } from './booking-actions.js';
 import { readPages } from './report-parts.js';
 
-const PATH = url`/v1/payments?limit=200`;
+const PATH = url('/v1/payments', { limit: 200 });
 /** The most payments that are read, and the most urgent ones that are shown. */
 const READ_MAX = 5_000;
 const SHOWN_MAX = 100;

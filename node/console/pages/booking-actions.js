@@ -77,14 +77,14 @@ export async function ask({ question }) {
  * @returns {Change[]}
  */
 export function changes({ booking, trip, payment }, name) {
-    const path = url`/v1/bookings/${booking.booking_id}`;
+    const path = url('/v1/bookings/{id}', { id: booking.booking_id });
     const cancel = (/** @type {string} */ effect) =>
         button('Cancel booking', 'C', () => cancelOf(booking, name, effect));
     const search = button('Search again', 'S', () => ({
         title: `Search again for ${name}?`,
         text: 'The search begins anew, and also asks the drivers who have declined.',
         button: 'Search again',
-        run: (_, key) => request('POST', url`${path}/search-again`, { body: {}, key }),
+        run: (_, key) => request('POST', path.join('/search-again'), { body: {}, key }),
     }));
     const always = [
         button('Edit details', 'E', () => editOf(booking)),
@@ -146,7 +146,7 @@ function objectionOf({ payment_id, total_minor, currency }, name) {
         title: `Does ${name} object to ${money(total_minor, currency)}?`,
         text: 'Nothing is then charged until they pay the bill, or the office settles it.',
         button: 'Record the objection',
-        run: () => request('POST', url`/v1/payments/${payment_id}/objection`, { body: {} }),
+        run: () => request('POST', url('/v1/payments/{id}/objection', { id: payment_id }), { body: {} }),
     };
 }
 
@@ -154,7 +154,7 @@ function objectionOf({ payment_id, total_minor, currency }, name) {
 async function settlementOf(payment, name) {
     const { payment_id, trip_id, status, total_minor, currency } = payment;
     /** @type {Receipt | null} */
-    const receipt = await get(url`/v1/trips/${trip_id}/receipt`).catch(() => null);
+    const receipt = await get(url('/v1/trips/{id}/receipt', { id: trip_id })).catch(() => null);
     const summary = receipt?.trip_summary;
     const facts = [
         reviewText(payment.review_reason),
@@ -172,7 +172,7 @@ async function settlementOf(payment, name) {
             const body = { amount_minor: amountOf(amount, currency), reason };
             if (body.amount_minor === null || body.amount_minor > total_minor)
                 throw new Refusal({ detail: `Enter an amount from 0 to ${typed(total_minor, currency)}.` });
-            await request('POST', url`/v1/payments/${payment_id}/settlement`, { body, key });
+            await request('POST', url('/v1/payments/{id}/settlement', { id: payment_id }), { body, key });
         },
     };
 }
@@ -190,7 +190,10 @@ export const measuredText = ({ measured_minor = 0, distance_km, assumed_m }, cur
 
 /** @param {{ booking_id: string }} booking @param {string | undefined} reason @param {string} key */
 const sendCancel = ({ booking_id }, reason, key) =>
-    request('POST', url`/v1/bookings/${booking_id}/cancel`, { body: { reason: reason || null }, key });
+    request('POST', url('/v1/bookings/{id}/cancel', { id: booking_id }), {
+        body: { reason: reason || null },
+        key,
+    });
 
 /** @param {Booking} booking @param {string} name of the rider @param {string} effect @returns {Question} */
 function cancelOf(booking, name, effect) {
@@ -253,7 +256,7 @@ function startOf({ trip_id, driver }, name) {
         text: `Do this if ${name} is in the car of ${driver.name}, and the code does not work.`,
         button: 'Start the trip',
         danger: true,
-        run: () => request('POST', url`/v1/trips/${trip_id}/start`, { body: {} }),
+        run: () => request('POST', url('/v1/trips/{id}/start', { id: trip_id }), { body: {} }),
     };
 }
 
@@ -282,7 +285,7 @@ export function cashOf({ trip_id, driver, fare, currency }, name) {
             },
         ],
         run: ({ paid }) =>
-            request('POST', url`/v1/trips/${trip_id}/cash`, { body: { paid: paid === 'yes' } }),
+            request('POST', url('/v1/trips/{id}/cash', { id: trip_id }), { body: { paid: paid === 'yes' } }),
     };
 }
 
@@ -292,7 +295,7 @@ function recordCash({ payment_id, total_minor, currency }, name) {
         title: `Has ${name} paid at the office?`,
         text: `Record this when the office has ${money(total_minor, currency)}. The driver then gets their share, and no card is charged.`,
         button: 'Record the payment',
-        run: () => request('POST', url`/v1/payments/${payment_id}/cash`, { body: {} }),
+        run: () => request('POST', url('/v1/payments/{id}/cash', { id: payment_id }), { body: {} }),
     };
 }
 
@@ -303,7 +306,7 @@ function writeOff({ payment_id, total_minor, currency }, name) {
         text: `${name} no longer owes ${money(total_minor, currency)}. The card will not be charged.`,
         button: 'Write off',
         danger: true,
-        run: () => request('POST', url`/v1/payments/${payment_id}/write-off`, { body: {} }),
+        run: () => request('POST', url('/v1/payments/{id}/write-off', { id: payment_id }), { body: {} }),
     };
 }
 
@@ -330,7 +333,10 @@ export function refundOf({ payment_id, total_minor, refunded_minor, currency, ca
         if (amount_minor === null)
             throw new Refusal({ detail: `Enter an amount such as ${typed(left, currency)}.` });
         const body = { amount_minor, reason };
-        const { status } = await request('POST', url`/v1/payments/${payment_id}/refunds`, { body, key });
+        const { status } = await request('POST', url('/v1/payments/{id}/refunds', { id: payment_id }), {
+            body,
+            key,
+        });
         const what = `The refund of ${money(amount_minor, currency)}`;
         if (status === 'REFUSED')
             throw new Refusal({ detail: `${what} was refused by the payment service.` });
@@ -360,10 +366,12 @@ export function refundOf({ payment_id, total_minor, refunded_minor, currency, ca
                 reason: reason || `Refund of ${trip.trip_id}`,
             };
             const options = { body, key: `${key}-debit` };
-            await request('POST', url`/v1/drivers/${trip.driver_id}/adjustments`, options).catch((error) => {
-                const detail = `${said} The charge to the driver has failed: ${error.message}`;
-                throw new Refusal({ ...error.problem, detail });
-            });
+            await request('POST', url('/v1/drivers/{id}/adjustments', { id: trip.driver_id }), options).catch(
+                (error) => {
+                    const detail = `${said} The charge to the driver has failed: ${error.message}`;
+                    throw new Refusal({ ...error.problem, detail });
+                },
+            );
             return `${said} ${trip.driver.name} is charged ${money(amount_minor, currency)}.`;
         },
     };
@@ -389,7 +397,7 @@ export function amountOf(text, currency) {
  */
 export async function endOf({ trip_id, delivery, taximeter, currency }, name) {
     /** @type {{ extras: { name: string, max_minor: number }[] }} */
-    const allowed = await get(url`/v1/trips/${trip_id}/extras`);
+    const allowed = await get(url('/v1/trips/{id}/extras', { id: trip_id }));
     const extra = (/** @type {{ name: string, max_minor: number }} */ { name, max_minor }) => ({
         name: `extra ${name}`,
         label: sentence(name),
@@ -417,7 +425,7 @@ export async function endOf({ trip_id, delivery, taximeter, currency }, name) {
                 extras,
                 broken_off: values.ending === 'broken off',
             };
-            await request('POST', url`/v1/trips/${trip_id}/end`, { body, key });
+            await request('POST', url('/v1/trips/{id}/end', { id: trip_id }), { body, key });
         },
     };
 }
@@ -429,7 +437,7 @@ function noShow({ trip_id, driver }, name) {
         text: `${driver.name} stops waiting, and no other car is sent. A cancellation fee may be due.`,
         button: 'Record the no-show',
         danger: true,
-        run: (_, key) => request('POST', url`/v1/trips/${trip_id}/no-show`, { body: {}, key }),
+        run: (_, key) => request('POST', url('/v1/trips/{id}/no-show', { id: trip_id }), { body: {}, key }),
     };
 }
 
@@ -440,7 +448,8 @@ function undeliverable({ trip_id, driver }) {
         text: `${driver.name} brings them back, and the sender pays for both ways.`,
         button: 'Send them back',
         danger: true,
-        run: (_, key) => request('POST', url`/v1/trips/${trip_id}/undeliverable`, { body: {}, key }),
+        run: (_, key) =>
+            request('POST', url('/v1/trips/{id}/undeliverable', { id: trip_id }), { body: {}, key }),
     };
 }
 
@@ -472,7 +481,7 @@ function editOf({ booking_id, passenger, note, reference, agreed_minor, currency
                 ...(isNew('reference') && { reference: values.reference || null }),
                 ...(isNew('price') && { agreed_minor: amountOf(values.price, currency) }),
             };
-            await request('PATCH', url`/v1/bookings/${booking_id}`, { body, key });
+            await request('PATCH', url('/v1/bookings/{id}', { id: booking_id }), { body, key });
             return 'Saved.';
         },
     };
@@ -480,7 +489,7 @@ function editOf({ booking_id, passenger, note, reference, agreed_minor, currency
 
 /** Returns a dialog with the link at which others can follow the ride. @param {Booking} booking @returns {Promise<Question>} */
 async function linkOf({ booking_id }) {
-    const path = url`/v1/bookings/${booking_id}/link`;
+    const path = url('/v1/bookings/{id}/link', { id: booking_id });
     const { url: address } = await request('POST', path, { body: {} });
     const revoke = async () => {
         await request('DELETE', path);
@@ -522,7 +531,7 @@ export function anotherDriver({ trip_id, driver_id, driver }, name) {
         danger: true,
         fields: [REASON],
         run: ({ reason }) =>
-            request('POST', url`/v1/trips/${trip_id}/cancel`, {
+            request('POST', url('/v1/trips/{id}/cancel', { id: trip_id }), {
                 body: { reason: reason || null },
                 headers: { 'X-Driver-ID': driver_id },
             }),
@@ -533,8 +542,16 @@ export function anotherDriver({ trip_id, driver_id, driver }, name) {
 async function offerTo({ booking_id, pickup, city_id, vehicle_type }) {
     /** @type {[Nearby, { drivers: ListedDriver[] }]} */
     const [nearby, listed] = await Promise.all([
-        get(url`/v1/nearby?lat=${pickup.lat}&lng=${pickup.lng}&radius_m=${NEAR_M}&limit=32&free_only=true`),
-        get(url`/v1/drivers?state=online&city=${city_id}&limit=200`),
+        get(
+            url('/v1/nearby', {
+                lat: pickup.lat,
+                lng: pickup.lng,
+                radius_m: NEAR_M,
+                limit: 32,
+                free_only: true,
+            }),
+        ),
+        get(url('/v1/drivers', { state: 'online', city: city_id, limit: 200 })),
     ]);
     const metres = new Map(nearby.drivers.map(({ driver_id, distance_m }) => [driver_id, distance_m]));
     const known = new Map(listed.drivers.map((driver) => [driver.driver_id, driver]));
@@ -565,6 +582,9 @@ async function offerTo({ booking_id, pickup, city_id, vehicle_type }) {
         button: 'Send the offer',
         fields: [{ name: 'driver_id', label: 'Free drivers', hint, rows: 8, value: free[0] ?? '', options }],
         run: ({ driver_id }, key) =>
-            request('POST', url`/v1/bookings/${booking_id}/offers`, { body: { driver_id }, key }),
+            request('POST', url('/v1/bookings/{id}/offers', { id: booking_id }), {
+                body: { driver_id },
+                key,
+            }),
     };
 }

@@ -1,7 +1,6 @@
 // A booking and its trip: what happened, why this driver came, the way, the receipt, and what an
 // operator can do.
 
-/** @import { Url } from '../url.js' */
 /** @import { Visit } from '../ui.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { Point } from '../geo.js' */
@@ -49,7 +48,9 @@ const TRAIL_PAGES = 10;
 /** @param {Visit} visit */
 export async function open({ main, signal, id }) {
     const map = smallMap('Way of the trip', signal);
-    const booking_id = id.startsWith('trp_') ? (await get(url`/v1/trips/${id}`, { signal })).booking_id : id;
+    const booking_id = id.startsWith('trp_')
+        ? (await get(url('/v1/trips/{id}', { id }), { signal })).booking_id
+        : id;
     let known = /** @type {Known | null} */ (null);
     /** Why the last request had no response. @type {unknown} */
     let failed = null;
@@ -93,7 +94,7 @@ export async function open({ main, signal, id }) {
     }, 1_000);
     signal.addEventListener('abort', () => clearInterval(timer));
     let late = 0;
-    const path = url`/v1/bookings/${booking_id}/stream?state=true`;
+    const path = url('/v1/bookings/{id}/stream', { id: booking_id, state: true });
     // The card is charged after the ride.
     while (known && (!ended(known) || ['WAITING', 'PROCESSING'].includes(known.payment?.status ?? ''))) {
         await seen(signal);
@@ -141,12 +142,17 @@ async function read(id, signal, car) {
             throw error;
         });
     /** @type {Booking} */
-    const booking = await get(url`/v1/bookings/${id}`, { signal });
+    const booking = await get(url('/v1/bookings/{id}', { id }), { signal });
     const { trip_id } = booking;
     const [rider, explanation, trip, trail] = await Promise.all([
-        maybe(get(url`/v1/riders/${booking.rider_id}?stale_ok=true`, { signal, retry_timeout_ms: 0 })),
-        maybe(get(url`/v1/bookings/${id}/explain`, { signal, retry_timeout_ms: 2_000 })),
-        trip_id ? get(url`/v1/trips/${trip_id}`, { signal }) : null,
+        maybe(
+            get(url('/v1/riders/{id}', { id: booking.rider_id, stale_ok: true }), {
+                signal,
+                retry_timeout_ms: 0,
+            }),
+        ),
+        maybe(get(url('/v1/bookings/{id}/explain', { id }), { signal, retry_timeout_ms: 2_000 })),
+        trip_id ? get(url('/v1/trips/{id}', { id: trip_id }), { signal }) : null,
         trip_id ? way(trip_id, signal) : [],
     ]);
     if (trip) {
@@ -154,8 +160,10 @@ async function read(id, signal, car) {
     }
     if (rider) remember(booking.rider_id, rider.name);
     const [receipt, payment] = await Promise.all([
-        trip && over(trip) ? maybe(get(url`/v1/trips/${trip_id}/receipt`, { signal })) : null,
-        trip?.payment_id ? maybe(get(url`/v1/payments/${trip.payment_id}`, { signal })) : null,
+        trip && over(trip)
+            ? maybe(get(url('/v1/trips/{id}/receipt', { id: trip.trip_id }), { signal }))
+            : null,
+        trip?.payment_id ? maybe(get(url('/v1/payments/{id}', { id: trip.payment_id }), { signal })) : null,
     ]);
     const last = trip?.current_location;
     const phone = rider?.phone ?? null;
@@ -170,15 +178,16 @@ async function read(id, signal, car) {
  */
 async function way(trip, signal) {
     const points = [];
-    /** @type {'' | Url} */
     let cursor = '';
     for (let page = 0; page < TRAIL_PAGES; page += 1) {
         /** @type {Trail | null} */
-        const part = await get(url`/v1/trips/${trip}/trail?limit=50${cursor}`, { signal }).catch(() => null);
+        const part = await get(url('/v1/trips/{id}/trail', { id: trip, limit: 50, cursor }), {
+            signal,
+        }).catch(() => null);
         if (!part) break;
         points.push(...part.points);
         if (!part.next_cursor) break;
-        cursor = url`&cursor=${part.next_cursor}`;
+        cursor = part.next_cursor;
     }
     return points.sort((a, b) => a.recorded_at_ms - b.recorded_at_ms).map(pointOf);
 }
@@ -213,9 +222,9 @@ function page(known, map, again) {
             actions: [
                 ...actions(known, again),
                 asCurl(
-                    url`/v1/bookings/${booking_id}`,
-                    url`/v1/bookings/${booking_id}/explain`,
-                    ...(trip ? [url`/v1/trips/${trip.trip_id}`] : []),
+                    url('/v1/bookings/{id}', { id: booking_id }),
+                    url('/v1/bookings/{id}/explain', { id: booking_id }),
+                    ...(trip ? [url('/v1/trips/{id}', { id: trip.trip_id })] : []),
                 ),
             ],
         }),
@@ -273,6 +282,7 @@ function page(known, map, again) {
                         ["Passenger's phone", call(booking.passenger?.phone)],
                         ['Note', booking.note],
                         ['Reference', booking.reference],
+                        ['Price', priceAuthor(booking, zone)],
                         ['Driver', driver ? link(trip?.driver_id, driver.name) : null],
                         ["Driver's phone", call(driver?.phone)],
                         ['Last position', trip && !over(trip) ? lastSeen(trip) : null],
@@ -297,6 +307,12 @@ function page(known, map, again) {
             ),
         ),
     ];
+}
+
+/** Says who has named the price of a ride. @param {Booking} booking @param {string | undefined} zone */
+function priceAuthor({ price_author: author, agreed_minor, currency }, zone) {
+    const price = typeof agreed_minor === 'number' ? money(agreed_minor, currency) : 'by the tariff';
+    return author && `${price}, set by ${author.staff} at ${time(author.at_ms, zone)}`;
 }
 
 /** Returns when the phone of the driver sent a position. @param {Trip} trip */

@@ -63,7 +63,7 @@ export function open({ main, signal, query }) {
     };
     const agreed = async () => {
         /** @type {Partitions} */
-        const { nodes, level: common } = await get(url`/v1/cluster/partitions`, {
+        const { nodes, level: common } = await get(url('/v1/cluster/partitions'), {
             signal,
             retry_timeout_ms: 0,
         });
@@ -90,7 +90,7 @@ export function open({ main, signal, query }) {
             head({
                 title: 'Cluster',
                 below: `${up} of ${some(counted.length, 'node')} live${removed ? `, ${removed} removed` : ''}, ${some(event.partitions.length - 1, 'partition')} and one for the cluster itself`,
-                actions: [asCurl(url`/v1/cluster`, url`/v1/cluster/partitions`)],
+                actions: [asCurl(url('/v1/cluster'), url('/v1/cluster/partitions'))],
             }),
             old
                 ? h(
@@ -290,7 +290,7 @@ function action(node, status, again) {
                         text: 'All its replicas move to other nodes. Then it can be stopped for good. Rides continue.',
                         button: 'Drain',
                         danger: true,
-                        run: () => request('POST', url`/v1/cluster/nodes/${node}/drain`),
+                        run: () => request('POST', url('/v1/cluster/nodes/{id}/drain', { id: node })),
                     }),
             },
             'Drain',
@@ -307,7 +307,7 @@ function action(node, status, again) {
                         title: `Put ${node} back into service?`,
                         text: 'It gets replicas again.',
                         button: 'Activate',
-                        run: () => request('POST', url`/v1/cluster/nodes/${node}/activate`),
+                        run: () => request('POST', url('/v1/cluster/nodes/{id}/activate', { id: node })),
                     }),
             },
             'Activate',

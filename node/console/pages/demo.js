@@ -42,7 +42,7 @@ function page(run) {
     return [
         head({
             title: 'Demo',
-            actions: [asCurl(url`/demo/events`)],
+            actions: [asCurl(url('/demo/events'))],
             below: `${start?.text ?? ''}, at ${start?.speed ?? 1} times the speed of a real city`,
         }),
         end

@@ -5,6 +5,7 @@
 
 import { get, Refusal } from '../api.js';
 import { keptInside } from '../desk/border.js';
+import { carList } from '../desk/cars.js';
 import { readLater } from '../desk/diary.js';
 import { copyOf } from '../desk/draft.js';
 import { BookingForm } from '../desk/form.js';
@@ -17,7 +18,7 @@ import { dateOf } from '../desk/when.js';
 import { h, icon, show } from '../dom.js';
 import { duration } from '../format.js';
 import { Live } from '../live.js';
-import { borderOf, loadNames, nameOf, zoneOf } from '../names.js';
+import { borderOf, DESK_CITY, loadNames, nameOf, readCountry, zoneOf } from '../names.js';
 import { url } from '../url.js';
 import { DAY_MS } from '../zones.js';
 
@@ -26,7 +27,6 @@ const SILENCE_MS = 6_000;
 /** The most rows in the list. The stream has no more jobs than that. */
 const ROWS_MAX = 500;
 const UNDER_WAY = ['SEARCHING', 'ASSIGNED', 'ARRIVED', 'IN_PROGRESS'];
-const CITY = 'hansom.city';
 
 /** The input of the form while another page is open. @type {ReturnType<BookingForm['saved']> | undefined} */
 let saved;
@@ -35,9 +35,15 @@ let saved;
 export async function open({ main, signal, query }) {
     const [cities, mayBook] = await Promise.all([readCities(signal), isDispatcher(signal)]);
     const city =
-        cities.find((id) => id === Number(query.get('city') ?? localStorage.getItem(CITY))) ?? cities[0] ?? 0;
-    localStorage.setItem(CITY, String(city));
-    const vehicles = await get(url`/v1/vehicles${city ? url`?city_id=${city}` : ''}`, { signal });
+        cities.find((id) => id === Number(query.get('city') ?? localStorage.getItem(DESK_CITY))) ??
+        cities[0] ??
+        0;
+    localStorage.setItem(DESK_CITY, String(city));
+    const [vehicles] = await Promise.all([
+        get(url('/v1/vehicles', { city_id: city || null }), { signal }),
+        readCountry(),
+    ]);
+    signal.throwIfAborted();
     learnLabels(vehicles);
     const desk = new Desk(main, { cities, city, mayBook }, signal);
     desk.form.serve(city, vehicles);
@@ -49,7 +55,7 @@ export async function open({ main, signal, query }) {
 /** Returns the numbers of the cities, once their names and time zones are known. @param {AbortSignal} signal */
 async function readCities(signal) {
     /** @type {{ documents: { name: string }[] }} */
-    const { documents } = await get(url`/v1/documents`, { signal });
+    const { documents } = await get(url('/v1/documents'), { signal });
     const cities = documents.flatMap(({ name }) => (name.startsWith('city.') ? [Number(name.slice(5))] : []));
     await loadNames(cities, signal);
     return cities.sort((a, b) => a - b);
@@ -57,7 +63,7 @@ async function readCities(signal) {
 
 /** Returns false for support, who see the jobs but take no bookings. @param {AbortSignal} signal */
 const isDispatcher = (signal) =>
-    get(url`/v1/supply`, { signal, retry_timeout_ms: 0 }).then(
+    get(url('/v1/supply'), { signal, retry_timeout_ms: 0 }).then(
         () => true,
         (error) => !(error instanceof Refusal && error.problem.status === 403),
     );
@@ -145,6 +151,7 @@ class Desk {
             side,
         );
         this.#map = new DeskMap(side, (id) => this.choose(id), signal);
+        this.#map.cover(carList(city, (id) => this.choose(id), signal));
         const take = (/** @type {Parameters<Jobs['take']>[0]} */ event) => {
             this.#heard = performance.now();
             jobs.take(event);

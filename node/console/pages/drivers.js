@@ -27,7 +27,10 @@ const ROWS_MAX = 1_000;
 /** @param {Visit} visit */
 export async function open({ main, signal, query }) {
     const wanted = query.get('state') ?? 'all';
-    const path = url`/v1/drivers?limit=200${wanted === 'all' ? '' : url`&state=${wanted}`}`;
+    const path = url('/v1/drivers', {
+        limit: 200,
+        state: wanted === 'all' ? null : /** @type {any} */ (wanted),
+    });
     const note = h('div');
     const content = h('div', { class: 'list' });
     const choice = (/** @type {string} */ status) =>
@@ -61,7 +64,7 @@ export async function open({ main, signal, query }) {
 
 /**
  * Reads the drivers. In each state, those who have had it for longest come first.
- * @param {Url} path
+ * @param {Url<'/v1/drivers'>} path
  * @param {AbortSignal} signal
  */
 async function read(path, signal) {
@@ -69,7 +72,7 @@ async function read(path, signal) {
     const rows = [];
     let [cursor, partial] = ['', false];
     do {
-        const page = await get(cursor ? url`${path}&cursor=${cursor}` : path, { signal });
+        const page = await get(path.after(cursor), { signal });
         rows.push(...page.drivers);
         cursor = page.next_cursor ?? '';
         partial ||= page.partial;

@@ -1,6 +1,5 @@
 // The list of emergencies.
 
-/** @import { Url } from '../url.js' */
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { Incident } from '../dev/types' */
 
@@ -41,7 +40,9 @@ function closeAnonymous() {
             fields: [REASON],
             run: async ({ reason }) => {
                 const body = { reason: reason || 'a flood' };
-                say(`${(await request('POST', url`/v1/sos/anonymous/close`, { body })).closed} were closed.`);
+                say(
+                    `${(await request('POST', url('/v1/sos/anonymous/close'), { body })).closed} were closed.`,
+                );
             },
         });
     return h('p', h('button', { type: 'button', onclick }, 'Close anonymous ones'));
@@ -56,7 +57,7 @@ export function open({ main, signal, query }) {
     main.append(
         head({
             title: 'Emergencies',
-            actions: [asCurl(isClosed ? url`/v1/sos?state=CLOSED` : url`/v1/sos`)],
+            actions: [asCurl(isClosed ? url('/v1/sos', { state: 'CLOSED' }) : url('/v1/sos'))],
         }),
         h(
             'div',
@@ -91,13 +92,12 @@ export function open({ main, signal, query }) {
 function closed(place, signal) {
     /** @type {Incident[]} */
     const rows = [];
-    /** @type {'' | Url} */
     let cursor = '';
     const more = single(async () => {
         try {
-            const page = await get(url`/v1/sos?state=CLOSED&limit=50${cursor}`, { signal });
+            const page = await get(url('/v1/sos', { state: 'CLOSED', limit: 50, cursor }), { signal });
             rows.push(...page.incidents);
-            cursor = page.next_cursor ? url`&cursor=${page.next_cursor}` : '';
+            cursor = page.next_cursor ?? '';
             show(
                 place,
                 rows.length

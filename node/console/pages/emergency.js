@@ -40,7 +40,7 @@ const CALL_CENTRE = 3;
 
 /** @param {Visit} visit */
 export async function open({ main, signal, id }) {
-    const path = url`/v1/sos/${id}`;
+    const path = url('/v1/sos/{id}', { id });
     const map = smallMap('Way of the caller', signal);
     const trail = await way(path, signal);
     let last = 0;
@@ -78,26 +78,25 @@ export async function open({ main, signal, id }) {
 
 /**
  * Returns the recorded way.
- * @param {Url} path
+ * @param {Url<'/v1/sos/{id}'>} path
  * @param {AbortSignal} signal
  * @returns {Promise<Point[]>}
  */
 async function way(path, signal) {
     const points = [];
-    /** @type {'' | Url} */
     let cursor = '';
     for (let page = 0; page < TRAIL_PAGES; page += 1) {
-        const part = await get(url`${path}/trail${cursor}`, { signal });
+        const part = await get(path.join('/trail', { cursor }), { signal });
         points.push(...part.points.map(pointOf));
         if (!part.next_cursor) break;
-        cursor = url`?cursor=${part.next_cursor}`;
+        cursor = part.next_cursor;
     }
     return points;
 }
 
 /**
  * @param {IncidentDetails} known
- * @param {Url} path
+ * @param {Url<'/v1/sos/{id}'>} path
  * @param {Element} map
  * @param {() => void} again
  * @returns {Child[]}
@@ -107,7 +106,7 @@ function page(known, path, map, again) {
     /** Makes a change at once, because time counts. */
     const act = (/** @type {Url} */ step, /** @type {string} */ done) => async () => {
         try {
-            await request('POST', url`${path}/${step}`, { body: {} });
+            await request('POST', step, { body: {} });
             say(done);
             again();
         } catch (error) {
@@ -116,7 +115,11 @@ function page(known, path, map, again) {
     };
     const takeOver = h(
         'button',
-        { type: 'button', class: 'primary', onclick: act(url`acknowledge`, 'You have taken it over.') },
+        {
+            type: 'button',
+            class: 'primary',
+            onclick: act(path.join('/acknowledge'), 'You have taken it over.'),
+        },
         'Take over',
     );
     return [
@@ -132,10 +135,15 @@ function page(known, path, map, again) {
             actions: [
                 known.state === 'OPEN' ? takeOver : null,
                 ...(known.state === 'CLOSED' ? [] : changes(known, path, again)),
-                asCurl(path, url`${path}/trail`),
+                asCurl(path, path.join('/trail')),
             ],
         }),
-        ...tasks.map((task) => callTask(task, act(url`tasks/${task.task}`, 'The call is marked as made.'))),
+        ...tasks.map((task) =>
+            callTask(
+                task,
+                act(path.join('/tasks/{task}', { task: task.task }), 'The call is marked as made.'),
+            ),
+        ),
         h(
             'div',
             { class: 'columns' },
@@ -211,7 +219,7 @@ function caller({ caller, silent, rider_id, driver_id, taps, raised_at_ms, verif
     ]);
 }
 
-/** Returns the buttons for changes that need a text. @param {IncidentDetails} known @param {Url} path @param {() => void} again */
+/** Returns the buttons for changes that need a text. @param {IncidentDetails} known @param {Url<'/v1/sos/{id}'>} path @param {() => void} again */
 function changes({ taps, link: address }, path, again) {
     const act = (/** @type {Parameters<typeof change>[0]} */ wanted) => async () => {
         if (await change(wanted)) again();
@@ -221,7 +229,7 @@ function changes({ taps, link: address }, path, again) {
         text: 'All who handle the emergency see it.',
         button: 'Add',
         fields: [{ name: 'text', label: 'Note' }],
-        run: ({ text }) => request('POST', url`${path}/notes`, { body: { text } }),
+        run: ({ text }) => request('POST', path.join('/notes'), { body: { text } }),
     });
     const close = act({
         title: 'Close this emergency?',
@@ -229,14 +237,14 @@ function changes({ taps, link: address }, path, again) {
         button: 'Close the emergency',
         danger: true,
         fields: [REASON],
-        run: ({ reason }) => request('POST', url`${path}/close`, { body: { taps, reason: reason || null } }),
+        run: ({ reason }) => request('POST', path.join('/close'), { body: { taps, reason: reason || null } }),
     });
     const revoke = act({
         title: 'Revoke the tracking link?',
         text: 'Contacts and the dispatch centre no longer see where the caller is. You can then copy a new link.',
         button: 'Revoke',
         danger: true,
-        run: () => request('DELETE', url`${path}/link`),
+        run: () => request('DELETE', path.join('/link')),
     });
     return [
         address ? copy('Tracking link', () => address) : null,

@@ -10,7 +10,7 @@ import { asCurl, change, empty, head, link, REASON, say, table } from '../ui.js'
 import { url } from '../url.js';
 import { readPages } from './report-parts.js';
 
-const PATH = url`/v1/holds?limit=100`;
+const PATH = url('/v1/holds', { limit: 100 });
 /** The most holds that are read, and the most that are shown. Slips come first. */
 const READ_MAX = 2_000;
 const SHOWN_MAX = 100;
@@ -20,7 +20,10 @@ const hasSlip = ({ payment_method }) => payment_method === 'TERMINAL';
 
 /** @param {Hold} hold @param {'RELEASE' | 'WITHHOLD'} kind @param {string | undefined} reason @param {string} key */
 const endHold = ({ driver_id, trip_id }, kind, reason, key) =>
-    request('POST', url`/v1/drivers/${driver_id}/adjustments`, { body: { kind, trip_id, reason }, key });
+    request('POST', url('/v1/drivers/{id}/adjustments', { id: driver_id }), {
+        body: { kind, trip_id, reason },
+        key,
+    });
 
 /**
  * Returns the button for one decision.
@@ -63,11 +66,14 @@ const confirmSlips = (holds) =>
 /** @param {Visit} visit */
 export async function open({ main, signal }) {
     const again = () => void draw();
-    /** The numbers of the slips, by trip. @type {Map<string, string>} */
+    /** The numbers of the slips, by trip. @type {Map<string, string | null | undefined>} */
     const slips = new Map();
     const readSlip = async (/** @type {Hold} */ { trip_id }) => {
         if (!slips.has(trip_id))
-            slips.set(trip_id, (await get(url`/v1/trips/${trip_id}/receipt`, { signal })).terminal_slip);
+            slips.set(
+                trip_id,
+                (await get(url('/v1/trips/{id}/receipt', { id: trip_id }), { signal })).terminal_slip,
+            );
     };
     /** @param {Hold} hold */
     const why = (hold) => {

@@ -51,10 +51,12 @@ export function detail(side, chosen, { cells, close, plan }, signal) {
 /** @param {string} id without `drv_` @param {(stops: Itinerary['stops']) => unknown} plan draws them */
 async function driver(id, plan) {
     /** @type {Driver} */
-    const found = await get(url`/v1/drivers/drv_${id}?stale_ok=true`);
+    const found = await get(url('/v1/drivers/{id}', { id: `drv_${id}`, stale_ok: true }));
     const { name, vehicle, driver_id, current_booking_id, next_booking_id, rating, acceptance_rate } = found;
     /** @type {Itinerary} */
-    const { stops } = current_booking_id ? await get(url`/v1/drivers/${driver_id}/itinerary`) : { stops: [] };
+    const { stops } = current_booking_id
+        ? await get(url('/v1/drivers/{id}/itinerary', { id: driver_id }))
+        : { stops: [] };
     plan(stops);
     const car = [vehicle.color, vehicle.make, vehicle.model].filter(Boolean).join(' ');
     return [
@@ -80,7 +82,7 @@ async function driver(id, plan) {
 /** @param {string} id without `bkg_` @param {AbortSignal} signal */
 async function booking(id, signal) {
     /** @type {Booking} */
-    const found = await get(url`/v1/bookings/bkg_${id}`);
+    const found = await get(url('/v1/bookings/{id}', { id: `bkg_${id}` }));
     await loadNames([found.rider_id], signal);
     const { rider_id, pickup, destination, created_at_ms, offers, attempt, vehicle_type } = found;
     return [

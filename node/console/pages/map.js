@@ -402,10 +402,7 @@ export function open({ main, signal, query }) {
                     'Copy the request as curl',
                     () =>
                         void copied(
-                            curl(
-                                'GET',
-                                url`/v1/live?layers=${layers().join(',')}${box ? url`&box=${box.text()}` : ''}`,
-                            ),
+                            curl('GET', url('/v1/live', { layers: layers().join(','), box: box?.text() })),
                         ),
                 ),
                 button('table', 'Show the map as tables', () =>

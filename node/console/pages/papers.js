@@ -65,7 +65,12 @@ function statementSums(entries, currency) {
 
 /** @type {Paper} */
 async function statement(driver, query, _, signal) {
-    const path = url`/v1/drivers/${driver}/statement?from=${query.get('from')}&to=${query.get('to')}&limit=50`;
+    const path = url('/v1/drivers/{id}/statement', {
+        id: driver,
+        from: query.get('from'),
+        to: query.get('to'),
+        limit: 50,
+    });
     /** @type {Statement} */
     const found = await readPages(path, 'entries', signal);
     const entries = found.entries.reverse();
@@ -112,8 +117,8 @@ async function statement(driver, query, _, signal) {
 
 /** @type {Paper} */
 async function bill(rider_id, query, city, signal) {
-    const filters = new URLSearchParams({ rider_id, city: city.id, payment_method: 'ACCOUNT', limit: '500' });
-    const path = url`/v1/daybook?${filters}&from=${query.get('from')}&to=${query.get('to')}`;
+    const filters = { rider_id, city: Number(city.id), from: query.get('from'), to: query.get('to') };
+    const path = url('/v1/daybook', { ...filters, payment_method: 'ACCOUNT', limit: 500 });
     /** @type {{ rows: DaybookRow[], time_zone: string }} */
     const { rows: all, time_zone } = await readPages(path, 'rows', signal);
     const charged = all.filter((row) => row.total_minor !== 0).reverse();
@@ -174,7 +179,7 @@ export async function open({ main, signal, id: kind, query }) {
     const print = h('button', { type: 'button', class: 'primary', onclick: () => window.print() }, 'Print');
     const paper = PAPERS[kind];
     if (!paper) {
-        const receipt = await get(url`/v1/trips/${id}/receipt`, { signal });
+        const receipt = await get(url('/v1/trips/{id}/receipt', { id }), { signal });
         main.replaceChildren(head({ title: 'Receipt', above, actions: [print] }), receiptView(receipt));
         return;
     }

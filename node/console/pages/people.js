@@ -11,7 +11,7 @@ import { claims, get, Refusal, request } from '../api.js';
 import { h, show } from '../dom.js';
 import { ago, duration, money, percent, sentence, short, time, typed, words } from '../format.js';
 import { pointOf } from '../geo.js';
-import { loadNames, nameOf, remember, zoneOf } from '../names.js';
+import { loadNames, nameOf, readCurrency, remember, zoneOf } from '../names.js';
 import { paymentText, reasonText } from '../reasons.js';
 import { smallMap } from '../small-map.js';
 import {
@@ -54,9 +54,24 @@ const BANS = [
     [String(10 * 365 * 24 * HOUR), 'For good'],
 ];
 
+/** Returns the button that sends a person the link to their page. @param {string} id @param {Rider | Driver} person */
+function invite(id, { name, phone }) {
+    const onclick = () =>
+        change({
+            title: `Invite ${name}?`,
+            text: `An SMS to ${phone} has a link that signs one device in, within a day.`,
+            button: 'Send the SMS',
+            run: async () => {
+                await request('POST', url('/v1/invitations'), { body: { person: id } });
+                return `The invitation is on its way to ${phone}.`;
+            },
+        });
+    return phone && h('button', { type: 'button', onclick }, 'Invite');
+}
+
 /**
  * Returns the buttons for a ban.
- * @param {Url} path of the person
+ * @param {Url<'/v1/riders/{id}' | '/v1/drivers/{id}'>} path
  * @param {Rider | Driver} person
  * @param {() => void} again
  */
@@ -74,7 +89,7 @@ function ban(path, { name, banned_until_ms }, again) {
                         title: `Lift the ban of ${name}?`,
                         text: `${name} can take part in rides again at once.`,
                         button: 'Lift the ban',
-                        run: () => request('DELETE', url`${path}/ban`),
+                        run: () => request('DELETE', path.join('/ban')),
                     }),
             },
             'Lift ban',
@@ -95,7 +110,7 @@ function ban(path, { name, banned_until_ms }, again) {
                         REASON,
                     ],
                     run: ({ for_s, reason }) =>
-                        request('PUT', url`${path}/ban`, {
+                        request('PUT', path.join('/ban'), {
                             body: { for_s: Number(for_s), reason: reason || null },
                         }),
                 }),
@@ -112,7 +127,7 @@ const WALLET_CHANGES = [
 
 /**
  * Returns the button that credits or debits a wallet. `null` for roles that may not.
- * @param {Url} path of the rider
+ * @param {Url<'/v1/riders/{id}'>} path
  * @param {Rider} rider
  * @param {() => void} again
  */
@@ -134,7 +149,7 @@ function fund(path, { name, balances }, again) {
                 if (!/^[A-Z]{3}$/.test(currency))
                     throw new Refusal({ detail: 'Enter a currency such as EUR.' });
                 const body = { kind, amount_minor: amountOf(amount, currency), currency, reason };
-                return request('POST', url`${path}/wallet`, { body, key });
+                return request('POST', path.join('/wallet'), { body, key });
             },
         });
         if (done) again();
@@ -144,7 +159,7 @@ function fund(path, { name, balances }, again) {
 
 /**
  * Returns the button that sets a payer's own allowance. `null` for all but operators.
- * @param {Url} path of the rider
+ * @param {Url<'/v1/riders/{id}'>} path
  * @param {Rider} rider
  * @param {string} currency
  * @param {() => void} again
@@ -166,14 +181,10 @@ function allowance(path, { name, daily_allowance_minor: own }, currency, again) 
     return h('button', { type: 'button', onclick }, 'Allowance');
 }
 
-/** Returns the currency of a rider's last booking, or else of the first city. @param {Url} path @param {AbortSignal} signal @returns {Promise<string>} */
+/** Returns the currency of a rider's last booking, or else of the first city. @param {Url<'/v1/riders/{id}'>} path @param {AbortSignal} signal */
 async function currencyOf(path, signal) {
-    const [last] = (await get(url`${path}/bookings?limit=1`, { signal })).bookings;
-    return (
-        last?.currency ??
-        (await readCities(signal))[0].currency ??
-        (await get(url`/v1/policy`, { signal })).policy.tariff.currency
-    );
+    const [last] = (await get(path.join('/bookings', { limit: 1 }), { signal })).bookings;
+    return last?.currency ?? (await readCities(signal))[0].currency ?? readCurrency();
 }
 
 /** @param {Rider} rider */
@@ -189,7 +200,7 @@ const walletText = ({ balances = [] }) =>
 
 /**
  * Returns the button that verifies a driver.
- * @param {Url} path of the driver
+ * @param {Url<'/v1/drivers/{id}'>} path
  * @param {Driver} driver
  * @param {() => void} again
  */
@@ -199,7 +210,7 @@ function verify(path, { name }, again) {
             title: `Verify ${name}?`,
             text: 'Do this after you have checked their papers and vehicle. They can then go on duty.',
             button: 'Verify',
-            run: () => request('PUT', url`${path}/kyc`, { body: {} }),
+            run: () => request('PUT', path.join('/kyc'), { body: {} }),
         });
         if (done) again();
     };
@@ -274,14 +285,13 @@ function history(path, signal, draw) {
     const place = h('div');
     /** @type {T[]} */
     const rows = [];
-    /** @type {'' | Url} */
     let cursor = '';
     const more = single(async () => {
         try {
-            const page = await get(url`${path}?limit=20${cursor}`, { signal });
+            const page = await get(path.after(cursor), { signal });
             rows.push(...page.bookings);
             await loadNames(page.bookings.flatMap(unnamed), signal);
-            cursor = page.next_cursor ? url`&cursor=${page.next_cursor}` : '';
+            cursor = page.next_cursor ?? '';
             show(
                 place,
                 rows.length ? draw(rows) : h('p', { class: 'faint' }, 'There is none yet.'),
@@ -313,44 +323,51 @@ const owed = (payment) => [
 
 /** @param {Visit} visit */
 async function rider({ main, signal, id }) {
-    const path = url`/v1/riders/${id}`;
-    const rides = history(url`${path}/bookings`, signal, (/** @type {BookingsPage['bookings']} */ rows) =>
-        table(
-            'Bookings',
-            [
-                {
-                    name: 'Booked',
-                    kind: 'main',
-                    cell: (row) => link(row.booking_id, time(row.created_at_ms, zoneOf(row.city_id))),
-                },
-                { name: 'State', cell: (row) => state(row.status) },
-                {
-                    name: 'From, to',
-                    kind: 'wide',
-                    cell: (row) =>
-                        h(
-                            'span',
-                            { class: 'way' },
-                            h('span', row.pickup.address || '–'),
-                            h('span', row.destination.address || '–'),
-                        ),
-                },
-                { name: 'Driver', cell: (row) => link(row.driver_id, nameOf(row.driver_id)) },
-                {
-                    name: 'Expected price',
-                    kind: 'number',
-                    cell: (row) => money(row.estimated_fare_minor, row.currency),
-                },
-                { name: 'Rider pays', kind: 'number', cell: (row) => amount(row.total_minor, row.currency) },
-            ],
-            rows,
-        ),
+    const path = url('/v1/riders/{id}', { id });
+    const rides = history(
+        path.join('/bookings', { limit: 20 }),
+        signal,
+        (/** @type {BookingsPage['bookings']} */ rows) =>
+            table(
+                'Bookings',
+                [
+                    {
+                        name: 'Booked',
+                        kind: 'main',
+                        cell: (row) => link(row.booking_id, time(row.created_at_ms, zoneOf(row.city_id))),
+                    },
+                    { name: 'State', cell: (row) => state(row.status) },
+                    {
+                        name: 'From, to',
+                        kind: 'wide',
+                        cell: (row) =>
+                            h(
+                                'span',
+                                { class: 'way' },
+                                h('span', row.pickup.address || '–'),
+                                h('span', row.destination.address || '–'),
+                            ),
+                    },
+                    { name: 'Driver', cell: (row) => link(row.driver_id, nameOf(row.driver_id)) },
+                    {
+                        name: 'Expected price',
+                        kind: 'number',
+                        cell: (row) => money(row.estimated_fare_minor, row.currency),
+                    },
+                    {
+                        name: 'Rider pays',
+                        kind: 'number',
+                        cell: (row) => amount(row.total_minor, row.currency),
+                    },
+                ],
+                rows,
+            ),
     );
     const draw = async () => {
         /** @type {[Rider, Eligibility, string | null]} */
         const [person, eligibility, currency] = await Promise.all([
             get(path, { signal }),
-            get(url`${path}/can_book`, { signal }),
+            get(path.join('/can_book'), { signal }),
             currencyOf(path, signal).catch(() => null),
         ]);
         const { rider_id, name, active_booking_id, daily_allowance_minor: own_minor } = person;
@@ -358,7 +375,7 @@ async function rider({ main, signal, id }) {
         /** @type {(Payment | null)[]} */
         const unpaid = await Promise.all(
             [...(person.unpaid_payment_ids ?? []), ...(person.waiting_payment_ids ?? [])].map((id) =>
-                get(url`/v1/payments/${id}`, { signal, retry_timeout_ms: 0 }).catch(() => null),
+                get(url('/v1/payments/{id}', { id }), { signal, retry_timeout_ms: 0 }).catch(() => null),
             ),
         );
         show(
@@ -372,11 +389,12 @@ async function rider({ main, signal, id }) {
                     copy(short(rider_id), () => rider_id),
                 ),
                 actions: [
-                    toSettings(`accounts?edit=${id}`, 'Edit or invite'),
+                    toSettings(`accounts?edit=${id}`, 'Edit'),
+                    invite(id, person),
                     fund(path, person, () => void draw()),
                     currency && allowance(path, person, currency, () => void draw()),
                     ban(path, person, () => void draw()),
-                    asCurl(path, url`${path}/bookings`),
+                    asCurl(path, path.join('/bookings')),
                 ],
             }),
             h(
@@ -414,35 +432,42 @@ async function rider({ main, signal, id }) {
 
 /** @param {Visit} visit */
 async function driver({ main, signal, id }) {
-    const path = url`/v1/drivers/${id}`;
+    const path = url('/v1/drivers/{id}', { id });
     const map = smallMap('Position of the driver', signal);
     /** @type {Driver} */
     const { city_id: city } = await get(path, { signal });
     await loadNames([city], signal);
-    const trips = history(url`${path}/bookings`, signal, (/** @type {TripsPage['bookings']} */ rows) =>
-        table(
-            'Trips',
-            [
-                {
-                    name: 'Ended',
-                    kind: 'main',
-                    cell: (row) => link(row.booking_id, time(row.ended_at_ms, zoneOf(city))),
-                },
-                { name: 'State', cell: (row) => state(row.status) },
-                { name: 'Rider pays', kind: 'number', cell: (row) => amount(row.total_minor, row.currency) },
-                {
-                    name: 'Driver gets',
-                    kind: 'number',
-                    cell: (row) => amount(row.driver_minor, row.currency),
-                },
-                {
-                    name: 'Pays with',
-                    cell: (row) =>
-                        words(row.payment_method ?? '–') + (row.cash_paid === false ? ', not paid' : ''),
-                },
-            ],
-            rows,
-        ),
+    const trips = history(
+        path.join('/bookings', { limit: 20 }),
+        signal,
+        (/** @type {TripsPage['bookings']} */ rows) =>
+            table(
+                'Trips',
+                [
+                    {
+                        name: 'Ended',
+                        kind: 'main',
+                        cell: (row) => link(row.booking_id, time(row.ended_at_ms, zoneOf(city))),
+                    },
+                    { name: 'State', cell: (row) => state(row.status) },
+                    {
+                        name: 'Rider pays',
+                        kind: 'number',
+                        cell: (row) => amount(row.total_minor, row.currency),
+                    },
+                    {
+                        name: 'Driver gets',
+                        kind: 'number',
+                        cell: (row) => amount(row.driver_minor, row.currency),
+                    },
+                    {
+                        name: 'Pays with',
+                        cell: (row) =>
+                            words(row.payment_method ?? '–') + (row.cash_paid === false ? ', not paid' : ''),
+                    },
+                ],
+                rows,
+            ),
     );
     // The focus may be in the trips, so they do not move when the rest is drawn again.
     const past = h('section', { class: 'card' }, h('h2', 'Trips'), trips);
@@ -454,9 +479,9 @@ async function driver({ main, signal, id }) {
         /** @type {Known} */
         const next = await Promise.all([
             get(path, { signal }),
-            get(url`${path}/can_accept_bookings`, { signal }),
+            get(path.join('/can_accept_bookings'), { signal }),
             // It is missing for drivers off duty.
-            get(url`${path}/meta`, { signal, retry_timeout_ms: 0 }).catch((error) =>
+            get(path.join('/meta'), { signal, retry_timeout_ms: 0 }).catch((error) =>
                 error instanceof Refusal && error.problem.code === 'DRIVER_NOT_SEEN' ? 'silent' : null,
             ),
         ]);
@@ -485,10 +510,11 @@ async function driver({ main, signal, id }) {
                     copy(short(driver_id), () => driver_id),
                 ),
                 actions: [
-                    toSettings(`drivers?edit=${id}`, 'Edit or invite'),
+                    toSettings(`drivers?edit=${id}`, 'Edit'),
+                    invite(id, person),
                     ...(isVerified(person) ? [] : [verify(path, person, () => void load().catch(draw))]),
                     ban(path, person, () => void load().catch(draw)),
-                    asCurl(path, url`${path}/can_accept_bookings`, url`${path}/meta`),
+                    asCurl(path, path.join('/can_accept_bookings'), path.join('/meta')),
                 ],
             }),
             outdated(failed),

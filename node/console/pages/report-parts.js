@@ -47,9 +47,9 @@ export const OUTCOMES = {
  */
 export async function readCities(signal) {
     /** @type {{ documents: { name: string }[] }} */
-    const { documents } = await get(url`/v1/documents`, { signal });
+    const { documents } = await get(url('/v1/documents'), { signal });
     const read = async (/** @type {{ name: string }} */ { name }) => ({
-        ...(await get(url`/v1/documents/${name}`, { signal })).body,
+        .../** @type {any} */ ((await get(url('/v1/documents/{name}', { name }), { signal })).body),
         id: name.slice('city.'.length),
     });
     const cities = await Promise.all(documents.filter(({ name }) => name.startsWith('city.')).map(read));
@@ -189,7 +189,7 @@ export async function readPages(path, field, signal, { cursor, enough = Infinity
     const entries = [];
     let partial = false;
     for (;;) {
-        const page = await get(cursor ? url`${path}&cursor=${cursor}` : path, { signal });
+        const page = await get(path.after(cursor), { signal });
         entries.push(...page[field]);
         partial ||= page.partial;
         cursor = page.next_cursor;

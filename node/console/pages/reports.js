@@ -207,7 +207,7 @@ function totalsCsv(totals, by) {
 /** Returns the drivers to choose from. @param {AbortSignal} signal @returns {Promise<[string, string][]>} */
 async function driverOptions(signal) {
     /** @type {{ drivers: ListedDriver[] }} */
-    const { drivers } = await readPages(url`/v1/drivers?limit=200`, 'drivers', signal, {
+    const { drivers } = await readPages(url('/v1/drivers', { limit: 200 }), 'drivers', signal, {
         enough: DRIVERS_MAX,
     });
     return drivers.sort((a, b) => a.name.localeCompare(b.name)).map((it) => [it.driver_id, it.name]);
@@ -221,16 +221,20 @@ export async function open({ main, signal, query }) {
     const chosen = query.get('driver_id');
     if (chosen && !drivers.some(([id]) => id === chosen)) drivers.push([chosen, chosen]);
     const by = Object.keys(VIEWS).find((name) => name === query.get('by')) ?? '';
-    const filters = () => new URLSearchParams([...query].filter(([name]) => FILTERS.includes(name)));
+    const filters = () => Object.fromEntries([...query].filter(([name]) => FILTERS.includes(name)));
     /** @param {string} of @param {AbortSignal} signal @returns {Promise<DaybookTotal[]>} */
     const readTotals = async (of, signal) =>
-        (await get(url`/v1/daybook/totals?${filters()}&by=${of}`, { signal })).totals;
+        (await get(url('/v1/daybook/totals', { ...filters(), by: /** @type {any} */ (of) }), { signal }))
+            .totals;
     const report = h('div');
     const turn = parts.latest(signal);
 
     /** Returns the list of rides, which grows on request. @param {AbortSignal} signal */
     const rides = async (signal) => {
-        const [path, place] = [url`/v1/daybook?${filters()}&limit=${SHOWN}`, h('div', { class: 'list' })];
+        const [path, place] = [
+            url('/v1/daybook', { ...filters(), limit: SHOWN }),
+            h('div', { class: 'list' }),
+        ];
         /** @type {{ rows: DaybookRow[], next_cursor?: string | null }} */
         let known = { rows: [] };
         const more = async () => {
@@ -268,7 +272,11 @@ export async function open({ main, signal, query }) {
     const save = parts.csvButton(async () => {
         const name = parts.fileName(by ? `totals-by-${by}` : 'rides', query);
         if (by) return [name, totalsCsv(await readTotals(by, signal), by)];
-        const { rows, time_zone } = await readPages(url`/v1/daybook?${filters()}&limit=500`, 'rows', signal);
+        const { rows, time_zone } = await readPages(
+            url('/v1/daybook', { ...filters(), limit: 500 }),
+            'rows',
+            signal,
+        );
         return [name, parts.rowsCsv(rows, time_zone)];
     });
     const options = { timeZone: () => city().time_zone, period: 'Last 7 days', changed: draw };

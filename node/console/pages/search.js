@@ -40,7 +40,7 @@ export function open({ main, signal }) {
     const content = h('div');
     const body = { text };
     const actions = text
-        ? [copy('Copy as curl', () => curl('POST', url`/v1/search`, { body }), 'terminal')]
+        ? [copy('Copy as curl', () => curl('POST', url('/v1/search'), { body }), 'terminal')]
         : [];
     main.append(head({ title: 'Search', below: text ? `“${text}”` : null, actions }), content);
     if ([...text].length < SHORTEST) {
@@ -56,7 +56,7 @@ export function open({ main, signal }) {
     show(content, h('p', { class: 'faint' }, 'All partitions search …'));
     filled(content, signal, async () => {
         /** @type {SearchResults} */
-        const { partial, results } = await request('POST', url`/v1/search`, { body, signal });
+        const { partial, results } = await request('POST', url('/v1/search'), { body, signal });
         if (!results.length) {
             return [
                 empty(

@@ -42,8 +42,8 @@ const mayRead = (/** @type {Url} */ path) =>
 
 /** Returns the sections of an operator; `null` for accountants, who may open the payouts only. */
 async function sectionsOfUser() {
-    if (await mayRead(url`/v1/cluster/partitions`)) return MENU;
-    return (await mayRead(url`/v1/events?wait_s=0&max=1`)) ? TENANT_MENU : null;
+    if (await mayRead(url('/v1/cluster/partitions'))) return MENU;
+    return (await mayRead(url('/v1/events', { wait_s: 0, max: 1 }))) ? TENANT_MENU : null;
 }
 
 /** @param {typeof MENU} all @param {string} current */

@@ -34,12 +34,13 @@ const sheet = h('section', { class: 'sheet', 'aria-live': 'polite' });
 /** @type {LinkedBill | undefined} */
 let shown;
 
-/** @param {string} action @param {{ body: object }} options @returns {Promise<LinkedBill>} */
-const post = (action, options) => request('POST', url`/v1/payment-link/${action}`, { ...options, ...access });
+/** @param {'pay' | 'look-up' | 'objection'} action @param {{ body: object }} options @returns {Promise<LinkedBill>} */
+const post = (action, options) =>
+    request('POST', url(`/v1/payment-link/${action}`), { ...options, ...access });
 
 /** Reads the bill, and waits for the result of a charge that is under way. */
 async function read() {
-    shown = /** @type {LinkedBill} */ (await request('GET', url`/v1/payment-link`, access));
+    shown = /** @type {LinkedBill} */ (await request('GET', url('/v1/payment-link'), access));
     if (shown.status !== 'PROCESSING') return shown;
     draw(note(t('Paying…')));
     return lookUpOnReturn(post);

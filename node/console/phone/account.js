@@ -4,7 +4,7 @@ import { newKey } from '../api.js';
 import { h } from '../dom.js';
 import { signOut, startSession } from '../session.js';
 import { t } from '../texts.js';
-import { url } from '../url.js';
+import { personUrl } from '../url.js';
 import { send } from './commands.js';
 import { startEmergencies } from './incident.js';
 import { background, call, patiently, startNetwork } from './network.js';
@@ -17,7 +17,7 @@ import { forget, openStore, recall, remember } from './store.js';
 /** @import { Contacts } from '../dev/types' */
 
 /** The signed-in person. `path` is that of their record in the API. */
-export const me = { id: '', name: '', path: url`` };
+export const me = { id: '', name: '', path: personUrl('') };
 
 /** @type {Contacts | undefined} */
 let contacts;
@@ -27,13 +27,12 @@ let hasPush = false;
 
 /**
  * Signs the person in, and starts all that both pages need. A known device needs no network for it.
- * @param {'riders' | 'drivers'} collection
  * @param {Parameters<typeof startSession>[0]} options
  */
-export async function startAccount(collection, options) {
+export async function startAccount(options) {
     const installing = installWorker().catch(() => {});
     const { person, name } = await startSession(options);
-    Object.assign(me, { id: person, name, path: url`/v1/${collection}/${person}` });
+    Object.assign(me, { id: person, name, path: personUrl(person) });
     await openStore(person);
     await recallCity();
     await startNetwork();
@@ -52,7 +51,7 @@ async function installWorker() {
 
 /** Reads the contacts. A push service may have renewed the subscription, so it is registered again. */
 export const readContacts = background(async () => {
-    await remember('contacts', (contacts = await call('GET', url`${me.path}/contact`)));
+    await remember('contacts', (contacts = await call('GET', me.path.join('/contact'))));
     const subscription = await worker?.pushManager?.getSubscription();
     if (subscription && !hasPush) await register(subscription);
     render();
@@ -65,7 +64,7 @@ export const emergencyContacts = () => contacts?.emergency_contacts ?? [];
 async function devicePath() {
     const device = (await recall('device')) ?? `web-${newKey().slice(0, 16)}`;
     await remember('device', device);
-    return url`${me.path}/devices/${device}`;
+    return me.path.join('/devices/{device}', { device });
 }
 
 /** @param {PushSubscription} subscription */
@@ -84,7 +83,7 @@ async function subscribe() {
 
 async function editContacts() {
     /** @type {Contacts} */
-    const { mail, emergency_contacts: known } = await patiently('GET', url`${me.path}/contact`);
+    const { mail, emergency_contacts: known } = await patiently('GET', me.path.join('/contact'));
     // A person has at most five.
     const places = [...Array(Math.min(known.length + 1, 5)).keys()];
     const fields = () => [
@@ -115,7 +114,7 @@ async function editContacts() {
         mail: answer.mail || null,
         emergency_contacts: people.filter(({ name, phone }) => name || phone),
     };
-    await send('contacts', 'PUT', url`${me.path}/contact`, body);
+    await send('contacts', 'PUT', me.path.join('/contact'), body);
 }
 
 async function leave() {

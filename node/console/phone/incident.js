@@ -37,7 +37,7 @@ export async function startEmergencies() {
     const stored = await table.get('incident');
     if (stored) new Incident(stored.id, stored.first, await table.values(IDBKeyRange.bound(0, Infinity)));
     background(async () =>
-        remember('sos', (emergency.settings = await call('GET', url`/v1/sos/settings`))),
+        remember('sos', (emergency.settings = await call('GET', url('/v1/sos/settings')))),
     )();
 }
 
@@ -138,7 +138,7 @@ export class Incident {
         const tries = listeners.map(async (_, place) => {
             const listener = (this.#listener + place) % listeners.length;
             await sleep(place * NEXT_AFTER_MS, responded.signal);
-            const response = await fetch(`${listeners[listener]}${url`/v1/sos/${this.#id}`}`, {
+            const response = await fetch(`${listeners[listener]}${url('/v1/sos/{id}', { id: this.#id })}`, {
                 method: 'POST',
                 headers: { ...emergencyAuthorization(), 'Content-Type': 'application/json' },
                 body: JSON.stringify({ entries }),

@@ -6,7 +6,6 @@ import { url } from '../url.js';
 import { recall, remember } from './store.js';
 
 /** @import { Url } from '../url.js' */
-/** @import { Options } from '../api.js' */
 /** @import { Regions } from '../dev/types' */
 
 /** A region that is silent for so long is left, in milliseconds. */
@@ -53,7 +52,7 @@ export async function startNetwork() {
     known = (await recall('regions')) ?? known;
     region = known.this;
     const renew = async () => {
-        const regions = await request('GET', url`/v1/regions`);
+        const regions = await request('GET', url('/v1/regions'));
         if (region === known.this) region = regions.this;
         await remember('regions', (known = regions));
     };
@@ -96,7 +95,7 @@ function move(number) {
 /** @param {number} number */
 function responds(number) {
     const options = { retry_timeout_ms: 0, response_timeout_ms: PROBE_MS, origin: origin(number) };
-    return request('GET', url`/v1/regions`, options).then(
+    return request('GET', url('/v1/regions'), options).then(
         () => true,
         (error) => !isNoResponse(error),
     );
@@ -127,6 +126,7 @@ async function lookAround() {
  * @param {number} named
  * @param {string} method
  * @param {Url} path
+ * @returns {never}
  */
 function unlessLost(error, named, method, path) {
     const isBooking = String(path).includes('/bkg_');
@@ -137,10 +137,7 @@ function unlessLost(error, named, method, path) {
 /**
  * Sends a request once, and returns the JSON of its response. After a move to another region it
  * throws a retryable {@link Refusal}, because a driver's page must bring its trips there first.
- * @param {string} method
- * @param {Url} path
- * @param {Options} [options]
- * @returns {Promise<any>}
+ * @type {typeof request}
  */
 export async function call(method, path, options) {
     const asked = region;

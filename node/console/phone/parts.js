@@ -1,7 +1,8 @@
 // The small elements and texts that the pages for riders and drivers share.
 
 import { h, s } from '../dom.js';
-import { locale, t } from '../texts.js';
+import { moment } from '../format.js';
+import { t } from '../texts.js';
 import { isSecondPass, offsetIfRepeated } from '../zones.js';
 
 /** @import { Attributes, Child } from '../dom.js' */
@@ -191,13 +192,8 @@ export const boxCount = (count) => (count === 1 ? t('1 box') : t('{count} boxes'
 export function when(ms, zone) {
     const timeZone = zone ?? city.time_zone ?? undefined;
     const day = (/** @type {number} */ at) =>
-        new Date(at).toLocaleDateString(locale, {
-            weekday: 'short',
-            day: 'numeric',
-            month: 'short',
-            timeZone,
-        });
-    const time = new Date(ms).toLocaleTimeString(locale, { timeStyle: 'short', timeZone });
+        moment(at, { weekday: 'short', day: 'numeric', month: 'short', timeZone });
+    const time = moment(ms, { timeStyle: 'short', timeZone });
     const which = isSecondPass(ms, timeZone)
         ? t('{time} (winter time)', { time })
         : t('{time} (summer time)', { time });

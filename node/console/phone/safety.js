@@ -4,7 +4,7 @@ import { h } from '../dom.js';
 import { duration } from '../format.js';
 import { t } from '../texts.js';
 import { emergency, Incident } from './incident.js';
-import { button, field, icon, note, warning } from './parts.js';
+import { button, city, field, icon, note, warning } from './parts.js';
 import { bestFix, here } from './position.js';
 import { ask, openPanel, render } from './shell.js';
 
@@ -35,7 +35,8 @@ export function openEmergency(caller) {
     }
     openPanel(EMERGENCY, () => {
         const { open, settings } = emergency;
-        const dial = { class: 'btn main bad', href: `tel:${settings.dial}`, onclick: () => raise(false) };
+        const number = city.emergency_number || settings.dial;
+        const dial = { class: 'btn main bad', href: `tel:${number}`, onclick: () => raise(false) };
         return [
             h(
                 'div',
@@ -44,7 +45,7 @@ export function openEmergency(caller) {
                     ? statusOf(open)
                     : h('p', t('Both buttons alert our support team, and show them where you are.')),
             ),
-            h('a', dial, icon('phone'), t('Call {number}', { number: settings.dial })),
+            h('a', dial, icon('phone'), t('Call {number}', { number })),
             (!open || open.isSafe) && button(t('Alert silently'), () => raise(true)),
             open?.isCutOff && textLink(caller()),
             open && button(t('Write to support'), write),

@@ -6,7 +6,6 @@ import { h, show } from '../dom.js';
 import { sentence } from '../format.js';
 import { StreetMap } from '../street-map.js';
 import { locale, t } from '../texts.js';
-import { url } from '../url.js';
 import { isSilent, network, patiently } from './network.js';
 import { button, progress, roundButton, warning } from './parts.js';
 
@@ -224,7 +223,7 @@ export function openWhenRead(title, reading, view) {
  * @param {(pages: any[]) => Child[]} view
  */
 export function openPages(title, path, view) {
-    const read = (cursor = '') => patiently('GET', cursor ? url`${path}?cursor=${cursor}` : path);
+    const read = (cursor = '') => patiently('GET', path.after(cursor));
     openWhenRead(title, Promise.all([read()]), (/** @type {any[]} */ pages) => {
         const { length } = pages;
         const cursor = pages.at(-1).next_cursor;

@@ -13,7 +13,7 @@ import { emergencyButton } from '../phone/safety.js';
 import { complain, mount, openPanel, render, say } from '../phone/shell.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
-import { bookedRide, draft, readPrices, setDraft, startDraft } from './draft.js';
+import { bookedRide, draft, prices, readPrices, setDraft, startDraft } from './draft.js';
 import { carOf, journeyScreen } from './following.js';
 import { bookingRow, openHistory } from './history.js';
 import { follow, isOpen, journey, readJourney, startJourney, take } from './journey.js';
@@ -42,7 +42,8 @@ const HOME_MS = 10_000;
 let cars = [];
 
 const readCars = background(async () => {
-    if (here.last) ({ cars } = await call('GET', url`/v1/cars?lat=${here.last.lat}&lng=${here.last.lng}`));
+    if (here.last)
+        ({ cars } = await call('GET', url('/v1/cars', { lat: here.last.lat, lng: here.last.lng })));
     render();
 });
 
@@ -155,9 +156,9 @@ function refreshHome() {
 }
 
 /** A cluster without tokens, such as the demo, registers its visitors. */
-const guest = async () => (await request('POST', url`/v1/riders`, { body: { name: 'Visitor' } })).rider_id;
+const guest = async () => (await request('POST', url('/v1/riders'), { body: { name: 'Visitor' } })).rider_id;
 
-await startAccount('riders', { title: 'Hansom', guest });
+await startAccount({ title: 'Hansom', guest, signsUp: true });
 await startDraft();
 await startJourney();
 await startCommands({ applied, refused });
@@ -171,7 +172,7 @@ mount({
     screen,
     bar: () => [
         roundButton('menu', t('Menu'), openMenu),
-        office((journey?.booking ?? rider.bookings[0])?.city_id),
+        office((prices.quotes ?? journey?.booking ?? rider.bookings[0])?.city_id),
         emergencyButton(caller),
     ],
 });

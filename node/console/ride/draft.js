@@ -12,7 +12,7 @@ import { url } from '../url.js';
 import { momentsOf, offsetIfRepeated } from '../zones.js';
 import { rider } from './rider.js';
 
-/** @import { NewDelivery, Place, Quotes, RideQuote, Vehicles } from '../dev/types' */
+/** @import { LatLng, NewDelivery, Place, Quotes, RideQuote, Vehicles } from '../dev/types' */
 /**
  * @typedef {object} Draft
  * @property {'places' | 'prices'} step
@@ -37,7 +37,8 @@ const QUOTE_MS = 30_000;
 export let draft = null;
 /**
  * `problem` says why there are no quotes. If the clocks repeat the time, `times` has both values for `pickup_at`.
- * @type {{ quotes?: Quotes | null, problem?: string, times?: string[], vehicles?: Vehicles }}
+ * `isShareable` says whether a car would take these places as a shared ride. It is `undefined` until that is known.
+ * @type {{ quotes?: Quotes | null, route?: LatLng[], isShareable?: boolean, problem?: string, times?: string[], vehicles?: Vehicles }}
  */
 export const prices = {};
 
@@ -49,6 +50,9 @@ export async function startDraft() {
 
 /** Replaces the draft, and reads its prices. @param {Draft | null} next */
 export function setDraft(next) {
+    const placesOf = (/** @type {Draft | null} */ it) => JSON.stringify(it?.places);
+    if (placesOf(next) !== placesOf(draft))
+        Object.assign(prices, { route: undefined, isShareable: undefined });
     draft = next;
     Object.assign(prices, { quotes: null, problem: '', times: [] });
     readPrices();
@@ -96,10 +100,13 @@ export const readPrices = background(async () => {
     const own = draft;
     if (own?.step !== 'prices') return;
     try {
-        /** @type {Quotes} */
-        const quotes = await call('POST', url`/v1/quotes`, { body: requestOf(own) });
-        prices.vehicles = await call('GET', url`/v1/vehicles?city_id=${quotes.city_id}`);
-        if (own === draft) prices.quotes = quotes;
+        const [quotes, isShareable] = await Promise.all([
+            call('POST', url('/v1/quotes'), { body: { ...requestOf(own), with_route: !prices.route } }),
+            prices.isShareable ?? findsSharedCar(own),
+        ]);
+        prices.vehicles = await call('GET', url('/v1/vehicles', { city_id: quotes.city_id }));
+        if (own === draft)
+            Object.assign(prices, { quotes, isShareable, route: prices.route ?? quotes.route?.line });
     } catch (error) {
         if (!(error instanceof Refusal) || isRetryable(error)) throw error;
         const unclear = error.message.startsWith('pickup_at:') ? await unclearTime(own) : {};
@@ -108,10 +115,18 @@ export const readPrices = background(async () => {
     render();
 });
 
+/** Returns true if a car on duty takes shared rides; `undefined` if this ride cannot be one, or without a response. @param {Draft} draft */
+async function findsSharedCar(draft) {
+    if (!canShare(draft)) return undefined;
+    const body = { ...wayOf(draft), share: true };
+    const quotes = await call('POST', url('/v1/quotes'), { body }).catch(() => null);
+    return quotes?.rides.some(({ pickup_s, all_busy }) => typeof pickup_s === 'number' || all_busy);
+}
+
 /** Returns why a time was refused. Only a quote tells the time zone of the pickup. @param {Draft} draft */
 async function unclearTime({ pickup_at = '', ...draft }) {
     /** @type {Quotes | null} */
-    const quotes = await call('POST', url`/v1/quotes`, { body: requestOf(draft) }).catch(() => null);
+    const quotes = await call('POST', url('/v1/quotes'), { body: requestOf(draft) }).catch(() => null);
     const zone = quotes?.time_zone ?? 'UTC';
     const times = momentsOf(pickup_at, zone).map((ms) => pickup_at + offsetIfRepeated(ms, zone));
     if (times.length === 1) return { problem: t('Choose a time 15 minutes to 30 days ahead.') };
@@ -165,5 +180,5 @@ export function book(draft, ride) {
         note: draft.note || undefined,
     };
     bookedRide = ride;
-    return send('book', 'POST', url`/v1/bookings`, body, BOOK_MS);
+    return send('book', 'POST', url('/v1/bookings'), body, BOOK_MS);
 }

@@ -53,20 +53,21 @@ export const carOf = ({ driver: { vehicle } }) =>
 
 /** Names the fee before it cancels. @param {Journey} journey */
 async function cancel({ booking, trip }) {
-    const query = url`trip_id=${trip?.trip_id}&cancelled_by=RIDER`;
-    const fee = trip && (await patiently('GET', url`/v1/policies/cancellation-fee?${query}`));
+    const path =
+        trip && url('/v1/policies/cancellation-fee', { trip_id: trip.trip_id, cancelled_by: 'RIDER' });
+    const fee = path && (await patiently('GET', path));
     const cost = fee?.fee_minor
         ? t('Your driver is on the way, so this costs {amount}.', {
               amount: money(fee.fee_minor, fee.currency),
           })
         : t('This is free of charge.');
     if (await ask(t('Cancel this booking?'), () => [h('p', cost)], t('Yes, cancel'), 'bad'))
-        await send('cancel', 'POST', url`/v1/bookings/${booking.booking_id}/cancel`);
+        await send('cancel', 'POST', url('/v1/bookings/{id}/cancel', { id: booking.booking_id }));
 }
 
 /** @param {Booking} booking */
 function share({ booking_id }) {
-    const path = url`/v1/bookings/${booking_id}/link`;
+    const path = url('/v1/bookings/{id}/link', { id: booking_id });
     const copy = (/** @type {string} */ url) =>
         navigator.clipboard.writeText(url).then(() => say(t('The link is copied.')));
     const pass = (/** @type {string} */ url) =>
@@ -225,7 +226,7 @@ function headline({ eta_sec, stops_before }, trip) {
 function safetyQuestion({ trip_id }, caller) {
     const answer = (/** @type {boolean} */ safe) => {
         void update({ safety: 'answered' });
-        void send('safety', 'POST', url`/v1/trips/${trip_id}/safety-check`, { safe });
+        void send('safety', 'POST', url('/v1/trips/{id}/safety-check', { id: trip_id }), { safe });
         if (!safe) openEmergency(caller);
     };
     return h(
@@ -292,7 +293,7 @@ function completed({ stars: given = 0, was_unpaid, payment }, trip) {
         : t('You have arrived');
     const rate = (/** @type {number} */ count) => {
         void update({ stars: count });
-        return send('rating', 'POST', url`/v1/trips/${trip_id}/rating`, { stars: count });
+        return send('rating', 'POST', url('/v1/trips/{id}/rating', { id: trip_id }), { stars: count });
     };
     return [
         lead(title, nameOf(delivery?.returned ? trip.pickup : trip.destination)),

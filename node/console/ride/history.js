@@ -23,14 +23,16 @@ const STATES = {
     REQUEST_EXPIRED: t('No driver found'),
 };
 
+/** @param {string} payment of a tip */
+const payButton = (payment) => button(t('Pay the tip'), () => pay(payment).then(closePanel));
+
 /** @param {string} trip */
 export function openReceipt(trip) {
-    const reading = patiently('GET', url`/v1/trips/${trip}/receipt`);
+    const reading = patiently('GET', url('/v1/trips/{id}/receipt', { id: trip }));
     openWhenRead(t('Receipt'), reading, (receipt) => [
         receiptView(receipt),
         !receipt.late_tip && lateTipButton(receipt, receipt.ended_at_ms),
-        receipt.late_tip?.status === 'FAILED' &&
-            button(t('Pay the tip'), () => pay(receipt.late_tip.payment_id).then(closePanel)),
+        receipt.late_tip?.status === 'FAILED' && payButton(receipt.late_tip.payment_id),
         button(t('Print or save'), () => print()),
     ]);
 }
@@ -49,7 +51,7 @@ export function bookingRow(booking) {
 }
 
 export function openHistory() {
-    openPages(t('Your rides'), url`${me.path}/bookings`, (pages) => {
+    openPages(t('Your rides'), me.path.join('/bookings'), (pages) => {
         /** @type {Booking[]} */
         const bookings = pages.flatMap((page) => page.bookings);
         return [

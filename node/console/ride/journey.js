@@ -133,7 +133,11 @@ async function listen(own, signal) {
     /** The region that has the booking, if it has followed its city there. @type {number | undefined} */
     let region;
     for (let failures = 0; !signal.aborted && mayChange(own);) {
-        const path = url`/v1/bookings/${own.booking.booking_id}/stream?state=true&cursor=${own.cursor ?? ''}`;
+        const path = url('/v1/bookings/{id}/stream', {
+            id: own.booking.booking_id,
+            state: true,
+            cursor: own.cursor ?? '',
+        });
         downSince ??= Date.now();
         const openedAt = Date.now();
         let failure;
@@ -195,7 +199,7 @@ const readBill = background(async () => {
     const own = journey;
     if (!own?.trip?.payment_id) return;
     readRider();
-    own.payment = await call('GET', url`/v1/payments/${own.trip.payment_id}`);
+    own.payment = await call('GET', url('/v1/payments/{id}', { id: own.trip.payment_id }));
     await update({});
 });
 
@@ -206,7 +210,7 @@ const readRoute = background(async () => {
     const { booking_id } = own.booking;
     const leg = own.trip ? legOf(own.trip) : booking_id;
     if (own.route?.leg === leg) return;
-    const route = await call('GET', url`/v1/bookings/${booking_id}/route`);
+    const route = await call('GET', url('/v1/bookings/{id}/route', { id: booking_id }));
     own.route = { ...route, leg, read_at_ms: Date.now() };
     await update({});
 });
@@ -228,18 +232,18 @@ export const readJourney = background(async () => {
 /** @param {Journey} own */
 async function read(own) {
     const before = changes;
-    const path = url`/v1/bookings/${own.booking.booking_id}`;
+    const path = url('/v1/bookings/{id}', { id: own.booking.booking_id });
     /** @type {Booking} */
     const booking = await call('GET', path);
     if (booking.replaced_by) {
-        const next = await call('GET', url`/v1/bookings/${booking.replaced_by}`);
+        const next = await call('GET', url('/v1/bookings/{id}', { id: booking.replaced_by }));
         if (own !== journey) return;
         if (booking.cancellation_reason === 'EDITED') say(t('The office has changed your ride.'));
         else if (booking.trip_id) say(t('Your driver cannot come. We are finding you another one.'));
         return void follow(next);
     }
     /** @type {Trip | null} */
-    const trip = booking.trip_id ? await call('GET', url`/v1/trips/${booking.trip_id}`) : null;
+    const trip = booking.trip_id ? await call('GET', url('/v1/trips/{id}', { id: booking.trip_id })) : null;
     if (own !== journey || before !== changes) return;
     delete own.missing_since_ms;
     take({ booking, trip });

@@ -36,7 +36,7 @@ function fieldFor(label, place) {
     const field = placeInput({
         label,
         placeholder: label === t('Destination') ? t('Where to?') : t('Street and number, or a place'),
-        search: (body, signal) => patiently('POST', url`/v1/places/search`, { body, signal }),
+        search: (body, signal) => patiently('POST', url('/v1/places/search'), { body, signal }),
         near: () => point(fields[0]?.value ?? here.last ?? map.centre()),
         suggestions: recentPlaces,
         onchange: () => fields.includes(field) && changed(field),
@@ -91,7 +91,11 @@ function save(draft) {
     if (!draft.change) return revise({ step: 'prices' });
     const { stops, destination } = wayOf(draft);
     const { trip_id, stops_version } = draft.change;
-    return send('stops', 'PUT', url`/v1/trips/${trip_id}/stops`, { stops, destination, stops_version });
+    return send('stops', 'PUT', url('/v1/trips/{id}/stops', { id: trip_id }), {
+        stops,
+        destination,
+        stops_version,
+    });
 }
 
 /** @param {Draft} draft @returns {Screen} */

@@ -180,8 +180,8 @@ function rideRow(draft, ride) {
 }
 
 /**
- * The row of small buttons above the one that books. None comes or goes with the prices, because the others
- * would move under the rider's finger.
+ * The row of small buttons above the one that books. Shared appears with the first prices. Later ones add or
+ * remove none, because the others would move under the rider's finger.
  * @param {Draft} draft
  * @param {RideQuote} [ride]
  */
@@ -201,6 +201,7 @@ function chips(draft, ride) {
             'chip',
         ),
         canShare(draft) &&
+            (share || prices.isShareable) &&
             button([icon('people'), t('Shared')], () => revise({ share: !share }), 'chip', {
                 'aria-pressed': String(!!share),
             }),
@@ -239,8 +240,8 @@ export function pricesScreen(draft) {
         : t('Finding prices…');
     return {
         name: 'prices',
-        scene: { pins: pinsOf(way) },
-        frame: draft.places,
+        scene: { pins: pinsOf(way), route: prices.route ?? [] },
+        frame: [...draft.places, ...(prices.route ?? [])],
         sheet: [
             h(
                 'div',

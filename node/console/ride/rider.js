@@ -44,7 +44,7 @@ const needsPayer = ({ payment_id, status }) =>
 export const rider = { bookings: [], waiting: [] };
 
 /** @param {string} id @returns {Promise<Payment>} */
-const readPayment = (id) => call('GET', url`/v1/payments/${id}`);
+const readPayment = (id) => call('GET', url('/v1/payments/{id}', { id }));
 
 /** @param {Payment[]} unpaid */
 function setBills(unpaid) {
@@ -70,8 +70,8 @@ export const riderChanges = new EventTarget();
 /** Reads all of `rider` again. */
 export const readRider = background(async () => {
     const [record, { bookings }] = await Promise.all([
-        call('GET', me.path),
-        call('GET', url`${me.path}/bookings?limit=${BOOKINGS}`),
+        call('GET', url('/v1/riders/{id}', { id: me.id })),
+        call('GET', me.path.join('/bookings', { limit: BOOKINGS })),
     ]);
     const ids = [...(record.unpaid_payment_ids ?? []), ...(record.waiting_payment_ids ?? [])];
     const unpaid = await Promise.all(ids.map(readPayment));
@@ -96,7 +96,7 @@ export const readRider = background(async () => {
 export async function startRider() {
     Object.assign(rider, await recall('rider'));
     const setup = await recall('checkout');
-    if (setup) await send('card', 'PUT', url`${me.path}/card`, { setup }, PAYMENT_MS);
+    if (setup) await send('card', 'PUT', me.path.join('/card'), { setup }, PAYMENT_MS);
     await remember('checkout', null);
     const paying = await recall('paying');
     if (paying) void runAttempt(paying, lookUpOnReturn);
@@ -113,7 +113,8 @@ async function runAttempt(id, step) {
     render();
     await remember('paying', id);
     /** @type {Post<Payment>} */
-    const post = (action, options) => patiently('POST', url`/v1/payments/${id}/${action}`, options);
+    const post = (action, options) =>
+        patiently('POST', url('/v1/payments/{id}', { id }).join(`/${action}`), options);
     const payment = await step(post).catch(complain);
     if (payment?.status !== 'PROCESSING') await remember('paying', null);
     if (payment?.status === 'FAILED') say(t('The payment has failed.'));
@@ -127,7 +128,7 @@ async function runAttempt(id, step) {
 export async function addCard() {
     const body = { return_url: returnUrl() };
     /** @type {CardCheckout | void} */
-    const checkout = await patiently('POST', url`${me.path}/card/checkout`, { body }).catch(complain);
+    const checkout = await patiently('POST', me.path.join('/card/checkout'), { body }).catch(complain);
     if (!checkout) return;
     await remember('checkout', checkout.setup);
     leaveFor(checkout.url);
@@ -143,7 +144,7 @@ export function openWallet() {
     openPanel(t('Payment'), () => {
         const card = cardName();
         const remove = () =>
-            button(t('Remove'), () => send('card', 'DELETE', url`${me.path}/card`), 'bad', {
+            button(t('Remove'), () => send('card', 'DELETE', me.path.join('/card')), 'bad', {
                 disabled: isPending('card'),
             });
         return [
@@ -179,7 +180,7 @@ const amountOf = ({ total_minor, currency }) => ({ amount: money(total_minor, cu
 /** @param {Payment} bill */
 async function object({ payment_id }) {
     if (await ask(t('Object to this bill?'), () => [h('p', OBJECTION_EFFECT)], t('Yes, object')))
-        await send('objection', 'POST', url`/v1/payments/${payment_id}/objection`);
+        await send('objection', 'POST', url('/v1/payments/{id}/objection', { id: payment_id }));
 }
 
 /** Follows a tip after the ride, or with `null` none. @param {Payment | null} tip */

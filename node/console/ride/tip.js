@@ -26,7 +26,7 @@ const openTips = (text, options) =>
 
 /** @param {Trip} trip under way */
 export function askTip({ booking_id, estimated_fare_minor, fixed_minor, tip_minor, currency }) {
-    const path = url`/v1/bookings/${booking_id}`;
+    const path = url('/v1/bookings/{id}', { id: booking_id });
     const options = [0, ...tipsFor(fixed_minor ?? estimated_fare_minor)].map((minor) => ({
         title: minor ? money(minor, currency) : t('No tip'),
         chosen: minor === (tip_minor ?? 0),
@@ -40,7 +40,7 @@ export function lateTipButton({ trip_id, payment_id, payment_method, fare, curre
     const source = payment_method === 'WALLET' ? t('Wallet') : cardName();
     const isClosed = Date.now() - ended_at_ms > TIPPABLE_MS || rider.tip?.trip_id === trip_id;
     if (!fare || !payment_id || !source || isClosed) return null;
-    const path = url`/v1/trips/${trip_id}/tip`;
+    const path = url('/v1/trips/{id}/tip', { id: trip_id });
     const options = tipsFor(fare.subtotal_minor + fare.tax_minor).map((amount_minor) => ({
         title: money(amount_minor, currency),
         end: source,

@@ -25,9 +25,10 @@ async function readSteps(signal) {
     const [prices, staff, drivers] = await Promise.all([readPrices(), readStaff(), readDrivers(signal)]);
     const sample = await readEach(drivers.slice(0, SAMPLE), async ({ driver_id: id }) => ({
         id,
-        isVerified: (await get(url`/v1/drivers/${id}`, { signal })).kyc_verified,
-        hasDevice: (await get(url`/v1/logins/${id}`, { signal })).devices.length > 0,
-        hasDriven: (await get(url`/v1/drivers/${id}/bookings?limit=1`, { signal })).bookings.length > 0,
+        isVerified: (await get(url('/v1/drivers/{id}', { id }), { signal })).kyc_verified,
+        hasDevice: (await get(url('/v1/logins/{person}', { person: id }), { signal })).devices.length > 0,
+        hasDriven:
+            (await get(url('/v1/drivers/{id}/bookings', { id, limit: 1 }), { signal })).bookings.length > 0,
     }));
     const verified = sample.find(({ isVerified }) => isVerified);
     const hasDriven = sample.some((driver) => driver.hasDriven);

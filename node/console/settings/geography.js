@@ -4,8 +4,9 @@
 /** @import { Option, Values } from './fields.js' */
 /** @import { Section } from './store.js' */
 
-import { get, request } from '../api.js';
+import { config, get, request } from '../api.js';
 import { some } from '../format.js';
+import { readCountry, readCurrency } from '../names.js';
 import { empty, table } from '../ui.js';
 import { url } from '../url.js';
 import { choice, Invalid, quantity, text, texts, tick, ticks } from './fields.js';
@@ -34,11 +35,32 @@ function currencies() {
     return Intl.supportedValuesOf('currency').map((code) => [code, `${code}, ${names.of(code)}`]);
 }
 
+/** @returns {Option[]} */
+function countries() {
+    const names = new Intl.DisplayNames('en', { type: 'region' });
+    /** @type {Option[]} */
+    const all = Object.keys(config.countries).map((code) => [code, names.of(code) ?? code]);
+    return [[undefined, 'None'], ...all.sort(([, a], [, b]) => a.localeCompare(b))];
+}
+
+/** Returns the country of a time zone; `undefined` if the browser cannot tell. @param {string} timeZone */
+const countryOf = (timeZone) =>
+    Object.keys(config.countries).find((code) =>
+        /** @type {any} */ (new Intl.Locale(`und-${code}`)).getTimeZones?.()?.includes(timeZone),
+    );
+
 /** @param {Option[]} classes @param {{ id: number, body: any }[]} others */
 const cityGroups = (classes, others) => [
     {
         fields: [
             text({ name: 'name', label: 'Name', hint: 'Riders see it.' }),
+            choice({
+                name: 'country',
+                label: 'Country',
+                optional: true,
+                hint: 'It decides miles or kilometres, the clock, and the emergency number. A change converts no price.',
+                options: countries(),
+            }),
             choice({
                 name: 'currency',
                 label: 'Currency',
@@ -99,7 +121,7 @@ const cityGroups = (classes, others) => [
 /** @type {Section} */
 export const cities = {
     title: 'Cities',
-    about: 'A city is the area in which you pick riders up. It has one currency and one time zone.',
+    about: 'A city is the area in which you pick riders up. It has one country, one currency and one time zone.',
     add: 'New city',
     async list({ link }) {
         const all = await readCities();
@@ -116,15 +138,13 @@ export const cities = {
         );
     },
     async form(id) {
-        const [all, vehicles, { policy }] = await Promise.all([
-            readCities(),
-            readVehicles(),
-            get(url`/v1/policy`),
-        ]);
+        const [all, vehicles, currency] = await Promise.all([readCities(), readVehicles(), readCurrency()]);
         const old = entryOf(all, id, (city) => city.id);
+        const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
         const fresh = {
-            currency: policy.tariff.currency,
-            time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone,
+            country: all[0]?.body.country ?? countryOf(timeZone),
+            currency,
+            time_zone: timeZone,
             languages: [new Intl.Locale(navigator.language).language],
             classes: ['SEDAN'],
             to_anywhere: true,
@@ -145,27 +165,28 @@ export const cities = {
                 classes: body.classes?.length ? body.classes : classes.map(([name]) => name),
             },
             groups: cityGroups(classes, old ? without(all, old) : all),
-            save({ seller_name: name, address = '', tax_number = '', phone, ...values }) {
+            async save({ seller_name: name, address = '', tax_number = '', phone, ...values }) {
                 if (!name && (address || tax_number || phone))
                     throw new Invalid('Receipts need it.', 'seller_name');
                 const rings = values.rings.map((/** @type {Ring} */ ring) =>
                     ring.map(({ lat, lng }) => [lat, lng]),
                 );
-                return save({
+                await save({
                     ...body,
                     ...values,
                     rings,
                     seller: name && { name, address, tax_number, phone },
                 });
+                void readCountry();
             },
         };
     },
 };
 
-/** @typedef {{ zone_id: string, name: string, ring: Ring, queue: boolean }} Zone */
+/** @typedef {{ zone_id: string, name: string, ring: Ring, queue?: boolean }} Zone */
 
 /** @returns {Promise<{ version: number, zones: Zone[] }>} */
-export const readZones = () => get(url`/v1/zones`);
+export const readZones = () => get(url('/v1/zones'));
 
 /** @type {Section} */
 export const zones = {
@@ -194,7 +215,7 @@ export const zones = {
         const others = old ? without(zones, old) : zones;
         const save = async (/** @type {Values[]} */ all) => {
             const body = { version, zones: all.map(({ zone_id: _, ...zone }) => zone) };
-            await request('PUT', url`/v1/zones`, { body });
+            await request('PUT', url('/v1/zones'), { body });
         };
         const when = (/** @type {Values} */ { queue }) => queue;
         const fields = [

@@ -29,7 +29,7 @@ const MARGIN = 0.001;
 
 /** Returns the rectangle around the road file; `null` if the node has none. @returns {Promise<Ring | null>} */
 export async function readMapFrame() {
-    const { bounds } = await get(url`/v1/map`);
+    const { bounds } = await get(url('/v1/map'));
     if (!bounds) return null;
     const [south, west] = [bounds.south - MARGIN, bounds.west - MARGIN];
     const [north, east] = [bounds.north + MARGIN, bounds.east + MARGIN];
@@ -60,7 +60,7 @@ async function hasStreet(ring, frame) {
                     lng: lngOf((x + east / EXTENT) / 2 ** z),
                     lat: latOf((y + south / EXTENT) / 2 ** z),
                 });
-            for (const { kind, line } of (await get(url`/v1/map/${z}/${x}/${y}`)).shapes)
+            for (const { kind, line } of (await get(url('/v1/map/{z}/{x}/{y}', { z, x, y }))).shapes)
                 if (/STREET|LANE|WAY/.test(kind) && touches(line, isInside)) return true;
         }
     }
@@ -87,7 +87,7 @@ function finder(map, found) {
         label: 'Find on the map',
         placeholder: 'Name or address',
         near: () => map.centre(),
-        search: (body, signal) => request('POST', url`/v1/places/search`, { body, signal }),
+        search: (body, signal) => request('POST', url('/v1/places/search'), { body, signal }),
         onchange(place) {
             if (!place) return;
             map.fit([place], { metres: 3 });

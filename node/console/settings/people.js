@@ -4,11 +4,13 @@
 /** @import { Child } from '../dom.js' */
 /** @import { Driver, Rider } from '../dev/types' */
 /** @import { Option, Values } from './fields.js' */
+/** @import { Form } from './form.js' */
 /** @import { Section } from './store.js' */
 
-import { claims, get, request } from '../api.js';
+import { claims, get, newKey, request } from '../api.js';
 import { h } from '../dom.js';
-import { money } from '../format.js';
+import { money, some } from '../format.js';
+import { readCurrency } from '../names.js';
 import { card, empty, filled, state, table } from '../ui.js';
 import { url } from '../url.js';
 import { amount, choice, day, Invalid, phone, quantity, text, tick, ticks } from './fields.js';
@@ -153,12 +155,12 @@ async function saveDriver(old, { name, phone = null, city_id, verified, until, .
     const left_ms = until ? new Date(`${until}T23:59:59`).getTime() - Date.now() : VERIFIED_MAX_MS;
     if (left_ms < 1_000) throw new Invalid('This day has passed.', 'until');
     const body = { name, phone, city_id, vehicle };
-    if (old) await requireUnchanged(url`/v1/drivers/${old.driver_id}`, old, driverValues);
+    if (old) await requireUnchanged(url('/v1/drivers/{id}', { id: old.driver_id }), old, driverValues);
     /** @type {Driver} */
     const driver = await (old
-        ? request('PATCH', url`/v1/drivers/${old.driver_id}`, { body, key })
-        : request('POST', url`/v1/drivers`, { body, key }));
-    const [path, now] = [url`/v1/drivers/${driver.driver_id}/kyc`, driverValues(driver)];
+        ? request('PATCH', url('/v1/drivers/{id}', { id: old.driver_id }), { body, key })
+        : request('POST', url('/v1/drivers'), { body, key }));
+    const [path, now] = [url('/v1/drivers/{id}/kyc', { id: driver.driver_id }), driverValues(driver)];
     const for_s = Math.floor(Math.min(left_ms, VERIFIED_MAX_MS) / 1_000);
     if (verified && !(now.verified && now.until === until)) await request('PUT', path, { body: { for_s } });
     if (!verified && now.verified) await request('DELETE', path);
@@ -189,7 +191,7 @@ export const drivers = {
     },
     async form(id, signal) {
         /** @type {Driver | null} */
-        const old = id ? await get(url`/v1/drivers/${id}`) : null;
+        const old = id ? await get(url('/v1/drivers/{id}', { id })) : null;
         const [cities, vehicles] = await Promise.all([readCities(), readVehicles()]);
         const city_id = old?.city_id ?? cities[0]?.id;
         const type = cities[0]?.body.classes?.[0] ?? 'SEDAN';
@@ -233,14 +235,14 @@ const opened = new Set();
 /** Returns the ids of the riders that match a text, or without one those that rode on account lately. */
 async function findAccounts(/** @type {string} */ text, /** @type {AbortSignal} */ signal) {
     if (text) {
-        const { results } = await request('POST', url`/v1/search`, { body: { text }, signal });
+        const { results } = await request('POST', url('/v1/search'), { body: { text }, signal });
         return results.flatMap((/** @type {{ id: string }} */ { id }) => (id.startsWith('rdr_') ? [id] : []));
     }
     // It may be tomorrow in the city.
-    const days = url`from=${dayOf(Date.now() - 29 * DAY_MS)}&to=${dayOf(Date.now() + DAY_MS)}`;
+    const days = { from: dayOf(Date.now() - 29 * DAY_MS), to: dayOf(Date.now() + DAY_MS) };
     const cities = await readCities();
     const reports = await readEach(cities, ({ id }) =>
-        get(url`/v1/daybook/totals?by=account&city=${id}&${days}`, { signal }),
+        get(url('/v1/daybook/totals', { by: 'account', city: id, ...days }), { signal }),
     );
     return [
         ...new Set([
@@ -267,7 +269,7 @@ export const accounts = {
             /** @type {(Rider | null)[]} */
             const read = await readEach(await findAccounts(text, signal), (id) =>
                 // A rider who has been erased is still in the daybook.
-                get(url`/v1/riders/${id}`, { signal }).catch((error) =>
+                get(url('/v1/riders/{id}', { id }), { signal }).catch((error) =>
                     error.problem?.status === 404 ? null : Promise.reject(error),
                 ),
             );
@@ -307,7 +309,7 @@ export const accounts = {
         return h('div', h('form', { class: 'lookup', onsubmit }, input, h('button', 'Find')), found);
     },
     async form(id, signal) {
-        const path = url`/v1/riders/${id}`;
+        const path = url('/v1/riders/{id}', { id: id ?? '' });
         /** @type {Rider | null} */
         const old = id ? await get(path) : null;
         const fields = [
@@ -333,7 +335,7 @@ export const accounts = {
                 const options = { body: { ...values, phone: values.phone ?? null }, key };
                 const rider = await (old
                     ? request('PATCH', path, options)
-                    : request('POST', url`/v1/riders`, options));
+                    : request('POST', url('/v1/riders'), options));
                 opened.add(rider.rider_id);
             },
             beside:
@@ -390,7 +392,7 @@ export const staff = {
         const old = entryOf(members, id, (member) => member.id);
         // An operator who gave up their own role could not take it back.
         const isSelf = old?.id === claims().sub && id !== null;
-        const { documents } = await get(url`/v1/documents`, { signal });
+        const { documents } = await get(url('/v1/documents'), { signal });
         const hasTenants = documents.some((/** @type {any} */ { name }) => name === 'tenants');
         const tenants = hasTenants ? Object.keys((await readDocument('tenants')).body) : [];
         /** @type {Option[]} */
@@ -429,7 +431,7 @@ export const staff = {
                           text: 'They are signed out at once, on all their devices.',
                           run: async () => {
                               // A later member may get the same id, and must not inherit the devices.
-                              await request('DELETE', url`/v1/logins/${id}`);
+                              await request('DELETE', url('/v1/logins/{person}', { person: id ?? '' }));
                               await save({ ...body, members: without(members, old) });
                           },
                       }
@@ -453,14 +455,91 @@ const owing = (minor, currency) =>
         ? 'Nothing is owed'
         : `${minor > 0 ? 'You owe' : 'The driver owes'} ${money(Math.abs(minor), currency)}`;
 
+/** Returns the form that charges many drivers the same amount. @param {AbortSignal} signal @returns {Promise<Form>} */
+async function rentForm(signal) {
+    const [all, cities, standard] = await Promise.all([readDrivers(signal), readCities(), readCurrency()]);
+    const city = (/** @type {Values} */ { city_id }) => cities.find(({ id }) => id === city_id) ?? cities[0];
+    const currency = (/** @type {Values} */ values) => city(values)?.body.currency ?? standard;
+    const groups = (cities.length > 1 ? cities.map(({ id }) => id) : [undefined]).map((id) => ({
+        id,
+        name: `drivers_${id}`,
+        members: all.filter(({ city_id }) => id === undefined || city_id === id),
+    }));
+    const chosen = (/** @type {Values} */ values) =>
+        /** @type {string[]} */ (values[`drivers_${values.city_id}`] ?? []);
+    const fields = [
+        ...(cities.length > 1
+            ? [choice({ name: 'city_id', label: 'City', options: cityOptions(cities) })]
+            : []),
+        amount({ name: 'amount_minor', label: 'Amount for each', min: 1, currency }),
+        text({
+            name: 'reason',
+            label: 'Note',
+            wide: true,
+            max: 200,
+            hint: 'The statements show it, such as "rent, week 51".',
+        }),
+        ...groups.map(({ id, name, members }) =>
+            ticks({
+                name,
+                label: 'Drivers',
+                options: members.map((it) => [
+                    it.driver_id,
+                    [it.call_sign, it.name].filter(Boolean).join(' '),
+                ]),
+                when: ({ city_id }) => city_id === id,
+            }),
+        ),
+    ];
+    // A driver keeps one key while this form is open, so a second try after a failure charges nobody twice.
+    const key = newKey();
+    const charged = new Set();
+    return {
+        title: 'Charge rent',
+        button: 'Record',
+        values: {
+            city_id: groups[0]?.id,
+            ...Object.fromEntries(
+                groups.map(({ name, members }) => [name, members.map((it) => it.driver_id)]),
+            ),
+        },
+        groups: [{ about: 'The amount is deducted from the balance of each driver that you tick.', fields }],
+        advice: (values) =>
+            `${some(chosen(values).length, 'driver')}, ${money(chosen(values).length * (values.amount_minor ?? 0), currency(values))} in all.`,
+        async save(values) {
+            const { amount_minor, reason } = values;
+            const body = { kind: 'DEBIT', amount_minor, reason, currency: currency(values) };
+            const charge = (/** @type {string} */ id) =>
+                request('POST', url('/v1/drivers/{id}/adjustments', { id }), {
+                    body,
+                    key: `${key}-${id}`,
+                }).then(
+                    () => void charged.add(id),
+                    (error) => `${all.find((it) => it.driver_id === id)?.name} (${error.message})`,
+                );
+            const failed = (
+                await readEach(
+                    chosen(values).filter((id) => !charged.has(id)),
+                    charge,
+                )
+            ).filter(Boolean);
+            if (failed.length)
+                throw new Invalid(
+                    `Charged so far: ${some(charged.size, 'driver')}. Not confirmed: ${failed.join(', ')}. Stay on this form and press Record again, which charges nobody twice.`,
+                );
+        },
+    };
+}
+
 /** @type {Section} */
 export const payouts = {
     title: 'Payouts',
+    add: 'Charge rent',
     about: 'Rides by card or on account raise what you owe a driver. For cash rides, they owe you commission and tax.',
     async list({ signal, link }) {
         /** @type {Driver[]} */
         const all = await readEach(await readDrivers(signal), ({ driver_id }) =>
-            get(url`/v1/drivers/${driver_id}`, { signal }),
+            get(url('/v1/drivers/{id}', { id: driver_id }), { signal }),
         );
         if (!all.length) return empty('There is no driver yet.');
         const column = (/** @type {string} */ name, /** @type {(balance: any) => number} */ part) => ({
@@ -488,11 +567,12 @@ export const payouts = {
         );
         return withLimit(list, all);
     },
-    async form(id) {
-        const path = url`/v1/drivers/${id}`;
+    async form(id, signal) {
+        if (!id) return rentForm(signal);
+        const path = url('/v1/drivers/{id}', { id });
         /** @type {Driver} */
         const { name, city_id, balances = [] } = await get(path);
-        const city = await readDocument(`city.${city_id}`, (await get(url`/v1/policy`)).policy.tariff);
+        const city = await readDocument(`city.${city_id}`, { currency: await readCurrency() });
         const all = [...new Set([...balances.map(({ currency }) => currency), city.body.currency])];
         const currency = (/** @type {Values} */ values) => values.currency ?? all[0];
         const balance = (/** @type {Values} */ values) =>
@@ -541,7 +621,7 @@ export const payouts = {
                 return `Now: ${owing(balance(values), currency(values))}. Afterwards: ${owing(after, currency(values))}.`;
             },
             async save(values, key) {
-                await request('POST', url`${path}/adjustments`, {
+                await request('POST', path.join('/adjustments'), {
                     body: { ...values, currency: currency(values) },
                     key,
                 });

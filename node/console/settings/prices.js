@@ -5,6 +5,7 @@
 /** @import { Form } from './form.js' */
 /** @import { Section } from './store.js' */
 
+import { config } from '../api.js';
 import { h } from '../dom.js';
 import { money } from '../format.js';
 import { empty, table } from '../ui.js';
@@ -46,15 +47,22 @@ export async function readPrices() {
     ]);
     /** @type {{ base: Values, rules: Rule[] }} */
     const { base, rules } = policy.body;
+    /** The city under some conditions: theirs, or else the first. */
+    const cityOf = (/** @type {Values} */ { cities: ids }) =>
+        (cities.find(({ id }) => ids?.includes(id)) ?? cities[0])?.body;
+    const unitIn = (/** @type {Values | undefined} */ city) => config.countries[city?.country] ?? 'km';
+    const units = new Set((cities.length ? cities : [{ body: {} }]).map(({ body }) => unitIn(body)));
     return {
         base,
         rules,
         cities: cityOptions(cities),
         classes: kindOptions(vehicles.body.classes),
         zones: zones.map(({ name }) => name),
-        /** The currency under these conditions: that of their city, or else of the first. @returns {string} */
-        currency: (/** @type {Values} */ { cities: ids }) =>
-            (cities.find(({ id }) => ids?.includes(id)) ?? cities[0])?.body.currency ?? base.tariff.currency,
+        /** @returns {string} */
+        currency: (/** @type {Values} */ where) => cityOf(where)?.currency ?? base.tariff.currency,
+        unit: (/** @type {Values} */ where) => unitIn(cityOf(where)),
+        /** Each city applies a price to the unit of its own country. */
+        perDistance: `Per ${[...units].map((unit) => (unit === 'mi' ? 'mile' : 'kilometre')).join(' or ')}`,
         save: (/** @type {{ base?: Values, rules?: Rule[] }} */ parts) =>
             policy.save({ base, rules, ...parts }),
     };
@@ -134,7 +142,7 @@ const conditionFields = ({ classes }) => [
  * @param {Prices} prices
  * @param {boolean} isRule
  */
-function tariffGroups({ base, currency }, isRule) {
+function tariffGroups({ base, currency, perDistance }, isRule) {
     const about = (/** @type {string} */ name, /** @type {string} */ label) => ({
         name,
         label,
@@ -162,7 +170,7 @@ function tariffGroups({ base, currency }, isRule) {
             about: isRule ? 'An empty field keeps the value of the standard tariff.' : '',
             fields: [
                 price('base_minor', 'Starting price'),
-                price('per_km_minor', 'Per kilometre'),
+                price('per_distance_minor', perDistance),
                 price('per_minute_minor', 'Per minute on the way'),
                 price('minimum_minor', 'Minimum fare'),
                 price('per_paused_minute_minor', 'Per minute of waiting'),
@@ -200,16 +208,17 @@ function tariffGroups({ base, currency }, isRule) {
     ];
 }
 
-/** Shows what a ride costs, so that a slip of the decimal point stands out. @param {Values} tariff @param {string} currency */
+/** Shows what a ride costs, so that a slip of the decimal point stands out. @param {Values} tariff @param {string} currency @param {string} unit */
 function example(
-    { base_minor, per_km_minor, per_minute_minor, minimum_minor, tax_bp, tax_included },
+    { base_minor, per_distance_minor, per_minute_minor, minimum_minor, tax_bp, tax_included },
     currency,
+    unit,
 ) {
-    const fare = Math.max(minimum_minor, base_minor + 5 * per_km_minor + 12 * per_minute_minor);
+    const fare = Math.max(minimum_minor, base_minor + 5 * per_distance_minor + 12 * per_minute_minor);
     const total = Math.round(tax_included ? fare : fare * (1 + tax_bp / 10_000));
     return Number.isNaN(total)
         ? ''
-        : `A ride of 5 km and 12 minutes costs ${money(total, currency)} with tax.`;
+        : `A ride of 5 ${unit} and 12 minutes costs ${money(total, currency)} with tax.`;
 }
 
 /** @param {Prices} prices @returns {Form} */
@@ -226,7 +235,7 @@ function standardTariff(prices) {
         values: { ...base.tariff, payment_methods: base.payment_methods },
         groups: [{ title: 'Payment', fields: [methods] }, ...tariffGroups(prices, false)],
         advice: (values) =>
-            example(values, prices.currency({})) +
+            example(values, prices.currency({}), prices.unit({})) +
             (values.cancel_fee_minor && values.payment_methods?.includes('CARD') === false
                 ? ' Without cards, riders cannot pay a cancellation fee, and it blocks their next booking. Set it to 0.'
                 : ''),
@@ -262,7 +271,7 @@ export const tariffs = {
             [
                 { name: 'Tariff', kind: 'main', cell: name },
                 column('Start', 'base_minor'),
-                column('Per km', 'per_km_minor'),
+                column(prices.perDistance, 'per_distance_minor'),
                 column('Per minute', 'per_minute_minor'),
                 column('Minimum', 'minimum_minor'),
             ],
@@ -283,7 +292,11 @@ export const tariffs = {
                 ...tariffGroups(prices, true),
             ],
             advice: (values) =>
-                example({ ...prices.base.tariff, ...defined(values) }, prices.currency(values)),
+                example(
+                    { ...prices.base.tariff, ...defined(values) },
+                    prices.currency(values),
+                    prices.unit(values),
+                ),
             save(values) {
                 const { vehicles, cities, hours, ...own } = /** @type {Values} */ ({
                     cities: old?.where.cities,

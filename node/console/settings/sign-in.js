@@ -4,7 +4,7 @@ import { get, Refusal, request } from '../api.js';
 import { h } from '../dom.js';
 import { time } from '../format.js';
 import { card, change, copy, facts, failure, filled, link as recordLink, say } from '../ui.js';
-import { url } from '../url.js';
+import { personUrl, url } from '../url.js';
 import { notice } from './form.js';
 
 /**
@@ -16,7 +16,7 @@ export function signInCard({ id, name, phone }, signal) {
     const invite = async (/** @type {HTMLButtonElement} */ button, /** @type {boolean} */ reveal) => {
         button.disabled = true;
         try {
-            const { link } = await request('POST', url`/v1/invitations`, { body: { person: id, reveal } });
+            const { link } = await request('POST', url('/v1/invitations'), { body: { person: id, reveal } });
             if (!link) say(`The invitation is on its way to ${phone}.`);
             result.replaceChildren(...(link ? linkView(link, name) : []));
             await again();
@@ -34,7 +34,7 @@ export function signInCard({ id, name, phone }, signal) {
             text: 'Do this if a phone is lost. They are signed out at once, their tracking links end, and they need a new invitation.',
             button: 'Remove devices',
             danger: true,
-            run: () => request('DELETE', url`/v1/logins/${id}`),
+            run: () => request('DELETE', url('/v1/logins/{person}', { person: id })),
         });
         if (done) result.replaceChildren(...detailsToCheck(id, signal));
         await again();
@@ -43,7 +43,9 @@ export function signInCard({ id, name, phone }, signal) {
     const button = (label, onclick, isNext) =>
         h('button', { type: 'button', class: isNext && 'primary', key: label, onclick }, label);
     const again = filled(status, signal, async () => {
-        const { devices, invited_until_ms } = await get(url`/v1/logins/${id}`, { signal });
+        const { devices, invited_until_ms } = await get(url('/v1/logins/{person}', { person: id }), {
+            signal,
+        });
         const isNew = !devices.length && !invited_until_ms;
         const lines = [
             ...devices.map((/** @type {any} */ it) => `A device signed in: ${time(it.signed_in_at_ms)}`),
@@ -77,7 +79,7 @@ export function signInCard({ id, name, phone }, signal) {
 function detailsToCheck(id, signal) {
     if (!/^(rdr|drv)_/.test(id)) return [];
     const isRider = id.startsWith('rdr_');
-    const path = url`/v1/${isRider ? 'riders' : 'drivers'}/${id}`;
+    const path = personUrl(id);
     const place = h('div', { class: 'stack' });
     const clear = async () => {
         await change({
@@ -85,15 +87,15 @@ function detailsToCheck(id, signal) {
             text: 'The person can enter theirs again once they have signed in.',
             button: 'Delete',
             danger: true,
-            run: (_, key) => request('DELETE', url`${path}/contact`, { key }),
+            run: (_, key) => request('DELETE', path.join('/contact'), { key }),
         });
         await again();
     };
     const again = filled(place, signal, async () => {
         const [{ name, phone }, { mail, emergency_contacts }, { bookings }] = await Promise.all([
             get(path, { signal }),
-            get(url`${path}/contact`, { signal }),
-            isRider ? get(url`${path}/bookings?limit=50`, { signal }) : { bookings: [] },
+            get(path.join('/contact'), { signal }),
+            isRider ? get(path.join('/bookings', { limit: 50 }), { signal }) : { bookings: [] },
         ]);
         // A passenger gets an SMS with a new tracking link.
         const open = /** @type {import('../dev/types').Booking[]} */ (bookings)

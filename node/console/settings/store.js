@@ -1,6 +1,5 @@
 // What the settings are stored in: documents, each with the version that was read, and the list of drivers.
 
-/** @import { Url } from '../url.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { ListedDriver } from '../dev/types' */
 /** @import { Option } from './fields.js' */
@@ -36,7 +35,7 @@ const saved = new Map();
  * @returns {Promise<Stored>}
  */
 export async function readDocument(name, missing) {
-    const path = url`/v1/documents/${name}`;
+    const path = url('/v1/documents/{name}', { name });
     const read = await get(path).catch((error) => {
         if (error.problem?.code !== 'DOCUMENT_NOT_FOUND') throw error;
         return { version: 0, body: missing };
@@ -49,7 +48,7 @@ export async function readDocument(name, missing) {
 
 /** Returns all cities, by their numbers. @returns {Promise<(Stored & { id: number })[]>} */
 export async function readCities() {
-    const { documents } = await get(url`/v1/documents`);
+    const { documents } = await get(url('/v1/documents'));
     const names = new Set([...documents.map((/** @type {any} */ { name }) => name), ...saved.keys()]);
     const ids = [...names].flatMap((name) => (name.startsWith('city.') ? [Number(name.slice(5))] : []));
     ids.sort((a, b) => a - b);
@@ -75,13 +74,12 @@ export const labelIn = (options, value) => options.find(([known]) => known === v
 export async function readDrivers(signal) {
     /** @type {ListedDriver[]} */
     const drivers = [];
-    /** @type {'' | Url} */
     let cursor = '';
     do {
-        const page = await get(url`/v1/drivers?limit=100${cursor}`, { signal });
+        const page = await get(url('/v1/drivers', { limit: 100, cursor }), { signal });
         if (page.partial) throw new Refusal({ detail: 'A part of the cluster does not respond.' });
         drivers.push(...page.drivers);
-        cursor = page.next_cursor ? url`&cursor=${page.next_cursor}` : '';
+        cursor = page.next_cursor ?? '';
     } while (cursor && drivers.length < DRIVERS_MAX);
     return drivers.slice(0, DRIVERS_MAX).sort((a, b) => a.name.localeCompare(b.name));
 }

@@ -2,11 +2,11 @@
 
 import { events, get, Refusal, sleep } from '../api.js';
 import { h, show } from '../dom.js';
-import { duration } from '../format.js';
+import { duration, moment, setCountry } from '../format.js';
 import { officeLink } from '../phone/parts.js';
 import { advance } from '../route.js';
 import { StreetMap } from '../street-map.js';
-import { locale, t } from '../texts.js';
+import { t } from '../texts.js';
 import { url } from '../url.js';
 
 /** @import { Child } from '../dom.js' */
@@ -37,9 +37,7 @@ function wording({ status, delivery, driver, pickup_at_ms, time_zone, position, 
             const options = /** @type {const} */ ({ dateStyle: 'full', timeStyle: 'short', timeZone });
             return [
                 t('The ride is booked'),
-                t('Pickup: {time}, local time', {
-                    time: new Date(pickup_at_ms ?? 0).toLocaleString(locale, options),
-                }),
+                t('Pickup: {time}, local time', { time: moment(pickup_at_ms ?? 0, options) }),
             ];
         }
         case 'SEARCHING':
@@ -168,6 +166,7 @@ let readAt = 0;
 
 /** @param {Tracking} next */
 function setRide(next) {
+    setCountry(next.country);
     show(sheet, ...details(next));
     draw(next);
     return (ride = next);
@@ -175,14 +174,14 @@ function setRide(next) {
 
 async function read() {
     readAt = Date.now();
-    return setRide(await get(url`/v1/track`, { anonymous: true, headers, retry_timeout_ms: POLL_MS }));
+    return setRide(await get(url('/v1/track'), { anonymous: true, headers, retry_timeout_ms: POLL_MS }));
 }
 
 /** Shows the events of one stream, until it ends. @param {Tracking} shown */
 async function listen(shown) {
     const { signal } = new AbortController();
     let stops_before = 0;
-    for await (const { event, data } of events(url`/v1/track/stream`, { headers, signal })) {
+    for await (const { event, data } of events(url('/v1/track/stream'), { headers, signal })) {
         if (event === 'changed') [shown, stops_before] = [await read(), 0];
         if (event === 'approach') {
             ({ stops_before } = data);
@@ -201,8 +200,9 @@ async function listen(shown) {
 
 /** Opens this link in the region to which its booking has moved. @param {number} region */
 async function moveTo(region) {
-    const { phones, nodes } = (await get(url`/v1/regions`)).regions[region];
+    const { phones = [], nodes = [] } = (await get(url('/v1/regions'))).regions[region] ?? {};
     const address = phones[0] ?? nodes[0];
+    if (!address) return;
     const origin = address.includes('://') ? address : `http://${address}`;
     location.replace(new URL(location.pathname + location.hash, origin));
 }

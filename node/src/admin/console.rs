@@ -24,11 +24,13 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use bytes::Bytes;
+use domain::policy::country::Country;
 use proto::Code;
 use proto::code::Refusal;
 use proto::slot::frozen_hash;
 use reqwest::Url;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::future::ready;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -119,7 +121,13 @@ impl Site {
     fn config(&self) -> Response {
         let Self { build, requires_tokens, .. } = self;
         // The proxy of `hansom demo` changes `demo`.
-        let config = json!({ "build": build, "tokens": requires_tokens, "demo": false, "files": self.paths() });
+        let config = json!({
+            "build": build,
+            "tokens": requires_tokens,
+            "demo": false,
+            "files": self.paths(),
+            "countries": BTreeMap::from_iter(Country::all().map(|it| (it.code, it.distance_unit.symbol()))),
+        });
         Json(config).into_response()
     }
 

@@ -19,22 +19,15 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use proto::code::{Code, Refusal};
+use proto::code::Refusal;
 use proto::ids::IdError;
 use proto::record::admin::list::BookingPhase;
 use proto::record::people::party::Party;
-use proto::record::people::search::{
-    FoundPeople, FoundPerson, MatchedField, PEOPLE_MAX, SearchText,
-};
+use proto::record::people::search::{FoundPerson, MatchedField, PEOPLE_MAX};
 use proto::record::{Booking, Driver, Rider, Trip};
-use proto::rpc::{FindPeople, GetBooking, GetDriver, GetRider, GetTrip, Rpc};
-use proto::{DriverId, GroupId, RiderId};
+use proto::rpc::{GetBooking, GetDriver, GetRider, GetTrip, Rpc};
+use proto::{DriverId, RiderId};
 use serde::Serialize;
-use std::collections::BTreeSet;
-
-/// Timeout for one node, in milliseconds. A node copies its records, and then scans them for up to
-/// a second.
-const NODE_TIMEOUT_MS: u32 = 1_600;
 
 access!(search: DISPATCHER | SUPPORT, Filtered, metered);
 /// Searches for riders, drivers, bookings and trips.
@@ -171,39 +164,12 @@ async fn read<A: Rpc>(
 /// Returns the riders and drivers with this phone number, number plate or name. Fails if a node has
 /// too many searches, and the others find nobody.
 async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchResults, Refusal> {
-    let partitions = app.router.partitions().ok_or(Code::NotReady)?;
-    let mut missing: BTreeSet<GroupId> = partitions.groups().collect();
-    let context = call.context().within_ms(NODE_TIMEOUT_MS);
-    let view = app.membership.view();
-    let requests = view.members().iter().map(|member| {
-        let request =
-            FindPeople { node: member.id, scope: call.scope(), text: SearchText(text.to_owned()) };
-        app.router.send(request, context)
-    });
-    let mut all = FoundPeople::default();
-    let mut overloaded = None;
-    for response in join_all(requests).await {
-        match response.result {
-            Ok(found) => {
-                all.more |= found.more;
-                found.people.into_iter().for_each(|person| all.add(person));
-                missing.retain(|group| !found.searched.contains(group));
-            }
-            Err(refusal) if refusal.code == Code::Overloaded => overloaded = Some(refusal),
-            Err(_) => {} // its partitions are missing
-        }
-    }
-    match overloaded {
-        Some(refusal) if all.people.is_empty() => Err(refusal),
-        Some(_) | None => Ok(SearchResults {
-            partial: all.more || !missing.is_empty(),
-            results: all
-                .people
-                .into_iter()
-                .map(|it| search_result(call.reader(), it))
-                .collect::<Result<_, _>>()?,
-        }),
-    }
+    let (found, is_partial) = app.router.find_people(call.context(), text).await?;
+    let results = found.people.into_iter().map(|it| search_result(call.reader(), it));
+    Ok(SearchResults {
+        partial: is_partial || found.more,
+        results: results.collect::<Result<_, _>>()?,
+    })
 }
 
 fn search_result(reader: Reader, found: FoundPerson) -> Result<SearchResult, Refusal> {

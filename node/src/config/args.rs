@@ -262,7 +262,7 @@ pub(super) struct Flags {
     #[command(flatten)]
     traces: TracesArgs,
 
-    /// Filter for log lines, as in RUST_LOG: level, or target=level, ...
+    /// Filter for log lines, as in RUST_LOG: level, or target=level, ... The target `audit` stays on unless it is named.
     #[arg(long, env = "HANSOM_LOG", default_value = DEFAULT_LOG_FILTER, value_name = "FILTER")]
     log: String,
 

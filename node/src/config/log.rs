@@ -3,6 +3,9 @@
 use std::io;
 use tracing_subscriber::filter::{self, Targets};
 
+/// The target of the audit trail.
+pub(crate) const AUDIT_TARGET: &str = "audit";
+
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {
@@ -39,5 +42,7 @@ pub(crate) fn targets(filter: &str) -> Result<Targets, LogError> {
     if targets.iter().any(|(target, _)| target.is_empty()) {
         return Err(LogError::NoTarget);
     }
-    Ok(targets)
+    // An operator who wants fewer lines must not lose the audit trail unawares.
+    let is_named = targets.iter().any(|(target, _)| target == AUDIT_TARGET);
+    Ok(if is_named { targets } else { targets.with_target(AUDIT_TARGET, tracing::Level::INFO) })
 }

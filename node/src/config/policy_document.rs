@@ -224,14 +224,14 @@ mod tests {
 
     #[test]
     fn a_tariff_without_all_prices_is_refused_with_the_names_of_the_others() {
-        let refusal = set(json!({ "tariff": { "per_km_minor": 95 } })).expect_err("refused");
+        let refusal = set(json!({ "tariff": { "per_distance_minor": 95 } })).expect_err("refused");
         let start = "tariff: is replaced as a whole, so it also needs ";
         assert!(refusal.detail.starts_with(start), "{refusal}");
         assert!(["base_minor", "currency"].iter().all(|name| refusal.detail.contains(name)));
-        assert!(!refusal.detail.contains("per_km_minor"), "{refusal}");
+        assert!(!refusal.detail.contains("per_distance_minor"), "{refusal}");
         let mut tariff = serde_json::to_value(Policy::default().tariff).unwrap();
-        tariff["per_km_minor"] = json!(95);
-        assert_eq!(set(json!({ "tariff": tariff })).map(|it| it.tariff.per_km_minor), Ok(95));
+        tariff["per_distance_minor"] = json!(95);
+        assert_eq!(set(json!({ "tariff": tariff })).map(|it| it.tariff.per_distance_minor), Ok(95));
     }
 
     #[test]
@@ -240,7 +240,7 @@ mod tests {
         tariff["per_km"] = json!(95);
         let refusal = set(json!({ "tariff": tariff })).expect_err("refused");
         assert!(refusal.detail.starts_with("tariff: has no per_km; its values are "), "{refusal}");
-        assert!(refusal.detail.contains("per_km_minor"), "{refusal}");
+        assert!(refusal.detail.contains("per_distance_minor"), "{refusal}");
     }
 
     #[test]
@@ -300,8 +300,11 @@ mod tests {
         };
         assert_eq!(keeps(json!({ "seats": 6 }), "/base/seats"), json!(6));
         let mut tariff = serde_json::to_value(Policy::default().tariff).unwrap();
-        tariff["per_km_minor"] = json!(95);
-        assert_eq!(keeps(json!({ "tariff": tariff }), "/base/tariff/per_km_minor"), json!(95));
+        tariff["per_distance_minor"] = json!(95);
+        assert_eq!(
+            keeps(json!({ "tariff": tariff }), "/base/tariff/per_distance_minor"),
+            json!(95)
+        );
     }
 
     #[test]

@@ -128,7 +128,7 @@ fn is_in_scope(app: &App, call: &RequestContext, name: &str) -> bool {
     call.scope().covers(app.documents.current().owner(name))
 }
 
-access!(documents: STAFF, Filtered, before_ready);
+access!(documents: STAFF, Filtered, before_ready, unaudited);
 /// Lists the documents.
 ///
 /// For operators. Documents are configuration that applies on all nodes.

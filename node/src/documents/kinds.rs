@@ -45,6 +45,7 @@ const SWITCHES: &[&str] = &[
     "payments",
     "penalties",
     "sharing",
+    "sign-up",
     "surge",
     "traces",
 ];

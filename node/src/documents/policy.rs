@@ -75,7 +75,7 @@ pub(crate) async fn policy_at(
     Ok(Json(PolicyAt { city_id: city.0, settings }).into_response())
 }
 
-access!(policy: GATEWAY | STAFF, Shared, before_ready);
+access!(policy: GATEWAY | STAFF, Shared, before_ready, unaudited);
 /// Returns the policy: the settings of dispatch.
 ///
 /// For operators and gateways. Changes reach each node after a moment.

@@ -157,6 +157,8 @@ pub(crate) fn message(
         | EventKind::BookingOverdue
         | EventKind::BookingConfirmed { .. }
         | EventKind::PaymentMethodChanged { .. }
+        | EventKind::PassengerChanged { .. }
+        | EventKind::JobChanged { .. }
         | EventKind::SafetyCheck { .. } => return Ok(None),
     };
     Ok(Some(Message::new(topic, Some(&booking), content)))

@@ -97,8 +97,8 @@ pub(crate) struct Access {
     pub(crate) essential: bool,
     /// Exempt from all shared limits, and served before the node is ready. For monitoring.
     pub(crate) unlimited: bool,
-    /// No line in the audit log although it is no `GET`. For what changes no record, for positions, and
-    /// for incidents, which record their agents themselves.
+    /// No record in the [audit trail](super::audit), unless the request is forbidden. For what neither changes a
+    /// record nor shows a person, and for positions.
     pub(crate) unaudited: bool,
     /// No span. For positions, which outnumber all other requests, and for monitoring.
     pub(crate) untraced: bool,

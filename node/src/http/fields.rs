@@ -3,7 +3,7 @@
 //!
 //! Who may change a phone number depends on the stored record, so `check_phone_change` decides that.
 
-use super::access::{ACCOUNTANT, DISPATCHER, GATEWAY, OPERATOR, RIDER, SUPPORT};
+use super::access::{ACCOUNTANT, DISPATCHER, GATEWAY, OPERATOR, RIDER};
 use super::principal::Principal;
 use api::AdjustmentKind::{Release, Withhold};
 use proto::code::Refusal;
@@ -28,7 +28,7 @@ pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Ref
         RiderChanges(it) if it.account.is_some() => OPERATOR, "set account";
         RiderChanges(it) if it.daily_allowance_minor.is_some()
             => OPERATOR, "set daily_allowance_minor";
-        RiderChanges(it) if it.tier.is_some() => DISPATCHER | SUPPORT, "set tier";
+        RiderChanges(it) if it.tier.is_some() => OPERATOR, "set tier";
         NewDriver(it) if it.kyc_verified => GATEWAY, "set kyc_verified";
         DriverChanges(it) if it.city_id.is_some() => GATEWAY, "change city_id; ask an operator";
         NewInvitation(it) if it.reveal => OPERATOR, "read the link of an invitation";

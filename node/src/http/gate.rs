@@ -1,17 +1,19 @@
 //! The checks before every handler. The gate makes the request's [`Principal`], and enforces the endpoint's
 //! [`Access`]. Shared limits come last, so that a forbidden request uses up nothing of them.
 
-use super::access::{Access, Authentication, DRIVER, GATEWAY, RIDER, Roles, Tenancy};
+use super::access::{Authentication, DRIVER, GATEWAY, RIDER, Roles, Tenancy};
+use super::audit::AuditTrail;
 use super::endpoint::{Endpoint, Gate, ResponseFuture};
-use super::extractors::{Trace, parse_path_id};
+use super::extractors::{REQUEST_TIMEOUT_MS, parse_path_id};
 use super::principal::{Principal, unauthenticated};
-use super::problem::{Problem, format_trace_id};
+use super::problem::Problem;
 use super::request_trace::Untraced;
 use super::{guard, subprotocol, tenant_limits};
 use crate::App;
 use crate::auth::{TokenError, Verifier};
 use crate::net::connections::{ClientAddress, ConnectionPermit};
 use crate::router::scope::check_visible;
+use actors::deps::Context;
 use axum::RequestExt as _;
 use axum::extract::{MatchedPath, RawPathParams, Request};
 use axum::http::{HeaderMap, header};
@@ -19,7 +21,8 @@ use axum::response::{IntoResponse, Response};
 use proto::code::{Code, Refusal};
 use proto::record::Key;
 use proto::record::people::party::Party;
-use proto::{OfferId, Scope};
+use proto::rpc::{GetBooking, GetTrip};
+use proto::{OfferId, PaymentId, Scope};
 use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -68,12 +71,14 @@ async fn serve(
     let token = offered.as_deref().or(bearer(request.headers()));
     let sender = authenticate(app, token).await?;
     let identity = sender.identity();
+    let scope = sender.scope();
+    let tenant = || app.documents.current().tenants().name(scope).map(str::to_owned);
+    let mut audit = app.emergencies.audit.begin(access, &sender, &request, tenant);
     let served = async {
         let principal = authorize(sender, (roles, tenancy), app.tenancy, &mut request).await?;
         if access.unlimited {
             return Ok(endpoint.run(request, app).await);
         }
-        audit(app, access, &principal, &request);
         if !access.before_ready {
             guard::check_serving(app)?;
         }
@@ -83,12 +88,22 @@ async fn serve(
             if request.method().is_safe() { !access.unmetered } else { access.metered };
         let _share =
             is_metered.then(|| tenant_limits::begin_request(app, &principal)).transpose()?;
-        let (request, _permit) = guard::admit(app, principal.holder(), request).await?;
+        let (mut request, _permit) = guard::admit(app, principal.holder(), request).await?;
+        if let Some(audit) = &mut audit {
+            request = Box::pin(audit.note_request(request)).await;
+        }
         endpoint.check_query(request.uri())?;
         let _read = if is_sheddable { guard::admit_sheddable(app).await? } else { None };
         Ok::<_, Problem>(endpoint.run(request, app).await)
     };
     let mut response = served.await.into_response();
+    if let Some(audit) = &mut audit {
+        response = Box::pin(audit.note_response(response)).await;
+        if audit.may_lack_rider() {
+            let people = Box::pin(people_of_ride(app, scope, audit.path())).await;
+            audit.add_people(people);
+        }
+    }
     // For the metrics of app versions.
     response.extensions_mut().insert(identity);
     Ok(response)
@@ -96,29 +111,35 @@ async fn serve(
 
 /// The gate of the emergency service. That service starts before the rest of the node, and has its own
 /// limits, so that no overload refuses a call for help.
-pub(crate) async fn admit_to_emergency_service(
-    verifier: Option<&Verifier>,
-    access: Access,
-    request: &mut Request,
-) -> Result<(), Problem> {
+pub(crate) async fn serve_emergency_service<S: Gate>(
+    (verifier, trail): (Option<&Verifier>, &AuditTrail),
+    (endpoint, state): (&Endpoint<S>, &S),
+    mut request: Request,
+) -> Result<Response, Problem> {
     let tenants = verifier.map_or(proto::Tenancy::Single, Verifier::tenancy);
-    match access.authentication {
+    match endpoint.access.authentication {
         Authentication::Token(roles, tenancy) => {
             let token = bearer(request.headers());
             let sender = verify(verifier, token).await.map_err(|why| unauthenticated(&why))?;
-            authorize(sender, (roles, tenancy), tenants, request).await?;
+            let audit = trail.begin(endpoint.access, &sender, &request, || None);
+            let response = match authorize(sender, (roles, tenancy), tenants, &mut request).await {
+                Ok(_) => endpoint.run(request, state).await,
+                Err(problem) => problem.into_response(),
+            };
+            let Some(mut audit) = audit else { return Ok(response) };
+            return Ok(audit.note_response(response).await);
         }
         Authentication::Emergency => {
             if let Some(mut principal) = emergency_caller(verifier, request.headers())
                 && principal.narrow_scope(tenants).is_ok()
             {
-                mark_authenticated(request, &principal);
+                mark_authenticated(&request, &principal);
                 request.extensions_mut().insert(principal);
             }
         }
         Authentication::Signed | Authentication::Public => {}
     }
-    Ok(())
+    Ok(endpoint.run(request, state).await)
 }
 
 /// Returns who raises an emergency. It is never refused, so a wrong header is ignored, and a wrong token
@@ -236,18 +257,20 @@ pub(crate) fn platform_only() -> Refusal {
     Refusal::new(Code::Forbidden, "only the platform may do this; the token is that of a tenant")
 }
 
-/// Logs who requests a change. The line comes before the work, because a client that disconnects ends the
-/// request.
-fn audit(app: &App, access: Access, principal: &Principal, request: &Request) {
-    let (method, path) = (request.method(), request.uri().path());
-    let is_audited = !method.is_safe() && !access.unaudited;
-    let Some(role) = principal.audited_role().filter(|_| is_audited) else { return };
-    let author = principal.name().unwrap_or("unnamed");
-    let trace_id = format_trace_id(request.extensions().get().map_or(0, |Trace(trace)| *trace));
-    let tenants = app.documents.current().tenants();
-    // A name is unique only within the author's own tenant.
-    let tenant = principal.token().and_then(|token| tenants.name(token.scope));
-    tracing::info!(author, tenant, role, %method, path, trace_id, "audit: change requested by staff");
+/// Returns the rider of the booking, trip or payment that a path names, and the driver of its trip. A trail or a
+/// refusal names nobody, and the audit trail must still say whose data it was.
+async fn people_of_ride(app: &App, scope: Scope, path: &str) -> Vec<Party> {
+    let context = Context { scope, ..app.router.internal_context(REQUEST_TIMEOUT_MS) };
+    let id = path.split('/').nth(3).unwrap_or_default();
+    if let Ok(booking) = id.parse() {
+        let booking = app.router.send(GetBooking { booking }, context).await.result;
+        return booking.map(|it| Party::Rider(it.rider)).into_iter().collect();
+    }
+    let Ok(trip) = id.parse().or_else(|_| id.parse().map(PaymentId::trip)) else {
+        return Vec::new();
+    };
+    let trip = app.router.send(GetTrip { trip }, context).await.result;
+    trip.iter().flat_map(|it| [Party::Rider(it.rider), Party::Driver(it.driver)]).collect()
 }
 
 /// Marks the request's connection as authenticated, which protects it from eviction.

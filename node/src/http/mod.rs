@@ -17,6 +17,7 @@
 
 pub(crate) mod access;
 pub(crate) mod app_version;
+pub(crate) mod audit;
 pub(crate) mod cors;
 pub(crate) mod endpoint;
 pub(crate) mod etag;

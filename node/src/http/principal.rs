@@ -146,11 +146,10 @@ impl Principal {
         is_staff.then(|| self.author().to_owned())
     }
 
-    /// Returns the sender's role if the audit log must have their changes. What a gateway forwards is a
-    /// change by the rider or driver.
+    /// Returns the sender's role if the audit trail has their requests.
     pub(super) fn audited_role(&self) -> Option<&'static str> {
         let is_staff = matches!(self.sender(), Identity::Operator | Identity::Staff(_));
-        (is_staff || self.identity() == Identity::Gateway).then(|| self.sender().role().1)
+        (is_staff || self.sender() == Identity::Gateway).then(|| self.sender().role().1)
     }
 
     /// Returns the rider or driver for whom the request is made. Fails if there is none.

@@ -30,7 +30,7 @@ macro_rules! needs_no_reader {
 // The state and the configuration of the cluster.
 needs_no_reader! {
     City Empty EvaluatedFlags FlagFailure FlagResult Lookup Partitions Policy PolicyAt Readiness Regions
-    SosSettings Texts Vehicles Zones
+    SignUpInfo SosSettings Texts Vehicles Zones
 }
 // Maps, prices and counts. The cars in them are blurred, and have no ids.
 needs_no_reader! {
@@ -38,7 +38,7 @@ needs_no_reader! {
     Supply TravelTimes
 }
 // Backups, and credentials that the request itself has created.
-needs_no_reader! { BackupBegun BackupObject CardCheckout CardSetup Invitation IssuedToken TrackerKey TrackingLink }
+needs_no_reader! { BackupBegun BackupObject CardCheckout CardSetup Invitation IssuedToken SignedUp TrackerKey TrackingLink }
 // Each of these is made for one kind of reader, who may have no token: a caller in an emergency, and a link's holder.
 needs_no_reader! { LinkedBill SosReceipt Tracking }
 // Streams make these from a `Car`, which gives its position only to a reader.

@@ -3,6 +3,7 @@
 //! An invitation goes to a stored phone number. So no role but the operator may both change that
 //! number and invite, or it could sign in as any person.
 
+use super::SMS_TIMEOUT;
 use super::lock_out::{lock_out, min_generation, valid_invitation};
 use super::owner::{Details, LoginOwner};
 use crate::App;
@@ -31,13 +32,10 @@ use proto::record::Phone;
 use proto::record::logins::{Digest, LoginsChange, Person};
 use proto::record::people::party::Party;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use tokio::time::timeout;
 
 /// The random bytes of a code.
 const CODE_BYTES: usize = 16;
-/// How long a request waits for the SMS service. The request itself ends after ten seconds.
-const SMS_TIMEOUT: Duration = Duration::from_secs(6);
 
 access!(invite: DISPATCHER, Filtered);
 /// Invites a person to sign in on one device.
@@ -106,15 +104,8 @@ pub(super) async fn invite(
     if let Some(phone) = phone {
         send(&app, &call, holder.person, phone, &details, &link).await?;
     }
-    let (by, person) = (call.author(), holder.id);
-    tracing::info!(
-        author = by,
-        person,
-        link_revealed = reveal,
-        "audit: sign-in invitation created"
-    );
     let expires_at_ms = app.clock.wall().plus_ms(INVITATION_TTL_MS).0;
-    let invitation = Invitation { person, expires_at_ms, link: reveal.then_some(link) };
+    let invitation = Invitation { person: holder.id, expires_at_ms, link: reveal.then_some(link) };
     Ok((StatusCode::CREATED, Json(invitation)).into_response())
 }
 
@@ -153,6 +144,11 @@ pub(crate) async fn check_phone_change(
     }
     // Dispatchers send invitations. If they also changed numbers, they could sign in as anyone.
     Ok(call.require_role(RIDER | GATEWAY | SUPPORT, "change a phone number; ask support")?)
+}
+
+/// Returns the calling code that the SMS service gives to a person's number if it has none.
+pub(crate) fn calling_code(app: &App, party: Party) -> Option<u16> {
+    app.channels.calling_code(tenant_of(app, Person::Party(party)).as_deref())
 }
 
 /// Returns the name of the tenant whose service sends an invitation. Staff get theirs from the platform.

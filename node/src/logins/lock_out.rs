@@ -11,7 +11,7 @@ use crate::auth::revoked::{Quota, Revocation};
 use crate::auth::staff::{Member, Staff};
 use crate::http::extractors::RequestContext;
 use domain::logins::open_invitation;
-use domain::people::profile::is_same_phone;
+use domain::people::profile::replaces_phone;
 use proto::WallMs;
 use proto::code::{Code, Refusal};
 use proto::record::Phone;
@@ -80,9 +80,8 @@ pub(crate) async fn lock_out_changed_staff(
             }
             continue;
         };
-        if old.phone.is_some()
-            && old.id != call.author()
-            && !is_same_phone(phone(old).as_ref(), phone(new).as_ref())
+        let home = app.channels.calling_code(None);
+        if old.id != call.author() && replaces_phone(phone(old).as_ref(), phone(new).as_ref(), home)
         {
             lock_out(app, call, &owner).await?;
         }

@@ -131,8 +131,12 @@ impl LoginOwner {
 
     /// Returns false for a member of staff who was missing from the document, or with another tenant,
     /// at some time since `since`. Their old devices must not work again when they return, or when another person gets
-    /// their id.
+    /// their id. The same holds for all staff after a restore, because the backup may have devices that were removed since.
     pub(super) fn is_member_since(&self, app: &App, since: WallMs) -> Result<bool, Refusal> {
+        let recovery = app.cluster_info.ledger.watch_cluster_info().borrow().cluster.recovery;
+        if self.is_staff() && recovery.and_then(|it| it.restored_at).is_some_and(|at| since < at) {
+            return Ok(false);
+        }
         let mut before = None;
         let mut tenant = None;
         while self.is_staff() {

@@ -38,7 +38,8 @@ const SECRET_LEN: RangeInclusive<usize> = 32..=128;
 /// out. Beyond the address's rate limit, a request is therefore still read, unless the node is shedding load. But it
 /// only succeeds with the secret of a device, and learns nothing from a refusal.
 pub(super) struct AnonymousRequest {
-    context: Context,
+    pub(super) context: Context,
+    pub(super) source: ClientAddress,
     /// The refusal of the rate limit, and the permit for the read.
     over_limit: Option<(Refusal, Option<ReadPermit>)>,
 }
@@ -51,13 +52,13 @@ impl FromRequestParts<App> for AnonymousRequest {
             Ok(()) => None,
             Err(refusal) => Some((refusal, admit_sheddable(app).await?)),
         };
-        Ok(Self { context: app.router.internal_context(REQUEST_TIMEOUT_MS), over_limit })
+        Ok(Self { context: app.router.internal_context(REQUEST_TIMEOUT_MS), source, over_limit })
     }
 }
 
 impl AnonymousRequest {
     /// Refuses a request that has not proved a device's secret, if its address is over the rate limit.
-    fn admit_stranger(&self) -> Result<(), Refusal> {
+    pub(super) fn admit_stranger(&self) -> Result<(), Refusal> {
         self.over_limit.as_ref().map_or(Ok(()), |(refusal, _)| Err(refusal.clone()))
     }
 }
@@ -68,6 +69,13 @@ fn invalid_credentials() -> Refusal {
         Code::Unauthenticated,
         "this invitation or device is not valid; ask for a new link",
     )
+}
+
+pub(super) fn check_secret(secret: &str) -> Result<(), Problem> {
+    match SECRET_LEN.contains(&secret.len()) {
+        true => Ok(()),
+        false => Err(Problem::bad_request("secret", "must have 32 to 128 random characters")),
+    }
 }
 
 access!(issue: signed);
@@ -92,9 +100,7 @@ pub(super) async fn issue(
     request: AnonymousRequest,
     sent: JsonBody<DeviceSecret>,
 ) -> Reply {
-    if !SECRET_LEN.contains(&sent.value.secret.len()) {
-        return Err(Problem::bad_request("secret", "must have 32 to 128 random characters"));
-    }
+    check_secret(&sent.value.secret)?;
     let issued = sign_in(&app, &request, sent.value).await;
     let issued =
         issued.map_err(|no| if no.code.retryable() { no } else { invalid_credentials() })?;

@@ -13,7 +13,9 @@ use axum::response::IntoResponse;
 use domain::quota::Holder;
 use proto::code::{Code, Refusal};
 use proto::{Point, Scope};
-use roads::{Found, FoundKind, Gazetteer, Roads, metres, unmatched_words};
+use roads::{
+    AddressOrder, Found, FoundKind, Gazetteer, Roads, SearchOptions, metres, unmatched_words,
+};
 use tokio::task::spawn_blocking;
 
 const RESULTS_MAX: usize = 8;
@@ -24,6 +26,8 @@ access!(search: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, meter
 /// Searches for addresses and named places.
 ///
 /// The text has the beginnings of the words of a name, and may add a house number, district, town or postcode.
+/// It may have the usual English and Portuguese abbreviations, a part of the building such as `Apt 4`, or two streets
+/// with `&` between them for their corner. Results have the house number where the city's country writes it.
 /// Accents, upper case, commas and the order of the words do not matter. If nothing fits, each word may have
 /// one typo, and a result lists the words that remain `unmatched`. The places of the document `places` come
 /// first, then those with more whole words, then those nearer to `near`. Only places where a ride from
@@ -89,15 +93,17 @@ async fn search_geocoder(
     near: Point,
 ) -> Vec<FoundPlace> {
     let Some(photon) = &app.geocoder else { return Vec::new() };
-    let mut places = photon.search(holder, text, near.into()).await.unwrap_or_else(|why| {
-        if app.rate_limits.may_log_failure() {
-            tracing::warn!(
-                error = why,
-                "geocoder request failed; falling back to local place search"
-            );
-        }
-        Vec::new()
-    });
+    let is_number_first = address_order(app, scope, near) == AddressOrder::NumberFirst;
+    let mut places =
+        photon.search(holder, text, near.into(), is_number_first).await.unwrap_or_else(|why| {
+            if app.rate_limits.may_log_failure() {
+                tracing::warn!(
+                    error = why,
+                    "geocoder request failed; falling back to local place search"
+                );
+            }
+            Vec::new()
+        });
     let serves = service_area_filter(app, scope, near);
     places.retain(|(place, _)| place.at.point().is_ok_and(|at| text.is_none() || serves(at)));
     // Photon leaves out words that do not fit, and does not say so.
@@ -122,16 +128,25 @@ fn search_locally(
     near: Point,
 ) -> Vec<Found> {
     let firm = app.documents.current().places(scope);
+    let order = address_order(app, scope, near);
     let Some(text) = text else {
         let apart_m = |place: &Found| metres(place.at, near);
         let nearest =
             firm.iter().flat_map(|it| it.places()).min_by(|a, b| apart_m(a).total_cmp(&apart_m(b)));
         let own = nearest.filter(|place| apart_m(place) <= NAMED_PLACE_RADIUS_M).cloned();
-        return own.or_else(|| roads?.name_of(near)).into_iter().collect();
+        return own.or_else(|| roads?.name_of(near, order)).into_iter().collect();
     };
     let indexes: Vec<&Gazetteer> =
         firm.iter().map(|it| &**it).chain(roads.map(Roads::gazetteer)).collect();
-    Gazetteer::search(&indexes, text, near, RESULTS_MAX, &service_area_filter(app, scope, near))
+    let serves = &service_area_filter(app, scope, near);
+    Gazetteer::search(&indexes, text, SearchOptions { near, most: RESULTS_MAX, serves, order })
+}
+
+fn address_order(app: &App, scope: Scope, near: Point) -> AddressOrder {
+    match app.documents.current().cities().country_at(scope, Some(near)).is_house_number_first {
+        true => AddressOrder::NumberFirst,
+        false => AddressOrder::NumberLast,
+    }
 }
 
 fn view(Found { kind, name, detail, at, approximate, unmatched }: Found) -> FoundPlace {

@@ -18,23 +18,10 @@ use proto::record::rides::itinerary::Stage;
 use proto::record::rides::trip::StopState;
 use proto::rpc::GetRide;
 use proto::{BookingId, Point};
-use roads::Roads;
 
 /// Returns the fastest way from a car through stops, in their order. A leg without streets is a straight line.
 pub(crate) fn line(app: &App, car: Option<Point>, stops: &[Point]) -> RouteLine {
-    let places = [car.as_slice(), stops].concat();
-    let mut points = Vec::from_iter(places.first().copied());
-    let mut on_roads = true;
-    for leg in places.windows(2) {
-        let snap = if car == Some(leg[0]) { Roads::snap_car } else { Roads::snap };
-        let line = app.roads.as_deref().and_then(|roads| {
-            Some(roads.line_between(&snap(roads, leg[0]).ok()?, &roads.snap(leg[1]).ok()?))
-        });
-        on_roads &= line.is_some();
-        points.extend(line.unwrap_or_default());
-        points.push(leg[1]);
-    }
-    points.dedup();
+    let (points, on_roads) = roads::line_through(app.roads.as_deref(), car, stops);
     RouteLine { line: points.into_iter().map(Into::into).collect(), on_roads }
 }
 

@@ -69,7 +69,7 @@ fn queue_of(reader: Reader, queue: record::Queue) -> Result<Queue, Refusal> {
     Ok(Queue { zone_id: queue.zone, drivers: (1..).zip(&queue.places).map(queued).collect() })
 }
 
-access!(zones: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, before_ready);
+access!(zones: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, before_ready, unaudited);
 /// Lists the queue zones.
 ///
 /// For drivers, operators and gateways. Changes reach each node after a moment.

@@ -68,7 +68,7 @@ pub(crate) async fn settle(
     let (minor, reason) = (sent.value.amount_minor, sent.value.reason.check("reason")?);
     tracing::info!(
         %payment, amount_minor = minor, reason, author = call.author(),
-        "audit: settlement requested by staff"
+        "settlement requested by staff"
     );
     let served = send_to_provider(&app, &call, SettleBill { payment, minor, idempotency }).await?;
     // The payment service may report only now that the payer has confirmed the charge.

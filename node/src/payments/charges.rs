@@ -158,7 +158,7 @@ pub(crate) async fn refund(
     let (minor, reason) = validate::refund(sent.value)?;
     tracing::info!(
         %payment, amount_minor = minor, reason, author = call.author(),
-        "audit: refund requested by staff"
+        "refund requested by staff"
     );
     let request = RefundPayment { payment, minor, idempotency };
     call.respond(StatusCode::CREATED, send_to_provider(&app, &call, request).await?, views::refund)

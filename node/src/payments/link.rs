@@ -2,6 +2,7 @@
 //! no app. Its holder can pay that one bill or object to it. So no endpoint returns a link, and staff never see one.
 
 use crate::App;
+use crate::city_views::seller;
 use crate::http::access::access;
 use crate::http::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
 use crate::http::gate::bearer;
@@ -176,6 +177,6 @@ fn view(app: &App, payment: Payment, trip: Trip) -> LinkedBill {
         extras_minor: fare.map_or(0, |fare| fare.extras_minor),
         tip_minor: fare.map_or(0, |fare| fare.tip_minor),
         is_fee: fare.is_none(),
-        seller: app.documents.current().cities().seller(payment.city).map(views::seller),
+        seller: app.documents.current().cities().seller(payment.city).map(seller),
     }
 }

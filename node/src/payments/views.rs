@@ -2,8 +2,6 @@
 
 use crate::http::reader::{DataKind, Reader};
 use crate::people::views::{balances_of, card};
-use domain::policy::city::Seller;
-use jiff::tz::TimeZone;
 use proto::code::{Code, Refusal};
 use proto::record::payments::{
     Accounts, AdjustmentKind, DayTotal, Failure, PastAdjustment, PaymentState, RefundState,
@@ -175,16 +173,6 @@ pub(crate) fn split(reader: Reader, booker: RiderId, split: &Split) -> Result<ap
         shares,
         payable_until_ms: until.0,
     })
-}
-
-pub(crate) fn seller(seller: &Seller) -> api::Seller {
-    let Seller { name, address, tax_number, phone } = seller.clone();
-    api::Seller { name, address, tax_number, phone }
-}
-
-/// Returns the IANA name of a time zone.
-pub(crate) fn zone_name(zone: &TimeZone) -> String {
-    zone.iana_name().unwrap_or("UTC").to_owned()
 }
 
 pub(crate) fn balances(reader: Reader, driver: Driver) -> Result<api::DriverBalances, Refusal> {

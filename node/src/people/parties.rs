@@ -8,21 +8,23 @@ use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
-use crate::logins::{check_phone_change, publish_phone_change};
+use crate::logins::{calling_code, check_phone_change, publish_phone_change};
 use crate::people::validate::{self, NewPerson};
 use crate::people::views;
 use crate::regions::redirect;
+use crate::router::scan::unread;
 use api::{
     Driver, DriverChanges, Empty, NewDriver, NewRider, NewVerification, Rider, RiderChanges,
 };
 use axum::extract::State;
 use axum::http::StatusCode;
 use proto::code::{Code, Refusal};
+use proto::record::admin::list::{ListKind, ListRow};
 use proto::record::command::{Command, Idempotency};
 use proto::record::people::party::Party;
 use proto::record::rides::driver::Kyc;
 use proto::record::{CityId, Initiator, Key};
-use proto::rpc::{GetDriver, GetRider};
+use proto::rpc::{GetDriver, GetRider, Submit};
 use proto::{DriverId, RiderId, Scope, Tenancy};
 use sha2::{Digest as _, Sha256};
 
@@ -114,7 +116,7 @@ fn check_city_exists(app: &App, driver: DriverId, city: CityId) -> Result<(), Pr
 access!(change_rider: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
 /// Changes the details of a rider.
 ///
-/// Fields that are missing keep their values. Only staff may set `tier`, and only operators `account`. A rider may change their
+/// Fields that are missing keep their values. Only operators may set `tier` and `account`. A rider may change their
 /// own `phone` only if they have an `external_id` and were never invited. A new number signs out a rider who was.
 #[utoipa::path(
     patch,
@@ -134,6 +136,7 @@ pub(crate) async fn change_rider(
     let idempotency = call.idempotency(&sent);
     let mut changes = validate::rider_changes(sent.value)?;
     check_phone_change(&app, &call, Party::Rider(rider), &mut changes.phone).await?;
+    changes.calling_code = calling_code(&app, Party::Rider(rider));
     let sets_phone = changes.phone.is_some();
     let command = Command::ChangeRider { rider, changes };
     let served = app.router.submit(command, idempotency, call.context()).await;
@@ -171,6 +174,7 @@ pub(crate) async fn change_driver(
     let idempotency = call.idempotency(&sent);
     let mut changes = validate::driver_changes(&app, sent.value)?;
     check_phone_change(&app, &call, Party::Driver(driver), &mut changes.phone).await?;
+    changes.calling_code = calling_code(&app, Party::Driver(driver));
     let sets_phone = changes.phone.is_some();
     let command = Command::ChangeDriver { driver, changes, by };
     let served = app.router.submit(command, idempotency, call.context()).await;
@@ -213,7 +217,7 @@ access!(unverify: GATEWAY, Driver);
 /// Ends the verification of a driver.
 ///
 /// For gateways and operators, without `X-Driver-ID`. The driver goes offline at once, or when the
-/// current trip ends.
+/// current trip ends. The rides for later that are promised to them go to any car, and the desk shows that.
 #[utoipa::path(
     delete,
     path = "/v1/drivers/{id}/kyc",
@@ -228,11 +232,25 @@ pub(crate) async fn unverify(
     sent: JsonBody<Empty>,
 ) -> Reply {
     let command = Command::SetKyc { driver, kyc: None };
-    call.respond(
-        StatusCode::OK,
-        app.router.submit(command, call.idempotency(&sent), call.context()).await,
-        views::driver,
-    )
+    let served = app.router.submit(command, call.idempotency(&sent), call.context()).await;
+    if served.result.is_ok() {
+        end_promises(&app, &call, driver).await?;
+    }
+    call.respond(StatusCode::OK, served, views::driver)
+}
+
+/// Ends all promises to a driver. After a failure, a retry ends the remaining ones.
+async fn end_promises(app: &App, call: &RequestContext, driver: DriverId) -> Result<(), Refusal> {
+    for row in app.router.scan(call.context(), ListKind::Promised(driver)).await? {
+        let ListRow::Booking(row) = row else { continue };
+        let command = Box::new(Command::EndPromise { booking: row.id, driver });
+        app.router
+            .send(Submit { command, idempotency: None }, call.context())
+            .await
+            .result
+            .map_err(unread)?;
+    }
+    Ok(())
 }
 
 access!(rider: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);

@@ -63,6 +63,7 @@ pub(crate) fn rider_changes(new: api::RiderChanges) -> Result<RiderChanges, Prob
         tier: tier.map(ride::tier).transpose()?,
         account,
         daily_allowance_minor,
+        calling_code: None,
     })
 }
 
@@ -75,6 +76,7 @@ pub(crate) fn driver_changes(app: &App, new: api::DriverChanges) -> Result<Drive
         locale: locale.map(language_tag).transpose()?,
         vehicle: new.map(|new| vehicle(app, new)).transpose()?,
         city: city_id.map(CityId),
+        calling_code: None,
     })
 }
 

@@ -42,7 +42,7 @@ pub(crate) struct SupplyQuery {
     rings: Option<u32>,
 }
 
-access!(supply: GATEWAY | DISPATCHER, Filtered);
+access!(supply: GATEWAY | DISPATCHER, Filtered, unaudited);
 /// Returns the numbers of drivers and bookings by area and vehicle type.
 ///
 /// For operators and gateways. Each change updates the counts. Areas without drivers and bookings

@@ -9,7 +9,7 @@ use crate::http::response::{Json, Reply};
 use crate::input::ride::RideOptions;
 use crate::input::{place, ride};
 use actors::NearbyQuery;
-use api::{Car, Cars, NewQuote, Quotes, RideQuote};
+use api::{Car, Cars, NewQuote, Quotes, RideQuote, RouteLine};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::geo::{Drive, distance_m};
@@ -72,6 +72,7 @@ pub(crate) async fn quote(
         pickup_at,
         delivery,
         by_staff,
+        with_route,
     } = sent.value;
     let from = place::place("pickup", pickup)?.point;
     let to = place::place("destination", destination)?.point;
@@ -120,8 +121,15 @@ pub(crate) async fn quote(
         pickup_at_ms: ride.journey.pickup_at.map(|at| at.0),
         time_zone: time_zone(&ride.book, city),
         rides,
+        route: with_route.then(|| route_line(&app, &ride.journey)),
     })
     .into_response())
+}
+
+fn route_line(app: &App, journey: &Journey) -> RouteLine {
+    let places: Vec<Point> = [journey.pickup].into_iter().chain(journey.waypoints()).collect();
+    let (line, on_roads) = roads::line_through(app.roads.as_deref(), None, &places);
+    RouteLine { line: line.into_iter().map(Into::into).collect(), on_roads }
 }
 
 /// Returns the sum of the legs of a journey, in the traffic at the time of its pickup.

@@ -4,13 +4,13 @@
 use super::dates::DateRange;
 use super::views;
 use crate::App;
+use crate::city_views::zone_name;
 use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::reader::DataKind;
 use crate::http::response::{Json, Reply};
-use crate::payments::views::zone_name;
 use actors::deps::Context;
 use api::{DaybookGrouping, DaybookOutcome, DaybookPage, DaybookTotals};
 use axum::extract::State;

@@ -3,12 +3,12 @@
 use super::dates::DateRange;
 use super::views;
 use crate::App;
+use crate::city_views::{seller, zone_name};
 use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
 use crate::http::response::Reply;
-use crate::payments::views::{seller, zone_name};
 use api::Statement;
 use axum::extract::State;
 use axum::http::StatusCode;

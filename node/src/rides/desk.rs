@@ -49,7 +49,7 @@ pub(crate) async fn change(
     let rider = call.rider_or_staff()?;
     let BookingChanges { agreed_minor, tip_minor, .. } = sent.value;
     let idempotency = call.idempotency(&sent);
-    let changes = Box::new(validate::changes(sent.value)?);
+    let changes = Box::new(validate::changes(sent.value, call.staff())?);
     let command = Command::ChangeBooking { booking, rider, changes };
     let served = app.router.submit::<record::Booking>(command, idempotency, call.context()).await;
     if served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BadRequest) {

@@ -3,6 +3,7 @@
 //! All parts are found at the same time. Each has a deadline, so a partition without a leader
 //! delays the response only a little, and hides only the parts that need it.
 
+use crate::city_views::{country, seller, zone_name};
 use crate::documents::flags;
 use crate::http::access::access;
 use crate::http::app_version::AppVersion;
@@ -12,7 +13,6 @@ use crate::http::problem::{Problem, title};
 use crate::http::reader::Reader;
 use crate::http::response::{Json, Reply};
 use crate::input::place;
-use crate::payments::views::{seller, zone_name};
 use crate::pricing::quotes::{CarsQuery, PricedOption, cars_near, price_options, tier_of};
 use crate::rides::views;
 use crate::{App, people};
@@ -118,9 +118,9 @@ pub(crate) async fn launch(
             rider.ban.as_ref(),
         )
     });
-    let city = city.map(|city| city_view(&book, city)).ok_or(Refusal::from(Code::NotServed));
+    let city = city.map(|city| city_view(&app, &book, city)).ok_or(Refusal::from(Code::NotServed));
     let launch = Launch {
-        city: city.map_err(error_view).into(),
+        city: city.map(Box::new).map_err(error_view).into(),
         can_book: can_book.map_err(|refusal| error_view(refusal.clone())).into(),
         current: current.map_err(error_view).into(),
         to_rate: known.map(trip_to_rate).map_err(|refusal| error_view(refusal.clone())).into(),
@@ -150,8 +150,8 @@ pub(crate) struct CityQuery {
     city_id: Option<u16>,
 }
 
-access!(read_city: RIDER | DRIVER | GATEWAY, Filtered);
-/// Returns a city with its time zone, and the name and phone number of its firm.
+access!(read_city: RIDER | DRIVER | GATEWAY | STAFF, Filtered, unaudited);
+/// Returns a city with its time zone and country, and the name and phone number of its firm.
 #[utoipa::path(
     get,
     path = "/v1/city",
@@ -170,10 +170,10 @@ pub(crate) async fn read_city(
     let city = city.filter(|city| book.cities().has(call.scope(), *city));
     let city =
         city.ok_or_else(|| Problem::bad_request("city_id", "must be a city of your firm"))?;
-    Ok(Json(city_view(&book, city)).into_response())
+    Ok(Json(city_view(&app, &book, city)).into_response())
 }
 
-fn city_view(book: &Rulebook, id: CityId) -> City {
+fn city_view(app: &App, book: &Rulebook, id: CityId) -> City {
     let about = book.cities().about(id);
     let currency = about.and_then(|about| about.currency).unwrap_or(book.tariff.currency);
     let has_document = about.is_some_and(|about| about.currency.is_some());
@@ -185,6 +185,8 @@ fn city_view(book: &Rulebook, id: CityId) -> City {
         languages: about.map_or_else(Vec::new, |about| about.languages.to_vec()),
         time_zone: has_document.then(|| zone_name(&book.cities().time_zone(id))),
         seller: book.cities().seller(id).map(seller),
+        country: country(book.cities(), id),
+        emergency_number: app.emergencies.sos.caller_dial(book.cities().country(id)),
     }
 }
 

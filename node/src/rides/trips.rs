@@ -19,10 +19,13 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use domain::pricing::measure;
 use domain::rides::trip::waiting;
+use futures_util::future::join_all;
 use proto::code::Refusal;
 use proto::record::command::{Idempotency, StepReport, TripStep};
+use proto::record::payments::Collection;
 use proto::record::rides::trip::CODE_ATTEMPTS_MAX;
 use proto::record::{self, Initiator};
+use proto::rpc::DriverTrips;
 use proto::rpc::{Accept, Decline, DriverStep, GetDriver, GetTrip, OperatorStep, RiderStep};
 use proto::{Code, DriverId, OfferId, TripId};
 
@@ -249,7 +252,7 @@ access!(report_cash: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// (`POST /v1/payments/{id}/cash`). A dispatcher or an operator can report it too.
 ///
 /// With `terminal_slip`, the rider has paid at the firm's card terminal. The `payment_method` becomes `TERMINAL`, and
-/// the driver's earnings are held until staff have confirmed the slip.
+/// the driver's earnings are held until staff have confirmed the slip. A slip of one of their last 50 rides is refused.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/cash",
@@ -266,7 +269,33 @@ pub(crate) async fn report_cash(
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
     let step = validate::cash(sent.value)?;
+    if let TripStep::Terminal { slip, .. } = &step
+        && Box::pin(is_slip_used(&app, &call, trip, slip)).await
+    {
+        let why = "is the number of an earlier ride's slip; enter the one on this ride's slip";
+        return Err(Problem::bad_request("terminal_slip", why));
+    }
     driver_or_staff_step(&app, &call, trip, step, None, idempotency).await
+}
+
+/// Returns true if one of the driver's recent rides has this slip. Terminals number their slips each for itself, so
+/// other drivers' rides do not count. A failed read lets the report pass, because staff confirm each slip anyway.
+async fn is_slip_used(app: &App, call: &RequestContext, trip: TripId, slip: &str) -> bool {
+    /// How many of the driver's last rides are compared.
+    const RECENT_TRIPS: u16 = 50;
+    let read = async |trip| app.router.send(GetTrip { trip }, call.context()).await.result.ok();
+    let is_own =
+        |it: &proto::record::Trip| call.identity().require_driver_access(it.driver).is_ok();
+    let Some(own) = read(trip).await.filter(|it| is_own(it) && it.terminal_slip.is_none()) else {
+        return false;
+    };
+    let request = DriverTrips { driver: own.driver, before: None, max: RECENT_TRIPS };
+    let recent = app.router.send(request, call.context()).await.result.unwrap_or_default();
+    let by_terminal = recent
+        .iter()
+        .filter(|it| it.earned.is_some_and(|it| it.collection == Collection::TERMINAL));
+    let reads: Vec<_> = by_terminal.map(|past| read(past.trip)).collect();
+    join_all(reads).await.into_iter().flatten().any(|it| it.terminal_slip.as_deref() == Some(slip))
 }
 
 access!(cancel: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Trip);

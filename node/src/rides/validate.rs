@@ -18,6 +18,7 @@ use proto::record::payments::Method;
 use proto::record::people::party::Pin;
 use proto::record::positions::cell::Ping;
 use proto::record::pricing::fare::Extra;
+use proto::record::rides::booking::PriceAuthor;
 use proto::record::rides::booking::{
     BookingDetails, DESK_SCHEDULED_MAX, DeskDetails, Origin, Passenger,
 };
@@ -183,6 +184,10 @@ pub(crate) fn new_booking(
         note: non_empty(new.note.check("note")?),
         reference: non_empty(new.reference.check("reference")?),
         lead_ms: new.lead_ms,
+        price_author: new
+            .agreed_minor
+            .and(call.staff())
+            .map(|staff| PriceAuthor { staff, at: call.reader().now() }),
     };
     let origin = if matches!(call.proof(), crate::http::Proof::SmsWebhook(_)) {
         Origin::Sms
@@ -225,13 +230,17 @@ pub(crate) fn new_booking(
 }
 
 /// Checks new values for a booking, but not the limits of its amounts.
-pub(crate) fn changes(new: api::BookingChanges) -> Result<BookingChanges, Problem> {
+pub(crate) fn changes(
+    new: api::BookingChanges,
+    staff: Option<String>,
+) -> Result<BookingChanges, Problem> {
     Ok(BookingChanges {
         passenger: new.passenger.map(|it| it.map(passenger).transpose()).transpose()?,
         note: new.note.check("note")?.map(non_empty),
         reference: new.reference.check("reference")?.map(non_empty),
         agreed_minor: new.agreed_minor,
         tip_minor: new.tip_minor,
+        staff,
     })
 }
 

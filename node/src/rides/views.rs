@@ -163,6 +163,8 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         by_staff: booking.origin.is_call() && relation != Relation::Driver,
         call_sign: booking.promise.as_ref().and_then(|promise| promise.call_sign.clone()),
         lead_ms: desk.lead_ms,
+        price_author: (desk.price_author.filter(|_| reader.is_staff()))
+            .map(|it| api::PriceAuthor { staff: it.staff, at_ms: it.at.0 }),
         agreed_minor: booking.quote.agreed_minor,
         tip_minor: booking.quote.tip_minor,
         booking_id: booking.id,

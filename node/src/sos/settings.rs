@@ -14,8 +14,6 @@ use reqwest::Url;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
-/// The emergency number in most countries.
-const DEFAULT_EMERGENCY_NUMBER: &str = "112";
 /// Maximum number of listeners, centres, tiers, and people in a tier.
 const LIST_MAX: usize = 16;
 /// The longest name, in bytes.
@@ -28,10 +26,9 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The settings, checked.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
-    /// What apps get.
+    /// What apps get, without the number to dial.
     pub(crate) app: SosSettings,
-    /// The number that agents call if no dispatch centre has confirmed.
-    pub(crate) agent_dial: String,
+    pub(crate) dial: EmergencyNumbers,
     /// The dispatch centres in the order of the file, each with the H3 cells that it serves. A centre
     /// without cells serves all places.
     pub(crate) centres: Vec<(Centre, Vec<CellIndex>)>,
@@ -59,11 +56,9 @@ pub(crate) enum ContactMethod {
 
 impl Default for Settings {
     fn default() -> Self {
-        let app =
-            SosSettings { dial: DEFAULT_EMERGENCY_NUMBER.to_owned(), ..SosSettings::default() };
         Self {
-            app,
-            agent_dial: DEFAULT_EMERGENCY_NUMBER.to_owned(),
+            app: SosSettings::default(),
+            dial: EmergencyNumbers::default(),
             centres: Vec::new(),
             tiers: Vec::new(),
             keep_ms: u64::from(DEFAULT_RETENTION_DAYS) * DAY_MS,
@@ -82,20 +77,14 @@ pub(crate) struct EmergencyTable {
     keep_days: Option<u16>,
 }
 
-#[derive(Deserialize)]
+/// The numbers that replace the emergency number of the country.
+#[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct EmergencyNumbers {
-    caller: String,
-    agent: String,
-}
-
-impl Default for EmergencyNumbers {
-    fn default() -> Self {
-        Self {
-            caller: DEFAULT_EMERGENCY_NUMBER.to_owned(),
-            agent: DEFAULT_EMERGENCY_NUMBER.to_owned(),
-        }
-    }
+pub(crate) struct EmergencyNumbers {
+    /// What riders and drivers dial.
+    pub(crate) caller: Option<String>,
+    /// What agents call if no dispatch centre has confirmed.
+    pub(crate) agent: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -141,7 +130,7 @@ pub(crate) fn checked(table: EmergencyTable) -> Result<Settings, String> {
     for listener in &listeners {
         url(listener).map_err(|why| format!("listeners: {listener} {why}"))?;
     }
-    if dial.caller.is_empty() || dial.agent.is_empty() {
+    if [&dial.caller, &dial.agent].into_iter().flatten().any(String::is_empty) {
         return Err("dial: the numbers must not be empty".to_owned());
     }
     let mut names = BTreeSet::new();
@@ -189,8 +178,8 @@ pub(crate) fn checked(table: EmergencyTable) -> Result<Settings, String> {
         checked_tiers.push(people);
     }
     Ok(Settings {
-        app: SosSettings { listeners, dial: dial.caller, text },
-        agent_dial: dial.agent,
+        app: SosSettings { listeners, dial: String::new(), text },
+        dial,
         centres: checked_centres,
         tiers: checked_tiers,
         keep_ms: u64::from(keep_days) * DAY_MS,
@@ -267,7 +256,7 @@ mod tests {
     #[test]
     fn every_field_may_be_left_out() {
         let settings = read_json(&json!({})).unwrap();
-        assert_eq!((settings.app.dial.as_str(), settings.agent_dial.as_str()), ("112", "112"));
+        assert_eq!((&settings.dial.caller, &settings.dial.agent), (&None, &None));
         assert_eq!(settings.keep_ms, Settings::default().keep_ms);
         let settings = read_json(&json!({
             "listeners": ["https://sos1.example.com", "http://127.0.0.1:9001"],
@@ -278,7 +267,10 @@ mod tests {
                 [{ "name": "pager", "url": "http://127.0.0.1:9" }]],
         }));
         let settings = settings.unwrap();
-        assert_eq!((settings.app.dial.as_str(), settings.agent_dial.as_str()), ("112", "+351 1"));
+        assert_eq!(
+            (settings.dial.caller.as_deref(), settings.dial.agent.as_deref()),
+            (None, Some("+351 1"))
+        );
         let logged = format!("{settings:?}");
         assert!(!logged.contains("very-secret") && !logged.contains("555"), "{logged}");
         let all = settings.recipients(None, |_| true);

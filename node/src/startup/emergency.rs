@@ -5,6 +5,7 @@ use super::{PriorityThreads, StartError, Storage};
 use crate::admin::console::Site;
 use crate::auth::Verifier;
 use crate::config::Config;
+use crate::http::audit::AuditTrail;
 use crate::http::server::ClientListener;
 use crate::map::tiles::Tiles;
 use crate::net::tls::Tls;
@@ -69,6 +70,7 @@ impl Emergency {
         let app = SosAppState {
             clock: Arc::clone(&deps.clock),
             rng: Arc::clone(&deps.rng),
+            audit: AuditTrail::new(&deps.clock),
             rate_limits: SosRateLimits::new(&deps.clock),
             sos: Sos::start(deps, &threads.handle(), journal, incidents),
             verifier,

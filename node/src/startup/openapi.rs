@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn the_document_names_each_push() {
-        const NO_PUSHES: [&str; 8] = [
+        const NO_PUSHES: [&str; 9] = [
             "receipt",
             "bill",
             "cash_receipt",
@@ -108,6 +108,7 @@ mod tests {
             "emergency",
             "delivery_code",
             "invitation",
+            "sign_up",
         ];
         let document = crate::http::openapi::committed_document();
         let told = ["riders", "drivers"].map(|people| {

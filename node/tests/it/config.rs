@@ -35,7 +35,7 @@ fn every_mistake_has_a_sentence_that_says_what_to_do() {
         ("--single --set policy.app_versions_min=[1,2]", "expected a string"),
         ("--single --set policy.search_drivers=129", "search_drivers"),
         ("--single --set policy.claim_window_ms=900", "claim_window_ms"),
-        ("--single --set policy.tariff.per_km=1", "the nearest name is `per_km_minor`"),
+        ("--single --set policy.tariff.per_distance=1", "the nearest name is `per_distance_minor`"),
         ("--single --set zone=a", "the tables are"),
         ("--single --tls-cert a.pem", "--tls-key"),
         ("--single --roads-time-pct 150", "--roads <"),
@@ -137,7 +137,7 @@ fn what_is_printed_loads_from_anywhere_with_the_same_meaning() {
         assert_eq!(config.web_origins[0].as_str(), "https://a.b");
         let policy = config.policy.base;
         assert_eq!(
-            (policy.seats, policy.tariff.base_minor, policy.tariff.per_km_minor),
+            (policy.seats, policy.tariff.base_minor, policy.tariff.per_distance_minor),
             (6, 1, 120)
         );
         assert_eq!(config.settings.table("payments"), Ok(Some(json!([{ "api_key": "s3cret" }]))));

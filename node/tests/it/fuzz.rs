@@ -374,6 +374,9 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     let regions = json!({ "regions": { "1": own }, "cities": { "1": [1] } });
     add("PUT", "/v1/regions".into(), &nobody, regions);
     let device = json!({ "person": rider, "secret": "7".repeat(32), "code": "AAAA" });
+    add("POST", "/v1/sign-up".into(), &nobody, json!({ "phone": "+12025550100", "city_id": 1 }));
+    let redemption = json!({ "code": "AAAA", "secret": "7".repeat(32), "name": "eve" });
+    add("POST", "/v1/sign-up/redeem".into(), &nobody, redemption);
     add("POST", "/v1/tokens".into(), &r, device.clone());
     add("POST", "/v1/tokens/revoke".into(), &r, device);
     add("POST", format!("/v1/drivers/{driver}/tracker"), &d, json!({ "secret": "7".repeat(32) }));

@@ -181,6 +181,18 @@ async fn a_hail_never_goes_to_another_car() {
 }
 
 #[tokio::test]
+async fn one_slip_pays_for_one_ride() {
+    let firm = Firm::new(json!({})).await;
+    let by_terminal = |slip| json!({ "paid": true, "terminal_slip": slip });
+    firm.step(&firm.hailed_ride("one", json!({})).await, "cash", by_terminal("0042")).await.ok();
+    firm.node.wait_until_free(&firm.dee).await;
+    let second = firm.hailed_ride("two", json!({})).await;
+    firm.step(&second, "cash", by_terminal("0042")).await.refused(400, "an earlier ride's slip");
+    firm.step(&second, "cash", by_terminal("0043")).await.ok();
+    firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn earnings_and_tip_by_terminal_are_held_until_staff_confirm_the_slip() {
     let firm = Firm::new(json!({})).await;
     let trip = firm.hailed_ride("one", json!({})).await;

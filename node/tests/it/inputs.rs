@@ -162,7 +162,7 @@ async fn a_phone_number_in_an_address_is_no_card_number_and_a_fixed_price_has_no
     let policy = node.get("/v1/policy").await.json;
     let mut tariff = policy["policy"]["tariff"].clone();
     for (field, minor) in
-        [("base_minor", 2_500), ("per_km_minor", 0), ("per_minute_minor", 0), ("tax_bp", 0)]
+        [("base_minor", 2_500), ("per_distance_minor", 0), ("per_minute_minor", 0), ("tax_bp", 0)]
     {
         tariff[field] = minor.into();
     }

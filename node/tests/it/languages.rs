@@ -71,6 +71,20 @@ async fn apps_and_tracking_links_get_the_office_and_the_time_zone() {
 }
 
 #[tokio::test]
+async fn the_country_decides_the_emergency_number_unless_one_is_configured() {
+    for (flags, expected) in [("", "911"), ("--set=emergencies.dial.caller='311'", "311")] {
+        let firm = Firm::open(flags).await;
+        let (operator, city_in) =
+            (firm.operator(), |code| testkit::merged(city("1"), json!({ "country": code })));
+        operator.set_document("city.1", 0, &city_in("USA")).await.refused(400, "such as US");
+        operator.set_document("city.1", 0, &city_in("US")).await.ok();
+        assert_eq!(operator.read("/v1/city").await["emergency_number"], expected);
+        assert_eq!(firm.node.read("/v1/sos/settings").await["dial"], expected);
+        firm.node.stop().await;
+    }
+}
+
+#[tokio::test]
 async fn a_page_has_the_texts_of_the_first_language_that_has_any() {
     let node = solo("").await;
     for page in ["/ride/", "/drive/", "/track/"] {

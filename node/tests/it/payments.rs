@@ -585,7 +585,7 @@ async fn a_driver_collects_no_cash_for_a_ride_that_costs_nothing() {
     let city = City::start().await;
     let known = city.node.read("/v1/policy").await;
     let mut tariff = known["policy"]["tariff"].clone();
-    for price in ["base_minor", "per_km_minor", "per_minute_minor", "minimum_minor"] {
+    for price in ["base_minor", "per_distance_minor", "per_minute_minor", "minimum_minor"] {
         tariff[price] = 0.into();
     }
     let free = json!({ "version": known["version"], "set": { "tariff": tariff } });

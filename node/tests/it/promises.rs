@@ -90,6 +90,21 @@ async fn a_job_that_its_driver_declines_or_cancels_is_late_and_searches_at_once(
 }
 
 #[tokio::test]
+async fn the_promises_of_a_driver_end_with_their_verification_and_the_desk_is_told() {
+    let node = solo("").await;
+    let (ada, twelve) = (node.rider("ada").await, car(&node, "dee", "12", 1).await);
+    node.book_with(&ada, &at(for_car("12"), testkit::now_ms() + 2 * HOUR_MS)).await;
+    let (kyc, promises) =
+        (format!("/v1/drivers/{twelve}/kyc"), format!("/v1/drivers/{twelve}/promises"));
+    assert_ne!(node.read(&promises).await["bookings"], json!([]));
+    node.delete(&kyc).await.ok();
+    assert_eq!(node.read(&promises).await["bookings"], json!([]));
+    let mut jobs = node.request("GET /v1/live?layers=jobs").stream().await;
+    read_stream_until(&mut jobs, "\"promise_ended\":true").await;
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn a_new_search_ends_the_promise() {
     let node = solo("--set=policy.booking_ttl_ms=600000").await;
     car(&node, "dee", "12", 1).await;

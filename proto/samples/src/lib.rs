@@ -101,7 +101,7 @@ pub fn quote() -> Quote {
     let tariff = Tariff {
         currency: "EUR".parse().expect("three capital letters"),
         base_minor: 250,
-        per_km_minor: 120,
+        per_distance_minor: 120,
         per_minute_minor: 30,
         per_paused_minute_minor: 30,
         minimum_minor: 600,
@@ -116,6 +116,7 @@ pub fn quote() -> Quote {
         wait_free_ms: 300_000,
         daily_allowance_minor: None,
         notice_ms: Tariff::usual_notice_ms(),
+        distance_unit: proto::record::pricing::fare::DistanceUnit::Km,
     };
     Quote {
         tariff,

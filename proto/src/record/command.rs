@@ -637,6 +637,11 @@ commands! {
         booking: BookingId,
         has_failed: bool,
     } => Key::Booking(*booking);
+    /// Takes a ride for later from the driver to whom it is promised, because they may no longer work.
+    EndPromise {
+        booking: BookingId,
+        driver: DriverId,
+    } => Key::Booking(*booking);
 }
 
 impl Command {

@@ -125,6 +125,10 @@ pub struct Logins {
     pub generation: Generation,
     /// Who made the last invitation. `None` in a cluster without tokens.
     pub invited_by: Option<Grant>,
+    /// When the last sign-up link that has signed a device in was made. That link and all older ones are used up.
+    pub sign_up_link_at: Option<WallMs>,
+    /// When a rider last got another phone number, or their first one after their registration.
+    pub phone_changed_at: Option<WallMs>,
 }
 
 /// A change of [`Logins`].
@@ -138,4 +142,6 @@ pub enum LoginsChange {
     SignOut { secret: Digest },
     /// Raises the generation, and removes all devices and the invitation.
     LockOut,
+    /// Uses up the sign-up link that was made at `link_at`, and adds a device. An open invitation stays.
+    SignUp { link_at: WallMs, secret: Digest },
 }

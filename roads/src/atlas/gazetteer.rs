@@ -3,7 +3,10 @@
 //! The index is the sorted list of the words of all names, in which those with the same beginning are
 //! neighbours. The typed words propose candidates, and `query` ranks them. No word
 //! excludes a place: one that does not fit lowers its rank, and is reported with the result.
+//! An abbreviation counts as the whole word, both in the text and in the map.
 
+pub(crate) mod abbreviations;
+mod corners;
 mod entries;
 mod localities;
 mod query;
@@ -46,7 +49,47 @@ pub enum FoundKind {
     Business,
     /// A house.
     Address,
+    /// A street, or the corner of two.
     Street,
+}
+
+/// Where a country writes the house number.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum AddressOrder {
+    /// "4 Quay Street"
+    NumberFirst,
+    /// "Quay Street 4"
+    #[default]
+    NumberLast,
+}
+
+impl AddressOrder {
+    /// Returns the line of an address. Either part may be empty.
+    fn line(self, street: &str, number: &str) -> String {
+        let line = match self {
+            Self::NumberFirst => format!("{number} {street}"),
+            Self::NumberLast => format!("{street} {number}"),
+        };
+        line.trim().to_owned()
+    }
+}
+
+/// For whom a search is made.
+#[derive(Clone, Copy)]
+pub struct SearchOptions<'a> {
+    /// Of equally good results, those near this place come first.
+    pub near: Point,
+    /// Maximum number of results.
+    pub most: usize,
+    /// Returns false for a place that is of no use, such as one outside the city.
+    pub serves: &'a dyn Fn(Point) -> bool,
+    pub order: AddressOrder,
+}
+
+impl std::fmt::Debug for SearchOptions<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SearchOptions").finish_non_exhaustive()
+    }
 }
 
 /// A result of a search.
@@ -72,18 +115,19 @@ impl Found {
     }
 
     /// Returns the result for a house or a named place, at its entrance.
-    pub(crate) fn of(Feature { kind, name, street, line, .. }: &Feature) -> Option<Self> {
+    pub(crate) fn of(feature: &Feature, order: AddressOrder) -> Option<Self> {
+        let Feature { kind, name, street, number, line, .. } = feature;
         let at = *line.last().filter(|_| kind.form() == Geometry::Point && !name.is_empty())?;
         if *kind == Kind::Address {
             return Some(Self::new(
                 FoundKind::Address,
-                format!("{street} {name}"),
+                order.line(street, name),
                 String::new(),
                 at,
             ));
         }
         let kind = if *kind == Kind::Business { FoundKind::Business } else { FoundKind::Place };
-        Some(Self::new(kind, name.clone(), street.clone(), at))
+        Some(Self::new(kind, name.clone(), order.line(street, number), at))
     }
 }
 
@@ -105,6 +149,8 @@ pub(crate) struct KnownAddress<'a> {
     pub(crate) town: Option<&'a str>,
     pub(crate) postcode: Option<&'a str>,
     pub(crate) aliases: &'a [Vec<String>],
+    /// The streets that meet it, and where.
+    pub(crate) junctions: Vec<(&'a str, Point)>,
 }
 
 impl Gazetteer {
@@ -138,7 +184,8 @@ impl Gazetteer {
     pub(crate) fn samples(&self) -> impl Iterator<Item = KnownAddress<'_>> {
         self.entries.iter().filter(|it| it.found.kind == FoundKind::Street).flat_map(move |entry| {
             let houses = entry.houses.iter().map(|it| {
-                (entry.result_for_number(FoundKind::Address, &it.number, it.at), it.number.as_str())
+                let name = AddressOrder::default().line(&entry.found.name, &it.number);
+                (entry.result_named(FoundKind::Address, name, it.at), it.number.as_str())
             });
             houses.chain([(entry.found.clone(), "")]).map(move |(found, number)| KnownAddress {
                 found,
@@ -151,6 +198,9 @@ impl Gazetteer {
                     .map(String::as_str)
                     .find(|it| query::is_postcode(it)),
                 aliases: &entry.names[1..],
+                junctions: (entry.junctions.iter().filter(|_| number.is_empty()))
+                    .map(|(street, at)| (self.entries[*street as usize].found.name.as_str(), *at))
+                    .collect(),
             })
         })
     }
@@ -161,39 +211,90 @@ impl Gazetteer {
         Found { detail: self.localities.append_area(&found.detail, area), ..found }
     }
 
-    /// Returns the best `most` places of these indexes that `serves` accepts. The firm's places come first,
-    /// then those with more whole words, then landmarks and streets, then those nearer to `near`.
+    /// Returns the best places of these indexes. The firm's places come first, then those with more whole
+    /// words, then landmarks and streets, then the nearer ones. Two streets give their corner.
     ///
-    /// If nothing fits all words, each may have one typo, and words may remain unmatched.
-    pub fn search(
+    /// If nothing fits all words, each may have one typo, and words may remain unmatched. A part of a building,
+    /// such as `Apt 4`, is not searched for, and is appended to the name of each result.
+    pub fn search(indexes: &[&Self], text: &str, options: SearchOptions<'_>) -> Vec<Found> {
+        let (text, unit) = abbreviations::split_unit(text);
+        let mut typed = words(&text);
+        let unread = typed.split_off(typed.len().min(WORDS_MAX));
+        let readings = Self::readings(indexes, typed);
+        let mut results = best_results(&Self::matches(indexes, &readings, options), options);
+        if unread.is_empty() {
+            Self::add_corners(indexes, &text, options, &mut results);
+        }
+        for found in &mut results {
+            found.name.extend(unit.iter().flat_map(|unit| [", ", unit]));
+            found.approximate |= !unread.is_empty();
+            found.unmatched.extend_from_slice(&unread);
+        }
+        results
+    }
+
+    /// Adds the corners that a text may name. One that is typed in whole words precedes all but the firm's places,
+    /// and a name that is the whole text, such as "Rua de Jesus e Sousa".
+    fn add_corners(
         indexes: &[&Self],
         text: &str,
-        near: Point,
-        most: usize,
-        serves: &dyn Fn(Point) -> bool,
-    ) -> Vec<Found> {
-        let mut typed = words(text);
-        let unread = typed.split_off(typed.len().min(WORDS_MAX));
-        let localities = indexes.iter().map(|it| &it.localities).max_by_key(|it| it.all.len());
-        let Some(localities) = localities.filter(|_| !typed.is_empty()) else { return Vec::new() };
-        let is_known = |word: &str| {
-            indexes
-                .iter()
-                .any(|it| it.words_with_prefix(word).next().is_some_and(|it| it.0 == word))
-        };
+        options: SearchOptions<'_>,
+        results: &mut Vec<Found>,
+    ) {
+        let mut corners = Vec::new();
+        for sides in corners::splits(text) {
+            if sides.iter().any(|side| side.len() > WORDS_MAX) {
+                continue;
+            }
+            let [first, second] = sides.map(|side| Self::readings(indexes, side));
+            let first = Self::matches(indexes, &first, options);
+            if first.iter().any(Match::is_whole_street) {
+                let second = Self::matches(indexes, &second, options);
+                corners.extend(corners::join(&first, &second, options.near));
+            }
+        }
+        corners.retain(|corner| (options.serves)(corner.found.at));
+        if !corners.is_empty() {
+            results.retain(|found| found.unmatched.is_empty());
+        }
+        let is_whole_text =
+            |it: &Found| it.unmatched.is_empty() && words(&it.name).len() == words(text).len();
+        let better =
+            results.iter().take_while(|it| it.kind == FoundKind::Firm || is_whole_text(it)).count();
+        for (at, corner) in (better..).zip(corners::best(corners, options.most)) {
+            results.insert(if corner.is_exact() { at } else { results.len() }, corner.found);
+        }
+        results.truncate(options.most);
+    }
+
+    /// Returns true if a word, or another form of it, is a whole word of some name.
+    fn is_known(indexes: &[&Self], word: &str) -> bool {
+        let has = |word: &str| indexes.iter().any(|it| it.entries_with(word).is_some());
+        has(word) || abbreviations::synonyms(word).into_iter().any(has)
+    }
+
+    /// Returns the ways to place the spaces of a text. There is none for an empty one.
+    fn readings(indexes: &[&Self], typed: Vec<String>) -> Vec<Vec<String>> {
+        let is_whole = |word: &str| indexes.iter().any(|it| it.entries_with(word).is_some());
         let begins =
             |word: &str| indexes.iter().any(|it| it.words_with_prefix(word).next().is_some());
-        let readings = tokenizations(typed, &is_known, &begins);
+        if typed.is_empty() { Vec::new() } else { tokenizations(typed, &is_whole, &begins) }
+    }
+
+    /// Returns the entries that fit some reading of a text, the best first.
+    fn matches<'a>(
+        indexes: &[&'a Self],
+        readings: &'a [Vec<String>],
+        SearchOptions { near, serves, .. }: SearchOptions<'_>,
+    ) -> Vec<Match<'a>> {
+        let localities = indexes.iter().map(|it| &it.localities).max_by_key(|it| it.all.len());
+        let Some(localities) = localities else { return Vec::new() };
         let mut matches = Vec::new();
         for with_typos in [false, true] {
             matches.clear();
-            for words in &readings {
-                let typed = QueryText { words, known: 0, with_typos };
-                let mut query = Query::new(
-                    QueryText { known: typed.words_where(is_known), ..typed },
-                    near,
-                    localities,
-                );
+            for words in readings {
+                let typed = QueryText::new(words, with_typos, |it| Self::is_known(indexes, it));
+                let mut query = Query::new(typed, near, localities);
                 for index in indexes {
                     for entry in index.candidates(&query.typed, near) {
                         query.add_matches(&index.entries[entry as usize], &mut matches);
@@ -206,12 +307,12 @@ impl Gazetteer {
                 break;
             }
         }
-        let mut results = best_results(&matches, most, serves);
-        for found in results.iter_mut().filter(|_| !unread.is_empty()) {
-            found.approximate = true;
-            found.unmatched.extend_from_slice(&unread);
-        }
-        results
+        matches
+    }
+
+    /// Returns the numbers of the entries that have this whole word.
+    fn entries_with(&self, word: &str) -> Option<&[u32]> {
+        self.words_with_prefix(word).next().filter(|it| it.0 == word).map(|it| it.1.as_slice())
     }
 
     /// Returns the words that `typed` begins, in ascending order.
@@ -224,11 +325,12 @@ impl Gazetteer {
     /// words, and then the nearer ones. A word weighs by its inverse document frequency.
     fn candidates(&self, typed: &QueryText<'_>, near: Point) -> Vec<u32> {
         let mut weights = vec![0; self.entries.len()];
-        for word in typed.words {
+        for (word, synonyms) in typed.words.iter().zip(&typed.synonyms) {
             let others = if typed.with_typos { &self.words[..] } else { &[] };
             let fitting =
                 self.words_with_prefix(word).chain(others.iter().filter(|it| is_typo(&it.0, word)));
             let mut holders: Vec<u32> = fitting.flat_map(|it| &it.1).copied().collect();
+            holders.extend(synonyms.iter().filter_map(|it| self.entries_with(it)).flatten());
             holders.sort_unstable();
             holders.dedup();
             for entry in &holders {
@@ -289,7 +391,8 @@ fn is_same_place(one: &Match<'_>, other: &Match<'_>) -> bool {
 }
 
 /// Returns the results of sorted matches: each place once, and none that fits much worse than the first.
-fn best_results(matches: &[Match<'_>], most: usize, serves: &dyn Fn(Point) -> bool) -> Vec<Found> {
+fn best_results(matches: &[Match<'_>], options: SearchOptions<'_>) -> Vec<Found> {
+    let SearchOptions { most, serves, order, .. } = options;
     let mut results: Vec<(&Match<'_>, Found)> = Vec::new();
     let mut cost_max = None;
     for one in matches.iter().filter(|it| serves(it.at)) {
@@ -310,7 +413,7 @@ fn best_results(matches: &[Match<'_>], most: usize, serves: &dyn Fn(Point) -> bo
                 || (it.rank.cost <= one.rank.cost && it.entry.names[0] == one.entry.names[0])
         });
         let chosen = parts.min_by_key(|it| it.gap()).unwrap_or(one);
-        let found = chosen.to_result();
+        let found = chosen.to_result(order);
         cost_max.get_or_insert(one.rank.cost + u32::from(!found.unmatched.is_empty()));
         if !results.iter().any(|(it, earlier)| {
             is_same_place(chosen, it) && words(&earlier.name) == words(&found.name)

@@ -1,7 +1,10 @@
 //! `hansom roads search`.
 
 use super::{Failure, RoadFileArgs, percentile, print_result};
-use crate::atlas::gazetteer::{Found, FoundKind, Gazetteer, KnownAddress};
+use crate::atlas::gazetteer::abbreviations::{abbreviate, compass_words};
+use crate::atlas::gazetteer::{
+    AddressOrder, Found, FoundKind, Gazetteer, KnownAddress, SearchOptions,
+};
 use crate::geometry::metres;
 use crate::report::two_column_table;
 use crate::roads::Roads;
@@ -33,8 +36,9 @@ const HOUSE_WITHIN_M: f64 = 150.0;
 const STREET_WITHIN_M: f64 = 1_000.0;
 
 /// How callers say an address. The words in capitals are filled in. `SHOWN` is the second line of the
-/// result, `ALIAS` another name of the street, and `RESPACED` its name with a space more or less.
-const ADDRESS_TEMPLATES: [&str; 13] = [
+/// result, `ALIAS` another name of the street, and `RESPACED` its name with a space more or less. `SHORT` is the
+/// street with abbreviations, and `HALF` the same for a street with a point of the compass, such as `N Mill Rd`.
+const ADDRESS_TEMPLATES: [&str; 16] = [
     "STREET NUMBER",
     "NUMBER STREET",
     "STREET NUMBER TOWN",
@@ -48,9 +52,14 @@ const ADDRESS_TEMPLATES: [&str; 13] = [
     "RESPACED NUMBER",
     "NUMBER bis STREET",
     "STREET NUMBER by the back door",
+    "NUMBER SHORT",
+    "NUMBER HALF",
+    "NUMBER SHORT APT 4",
 ];
+/// The same for a sample of streets, which need not have the house. `CROSS` is a street that meets it.
+const STREET_TEMPLATES: [&str; 4] = ["120 HALF", "120 SHORT", "SHORT & CROSS", "STREET and CROSS"];
 
-/// The results for one of [`ADDRESS_TEMPLATES`].
+/// The results for one of [`ADDRESS_TEMPLATES`] or [`STREET_TEMPLATES`].
 #[derive(Debug, Serialize)]
 pub(crate) struct TemplateResults {
     form: &'static str,
@@ -58,6 +67,14 @@ pub(crate) struct TemplateResults {
     pub(crate) tried: usize,
     /// How many were the first result, and `approximate` just if the form has unknown words.
     pub(crate) first: usize,
+}
+
+#[cfg(test)]
+impl TemplateResults {
+    /// Returns true for the forms that need names with English or Portuguese abbreviations.
+    pub(crate) fn is_abbreviated(&self) -> bool {
+        ["SHORT", "HALF", "CROSS"].iter().any(|part| self.form.contains(part))
+    }
 }
 
 /// How good and how fast the search is.
@@ -74,6 +91,8 @@ pub(crate) struct SearchQuality {
     /// How many were among the first three results, typed with one typo.
     pub(crate) found_with_typo: usize,
     pub(crate) forms: Vec<TemplateResults>,
+    /// How often a street had the first result in its other half, without a word of warning.
+    pub(crate) opposite_half: usize,
     /// How many samples are matched with a way where no car can stop.
     pub(crate) without_stop: usize,
     /// How many would be, if they were cars.
@@ -103,6 +122,7 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
     for TemplateResults { form, tried, first } in &quality.forms {
         rows.push((format!("first as {form}"), format!("{first} of {tried}")));
     }
+    rows.push(("first in the opposite half".to_owned(), quality.opposite_half.to_string()));
     print_result(args.json, &quality, || two_column_table(&rows).to_string())
 }
 
@@ -123,18 +143,23 @@ pub(crate) fn measure(
         let all: Vec<&KnownAddress<'_>> = known.iter().filter(|it| it.found.kind == kind).collect();
         sample.extend(all.sample(&mut rng, samples - sample.len()));
     }
-    let near = roads.bounds().middle();
+    let (near, order) = (roads.bounds().middle(), AddressOrder::default());
     let mut times = Vec::new();
     let mut search = |text: &str| {
         let began = now_us();
-        let results = Gazetteer::search(&[index], text, near, 8, &|_| true);
+        let results = Gazetteer::search(
+            &[index],
+            text,
+            SearchOptions { near, most: 8, serves: &|_| true, order },
+        );
         times.push((now_us() - began) as f64);
         results
     };
     let mut quality =
         SearchQuality { index_ms, places: index.places().count(), ..SearchQuality::default() };
-    quality.forms =
-        ADDRESS_TEMPLATES.map(|form| TemplateResults { form, tried: 0, first: 0 }).into();
+    quality.forms = (ADDRESS_TEMPLATES.into_iter().chain(STREET_TEMPLATES))
+        .map(|form| TemplateResults { form, tried: 0, first: 0 })
+        .collect();
     let network = roads.network();
     let stops = |snap: Result<Snap, SnapError>| -> Vec<bool> {
         snap.iter()
@@ -150,7 +175,8 @@ pub(crate) fn measure(
         }
         let is_house = wanted.kind == FoundKind::Address;
         let is_named = |it: &Found| {
-            fold_to_ascii(&it.name).replace(' ', "") == text.replace(' ', "")
+            fold_to_ascii(&it.name).trim_end_matches(", apt 4").replace(' ', "")
+                == text.replace(' ', "")
                 && (!is_house || it.kind == wanted.kind)
         };
         let mut finds = |text: &str| usize::from(search(text).iter().take(3).any(is_named));
@@ -162,7 +188,8 @@ pub(crate) fn measure(
         quality.without_stop +=
             usize::from(stops(roads.snap(wanted.at)).into_iter().max() == Some(false));
         let within_m = if is_house { HOUSE_WITHIN_M } else { STREET_WITHIN_M };
-        for TemplateResults { form, tried, first } in &mut quality.forms {
+        for TemplateResults { form, tried, first } in &mut quality.forms[..ADDRESS_TEMPLATES.len()]
+        {
             let Some(text) = fill_form(form, sample, &mut rng) else { continue };
             let is_right = |it: &Found| {
                 is_named(it)
@@ -173,12 +200,55 @@ pub(crate) fn measure(
             *first += usize::from(search(&text).first().is_some_and(is_right));
         }
     }
+    let streets: Vec<_> = known.iter().filter(|it| it.number.is_empty()).collect();
+    for street in streets.sample(&mut rng, samples) {
+        measure_street(street, &mut search, &mut rng, &mut quality);
+    }
     if times.is_empty() {
         return quality;
     }
     times.sort_by(f64::total_cmp);
     let [median_us, p95_us, slowest_us] = [50, 95, 100].map(|pct| percentile(&times, pct));
     SearchQuality { median_us, p95_us, slowest_us, ..quality }
+}
+
+/// Searches for a street in each of the [`STREET_TEMPLATES`]. A corner may be any at which the two streets meet.
+fn measure_street(
+    street: &KnownAddress<'_>,
+    search: &mut dyn FnMut(&str) -> Vec<Found>,
+    rng: &mut ChaCha8Rng,
+    quality: &mut SearchQuality,
+) {
+    let compass = compass_words();
+    let without_half = |name: &str| {
+        let name = fold_to_ascii(name);
+        name.split(' ').filter(|word| !compass.contains(word)).collect::<Vec<_>>().join(" ")
+    };
+    for TemplateResults { form, tried, first } in &mut quality.forms[ADDRESS_TEMPLATES.len()..] {
+        let Some(mut text) = fill_form(form, street, rng) else { continue };
+        let mut wanted = format!("{} 120", street.street);
+        if form.contains("CROSS") {
+            let Some((cross, _)) = street.junctions.choose(rng) else { continue };
+            text = text.replace("CROSS", &shorten(cross));
+            wanted = format!("{} & {cross}", street.street);
+        }
+        *tried += 1;
+        let Some(found) = search(&text).into_iter().next().filter(|it| it.unmatched.is_empty())
+        else {
+            continue;
+        };
+        // The map may have the house as `120-124`.
+        let is_right = fold_to_ascii(&found.name).starts_with(&fold_to_ascii(&wanted));
+        *first += usize::from(is_right);
+        quality.opposite_half +=
+            usize::from(!is_right && without_half(&found.name) == without_half(&wanted));
+    }
+}
+
+/// Returns a name with all its words abbreviated that have an abbreviation.
+fn shorten(name: &str) -> String {
+    let name = fold_to_ascii(name);
+    name.split(' ').map(|word| abbreviate(word).unwrap_or(word)).collect::<Vec<_>>().join(" ")
 }
 
 fn fold_to_ascii(text: &str) -> String {
@@ -193,9 +263,14 @@ fn fill_form(form: &str, sample: &KnownAddress<'_>, rng: &mut ChaCha8Rng) -> Opt
         None => respaced.insert(respaced.len() / 2, ' '),
     }
     let alias = sample.aliases.choose(rng).map(|words| words.join(" "));
+    let short = Some(shorten(sample.street)).filter(|it| *it != fold_to_ascii(sample.street));
+    let is_half =
+        |short: &&str| short.split_once(' ').is_some_and(|it| compass_words().contains(&it.0));
     let parts = [
+        ("SHORT", short.as_deref()),
+        ("HALF", short.as_deref().filter(is_half)),
         ("STREET", Some(sample.street)),
-        ("NUMBER", Some(sample.number)),
+        ("NUMBER", Some(sample.number).filter(|it| !it.is_empty() || !form.contains("APT"))),
         ("TOWN", sample.town),
         ("SHOWN", Some(sample.found.detail.as_str()).filter(|it| !it.is_empty())),
         ("POSTCODE", sample.postcode),

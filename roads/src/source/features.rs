@@ -119,7 +119,7 @@ pub(crate) fn set_street(features: &mut [Feature], street: &str) {
     if house.kind == Kind::Address && house.street.is_empty() {
         house.street = text(street);
         for place in others.iter_mut().filter(|it| it.kind.form() == Geometry::Point) {
-            place.street = text(&format!("{street} {}", house.name));
+            (place.street, place.number) = (text(street), house.name.clone());
         }
     }
 }

@@ -2,7 +2,9 @@
 
 use super::map::{at, outline, square};
 use super::{drawn, drawn_with, node, way};
-use crate::{Found, FoundKind, Gazetteer, Roads, metres, unmatched_words};
+use crate::{
+    AddressOrder, Found, FoundKind, Gazetteer, Roads, SearchOptions, metres, unmatched_words,
+};
 
 /// Returns the XML of tags such as `highway=service, tunnel=yes`.
 fn tags(text: &str) -> String {
@@ -30,7 +32,7 @@ fn a_ride_begins_and_ends_where_a_car_can_stop_and_a_car_can_be_anywhere() {
         let bypass = outline(2, &[3, 4], &tags(&format!("{other}, name=Bypass")));
         let roads = drawn(&format!("{corners}{street}{bypass}"));
         assert_eq!([roads.eta_ms(kerb, house), roads.eta_ms(house, kerb)], [Ok(0); 2], "{other}");
-        assert_eq!(roads.name_of(house).unwrap().name, "Mill Road");
+        assert_eq!(roads.name_of(house, AddressOrder::NumberLast).unwrap().name, "Mill Road");
         assert_eq!(roads.address(house).unwrap().street, "Bypass", "an emergency can be there");
         let driven_m = roads.route_of_car(house, kerb).unwrap().whole_m();
         assert_eq!(driven_m < 2_800, may_be_above, "{other}: {driven_m} m");
@@ -135,7 +137,12 @@ fn towns() -> Roads {
 }
 
 fn search(indexes: &[&Gazetteer], text: &str) -> Vec<Found> {
-    Gazetteer::search(indexes, text, at(50.0, 8.0), 8, &|_| true)
+    search_in_order(indexes, text, AddressOrder::NumberLast)
+}
+
+fn search_in_order(indexes: &[&Gazetteer], text: &str, order: AddressOrder) -> Vec<Found> {
+    let options = SearchOptions { near: at(50.0, 8.0), most: 8, serves: &|_| true, order };
+    Gazetteer::search(indexes, text, options)
 }
 
 /// Returns a result with `~` if it is approximate, and then its unmatched words.
@@ -171,7 +178,8 @@ fn true_words_choose_the_place_and_others_are_reported() {
         ("station road 10 eastend", "Station Road 10, Norbury ~eastend"),
         ("mill road 1 norbury", "Hill Road 1, Norbury ~mill"),
         ("10 bis Station Road", "Station Road 10, Ashford ~bis"),
-        ("flat 31, 10 Station Road", "Station Road 10, Ashford ~flat 31"),
+        ("flat 31, 10 Station Road Ashford", "Station Road 10, flat 31, Ashford"),
+        ("room 31 behind 10 Station Road", "Station Road 10, room 31, Ashford ~behind"),
         ("terminal 2", "Terminal 1, Ashford ~2"),
     ] {
         let found = search(&[&firm, roads.gazetteer()], text);
@@ -183,6 +191,77 @@ fn true_words_choose_the_place_and_others_are_reported() {
     }
     let facts = ["Mill Road".to_owned(), "12".to_owned()];
     assert_eq!(unmatched_words("mill ro 1, Wick", &facts), ["1", "wick"]);
+}
+
+/// Returns a street with two halves. The southern one is nearer, and only it has the house 120.
+fn halves() -> Roads {
+    let named = |id, nodes: &[u32], name| way(id, nodes, &tags(&format!("name={name}")));
+    let house = |id, lat, street, number| {
+        node(id, lat, 8.0001, &tags(&format!("addr:street={street}, addr:housenumber={number}")))
+    };
+    let inn = "tourism=hotel, name=Elm Inn, addr:street=Elm Ct, addr:housenumber=2";
+    drawn(
+        &[
+            nodes(&[
+                (50.0, 8.0),
+                (50.01, 8.0),
+                (50.02, 8.0),
+                (50.01, 8.01),
+                (50.02, 8.01),
+                (50.0, 8.01),
+            ]),
+            house(100, 50.001, "South Mill Street", 120),
+            house(101, 50.002, "South Mill Street", 601),
+            house(102, 50.018, "North Mill Street", 601),
+            node(103, 50.02, 8.005, &tags(inn)),
+            named(1, &[1, 2], "South Mill Street"),
+            named(2, &[2, 3], "North Mill Street"),
+            named(3, &[2, 4], "Saint Anne Parkway"),
+            named(4, &[3, 5], "Elm Ct"),
+            named(5, &[1, 6], "East 33rd Street"),
+            named(6, &[4, 5], "Travessa de São João"),
+            named(7, &[6, 4], "Anne and John Lane"),
+        ]
+        .concat(),
+    )
+}
+
+#[test]
+fn abbreviations_halves_and_corners_are_read_as_people_write_them() {
+    let roads = halves();
+    let first = |text| {
+        let found = search_in_order(&[roads.gazetteer()], text, AddressOrder::NumberFirst);
+        found.into_iter().next().expect(text)
+    };
+    for (text, expected) in [
+        ("601 N Mill St", "601 North Mill Street, "),
+        ("601 N. Mill", "601 North Mill Street, "),
+        ("601 S Mill St", "601 South Mill Street, "),
+        ("120 N Mill St", "120 North Mill Street,  ~"),
+        ("12 E 33rd St", "12 East 33rd Street,  ~"),
+        ("St Anne Pkwy", "Saint Anne Parkway, "),
+        ("Elm Court", "Elm Ct, "),
+        ("Tv. de S. João", "Travessa de São João, "),
+        ("Elm Inn", "Elm Inn, 2 Elm Ct"),
+        ("601 N Mill St Apt 4", "601 North Mill Street, Apt 4, "),
+        ("601 N Mill St, apt. #4B", "601 North Mill Street, apt. #4B, "),
+        ("Apt 4, 601 N Mill St", "601 North Mill Street, Apt 4, "),
+        ("601 N Mill St, top floor, 21201", "601 North Mill Street,  ~top floor 21201"),
+        ("Anne and John Ln", "Anne and John Lane, "),
+        ("N Mill St #601", "601 North Mill Street, "),
+        ("N Mill St & Elm Ct", "North Mill Street & Elm Ct, "),
+        ("corner of mill and e 33rd", "South Mill Street & East 33rd Street, "),
+        ("Elm esquina com Tv de S Joao", "Elm Ct & Travessa de São João, "),
+    ] {
+        assert_eq!(shown(&first(text)), expected, "{text}");
+    }
+    for missing_half in ["12 W 33rd St", "12 S 33rd", "12 E Mill St"] {
+        let found = search(&[roads.gazetteer()], missing_half);
+        assert!(found.iter().all(|it| !it.unmatched.is_empty()), "{missing_half}: {found:?}");
+    }
+    assert_eq!(first("Elm Ct / Mill St").at, at(50.02, 8.0));
+    assert!(!first("S Mill St & Elm Ct").unmatched.is_empty(), "these do not meet");
+    assert!(unmatched_words("n mill rd", &["North Mill Road".to_owned()]).is_empty());
 }
 
 #[test]

@@ -3,7 +3,10 @@
 use super::{drawn, node, way};
 use crate::cli::search::measure;
 use crate::file::{load, save};
-use crate::{BuildInput, ClippedFeature, Found, FoundKind, Gazetteer, Roads, Settings, build};
+use crate::{
+    AddressOrder, BuildInput, ClippedFeature, Found, FoundKind, Gazetteer, Roads, SearchOptions,
+    Settings, build,
+};
 use indicatif::ProgressBar;
 use proto::Point;
 use std::path::PathBuf;
@@ -139,7 +142,7 @@ pub(super) fn at(lat: f64, lng: f64) -> Point {
 
 /// Returns the names of the results, with `~` before those that are approximate.
 fn names(indexes: &[&Gazetteer], text: &str) -> String {
-    let found = Gazetteer::search(indexes, text, at(0.01, 0.01), 8, &|_| true);
+    let found = Gazetteer::search(indexes, text, options(8, &|_| true));
     let name = |it: &Found| format!("{}{}", if it.approximate { "~" } else { "" }, it.name);
     found.iter().map(name).collect::<Vec<_>>().join("; ")
 }
@@ -193,14 +196,15 @@ fn the_places_of_the_firm_come_first_and_places_that_are_not_served_never() {
     let both = [&firm, roads.gazetteer()];
     assert_eq!(names(&both, "aurora"), "Aurorabad rank; Aurora; Aurora Palace; Auroral");
     assert_eq!(names(&both, "R7"), "Aurorabad rank");
-    let south = Gazetteer::search(&both, "aurora", at(0.01, 0.01), 1, &|place| place.lat() < 0.018);
+    let south = Gazetteer::search(&both, "aurora", options(1, &|place| place.lat() < 0.018));
     assert_eq!(south.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), ["Aurora Palace"]);
 }
 
 #[test]
 fn a_position_is_named_after_a_house_or_else_a_street() {
     let roads = town();
-    let name = |lat, lng| roads.name_of(at(lat, lng)).map(|found| found.name);
+    let name =
+        |lat, lng| roads.name_of(at(lat, lng), AddressOrder::NumberLast).map(|found| found.name);
     assert_eq!(name(0.01, 0.0121).as_deref(), Some("Rua de São João 12"));
     assert_eq!(name(0.015, 0.0101).as_deref(), Some("Åkerövägen"));
     assert_eq!(name(0.5, 0.5), None);
@@ -212,7 +216,7 @@ fn real_addresses_are_found_without_accents_and_with_a_typo() {
         println!("HANSOM_DATA is not set: the search was not tested on real maps");
         return;
     };
-    for extract in ["helsinki.osm.pbf", "porto_portugal.osm.pbf"] {
+    for extract in ["baltimore.osm.pbf", "helsinki.osm.pbf", "porto_portugal.osm.pbf"] {
         let file = tempfile::NamedTempFile::new().unwrap();
         let plan =
             BuildInput { sources: vec![data.join("osm").join(extract)], ..BuildInput::default() };
@@ -224,7 +228,20 @@ fn real_addresses_are_found_without_accents_and_with_a_typo() {
         assert_eq!(quality.without_stop, 0, "{extract}");
         // Porto's extract has no towns, which would tell its many streets of one name apart.
         for form in quality.forms.iter().filter(|_| extract.starts_with("helsinki")) {
-            assert!(form.tried >= 150 && form.first * 100 >= form.tried * 95, "{form:?}");
+            let is_tried = form.tried >= 150 || form.is_abbreviated();
+            assert!(is_tried && form.first * 100 >= form.tried * 95, "{form:?}");
         }
+        for form in quality
+            .forms
+            .iter()
+            .filter(|it| extract.starts_with("baltimore") && it.is_abbreviated())
+        {
+            assert!(form.tried >= 25 && form.first * 100 >= form.tried * 95, "{form:?}");
+        }
+        assert_eq!(quality.opposite_half, 0, "{extract}");
     }
+}
+
+fn options(most: usize, serves: &dyn Fn(Point) -> bool) -> SearchOptions<'_> {
+    SearchOptions { near: at(0.01, 0.01), most, serves, order: AddressOrder::NumberLast }
 }

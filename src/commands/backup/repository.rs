@@ -28,7 +28,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The version of manifests and objects. Lower numbers are from builds before release 0.1.0.
-pub(super) const FORMAT: u32 = 5;
+pub(super) const FORMAT: u32 = 6;
 const MANIFESTS: &str = "manifests";
 const OBJECTS: [&str; 3] = ["states", "segments", "incidents"];
 /// Ends the name of an object that is not encrypted. Other names end with the id of their key.

@@ -118,7 +118,9 @@ pub(super) async fn restore(
          3. Payments are off. If you have a payment provider, run `hansom payments reconcile --config FILE`. \
          Enter the payouts since the backup, and run `hansom on payments`.\n\
          4. People who were erased after {newest_name} are back. Erase them again.\n\
-         5. End the warning with `hansom node acknowledge-loss`.",
+         5. Staff are signed out, because the backup may have devices that were removed since. Invite an operator with \
+         `hansom invite NAME --keys FILE`. They invite the others under Settings.\n\
+         6. End the warning with `hansom node acknowledge-loss`.",
         manifest.cluster,
         dir.display()
     ))
@@ -138,7 +140,8 @@ async fn write(
     let disk = DiskId(rng.random_u128());
     let open = |store| Encrypted::open_directory(&dir.join(store), disk, backup.keys);
     let replaces = u64::from_str_radix(&newest.cluster_id, 16).map_err(|error| failed(&error))?;
-    let recovery = Recovery { at: SystemClock::new().wall(), replaces: ClusterId(replaces) };
+    let at = SystemClock::new().wall();
+    let recovery = Recovery { at, replaces: ClusterId(replaces), restored_at: Some(at) };
     let ids = (disk, ClusterId(rng.random()));
     let mut restore =
         Restore::begin(open("snapshots")?, ids, recovery, &first, vec![payments_off()])?;

@@ -413,6 +413,7 @@ impl QuoteArgs {
             pickup_at: self.kind.pickup_at.clone(),
             delivery: self.kind.delivery(),
             by_staff: false,
+            with_route: false,
         }
     }
 }

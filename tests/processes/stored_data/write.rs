@@ -358,7 +358,7 @@ pub(super) async fn write(release: &Release) {
     cluster.wait_until_balanced().await;
     let mut writer = Writer { cluster, emulator, expected: Expected::default(), paths: Vec::new() };
     writer.documents().await;
-    writer.sign_in("ann").await;
+    writer.sign_in(super::STAFF).await;
     writer.emergency().await;
     for (round, metres) in [("segment", 20_000.0), ("snapshot", 40_000.0), ("log", 60_000.0)] {
         let at = north_of(SQUARE, metres);

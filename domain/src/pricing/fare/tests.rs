@@ -6,7 +6,7 @@ fn tariff() -> Tariff {
     Tariff {
         currency: "EUR".parse::<Currency>().unwrap(),
         base_minor: 250,
-        per_km_minor: 120,
+        per_distance_minor: 120,
         per_minute_minor: 30,
         per_paused_minute_minor: 50,
         minimum_minor: 600,
@@ -16,6 +16,16 @@ fn tariff() -> Tariff {
         cancel_free_ms: 120_000,
         cancel_fee_minor: 400,
         ..samples::quote().tariff
+    }
+}
+
+#[test]
+fn a_price_per_mile_is_exact_for_whole_miles() {
+    let distance_unit = proto::record::pricing::fare::DistanceUnit::Mi;
+    for per_distance_minor in 1..=999 {
+        let tariff = Tariff { per_distance_minor, distance_unit, ..tariff() };
+        let ten_miles = fare(&tariff, ONE_BP, 16_093_440, 0, 0);
+        assert_eq!(ten_miles.distance_minor, 10 * u64::from(per_distance_minor));
     }
 }
 
@@ -130,7 +140,7 @@ proptest! {
         let (tax_bp, platform_bp, surge_bp) = bps;
         let tariff = Tariff {
             base_minor: base,
-            per_km_minor: km,
+            per_distance_minor: km,
             per_minute_minor: minute,
             per_paused_minute_minor: paused,
             minimum_minor: minimum,

@@ -10,25 +10,31 @@ use proto::record::command::BookingChanges;
 use proto::record::events::event::EventKind;
 use proto::record::payments::Method;
 use proto::record::pricing::fare::Quote;
-use proto::record::rides::booking::{DeskDetails, Origin, Passenger};
+use proto::record::rides::booking::{DeskDetails, Origin, Passenger, PriceAuthor};
 use proto::record::rides::delivery::ProofRule;
 use proto::record::rides::trip::RiderCard;
 use proto::record::{Attempt, Booking, BookingState, Initiator, Rider};
 use proto::{BookingId, Code, WallMs};
 
-/// Changes the named values of a booking.
+/// Changes the named values of a booking. `news` gets the events of which its rider or driver must be told.
 ///
 /// # Errors
 /// `BOOKING_ENDED` after its end, and `BAD_REQUEST` for an amount outside its [`Limit`].
-pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code> {
+pub fn change(
+    booking: &mut Booking,
+    changes: BookingChanges,
+    at: WallMs,
+    news: &mut Vec<EventKind>,
+) -> Result<(), Code> {
     if booking.state.is_over() {
         return Err(Code::BookingEnded);
     }
-    let BookingChanges { passenger, note, reference, agreed_minor, tip_minor } = changes;
+    let BookingChanges { passenger, note, reference, agreed_minor, tip_minor, staff } = changes;
     let before = booking.quote;
     booking.quote =
         reprice_quote(before, agreed_minor, tip_minor).map_err(|refusal| refusal.code)?;
-    if booking.quote.agreed_minor != before.agreed_minor {
+    let is_repriced = booking.quote.agreed_minor != before.agreed_minor;
+    if is_repriced {
         // Only staff name a price, and they can't accept it for the payer.
         booking.quote.original = Some(before.baseline());
     }
@@ -39,14 +45,29 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
         booking.link_generation = generation;
     }
     let old = *booking.desk.take().unwrap_or_default();
-    let new = DeskDetails {
-        passenger: passenger.unwrap_or(old.passenger),
-        note: note.unwrap_or(old.note),
-        reference: reference.unwrap_or(old.reference),
-        ..old
-    };
+    let mut new = old.clone();
+    new.passenger = passenger.unwrap_or(new.passenger);
+    new.note = note.unwrap_or(new.note);
+    new.reference = reference.unwrap_or(new.reference);
+    if is_repriced {
+        new.price_author = staff.clone().map(|staff| PriceAuthor { staff, at });
+    }
+    if (is_repriced || new.note != old.note)
+        && matches!(booking.state, BookingState::Assigned { .. })
+    {
+        news.push(EventKind::JobChanged { booking: booking.id });
+    }
     booking.desk = (new != DeskDetails::default()).then(|| Box::new(new));
+    news.extend(staff.and_then(|_| redirection(old.passenger.as_ref(), booking)));
     Ok(())
+}
+
+/// Returns the event for a booking whose SMS and tracking link go to another number than `before`. Its rider is told,
+/// because staff could enter their own number to follow the ride.
+pub fn redirection(before: Option<&Passenger>, booking: &Booking) -> Option<EventKind> {
+    let phone = booking.passenger()?.phone.as_ref()?;
+    let is_new = before.and_then(|it| it.phone.as_ref()) != Some(phone);
+    is_new.then_some(EventKind::PassengerChanged { booking: booking.id })
 }
 
 /// Returns the generation of a booking's tracking links once it has this passenger. Links have gone to the old
@@ -64,6 +85,12 @@ fn link_generation(booking: &Booking, new: Option<&Passenger>) -> u32 {
 pub fn inherit(next: &mut Booking, old: &Booking) {
     next.replaces = Some(old.id);
     next.link_generation = link_generation(old, next.passenger());
+    // An edit sends the agreed price again, and that does not make the editor its author.
+    if let (Some(new), Some(before)) = (&mut next.desk, &old.desk)
+        && next.quote.agreed_minor == old.quote.agreed_minor
+    {
+        new.price_author.clone_from(&before.price_author);
+    }
     if let (Some(new), Some(old)) = (&mut next.delivery, &old.delivery)
         && matches!((new.proof, old.proof), (ProofRule::Code(_), ProofRule::Code(_)))
     {

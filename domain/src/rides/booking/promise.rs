@@ -28,12 +28,17 @@ pub fn of(usual: &Policy, booking: &Booking) -> Option<Promise> {
     })
 }
 
-/// Returns true if the promised driver has declined the booking, or has cancelled its trip.
+/// Returns true if the promised driver has declined the booking, has cancelled its trip, or has lost their verification.
 pub fn is_refused(booking: &Booking) -> bool {
     booking.promised_driver().is_some_and(|driver| {
         let mut own = booking.offers.iter().filter(|(offer, _)| offer.driver == driver);
         booking.passed_over.contains(&driver) || own.any(|(_, it)| *it == OfferState::Declined)
     })
+}
+
+/// Returns the driver to whom a booking is promised, unless the promise has ended.
+pub fn holder(booking: &Booking) -> Option<DriverId> {
+    booking.promised_driver().filter(|_| !is_refused(booking))
 }
 
 /// Returns why a driver could not serve a booking even with an empty car.

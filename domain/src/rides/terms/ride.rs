@@ -245,7 +245,7 @@ impl RideOption {
     pub fn price_range_minor(&self, quote: &Quote) -> Option<RangeInclusive<u64>> {
         let is_fixed = self.need.company != Company::Alone
             || quote.set_price_minor().is_some()
-            || quote.tariff.per_km_minor == 0 && quote.tariff.per_minute_minor == 0;
+            || quote.tariff.per_distance_minor == 0 && quote.tariff.per_minute_minor == 0;
         let margin_minor = quote.total_minor * u64::from(self.policy.quote_range_pct) / 100;
         let lowest_minor = fare::quoted_fare(&Quote { estimate: None, ..*quote }).total_minor;
         let low_minor = lowest_minor.max(quote.total_minor - margin_minor);
@@ -275,9 +275,11 @@ pub fn serving_city(
     Ok(cities.at(scope, pickup).ok_or(Code::NotServed)?)
 }
 
-/// Returns the prices of a policy, in the currency of a city.
+/// Returns the prices of a policy, in the currency of a city and the unit of its country.
 pub fn tariff(book: &Rulebook, policy: &Policy, city: CityId) -> Tariff {
     let currency = book.cities().about(city).and_then(|about| about.currency);
     let currency = currency.unwrap_or(policy.tariff.currency);
-    fare::chargeable(Tariff { currency, ..policy.tariff })
+    let country = book.cities().named_country(city);
+    let distance_unit = country.map_or(policy.tariff.distance_unit, |it| it.distance_unit);
+    fare::chargeable(Tariff { currency, distance_unit, ..policy.tariff })
 }

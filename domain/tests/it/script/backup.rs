@@ -114,7 +114,7 @@ impl Stage {
                 Source::Booking(id) => Records::Booking(Box::new(self.read(Key::Booking(id)))),
                 Source::Trip(id) => Records::Trip(Box::new(self.read(Key::Trip(id)))),
             };
-            notifications(&self.events[n], &records)
+            notifications(&self.events[n], &records, domain::policy::country::Country::UNKNOWN)
         });
         told.map(brief).collect()
     }

@@ -3,7 +3,8 @@
 
 use super::names::shorten;
 use super::payment::Stage;
-use domain::notifications::{Draft, Medium, Records, Source, notifications, sources};
+use domain::notifications::{Draft, Medium, Message, Records, Source, notifications, sources};
+use domain::policy::country::Country;
 use proto::codec;
 use proto::machine::Applied;
 use proto::record::Key;
@@ -28,9 +29,11 @@ fn tell(stage: &Stage, applied: &Applied) -> Vec<String> {
     let events = applied.events.iter().map(|event| codec::decode(event).unwrap());
     let events: Vec<Event> = events.collect();
     let told = sources(&events).into_iter();
-    told.flat_map(|(n, source)| notifications(&events[n], &records(stage, source)))
-        .map(brief)
-        .collect()
+    told.flat_map(|(n, source)| {
+        notifications(&events[n], &records(stage, source), Country::UNKNOWN)
+    })
+    .map(brief)
+    .collect()
 }
 
 fn records(stage: &Stage, source: Source) -> Records {
@@ -52,6 +55,8 @@ fn brief(draft: Draft) -> String {
     let mut named = message.values();
     named.retain(|name| medium != Medium::Mail || values.contains_key(name));
     named.retain(|name| *name != "deadline");
+    // Only the SMS to a caller gets the start code, which `to_passenger` adds.
+    named.retain(|name| *name != "code" || message == Message::DeliveryCode);
     named.sort_unstable();
     assert!(values.keys().eq(&named), "{message:?} {values:?}");
     let away = if if_away { " if away" } else { "" };

@@ -11,7 +11,7 @@ const { hotel, station } = PLACES;
 
 await scenario({ sms: true, city: { currency: 'VND' } }, async (stage) => {
     const { policy } = await stage.api('GET', '/v1/policy');
-    const tariff = { ...policy.tariff, base_minor: 950_000, per_km_minor: 150_000 };
+    const tariff = { ...policy.tariff, base_minor: 950_000, per_distance_minor: 150_000 };
     await setPolicy(stage, { ...PATIENT, tariff, payment_methods: ['CASH'] });
     const dee = await stage.driver({ vehicle: { call_sign: '12' } });
     const driver = await openPhone(stage, dee, hotel, { language: 'pt-PT', width: 360, height: 740 });

@@ -16,7 +16,7 @@ async function embed(hotel) {
     window.map = new StreetMap({ label: 'Map', signal, onpick: (at, hit) => picks.push({ at, hit }) });
     window.field = placeInput({
         label: 'Pickup',
-        search: (body, signal) => request('POST', url`/v1/places/search`, { body, signal }),
+        search: (body, signal) => request('POST', url('/v1/places/search'), { body, signal }),
         near: () => hotel,
         onpin: () => (window.wantsPin = true),
     });

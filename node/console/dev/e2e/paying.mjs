@@ -156,7 +156,7 @@ const settings = ({ url }) => ({ public_url: url });
 
 await scenario({ payments: true, sms: true, settings }, async (stage) => {
     const { policy } = await stage.api('GET', '/v1/policy');
-    const tariff = { ...policy.tariff, per_km_minor: 2_000 };
+    const tariff = { ...policy.tariff, per_distance_minor: 2_000 };
     await setPolicy(stage, { ...PATIENT, tariff, payment_methods: ['CARD', 'CASH'] });
     const [ada, dee] = [await stage.rider(), await stage.driver({ at: hotel })];
     // Eli's browser reports one position now, and no other before the third ride.

@@ -42,5 +42,18 @@ await scenario({}, async (stage) => {
     await driver.audit('drive-missed-offer');
     await driver.click('I am here');
     await driver.gone('You have missed an offer');
+
+    // The cluster counts riders once a minute, so the test supplies a busy area.
+    await driver.run(
+        `const [hotspots, real] = [[arguments[0]], fetch];
+        window.fetch = async (url, options) => {
+            const response = await real(url, options);
+            return response.ok && url.includes('/v1/hotspots') ? Response.json({ hotspots }) : response;
+        }`,
+        { ...destination, surge: 1.4 },
+    );
+    await driver.click('Show busy areas');
+    await driver.see('1 area is marked on the map');
+    await driver.audit('drive-busy-areas');
     await assertDocumented(stage);
 });

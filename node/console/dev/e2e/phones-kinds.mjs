@@ -119,7 +119,7 @@ await scenario({}, async (stage) => {
         { token: bo.token },
     );
     await driver.click('Accept');
-    await driver.see('Pick up Bo', 'h1');
+    await driver.see('Pick up Bo', '.lead');
     await rider.see(/other stops? first/);
     await driver.audit('drive-shared');
     await drive(station);

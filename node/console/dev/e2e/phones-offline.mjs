@@ -17,7 +17,7 @@ const settings = ({ url, nodes }) => ({
 
 /** The driver takes all steps without a network, and drives back before it returns. The office gets the cash. */
 async function rideOffline(stage, driver, { token }) {
-    const tariff = { per_km_minor: 10_000, per_minute_minor: 0, minimum_minor: 0 };
+    const tariff = { per_distance_minor: 10_000, per_minute_minor: 0, minimum_minor: 0 };
     await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] }, [
         { where: { vehicles: ['SEDAN'] }, set: { tariff } },
     ]);

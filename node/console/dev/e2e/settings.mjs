@@ -40,7 +40,7 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await edit('tariffs', 'Standard tariff');
     await refused({ 'Starting price': '1.234,50' }, 'Write an amount such as 12.50.');
     await stage.document('policy', ({ base, rules }) => {
-        const tariff = { ...base.tariff, base_minor: 333, per_km_minor: 177 };
+        const tariff = { ...base.tariff, base_minor: 333, per_distance_minor: 177 };
         return { base: { ...base, tariff, offer_ttl_ms: 20_000 }, rules };
     });
     await refused({ 'Starting price': '12,50' }, 'another change came first');
@@ -51,7 +51,7 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await save();
     const { base } = await stored('policy');
     assert.deepEqual(
-        [base.tariff.base_minor, base.tariff.per_km_minor, base.offer_ttl_ms],
+        [base.tariff.base_minor, base.tariff.per_distance_minor, base.offer_ttl_ms],
         [1_250, 177, 20_000],
     );
 
@@ -125,7 +125,7 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     const price = (where, fixed_minor) => ({ where, set: { tariff: { fixed_minor } } });
     const [van, airport] = [['LARGE_VAN'], ['Airport']];
     assert.deepEqual((await stored('policy')).rules, [
-        { where: { vehicles: van }, set: { tariff: { per_km_minor: 200 } } },
+        { where: { vehicles: van }, set: { tariff: { per_distance_minor: 200 } } },
         price({ to: airport }, 2_500),
         price({ from: airport }, 2_500),
         price({ vehicles: van, to: airport }, 4_000),
@@ -230,4 +230,16 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await page.click('Record');
     await page.see('€12.50', 'table');
     assert.equal((await driver()).balances[0].balance_minor, 1_250);
+
+    // One form charges the week's rent to all drivers who are ticked.
+    const others = [await stage.driver({ name: 'Kai Aho' }), await stage.driver({ name: 'Lee Oja' })];
+    await page.click('Charge rent');
+    await page.fillAll({ 'Amount for each': '10', Note: 'Rent, week 51', 'Lee Oja': false });
+    await page.see('2 drivers, €20.00 in all');
+    await page.audit('settings-rent');
+    await page.click('Record');
+    await page.see('€2.50', 'table');
+    const balanceOf = async ({ id }) =>
+        (await stage.api('GET', `/v1/drivers/${id}`)).balances?.[0]?.balance_minor;
+    assert.deepEqual(await Promise.all([dee, ...others].map(balanceOf)), [250, -1_000, undefined]);
 });

@@ -86,6 +86,7 @@ pub(crate) fn job(late_at: Option<WallMs>, job: DeskJob) -> LiveJob {
         hail: booking.is_hail(),
         offers: pending(&booking).count(),
         call_sign: booking.promise.as_ref().and_then(|promise| promise.call_sign.clone()),
+        promise_ended: promise::is_refused(&booking),
         price_minor: billed.map_or(expected, |(_, total_minor)| total_minor),
         currency: booking.quote.tariff.currency.to_string(),
         payment_status: billed.map(|(trip, _)| payment(trip, unsettled)),

@@ -69,21 +69,21 @@ fn built_in(language: &str, message: Message) -> Option<[&'static str; 2]> {
 /// The part of a receipt about the way and the fare.
 macro_rules! ride {
     (en) => {
-        "From: {pickup}\nTo: {destination}\nWay: {km} km in {minutes} min\nDriver: {driver}, {plate}\n\n\
+        "From: {pickup}\nTo: {destination}\nWay: {length} in {minutes} min\nDriver: {driver}, {plate}\n\n\
          Fare: {?fare}\nBase fare: {?base}\nDistance: {?distance}\nTime: {?time}\nPauses: {?pauses}\n\
          Surge: {?surge}\nDiscount for sharing: -{?discount}\nUp to the minimum fare: {?minimum}\n\
          Waiting: {?waiting}\nTax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\n\
          Total: {billed}, with {tax} tax at {tax_rate} %\nReduced by the office: -{?reduction}\n\n"
     };
     (hi) => {
-        "कहाँ से: {pickup}\nकहाँ तक: {destination}\nरास्ता: {km} किमी, {minutes} मिनट\nड्राइवर: {driver}, {plate}\n\n\
+        "कहाँ से: {pickup}\nकहाँ तक: {destination}\nरास्ता: {length}, {minutes} मिनट\nड्राइवर: {driver}, {plate}\n\n\
          किराया: {?fare}\nमूल किराया: {?base}\nदूरी: {?distance}\nसमय: {?time}\nठहराव: {?pauses}\n\
          सर्ज: {?surge}\nशेयरिंग की छूट: -{?discount}\nन्यूनतम किराए तक: {?minimum}\n\
          इंतज़ार: {?waiting}\nटैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\n\
          कुल: {billed}, जिसमें {tax_rate} % की दर से {tax} टैक्स है\nबिल में कटौती: -{?reduction}\n\n"
     };
     (pt) => {
-        "De: {pickup}\nPara: {destination}\nPercurso: {km} km em {minutes} min\nMotorista: {driver}, {plate}\n\n\
+        "De: {pickup}\nPara: {destination}\nPercurso: {length} em {minutes} min\nMotorista: {driver}, {plate}\n\n\
          Preço: {?fare}\nBandeirada: {?base}\nDistância: {?distance}\nTempo: {?time}\nPausas: {?pauses}\n\
          Procura elevada: {?surge}\nDesconto de partilha: -{?discount}\nAté ao preço mínimo: {?minimum}\n\
          Espera: {?waiting}\nIVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\n\
@@ -107,21 +107,25 @@ macro_rules! sale {
 #[expect(clippy::too_many_lines, reason = "one table")]
 const fn english(message: Message) -> [&'static str; 2] {
     match message {
-        Message::Offer => {
-            ["New ride: {fare}", "{km} km, {minutes} min. The pickup is {pickup_minutes} min away."]
-        }
+        Message::Offer => [
+            "New ride: {fare}",
+            "{length}, {minutes} min. The pickup is {pickup_minutes} min away.",
+        ],
         Message::OfferTaken => {
             ["The ride is gone", "Another driver has it, or the rider has cancelled."]
         }
-        Message::Assigned => {
-            ["Your driver is on the way", "{driver} is coming. Look for {vehicle} {plate}."]
-        }
-        Message::Reassigned => {
-            ["Another driver comes", "{driver} arrives earlier. Look for {vehicle} {plate}."]
-        }
-        Message::Arrived => {
-            ["Your driver is here", "{driver} waits at the pickup. Look for {vehicle} {plate}."]
-        }
+        Message::Assigned => [
+            "Your driver is on the way",
+            "{driver} is coming. Look for {vehicle} {plate}.\nYour code for the driver: {?code}",
+        ],
+        Message::Reassigned => [
+            "Another driver comes",
+            "{driver} arrives earlier. Look for {vehicle} {plate}.\nYour code for the driver: {?code}",
+        ],
+        Message::Arrived => [
+            "Your driver is here",
+            "{driver} waits at the pickup. Look for {vehicle} {plate}.\nYour code for the driver: {?code}",
+        ],
         Message::Started => ["Your ride has started", "You are on the way with {driver}."],
         Message::SafetyCheck => [
             "Are you all right?",
@@ -236,6 +240,17 @@ const fn english(message: Message) -> [&'static str; 2] {
             ["Rides cancelled", "Your regular rides at {time} are cancelled from {date} on."]
         }
         Message::SmsRefused => ["Not possible", "We cannot do that by SMS. Please call us."],
+        Message::SignUp => {
+            ["Sign up", "Open this link within 15 minutes to book rides. Do not pass it on:"]
+        }
+        Message::PassengerChanged => [
+            "Another passenger",
+            "Our office now sends the messages about your ride to the number ending in {digits}. Call us if you did not ask for that.",
+        ],
+        Message::JobChanged => [
+            "Your job has changed",
+            "The way, the note or the price is new. Open the app when it is safe.",
+        ],
         Message::Invitation => ["Sign in", "Sign in with this link. Do not pass it on:"],
         Message::DeliveryCode => [
             "Delivery",
@@ -259,18 +274,23 @@ const fn english(message: Message) -> [&'static str; 2] {
 const fn hindi(message: Message) -> [&'static str; 2] {
     match message {
         Message::Offer => {
-            ["नई राइड: {fare}", "{km} किमी, {minutes} मिनट। पिकअप {pickup_minutes} मिनट दूर है।"]
+            ["नई राइड: {fare}", "{length}, {minutes} मिनट। पिकअप {pickup_minutes} मिनट दूर है।"]
         }
         Message::OfferTaken => {
             ["राइड अब उपलब्ध नहीं है", "यह दूसरे ड्राइवर को मिली है या राइडर ने इसे रद्द कर दिया है।"]
         }
-        Message::Assigned => ["आपका ड्राइवर रास्ते में है", "{driver} आ रहे हैं। गाड़ी: {vehicle} {plate}."],
-        Message::Reassigned => {
-            ["दूसरा ड्राइवर आ रहा है", "{driver} जल्दी पहुँचेंगे। गाड़ी: {vehicle} {plate}."]
-        }
-        Message::Arrived => {
-            ["आपका ड्राइवर पहुँच गया है", "{driver} पिकअप पर इंतज़ार कर रहे हैं। गाड़ी: {vehicle} {plate}."]
-        }
+        Message::Assigned => [
+            "आपका ड्राइवर रास्ते में है",
+            "{driver} आ रहे हैं। गाड़ी: {vehicle} {plate}.\nड्राइवर के लिए आपका कोड: {?code}",
+        ],
+        Message::Reassigned => [
+            "दूसरा ड्राइवर आ रहा है",
+            "{driver} जल्दी पहुँचेंगे। गाड़ी: {vehicle} {plate}.\nड्राइवर के लिए आपका कोड: {?code}",
+        ],
+        Message::Arrived => [
+            "आपका ड्राइवर पहुँच गया है",
+            "{driver} पिकअप पर इंतज़ार कर रहे हैं। गाड़ी: {vehicle} {plate}.\nड्राइवर के लिए आपका कोड: {?code}",
+        ],
         Message::Started => ["आपकी राइड शुरू हो गई है", "आप {driver} के साथ रास्ते में हैं।"],
         Message::SafetyCheck => {
             ["क्या आप ठीक हैं?", "{driver} के साथ आपकी राइड में कुछ असामान्य है। कृपया ऐप में जवाब दें।"]
@@ -361,6 +381,16 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         Message::CancelledLater => ["राइड रद्द", "{date} को {time} बजे की आपकी राइड रद्द हो गई है।"],
         Message::CancelledSeries => ["राइड रद्द", "{time} बजे की आपकी नियमित राइड {date} से रद्द हैं।"],
         Message::SmsRefused => ["संभव नहीं", "यह SMS से नहीं हो सकता। कृपया हमें फ़ोन करें।"],
+        Message::SignUp => {
+            ["साइन अप करें", "राइड बुक करने के लिए यह लिंक 15 मिनट के अंदर खोलें। इसे किसी और को न भेजें:"]
+        }
+        Message::PassengerChanged => [
+            "दूसरा यात्री",
+            "हमारा ऑफ़िस अब आपकी राइड के संदेश {digits} पर खत्म होने वाले नंबर पर भेजेगा। अगर आपने यह नहीं कहा था, तो हमें फ़ोन करें।",
+        ],
+        Message::JobChanged => {
+            ["आपकी राइड में बदलाव", "रास्ता, नोट या किराया बदल गया है। सुरक्षित होने पर ऐप खोलें।"]
+        }
         Message::Invitation => ["साइन इन करें", "इस लिंक से साइन इन करें। इसे किसी और को न भेजें:"],
         Message::DeliveryCode => {
             ["डिलीवरी", "{sender} की डिलीवरी रास्ते में है। सामान मिलने पर ड्राइवर को कोड {code} बताएँ।"]
@@ -385,21 +415,23 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
     match message {
         Message::Offer => [
             "Nova viagem: {fare}",
-            "{km} km, {minutes} min. A recolha fica a {pickup_minutes} min.",
+            "{length}, {minutes} min. A recolha fica a {pickup_minutes} min.",
         ],
         Message::OfferTaken => [
             "A viagem já não está disponível",
             "Ficou com outro motorista, ou o passageiro cancelou.",
         ],
-        Message::Assigned => {
-            ["O seu motorista está a caminho", "{driver} vai a caminho. Procure {vehicle} {plate}."]
-        }
-        Message::Reassigned => {
-            ["Vem outro motorista", "{driver} chega mais cedo. Procure {vehicle} {plate}."]
-        }
+        Message::Assigned => [
+            "O seu motorista está a caminho",
+            "{driver} vai a caminho. Procure {vehicle} {plate}.\nCódigo para o motorista: {?code}",
+        ],
+        Message::Reassigned => [
+            "Vem outro motorista",
+            "{driver} chega mais cedo. Procure {vehicle} {plate}.\nCódigo para o motorista: {?code}",
+        ],
         Message::Arrived => [
             "O seu motorista chegou",
-            "{driver} espera no local de recolha. Procure {vehicle} {plate}.",
+            "{driver} espera no local de recolha. Procure {vehicle} {plate}.\nCódigo para o motorista: {?code}",
         ],
         Message::Started => ["A sua viagem começou", "Está a caminho com {driver}."],
         Message::SafetyCheck => [
@@ -528,6 +560,17 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
         Message::SmsRefused => {
             ["Não é possível", "Não podemos fazer isso por SMS. Por favor, ligue-nos."]
         }
+        Message::SignUp => {
+            ["Criar conta", "Abra este link em 15 minutos para reservar viagens. Não o partilhe:"]
+        }
+        Message::PassengerChanged => [
+            "Outro passageiro",
+            "A central envia agora as mensagens da sua viagem para o número terminado em {digits}. Ligue-nos se não o pediu.",
+        ],
+        Message::JobChanged => [
+            "O seu serviço foi alterado",
+            "O percurso, a nota ou o preço mudou. Abra a aplicação quando for seguro.",
+        ],
         Message::Invitation => ["Iniciar sessão", "Entre com este link. Não o partilhe:"],
         Message::DeliveryCode => [
             "Entrega",

@@ -293,6 +293,8 @@ fn log_event_view(
         | EventKind::Erased
         | EventKind::BookingConfirmed { .. }
         | EventKind::PaymentMethodChanged { .. }
+        | EventKind::PassengerChanged { .. }
+        | EventKind::JobChanged { .. }
         | EventKind::SupplyCounted
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)
@@ -341,6 +343,8 @@ const fn name(what: &EventKind) -> Option<EventName> {
         | EventKind::Erased
         | EventKind::BookingConfirmed { .. }
         | EventKind::PaymentMethodChanged { .. }
+        | EventKind::PassengerChanged { .. }
+        | EventKind::JobChanged { .. }
         | EventKind::SupplyCounted
         | EventKind::TrailExtended { .. }
         | EventKind::Availability(_)

@@ -403,6 +403,8 @@ None => FollowTarget::Booking { booking, trip },
             | EventKind::Erased
             | EventKind::BookingConfirmed { .. }
             | EventKind::PaymentMethodChanged { .. }
+            | EventKind::PassengerChanged { .. }
+            | EventKind::JobChanged { .. }
             | EventKind::SupplyCounted
             | EventKind::TrailExtended { .. }
             | EventKind::BookingCreated

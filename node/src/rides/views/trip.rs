@@ -3,8 +3,9 @@
 use super::privacy::{check_trail_visible, redact_trip};
 use super::reason_text;
 use super::{destination, place};
+use crate::city_views::{country, seller, zone_name};
 use crate::http::reader::{DataKind, Reader, Relation};
-use crate::payments::views::{payment_status, review_reason, seller, zone_name};
+use crate::payments::views::{payment_status, review_reason};
 use crate::people::views::{initiator, mean, vehicle};
 use crate::pricing::views::fare_lines;
 use crate::rides::car::Approach;
@@ -270,7 +271,8 @@ fn rates(trip: &Trip) -> Option<Box<api::Rates>> {
     (trip.spec.company == Company::Alone && !trip.state.is_over()).then(|| {
         Box::new(api::Rates {
             base_minor: tariff.base_minor,
-            per_km_minor: tariff.per_km_minor,
+            per_distance_minor: tariff.per_distance_minor,
+            distance_unit: tariff.distance_unit.symbol().to_owned(),
             per_minute_minor: tariff.per_minute_minor,
             per_paused_minute_minor: tariff.per_paused_minute_minor,
             surge_bp: trip.quote.surge_bp,
@@ -368,6 +370,7 @@ pub(crate) fn receipt(
         trip_id: trip.id,
         booking_id: trip.booking,
         seller: cities.seller(city).map(seller),
+        country: country(cities, city),
         tax_bp: trip.quote.tariff.tax_bp,
         time_zone: zone_name(&cities.time_zone(city)),
         reference: booking.reference().filter(|_| relation != Relation::Driver).map(str::to_owned),

@@ -144,7 +144,7 @@ pub(crate) async fn trail(
     Ok(Json(incident_view(agent.reader, IncidentTrail { points, next_cursor })?).into_response())
 }
 
-access!(acknowledge: DISPATCHER | SUPPORT, Platform, unaudited);
+access!(acknowledge: DISPATCHER | SUPPORT, Platform);
 /// Takes over an emergency. The cluster informs no further people of the support team.
 ///
 /// For support and operators.
@@ -165,7 +165,7 @@ pub(crate) async fn acknowledge(
     Ok((StatusCode::CREATED, Json(incident_view(agent.reader, incident)?)).into_response())
 }
 
-access!(note: DISPATCHER | SUPPORT, Platform, unaudited);
+access!(note: DISPATCHER | SUPPORT, Platform);
 /// Adds a text to an emergency. If the response is lost, the text may be there twice.
 ///
 /// For support and operators.
@@ -193,7 +193,7 @@ pub(crate) async fn note(
     Ok((StatusCode::CREATED, Json(incident_view(agent.reader, note)?)).into_response())
 }
 
-access!(finish: DISPATCHER | SUPPORT, Platform, unaudited);
+access!(finish: DISPATCHER | SUPPORT, Platform);
 /// Marks a task of an emergency as done.
 ///
 /// For support and operators. The tasks are calls that an agent must make. 1: check a caller
@@ -223,7 +223,7 @@ pub(crate) async fn finish(
     Ok((StatusCode::CREATED, Json(incident_view(agent.reader, incident)?)).into_response())
 }
 
-access!(close: DISPATCHER | SUPPORT, Platform, unaudited);
+access!(close: DISPATCHER | SUPPORT, Platform);
 /// Closes an emergency.
 ///
 /// For support and operators. `taps` is the number of taps that the agent has seen. If the caller
@@ -253,7 +253,7 @@ pub(crate) async fn close(
     Ok((StatusCode::CREATED, Json(incident_view(agent.reader, incident)?)).into_response())
 }
 
-access!(revoke_links: DISPATCHER | SUPPORT, Platform, unaudited);
+access!(revoke_links: DISPATCHER | SUPPORT, Platform);
 /// Revokes all tracking links of an emergency.
 ///
 /// For support and operators, if a link has reached the wrong person. Other nodes follow within two
@@ -275,7 +275,7 @@ pub(crate) async fn revoke_links(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-access!(close_anonymous: DISPATCHER | SUPPORT, Platform, unaudited);
+access!(close_anonymous: DISPATCHER | SUPPORT, Platform);
 /// Closes all anonymous emergencies that no agent has taken over.
 ///
 /// For support and operators, after a stranger has raised many. Take over those that may be real
@@ -299,7 +299,7 @@ pub(crate) async fn close_anonymous(
     tracing::info!(
         author = &*agent.name,
         incidents_closed = closed,
-        "audit: support agent closed anonymous emergencies"
+        "support agent closed anonymous emergencies"
     );
     Ok(Json(AnonymousClosed { closed }).into_response())
 }

@@ -23,6 +23,9 @@ pub struct RiderChanges {
     /// Whether the rider has an account.
     pub account: Option<bool>,
     pub daily_allowance_minor: Option<Option<u32>>,
+    /// The calling code that the SMS service gives to numbers without one, such as 351. Adding this code to a number
+    /// does not make it another number.
+    pub calling_code: Option<u16>,
 }
 
 /// New values for the details of a driver. `None` keeps a value, and `Some(None)` removes it.
@@ -35,6 +38,8 @@ pub struct DriverChanges {
     pub locale: Option<Option<String>>,
     pub vehicle: Option<Vehicle>,
     pub city: Option<CityId>,
+    /// As in [`RiderChanges`].
+    pub calling_code: Option<u16>,
 }
 
 /// New values for a booking. `None` keeps a value, and `Some(None)` removes it.
@@ -45,4 +50,6 @@ pub struct BookingChanges {
     pub reference: Option<Option<String>>,
     pub agreed_minor: Option<Option<u32>>,
     pub tip_minor: Option<Option<u32>>,
+    /// The subject of the member of staff who makes the change, in their own name or for the rider.
+    pub staff: Option<String>,
 }

@@ -183,6 +183,10 @@ pub enum EventKind {
     },
     /// A wallet ride has come from another region, and is paid in another way here. The subject is its rider.
     PaymentMethodChanged { booking: BookingId },
+    /// Staff have given a booking's passenger another phone number. The subject is its rider.
+    PassengerChanged { booking: BookingId },
+    /// The note or the price of a booking has changed after a driver accepted it. The subject is its rider.
+    JobChanged { booking: BookingId },
 }
 
 /// Why an offer ended without a trip.

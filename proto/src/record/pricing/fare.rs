@@ -77,6 +77,34 @@ pub fn money(minor: u64, decimals: u8) -> String {
     }
 }
 
+/// The unit in which a tariff prices distance. Distances themselves are always stored in metres.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DistanceUnit {
+    #[default]
+    Km,
+    /// The international mile.
+    Mi,
+}
+
+impl DistanceUnit {
+    /// Returns the exact length of the unit.
+    pub const fn millimetres(self) -> u64 {
+        match self {
+            Self::Km => 1_000_000,
+            Self::Mi => 1_609_344,
+        }
+    }
+
+    /// Returns `km` or `mi`.
+    pub const fn symbol(self) -> &'static str {
+        match self {
+            Self::Km => "km",
+            Self::Mi => "mi",
+        }
+    }
+}
+
 /// The prices of rides. A booking stores the tariff that it was made under, so that a price change
 /// never affects a promised ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,8 +113,8 @@ pub struct Tariff {
     pub currency: Currency,
     /// The base price of a ride.
     pub base_minor: u32,
-    /// The price of a kilometre.
-    pub per_km_minor: u32,
+    /// The price of one `distance_unit`.
+    pub per_distance_minor: u32,
     /// The price of a minute on the way.
     pub per_minute_minor: u32,
     /// The price of a minute in a pause.
@@ -126,6 +154,9 @@ pub struct Tariff {
     /// How long a payer can object to a waiting bill before it is charged, in milliseconds.
     #[serde(default = "Tariff::usual_notice_ms")]
     pub notice_ms: u32,
+    /// The unit of `per_distance_minor`. A price per mile is not converted, because that would round it.
+    #[serde(default)]
+    pub distance_unit: DistanceUnit,
 }
 
 impl Tariff {

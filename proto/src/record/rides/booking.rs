@@ -103,6 +103,16 @@ pub struct DeskDetails {
     pub reference: Option<String>,
     /// How long before the pickup the search begins, if staff have chosen that.
     pub lead_ms: Option<u32>,
+    /// Who has last set or removed the agreed price.
+    pub price_author: Option<PriceAuthor>,
+}
+
+/// The member of staff who has named the price of a ride.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PriceAuthor {
+    /// The subject of their token.
+    pub staff: String,
+    pub at: WallMs,
 }
 
 /// A person for whom a rider books.

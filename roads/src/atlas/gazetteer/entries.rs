@@ -3,9 +3,9 @@
 
 use super::localities::{Area, Localities};
 use super::words::words;
-use super::{Found, FoundKind, SAME_STREET_RADIUS_M};
+use super::{AddressOrder, Found, FoundKind, SAME_STREET_RADIUS_M};
 use crate::feature::{Feature, Geometry, Kind};
-use crate::geometry::{interpolate, length_m, metres, whole};
+use crate::geometry::{interpolate, length_m, metres, number, whole};
 use proto::Point;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,13 +21,20 @@ pub(super) struct House {
 /// A named place, or a part of a street.
 #[derive(Debug)]
 pub(super) struct Entry {
+    /// The `detail` of a place on the map has only its locality.
     pub(super) found: Found,
+    /// The street and the house number of a named place. Either may be empty.
+    address: (String, String),
     /// The words of its name, then those of each alias.
     pub(super) names: Vec<Vec<String>>,
     /// The other words of its address.
     pub(super) address_words: Vec<String>,
     pub(super) area: Area,
     pub(super) houses: Vec<House>,
+    /// For a street, its position among the entries of the index.
+    pub(super) street_id: Option<u32>,
+    /// The streets with other names that meet it, by their `street_id`, and where.
+    pub(super) junctions: Vec<(u32, Point)>,
     /// Half the length of a street, in metres.
     reach_m: f64,
 }
@@ -47,10 +54,13 @@ impl Entry {
         let further = words(&found.detail);
         Self {
             found,
+            address: Default::default(),
             names,
             address_words: further,
             area: Area::default(),
             houses: Vec::new(),
+            street_id: None,
+            junctions: Vec::new(),
             reach_m: 0.0,
         }
     }
@@ -67,9 +77,17 @@ impl Entry {
         );
     }
 
-    /// Returns the result for a number of this street.
-    pub(super) fn result_for_number(&self, kind: FoundKind, number: &str, at: Point) -> Found {
-        Found::new(kind, format!("{} {number}", self.found.name), self.found.detail.clone(), at)
+    /// Returns the result for the place or street itself.
+    pub(super) fn result(&self, order: AddressOrder) -> Found {
+        let mut lines =
+            vec![order.line(&self.address.0, &self.address.1), self.found.detail.clone()];
+        lines.retain(|line| !line.is_empty());
+        Found { detail: lines.join(", "), ..self.found.clone() }
+    }
+
+    /// Returns the result for a house of this street.
+    pub(super) fn result_named(&self, kind: FoundKind, name: String, at: Point) -> Found {
+        Found::new(kind, name, self.found.detail.clone(), at)
     }
 }
 
@@ -86,15 +104,30 @@ impl Streets {
         let same = self.near(&part.names[0], part.found.at).into_iter().find(|it| {
             self.entries[*it].area == part.area && self.entries[*it].names[0] == part.names[0]
         });
-        let number = same.unwrap_or(self.entries.len());
+        let index = same.unwrap_or(self.entries.len());
         for name in &part.names {
-            add_new(self.by_name.entry(name.clone()).or_default(), [number]);
+            add_new(self.by_name.entry(name.clone()).or_default(), [index]);
         }
         match same {
             Some(same) => add_new(&mut self.entries[same].names, part.names),
-            None => self.entries.push(part),
+            None => self.entries.push(Entry { street_id: Some(number(index)), ..part }),
         }
-        number
+        index
+    }
+
+    /// Stores where streets meet. `points` has each point of each street, with the street's entry.
+    fn add_junctions(&mut self, mut points: Vec<(Point, usize)>) {
+        points.sort_unstable_by_key(|(at, street)| (at.to_e7(), *street));
+        points.dedup();
+        for meeting in points.chunk_by(|a, b| a.0 == b.0) {
+            for (at, street) in meeting {
+                for (_, other) in meeting {
+                    if self.entries[*street].names[0] != self.entries[*other].names[0] {
+                        self.entries[*street].junctions.push((number(*other), *at));
+                    }
+                }
+            }
+        }
     }
 
     /// Returns the entries with a name that pass near a place: the nearest first, and aliases last.
@@ -122,8 +155,11 @@ impl Streets {
     }
 }
 
-/// Cuts a street where it enters another locality.
-fn split_by_locality(street: &Feature, localities: &Localities) -> Vec<Entry> {
+/// Cuts a street where it enters another locality. Returns each part with its points.
+fn split_by_locality<'a>(
+    street: &'a Feature,
+    localities: &Localities,
+) -> Vec<(Entry, &'a [Point])> {
     let Feature { name, aliases, line, .. } = street;
     let areas: Vec<Area> = line.iter().map(|at| localities.area_at(*at, "")).collect();
     let mut rest = line.as_slice();
@@ -131,7 +167,8 @@ fn split_by_locality(street: &Feature, localities: &Localities) -> Vec<Entry> {
         let line;
         (line, rest) = rest.split_at(same.len());
         let middle = interpolate(line[(line.len() - 1) / 2], line[line.len() / 2], 0.5);
-        Entry { reach_m: length_m(line) / 2.0, ..Entry::street(name, aliases, middle, same[0]) }
+        let reach_m = length_m(line) / 2.0;
+        (Entry { reach_m, ..Entry::street(name, aliases, middle, same[0]) }, line)
     };
     areas.chunk_by(|a, b| a == b).map(part).collect()
 }
@@ -144,27 +181,34 @@ pub(super) fn of_map(features: &[Feature], localities: &Localities) -> Vec<Entry
         );
     }
     // A street is where its longest part for cars is.
-    drawn.sort_by_key(|(form, part)| (*form != Geometry::Street, Reverse(whole(part.reach_m))));
+    drawn
+        .sort_by_key(|(form, (part, _))| (*form != Geometry::Street, Reverse(whole(part.reach_m))));
     let mut streets = Streets::default();
-    for (_, part) in drawn {
-        streets.add(part);
+    let mut points = Vec::new();
+    for (form, (part, line)) in drawn {
+        let street = streets.add(part);
+        points.extend(line.iter().filter(|_| form == Geometry::Street).map(|at| (*at, street)));
     }
-    let mut entries = Vec::new();
+    streets.add_junctions(points);
+    let mut places = Vec::new();
     for feature in features {
-        let Some(found) = Found::of(feature) else { continue };
+        let Some(found) = Found::of(feature, AddressOrder::default()) else { continue };
         let area = localities.area_at(found.at, &feature.town);
         if feature.kind == Kind::Address {
             streets.add_house(feature, found.at, area);
         } else {
             let area = Area { local: area.local.filter(|_| !feature.kind.is_locality()), ..area };
-            let mut place = Entry { area, ..Entry::new(found, &feature.aliases) };
+            let address = (feature.street.clone(), feature.number.clone());
+            let mut place = Entry { area, address, ..Entry::new(found, &feature.aliases) };
             place.add_postal(feature);
-            entries.push(place);
+            places.push(place);
         }
     }
-    entries.extend(streets.entries);
+    // Streets come first, so that each stays at its `street_id`.
+    let mut entries = streets.entries;
+    entries.extend(places);
     for Entry { found, area, .. } in &mut entries {
-        found.detail = localities.append_area(&found.detail, *area);
+        found.detail = localities.append_area("", *area);
     }
     entries
 }

@@ -1,10 +1,11 @@
 //! Ranks an entry for a text. Each typed word is a word of one name, a part of the house number, a further
 //! word of the address, or unmatched.
 
+use super::abbreviations::compass_words;
 use super::entries::{Entry, House};
 use super::localities::{Area, Localities};
 use super::words::{LONG_WORD_LEN_MIN, QueryText, WordMatches, WordSet, is_number, word_positions};
-use super::{Found, FoundKind};
+use super::{AddressOrder, Found, FoundKind};
 use crate::geometry::{metres, whole};
 use proto::Point;
 use std::cmp::Reverse;
@@ -28,11 +29,13 @@ pub(super) struct Rank {
     /// Of typos and unmatched words.
     pub(super) cost: u32,
     is_foreign: bool,
-    prefix_matches: u32,
+    pub(super) prefix_matches: u32,
+    /// Whether a typed letter was taken for a part of a house number that the map lacks.
+    has_guessed_letter: bool,
     /// Whether the name has words that were not typed, or is an alias of a place, such as its kind.
-    is_longer: bool,
+    pub(super) is_longer: bool,
     /// One street's name can be the former name of another.
-    is_alias: bool,
+    pub(super) is_alias: bool,
     /// Whether its own town was not typed.
     is_elsewhere: bool,
     lacks_number: bool,
@@ -73,17 +76,23 @@ impl Match<'_> {
         self.number.fit.whole & other.number.fit.whole != 0
     }
 
-    pub(super) fn to_result(self) -> Found {
+    /// Returns true if the text names this street, and no house in it.
+    pub(super) fn is_whole_street(&self) -> bool {
+        self.entry.street_id.is_some() && self.number.fit.all() == 0 && self.unmatched == 0
+    }
+
+    pub(super) fn to_result(self, order: AddressOrder) -> Found {
         let Self { entry, at, number, .. } = self;
         let words = |set| word_positions(set).map(|at| self.typed[at].clone()).collect::<Vec<_>>();
+        let house = |kind, number: &str| {
+            entry.result_named(kind, order.line(&entry.found.name, number), at)
+        };
         let found = match (number.gap, number.house) {
-            (Some(_), _) => entry.result_for_number(
-                FoundKind::Street,
-                &words(number.fit.whole).join(" ").to_ascii_uppercase(),
-                at,
-            ),
-            (None, Some(house)) => entry.result_for_number(FoundKind::Address, &house.number, at),
-            (None, None) => entry.found.clone(),
+            (Some(_), _) => {
+                house(FoundKind::Street, &words(number.fit.whole).join(" ").to_ascii_uppercase())
+            }
+            (None, Some(mapped)) => house(FoundKind::Address, &mapped.number),
+            (None, None) => entry.result(order),
         };
         let approximate = number.gap.is_some() || self.unmatched != 0;
         Found { approximate, unmatched: words(self.unmatched), ..found }
@@ -115,6 +124,8 @@ pub(super) struct Query<'a> {
     long: WordSet,
     /// The words of one letter.
     letters: WordSet,
+    /// All forms of the points of the compass, and the typed words that are among them.
+    compass: (Vec<&'static str>, WordSet),
 }
 
 impl<'a> Query<'a> {
@@ -130,6 +141,8 @@ impl<'a> Query<'a> {
         let long = typed.words_where(|word| word.len() >= LONG_WORD_LEN_MIN) & !numbers;
         let letters = typed.words_where(|word| word.len() == 1) & !numbers;
         let telling = typed.words_where(|word| word.len() >= DISTINCTIVE_LEN_MIN) & !numbers;
+        let compass = compass_words();
+        let typed_compass = typed.words_where(|word| compass.contains(&word));
         Self {
             typed,
             near,
@@ -140,7 +153,17 @@ impl<'a> Query<'a> {
             distinctive: telling,
             long,
             letters,
+            compass: (compass, typed_compass),
         }
+    }
+
+    /// Returns the typed points of the compass that name another half of a street, as `s` does for "North Mill
+    /// Road". Such a word is neither the letter of a house nor the beginning of "Street".
+    fn contradictions(&self, name: &[String], fitting: WordSet) -> WordSet {
+        let (compass, typed) = &self.compass;
+        let others = typed & !fitting;
+        let own = || name.iter().filter(|word| compass.contains(&word.as_str())).count();
+        if others != 0 && own() > (typed & fitting).count_ones() as usize { others } else { 0 }
     }
 
     /// Returns the fit of all words that say where an entry is.
@@ -186,9 +209,16 @@ impl<'a> Query<'a> {
             if own.all() == 0 || (is_incomplete && rest != 0 && distinct & !self.numbers == 0) {
                 continue;
             }
-            for number in self.match_house_numbers(entry, own.all(), address.whole) {
+            // An alias such as "Mill Road" must not hide that the street is "North Mill Road".
+            let opposite = match kind {
+                FoundKind::Street => {
+                    self.contradictions(&entry.names[0], own.whole) & !address.whole
+                }
+                FoundKind::Firm | FoundKind::Place | FoundKind::Business | FoundKind::Address => 0,
+            };
+            for number in self.match_house_numbers(entry, own.all() | opposite, address.whole) {
                 let fit = own.or(number.fit).or(mixed);
-                let left = self.typed.all() & !fit.all();
+                let left = self.typed.all() & !fit.all() | opposite;
                 let is_weak = left != 0 && (is_incomplete || own.whole == 0);
                 // `r7` does not mean a house in each street that begins with R.
                 let is_initial =
@@ -206,6 +236,8 @@ impl<'a> Query<'a> {
                         + u32::from(left != 0 && is_incomplete) * INCOMPLETE_COST,
                     is_foreign: kind != FoundKind::Firm,
                     prefix_matches: fit.prefix.count_ones(),
+                    has_guessed_letter: number.gap.is_some()
+                        && number.fit.whole & self.letters != 0,
                     is_elsewhere: !self
                         .named
                         .iter()

@@ -1,6 +1,8 @@
 //! Compares typed words with those of the map. Words are folded to lower-case ASCII, so `sao joao` finds
 //! "São João".
 
+use super::abbreviations::synonyms;
+
 /// Maximum number of words of a text or a name that are compared, so that a [`WordSet`] has a bit
 /// for each.
 pub(super) const WORDS_MAX: usize = 24;
@@ -59,7 +61,9 @@ pub fn unmatched_words(text: &str, facts: &[String]) -> Vec<String> {
     let known: Vec<String> = facts.iter().flat_map(|fact| words(fact)).collect();
     let mut typed = words(text);
     typed.retain(|typed| {
-        !known.iter().any(|word| word == typed || (!is_number(typed) && word.starts_with(typed)))
+        let synonyms = synonyms(typed);
+        let is_whole = |word: &str| word == typed || synonyms.contains(&word);
+        !known.iter().any(|word| is_whole(word) || (!is_number(typed) && word.starts_with(typed)))
     });
     typed
 }
@@ -68,6 +72,8 @@ pub fn unmatched_words(text: &str, facts: &[String]) -> Vec<String> {
 pub(super) struct QueryText<'a> {
     /// From one to [`WORDS_MAX`].
     pub(super) words: &'a [String],
+    /// The other forms of each word, such as "road" for `rd`.
+    pub(super) synonyms: Vec<Vec<&'static str>>,
     /// Those that are whole words of some name. They probably mean what they say.
     pub(super) known: WordSet,
     pub(super) with_typos: bool,
@@ -94,7 +100,22 @@ impl WordMatches {
     }
 }
 
-impl QueryText<'_> {
+impl<'a> QueryText<'a> {
+    pub(super) fn new(
+        words: &'a [String],
+        with_typos: bool,
+        is_known: impl Fn(&str) -> bool,
+    ) -> Self {
+        let synonyms = words.iter().map(|word| synonyms(word)).collect();
+        let text = Self { words, synonyms, known: 0, with_typos };
+        Self { known: text.words_where(is_known), ..text }
+    }
+
+    /// Returns true if a word of the map is another form of the typed word at this position.
+    fn is_synonym(&self, word: &str, at: usize) -> bool {
+        self.synonyms[at].contains(&word)
+    }
+
     pub(super) const fn all(&self) -> WordSet {
         (1 << self.words.len()) - 1
     }
@@ -107,22 +128,25 @@ impl QueryText<'_> {
     pub(super) fn fit_name(&self, name: &[String]) -> WordMatches {
         let mut free: WordSet = (1 << name.len().min(WORDS_MAX)) - 1;
         let mut left = self.all();
-        let mut assign = |test: fn(&str, &str) -> bool| {
+        let mut assign = |test: &dyn Fn(&str, usize) -> bool| {
             let before = left;
             for at in word_positions(before) {
-                if let Some(own) =
-                    word_positions(free).find(|own| test(&name[*own], &self.words[at]))
-                {
+                if let Some(own) = word_positions(free).find(|own| test(&name[*own], at)) {
                     free &= !(1 << own);
                     left &= !(1 << at);
                 }
             }
             before ^ left
         };
+        let typed = |at: usize| self.words[at].as_str();
         WordMatches {
-            whole: assign(|word, typed| word == typed),
-            prefix: assign(|word, typed| word.starts_with(typed) && !is_number(typed)),
-            mistyped: if self.with_typos { assign(is_typo) } else { 0 },
+            whole: assign(&|word, at| word == typed(at))
+                | assign(&|word, at| self.is_synonym(word, at)),
+            prefix: assign(&|word, at| word.starts_with(typed(at)) && !is_number(typed(at))),
+            mistyped: match self.with_typos {
+                true => assign(&|word, at| is_typo(word, typed(at))),
+                false => 0,
+            },
         }
     }
 
@@ -139,8 +163,14 @@ impl QueryText<'_> {
                 && word.len() <= typed.len() + 1
                 && is_typo(word, typed)
         };
+        // A single letter is more often a part of the house number than the "East" of a district.
+        let is_short_form = |at: &usize| {
+            self.words[*at].len() > 1 && words.iter().any(|word| self.is_synonym(word, *at))
+        };
+        let short: WordSet =
+            word_positions(self.all()).filter(is_short_form).map(|at| 1 << at).sum();
         WordMatches::default().or(WordMatches {
-            whole: any(|word, typed| word == typed),
+            whole: any(|word, typed| word == typed) | short,
             prefix: any(|word, typed| word.starts_with(typed) && !is_number(typed)) & !self.known,
             mistyped: if self.with_typos { any(is_close) & !self.known } else { 0 },
         })

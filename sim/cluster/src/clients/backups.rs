@@ -107,7 +107,8 @@ async fn restore(objects: &BackupObjects) -> Result<Replicated, Box<dyn Error>> 
         Image::assemble(chunks.map(|(_, bytes)| bytes.clone()).collect())
     };
     let (log, snapshots) = (MemoryDisk::default(), MemoryDisk::default());
-    let recovery = Recovery { at: TrueClock.wall(), replaces: ClusterId(1) };
+    let at = TrueClock.wall();
+    let recovery = Recovery { at, replaces: ClusterId(1), restored_at: Some(at) };
     let ids = (DiskId(1), ClusterId(2));
     let mut restore = Restore::begin(snapshots.open(), ids, recovery, &image(0)?, Vec::new())?;
     let partitions = restore.partitions();

@@ -183,7 +183,9 @@ async fn book(
 ) -> Result<BookingId, RideOutcome> {
     let region = context.region.number();
     let mut new_booking = NewBooking::sedan(request.pickup, request.dropoff);
-    let address = |place| Some(context.roads.roads()?.name_of(place)?.name.into());
+    let address = |place| {
+        Some(context.roads.roads()?.name_of(place, roads::AddressOrder::default())?.name.into())
+    };
     new_booking.pickup.address = address(request.pickup);
     new_booking.destination =
         Some(api::NewPlace { address: address(request.dropoff), ..request.dropoff.into() });

@@ -75,7 +75,7 @@ pub(crate) fn prices() -> Vec<Value> {
     let prices = |(town, id): (&Town, u16)| {
         let Town { base, per_km, minimum, .. } = town;
         let tariff =
-            json!({ "base_minor": base, "per_km_minor": per_km, "minimum_minor": minimum });
+            json!({ "base_minor": base, "per_distance_minor": per_km, "minimum_minor": minimum });
         json!({ "where": { "cities": [id] }, "set": { "tariff": tariff } })
     };
     TOWNS.iter().zip(1..).map(prices).collect()

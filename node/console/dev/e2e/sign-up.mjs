@@ -1,0 +1,60 @@
+// A stranger with a small phone gets from the firm's address to a paid ride, without the office.
+
+import assert from 'node:assert/strict';
+import { assertDocumented, choosePlace, PATIENT, setPolicy } from '../phones.mjs';
+import { PLACES, scenario } from '../stage.mjs';
+
+const seller = { name: 'Sampleton Cabs', phone: '+358 9 555 0100' };
+const settings = { channels: { sms: { countries: ['358'] } } };
+const PHONE = { width: 360, height: 740, at: PLACES.hotel };
+
+await scenario({ sms: true, payments: true, city: { seller, country: 'FI' }, settings }, async (stage) => {
+    await setPolicy(stage, { ...PATIENT, payment_methods: ['CARD'] });
+    const dee = await stage.driver({ at: PLACES.hotel });
+    await dee.online();
+
+    const rider = await stage.browser(PHONE);
+    rider.allow(stage.payments);
+    await rider.open('/ride/');
+    await rider.see(/Sampleton Cabs[^]*Call \+358 9 555 0100/);
+    await rider.fill('Mobile number', '+44 7400 123456');
+    await rider.click('Send me a link');
+    await rider.see('We cannot send a text message to this number');
+    await rider.audit('sign-up-number');
+    await rider.fill('Mobile number', '040 555 0177');
+    await rider.click('Send me a link');
+    await rider.see('We have sent a link to 040 555 0177');
+    await rider.screenshot('sign-up-sent');
+    const [link] = /http\S+/.exec(await stage.sms.to('+358405550177', /#join=/));
+    await rider.open(link);
+    await rider.fill('Your name', 'Noor Salo');
+    await rider.audit('sign-up-name');
+    await rider.click('Sign in');
+    await rider.see('Hello, Noor');
+
+    await rider.click('Where to?');
+    await choosePlace(rider, 'Destination', PLACES.hospital);
+    await rider.click('Add a card');
+    await rider.click('Save card');
+    await rider.see('Visa 4242');
+    // No car of this firm takes shared rides.
+    await rider.gone('Shared');
+    await rider.screenshot('sign-up-prices');
+    await rider.click('Book');
+    await dee.serve();
+    await rider.see('Paid by card');
+
+    // The link leads its owner back to the page, and nobody else into it.
+    await rider.open('about:blank');
+    await rider.open(link);
+    await rider.see('Paid by card');
+    assert.equal(await rider.run('return document.querySelector(".session")'), null);
+    await rider.run('localStorage.clear()');
+    await rider.open(link);
+    await rider.fill('Your name', 'Eve');
+    await rider.click('Sign in');
+    await rider.see('This link has expired');
+    await rider.click('Back');
+    await rider.see('Mobile number');
+    await assertDocumented(stage);
+});

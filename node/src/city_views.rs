@@ -1,0 +1,25 @@
+//! The JSON of a city's firm, country and time zone, which receipts, reports, tracking links and sign-up show.
+
+use domain::policy::city::{Cities, Seller};
+use jiff::tz::TimeZone;
+use proto::record::CityId;
+
+pub(crate) fn seller(seller: &Seller) -> api::Seller {
+    let Seller { name, address, tax_number, phone } = seller.clone();
+    api::Seller { name, address, tax_number, phone }
+}
+
+/// Returns the conventions of a city. `None` if it names no country.
+pub(crate) fn country(cities: &Cities, city: CityId) -> Option<api::Country> {
+    cities.named_country(city).map(|country| api::Country {
+        code: country.code.to_owned(),
+        distance_unit: country.distance_unit.symbol().to_owned(),
+        clock_hours: if country.has_12_hour_clock { 12 } else { 24 },
+        date_pattern: country.date_pattern.to_owned(),
+    })
+}
+
+/// Returns the IANA name of a time zone.
+pub(crate) fn zone_name(zone: &TimeZone) -> String {
+    zone.iana_name().unwrap_or("UTC").to_owned()
+}
