@@ -3,7 +3,7 @@
 use proto::record::Rider;
 use proto::record::logins::{Digest, Generation, Login, Logins, LoginsChange};
 use proto::record::people::party::is_banned;
-use proto::{Code, WallMs};
+use proto::{BookingId, Code, WallMs};
 
 /// How long an invitation is valid, in milliseconds: a day.
 pub const INVITATION_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -13,7 +13,7 @@ pub const INVITATIONS_MAX: usize = 5;
 pub const SIGN_UP_TTL_MS: u64 = 15 * 60 * 1_000;
 /// Maximum number of devices of a person. A further one replaces the oldest.
 const DEVICES_MAX: usize = 5;
-/// A sign-up opens a known rider only after a ride or sign-up within this time, in milliseconds. Carriers give an unused
+/// A sign-up opens a known rider only if they have used the number within this time, in milliseconds. Carriers give an unused
 /// number to a new customer after 45 days at the earliest in the United States (47 CFR 52.15).
 const RECENT_USE_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 
@@ -34,9 +34,11 @@ pub fn known_rider(rider: &Rider, logins: &Logins, now: WallMs) -> KnownRider {
     let has_debt = !rider.unpaid.is_empty() || balances.values().any(|minor| *minor < 0);
     let has_money = rider.card.is_some() || !balances.is_empty() || rider.profile.account;
     let has_other_login = rider.external_id.is_some() || logins.generation > Generation::default();
-    // A ride or a sign-up shows that the number was the rider's. One from before the number was entered does not:
+    // A ride, an open booking or a sign-up shows that the number was the rider's. One from before the number was entered does not:
     // support could enter their own, and sign up.
-    let last_use = rider.last_trip.map(|last| last.trip.created_at()).max(logins.sign_up_link_at);
+    let last_ride = rider.last_trip.map(|last| last.trip.created_at());
+    let last_booking = rider.bookings().map(BookingId::created_at).max();
+    let last_use = last_ride.max(last_booking).max(logins.sign_up_link_at);
     let is_recent = last_use > logins.phone_changed_at
         && last_use.is_some_and(|at| now.since(at) <= RECENT_USE_MS);
     if has_debt || is_banned(rider.ban.as_ref(), now) {

@@ -160,6 +160,11 @@ async function redeem(link, name) {
     const joined = link.join ? await request('POST', url('/v1/sign-up/redeem'), options) : null;
     await exchange({ ...link, person: joined?.person ?? link.person ?? '', secret });
     localStorage.removeItem(PENDING);
+    // The desk may have registered them as "Caller 0199". They can ride under that name too.
+    if (joined && login?.name !== name)
+        await request('PATCH', personUrl(joined.person), { body: { name }, retry_timeout_ms: 0 }).catch(
+            () => {},
+        );
     return !!joined?.has_earlier_record;
 }
 

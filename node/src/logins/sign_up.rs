@@ -163,7 +163,7 @@ access!(redeem: signed);
 /// The device must store its secret before, because only a repeat with the same secret succeeds. It then exchanges
 /// that secret at `POST /v1/tokens`.
 ///
-/// Numbers get new owners. So the link opens a known rider only if they rode or signed up with that number within 30 days,
+/// Numbers get new owners. So the link opens a known rider only if they rode, booked or signed up with that number within 30 days,
 /// and have no card, wallet, account, `external_id` or lock-out. Otherwise it registers a new rider. If a rider with this number has a ban or a
 /// debt, the response is `FORBIDDEN`. A used, expired or invented link gets `UNAUTHENTICATED`.
 #[utoipa::path(

@@ -110,6 +110,9 @@ async fn only_a_recent_rider_without_money_or_another_login_is_opened() {
     assert_eq!(second_phone, newcomer, "before their first ride");
 
     let former = firm.regular("+14105550127", &dee).await;
+    let caller = firm.rider("Cal", "+14105550131").await;
+    office.ride(&caller, &dee, &ride(0, 2_000, json!({}))).await;
+    assert!(opens(firm.sign_up("+14105550131").await.ok(), &caller), "they wait for their car");
     firm.clock.pass(31 * 24 * 3_600);
     assert!(!opens(firm.sign_up("+14105550127").await.ok(), &former));
     firm.node.stop().await;

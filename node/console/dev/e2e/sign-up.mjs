@@ -56,5 +56,19 @@ await scenario({ sms: true, payments: true, city: { seller, country: 'FI' }, set
     await rider.see('This link has expired');
     await rider.click('Back');
     await rider.see('Mobile number');
+
+    // A caller who waits for a car finds that ride, and gets their name.
+    const caller = await stage.rider({ name: 'Caller 0188', phone: '040 555 0188' });
+    const [pickup, destination] = [PLACES.hotel, PLACES.museum].map(({ lat, lng }) => ({ lat, lng }));
+    const ride = { pickup, destination, vehicle_type: 'SEDAN', payment_method: 'CASH' };
+    await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] });
+    await stage.api('POST', '/v1/bookings', ride, caller);
+    await rider.fill('Mobile number', caller.phone);
+    await rider.click('Send me a link');
+    await rider.open(/http\S+/.exec(await stage.sms.to('+358405550188', /#join=/))[0]);
+    await rider.fill('Your name', 'Tom Lee');
+    await rider.click('Sign in');
+    await rider.see('Finding your driver');
+    assert.equal((await stage.api('GET', `/v1/riders/${caller.id}`)).name, 'Tom Lee');
     await assertDocumented(stage);
 });
