@@ -171,7 +171,7 @@ async fn documents_are_set_from_a_file_and_restored_and_features_are_switched() 
     .await;
     assert_eq!(json("on surge").await["body"], false);
     for (wrong, known) in [
-        ("surg", "sharing, surge"),
+        ("surg", "sign-up, surge"),
         ("bookings.99", "the switches are bookings.1"),
         ("flag.chat", "there are no flags"),
     ] {
