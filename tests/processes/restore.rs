@@ -289,9 +289,9 @@ async fn bad_backups_and_bad_places_are_refused_by_name() {
     fixture.write_keys(b"A");
     let manifest = files(&Path::new(&folder).join("manifests")).pop().unwrap();
     let text = fs::read_to_string(&manifest).unwrap();
-    fs::write(&manifest, text.replace("\"format\": 5", "\"format\": 4")).unwrap();
+    fs::write(&manifest, text.replace("\"format\": 6", "\"format\": 5")).unwrap();
     refuses(&restore, 2, "from a build before release 0.1.0").await;
-    fs::write(&manifest, text.replace("\"format\": 5", "\"format\": 6")).unwrap();
+    fs::write(&manifest, text.replace("\"format\": 6", "\"format\": 7")).unwrap();
     refuses(&restore, 2, "needs release").await;
     assert!(!Path::new(&dir).exists());
     fs::write(&manifest, text.replacen("\"states/", "\"states/forged.clear\", \"states/", 1))
