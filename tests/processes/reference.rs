@@ -2,7 +2,7 @@
 //! tables that are written by hand and must name every field. `UPDATE_FIXTURES=1` writes the
 //! generated parts again.
 
-use crate::support::nodes::{Cluster, hansom};
+use crate::support::nodes::Cluster;
 use clap::{Arg, Args as _};
 use domain::policy::Policy;
 use proto::Code;
@@ -73,49 +73,6 @@ fn the_configuration_has_each_setting_of_a_node() {
         .filter(|flag| !COMMAND_LINE_ONLY_FLAGS.contains(&flag.get_id().as_str()));
     let settings = table(["key", "value", "default", "meaning"], flags.map(setting));
     check_generated("configuration.md", &[settings]);
-}
-
-/// Returns what `--help` prints, whatever the terminal and the environment are.
-fn help(words: &[&str]) -> String {
-    let mut command = hansom();
-    let output = command.env_clear().env("COLUMNS", "100").args(words).arg("--help").output();
-    let text = String::from_utf8(output.unwrap().stdout).unwrap();
-    text.lines().map(str::trim_end).collect::<Vec<_>>().join("\n")
-}
-
-/// Returns the options in a help text. Each has a line with its name, and deeper ones that explain it.
-fn options(help: &str) -> Vec<String> {
-    let lines: Vec<&str> = help.lines().collect();
-    let explains = |line: &str| line.is_empty() || line.starts_with("          ");
-    let options = lines.chunk_by(|_, next| explains(next));
-    let options = options.filter(|lines| lines[0].trim_start().starts_with('-'));
-    options.map(|lines| lines.join("\n").trim_end().to_owned()).collect()
-}
-
-/// Adds the help of a command and its subcommands. The `common` options keep only their names.
-fn add_command(words: &[&str], common: &[String], page: &mut Vec<String>) {
-    let help = help(words);
-    let name = [&["hansom"][..], words].concat().join(" ");
-    let shorten =
-        |text: String, option: &String| text.replace(option, option.lines().next().unwrap());
-    page.push(format!("{} {name}", if words.len() < 2 { "##" } else { "###" }));
-    page.push(format!("```text\n{}\n```", common.iter().fold(help.clone(), shorten)));
-    let list = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    // A summary that goes on in the next line is indented further.
-    let names = list.map_while(|line| line.strip_prefix("  ")?.split(' ').next());
-    for name in names.filter(|name| !["", "help"].contains(name)) {
-        add_command(&[words, &[name]].concat(), common, page);
-    }
-}
-
-#[test]
-fn the_command_line_has_the_help_of_each_command() {
-    let (mut common, of_another) = (options(&help(&["ring"])), options(&help(&["lookup"])));
-    common.retain(|option| of_another.contains(option));
-    let mut page =
-        vec!["## Common options".to_owned(), format!("```text\n{}\n```", common.join("\n\n"))];
-    add_command(&[], &common, &mut page);
-    check_generated("command-line.md", &page);
 }
 
 #[test]

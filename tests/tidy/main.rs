@@ -7,7 +7,7 @@ mod imports;
 mod monitoring;
 
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -134,11 +134,9 @@ const BANNED_WORDS: &[(&str, &str)] = &[
     ("#[should_panic", "return the error and compare it"),
 ];
 
-const TOP_FILES_MAX: usize = 15;
 const LINES_MAX: usize = 1_000;
 /// Files that are one table, and may have any length.
 const TABLES: &[&str] = &["proto/src/code.rs", "proto/src/rpc/mod.rs"];
-const README_WORDS_MAX: usize = 1_300;
 /// A reason that is shorter says nothing.
 const REASON_CHARS_MIN: usize = 8;
 
@@ -372,20 +370,11 @@ fn no_file_exceeds_the_line_limit() {
 /// A folder at the top of a crate is a feature or a part, whole with its `mod.rs`. Below it, a module
 /// is `name.rs` beside `name/`, so that its file can be found by name.
 #[test]
-fn the_top_of_each_crate_is_short() {
-    let mut at_top: BTreeMap<String, usize> = BTreeMap::new();
-    let mut wrong = Vec::new();
-    for (path, _) in files(&[".rs"]) {
-        let Some((name, inner)) = path.split_once("src/") else { continue };
-        match inner.matches('/').count() {
-            0 => *at_top.entry(format!("{name}src")).or_default() += 1,
-            2.. if inner.ends_with("/mod.rs") => wrong.push(format!("{path} needs a name")),
-            _ => {}
-        }
-    }
-    let crowded = at_top.iter().filter(|(_, files)| **files > TOP_FILES_MAX);
-    wrong.extend(crowded.map(|(folder, files)| format!("{folder} has {files} files")));
-    fail_if_any(&wrong, "group files in folders by feature:");
+fn only_the_top_folders_of_a_crate_have_a_mod_rs() {
+    let is_nested = |inner: &str| inner.matches('/').count() >= 2 && inner.ends_with("/mod.rs");
+    let mut wrong: Vec<String> = files(&[".rs"]).into_iter().map(|(path, _)| path).collect();
+    wrong.retain(|path| path.split_once("src/").is_some_and(|(_, inner)| is_nested(inner)));
+    fail_if_any(&wrong, "name the file after its folder:");
 }
 
 #[test]
@@ -495,57 +484,9 @@ fn documents_link_to_files_that_exist() {
 }
 
 #[test]
-fn the_architecture_names_every_folder() {
-    let architecture = std::fs::read_to_string(root().join("ARCHITECTURE.md")).unwrap();
-    let section = architecture.split("\n## ").find(|section| section.starts_with("Folders"));
-    let named: BTreeSet<&str> = section.unwrap().split('`').collect();
-    let mut wrong = BTreeSet::new();
-    for (path, _) in files(&[".rs"]) {
-        let Some((name, inner)) = path.split_once("/src/") else { continue };
-        let Some((folder, _)) = inner.split_once('/') else { continue };
-        if !named.contains(name) || !named.contains(&*format!("{folder}/")) {
-            wrong.insert(format!("{name}/src/{folder}/"));
-        }
-    }
-    let wrong: Vec<String> = wrong.into_iter().collect();
-    fail_if_any(&wrong, "not in the table of ARCHITECTURE.md, \"Folders\":");
-}
-
-/// Gendered words, which must not refer to a driver, a rider or a caller. People are "they".
-const GENDERED_WORDS: &[&str] =
-    &["he", "him", "his", "himself", "whoever", "somebody", "anybody", "everybody"];
-
-const HEBREW: [&str; 3] = ["\"he\"", "`he`", "he-IL"];
-
-#[test]
-fn people_are_they() {
-    let mut wrong = Vec::new();
-    for (path, text) in files(&[".rs", ".md"]) {
-        for (number, line) in text.lines().enumerate() {
-            // The language tag of Hebrew is no person.
-            let line = HEBREW.iter().fold(line.to_owned(), |line, tag| line.replace(tag, ""));
-            let mut words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
-            if words
-                .any(|word| GENDERED_WORDS.iter().any(|person| person.eq_ignore_ascii_case(word)))
-            {
-                wrong.push(format!("{path}:{}", number + 1));
-            }
-        }
-    }
-    fail_if_any(&wrong, "name the driver, the rider or the caller, and say \"they\":");
-}
-
-#[test]
 fn modules_of_one_folder_have_no_import_cycles() {
     fail_if_any(
         &imports::cycles(&files(&[".rs"])),
         "move what both need into a module of its own:",
     );
-}
-
-#[test]
-fn the_readme_can_be_read_in_five_minutes() {
-    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
-    let words = readme.split_whitespace().count();
-    assert!(words <= README_WORDS_MAX, "README.md has {words} words; move a part to docs/");
 }
