@@ -116,7 +116,7 @@ enum Tool {
     #[command(subcommand)]
     Roads(Box<roads::cli::Command>),
     #[cfg(feature = "tools")]
-    /// Run a benchmark, compared with a bare loop on the same machine.
+    /// Run a benchmark on this machine.
     #[command(subcommand)]
     Bench(Box<bench::Bench>),
     #[cfg(feature = "tools")]

@@ -1,8 +1,6 @@
-//! `hansom bench`. [`ledger`] measures the replicated log in this process. [`bare`] is an HTTP server
-//! without a node behind it, for comparison. The crate `sim-harness` measures whole nodes through
-//! their listeners.
+//! `hansom bench`. [`ledger`] measures the replicated log in this process. The crate `sim-harness`
+//! measures whole nodes through their listeners.
 
-mod bare;
 mod ledger;
 
 use node::clock::SystemClock;
@@ -18,8 +16,7 @@ pub(crate) enum Bench {
     City(city::CityArgs),
     /// Measure how many transitions three ledgers make durable, at 1, 64 and 1,024 in flight.
     Ledger(ledger::LedgerArgs),
-    /// Measure how many positions nodes apply from edge gateways, compared with Redis or a bare
-    /// handler.
+    /// Measure how many positions nodes apply from edge gateways, also compared with Redis.
     Ingest {
         /// What is measured.
         #[command(flatten)]
@@ -40,9 +37,6 @@ pub(crate) enum Bench {
     /// Measure whole rides at a constant rate: the capacity of a cluster and the cost of a ride.
     /// Also measure the recovery after a burst, a killed node, a lost disk and an overload.
     Rides(rides::RidesArgs),
-    /// Serve the bare handler that `ingest --compare axum` uses.
-    #[command(hide = true)]
-    Bare(bare::BareArgs),
     /// Run a part of the phones of `city`.
     #[command(hide = true)]
     Phones,
@@ -53,7 +47,6 @@ pub(crate) async fn run(bench: Bench) -> ExitCode {
     let clock = || Arc::new(SystemClock::new());
     let shown = match bench {
         Bench::Ledger(args) => return ledger::run(args).await,
-        Bench::Bare(args) => return bare::run(args).await,
         Bench::City(args) => sim_harness::bench::city(args, clock()).await,
         Bench::Phones => city::run_worker(clock()),
         Bench::Ingest { args, output } => sim_harness::bench::ingest(args, output, clock()).await,

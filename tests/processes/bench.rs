@@ -55,13 +55,12 @@ fn positions_are_applied_and_every_driver_is_at_the_last_one() {
 }
 
 #[test]
-fn a_bare_handler_is_measured_beside_a_node() {
-    let flags = ["--compare", "axum", "--drivers", "200", "--connections", "4"];
+fn positions_are_measured_as_json_too() {
+    let flags = ["--json-pings", "--drivers", "200", "--connections", "4"];
     let report = bench(&[&["ingest", "--seconds", "1", "--warm", "1"], &flags[..]].concat());
     let rows = report["median"]["rows"].as_array().unwrap();
-    assert_eq!(rows.len(), 2);
-    assert!(rows.iter().all(|row| figure(row, "per_s") > 0.0), "{rows:?}");
-    assert!(figure(&report["median"]["ratios"][0], "times") > 0.0);
+    assert_eq!(rows.len(), 1);
+    assert!(figure(&rows[0], "per_s") > 0.0, "{rows:?}");
 }
 
 #[test]

@@ -13,8 +13,8 @@ use crate::nodes::process::{Cluster, ClusterError, ClusterSpec};
 use crate::random::SeededRng;
 use api::client::{Client, RetryPolicy};
 use parking_lot::Mutex;
+use proto::DriverId;
 use proto::units::Clock;
-use proto::{DriverId, NodeId, Point};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -145,21 +145,6 @@ impl BenchCluster {
     /// Kills a node with SIGKILL.
     pub(super) fn kill(&self, node_index: usize) {
         self.cluster.lock().kill(node_index);
-    }
-
-    /// Restarts a killed node, and waits until it serves.
-    pub(super) async fn restart(&self, node_index: usize) -> Result<(), BenchError> {
-        self.cluster.lock().spawn(node_index)?;
-        self.wait_until_ready(node_index).await
-    }
-
-    /// Returns the owner of the cell at a place.
-    pub(super) async fn fetch_cell_owner(
-        &self,
-        place: Point,
-    ) -> Result<Option<NodeId>, BenchError> {
-        let response = self.client.lookup(&format!("{},{}", place.lat(), place.lng())).send().await;
-        response.map(|lookup| lookup.owner).map_err(|error| BenchError::Protocol(error.to_string()))
     }
 
     /// Registers this many drivers, and sets them online.

@@ -1,12 +1,10 @@
 //! `hansom bench ingest`: how many positions a second real nodes apply, through the listener for
-//! edge gateways. A position is acknowledged when searches can find it. Redis and a bare handler
+//! edge gateways. A position is acknowledged when searches can find it. Redis
 //! can process the same positions on the same machine in the same run.
 
 mod compare;
-mod kill;
 mod row;
 
-pub use kill::KillReport;
 pub use row::{Report, Row};
 
 use super::cluster::BenchCluster;
@@ -21,7 +19,6 @@ use super::series::{Sample, Series};
 use super::traffic::{CITY, Car, CarGroup};
 use super::verify::verify;
 use super::{BenchError, edge};
-use compare::JsonTarget;
 use proto::units::Clock;
 use proto::{DriverId, WallMs};
 use row::Costs;
@@ -33,8 +30,6 @@ use std::time::Duration;
 pub enum Baseline {
     /// A local redis-server with plain GEOADD, and with four commands for each ping, at 16 and 64 pings a batch
     Redis,
-    /// A bare axum handler with one ping as JSON in each request, and a node with the same requests
-    Axum,
 }
 
 /// The flags of `hansom bench ingest`.
@@ -43,9 +38,8 @@ pub enum Baseline {
 Examples:
   hansom bench ingest --drivers 100000,300000 --seconds 60 --verify
   hansom bench ingest --compare redis
-  hansom bench ingest --compare axum --connections 64
+  hansom bench ingest --json-pings --connections 64
   hansom bench ingest --nodes 3
-  hansom bench ingest --nodes 3 --kill
   hansom bench ingest --nodes 3 --skew 50 --warm 20")]
 pub struct IngestArgs {
     /// Number of registered drivers on duty. Each number gets a row.
@@ -76,10 +70,9 @@ pub struct IngestArgs {
     /// Add a second row in which this percentage of the traffic is in one cell of resolution 7.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..=100))]
     pub skew: Option<u8>,
-    /// Kill the last node under --rate pings a second [default: 100000], and measure until its
-    /// cells respond again. Needs at least two nodes.
-    #[arg(long)]
-    pub kill: bool,
+    /// Send one ping as JSON in each HTTP request, instead of binary frames.
+    #[arg(long, conflicts_with = "compare")]
+    pub json_pings: bool,
     /// After each row of the last run, search for every driver at their last position.
     #[arg(long)]
     pub verify: bool,
@@ -111,7 +104,7 @@ impl IngestArgs {
     fn scenarios(&self) -> Vec<Scenario> {
         let batches = match self.compare {
             Some(Baseline::Redis) => vec![16, 64],
-            Some(Baseline::Axum) => vec![],
+            None if self.json_pings => vec![],
             None => vec![usize::from(self.batch)],
         };
         let skews: Vec<u8> = std::iter::once(0).chain(self.skew).collect();
@@ -151,9 +144,6 @@ pub async fn run(
     runs: u32,
     clock: Arc<dyn Clock>,
 ) -> Result<Measurements<Report>, BenchError> {
-    if args.kill && args.nodes < 2 {
-        return Err(BenchError::Usage("--kill needs --nodes 2 or more".into()));
-    }
     let flags = args.node_flags.split_whitespace().map(str::to_owned).collect();
     let stage = BenchCluster::start(usize::from(args.nodes), flags, Arc::clone(&clock)).await?;
     let most = args.drivers.iter().copied().max().unwrap_or(1);
@@ -173,10 +163,6 @@ pub async fn run(
         bench.series.clear();
         let (rows, notes) =
             bench.measure_rows(run == runs).await.map_err(|error| stage.with_logs(error))?;
-        let killed = match args.kill {
-            true => Some(bench.kill(most).await.map_err(|error| stage.with_logs(error))?),
-            false => None,
-        };
         let report = Report {
             city: CITY.into(),
             nodes: args.nodes,
@@ -186,7 +172,6 @@ pub async fn run(
             registering_s,
             ratios: compare::ratios(&rows),
             rows,
-            killed,
             notes,
         };
         reports.push(report);
@@ -203,6 +188,7 @@ impl IngestBench<'_> {
             rows.push(self.measure_frames(plan, last).await?);
         }
         match self.args.compare {
+            None if self.args.json_pings => rows.push(self.measure_json().await?),
             None => {}
             Some(Baseline::Redis) => {
                 match super::redis::installed_version() {
@@ -216,10 +202,6 @@ impl IngestBench<'_> {
                         notes.push("this compares batches from binary gateways; `bench city` measures phones".into());
                     }
                 }
-            }
-            Some(Baseline::Axum) => {
-                rows.push(self.measure_json(JsonTarget::Bare).await?);
-                rows.push(self.measure_json(JsonTarget::Node).await?);
             }
         }
         Ok((rows, notes))
@@ -340,7 +322,7 @@ mod tests {
         assert_eq!(plans(&["--drivers", "5,7"]), [(5, 64, 0), (7, 64, 0)]);
         assert_eq!(plans(&["--drivers", "5", "--skew", "50"]), [(5, 64, 0), (5, 64, 50)]);
         assert_eq!(plans(&["--compare", "redis"]), [(100_000, 16, 0), (100_000, 64, 0)]);
-        assert_eq!(plans(&["--compare", "axum"]), []);
+        assert_eq!(plans(&["--json-pings"]), []);
     }
 
     #[test]

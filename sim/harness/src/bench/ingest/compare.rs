@@ -2,7 +2,6 @@
 //! nodes'.
 
 use super::super::BenchError;
-use super::super::baseline_server::BaselineServer;
 use super::super::connection::{Pacing, Phase};
 use super::super::load::{FLUSH_BYTES, RunningLoad};
 use super::super::redis::{self, Commands, Layout};
@@ -11,17 +10,8 @@ use super::row::Ratio;
 use super::{IngestBench, Row, Scenario};
 use crate::bench::raw_http::{self, PingRequests, RawConnection};
 use proto::units::Clock;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpStream;
-
-/// The server that gets one ping as JSON in each request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum JsonTarget {
-    /// A handler that parses the ping and returns success.
-    Bare,
-    Node,
-}
 
 impl IngestBench<'_> {
     /// Sends the same pings to Redis.
@@ -56,17 +46,10 @@ impl IngestBench<'_> {
     }
 
     /// Sends one ping as JSON in each request.
-    pub(super) async fn measure_json(&mut self, who: JsonTarget) -> Result<Row, BenchError> {
+    pub(super) async fn measure_json(&mut self) -> Result<Row, BenchError> {
         let drivers = self.drivers.len();
         let plan = Scenario { drivers, batch: 1, skew_pct: 0 };
-        let bare = match who {
-            JsonTarget::Bare => Some(start_bare_server().await?),
-            JsonTarget::Node => None,
-        };
-        let addresses = match &bare {
-            Some(server) => vec![server.at],
-            None => self.stage.addresses(),
-        };
+        let addresses = self.stage.addresses();
         let phase = Phase::default();
         let mut protocols = Vec::new();
         for (car_group, number) in self.car_groups(plan).into_iter().zip(0usize..) {
@@ -78,11 +61,7 @@ impl IngestBench<'_> {
         }
         let pacing = Pacing { window: 1, per_s: None, flush_bytes: FLUSH_BYTES };
         let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
-        let what = match who {
-            JsonTarget::Bare => BARE,
-            JsonTarget::Node => NODE,
-        };
-        let usage = || bare.as_ref().map_or_else(|| self.stage.usage(), BaselineServer::usage);
+        let (what, usage) = ("hansom, one ping a request as JSON", || self.stage.usage());
         let span =
             super::measure_usage(&phase, self.args.duration(), self.clock, usage, what).await;
         let (protocols, samples) = load.wait_until_ended().await?;
@@ -91,18 +70,6 @@ impl IngestBench<'_> {
         let row = self.row(what.to_owned(), plan, &samples, span);
         Ok(Row { refused, ..row })
     }
-}
-
-const BARE: &str = "bare axum handler, one ping a request";
-const NODE: &str = "hansom, one ping a request as JSON";
-
-async fn start_bare_server() -> Result<BaselineServer, BenchError> {
-    let program = std::env::current_exe();
-    let what = "find this program".to_owned();
-    let program = program.map_err(|source| BenchError::System { what, source })?;
-    let flags =
-        |at: SocketAddr| ["bench", "bare", "--http", &at.to_string()].map(str::to_owned).to_vec();
-    BaselineServer::start(&program, flags).await
 }
 
 /// Creates requests from the pings of these cars.
@@ -139,10 +106,6 @@ pub(super) fn ratios(rows: &[Row]) -> Vec<Ratio> {
         all.push(Ratio::of(format!("updates/s to {redis}"), ours.per_s, theirs.per_s));
         let what = format!("updates per server CPU second to {redis}");
         all.push(Ratio::of(what, ours.per_server_cpu_s, theirs.per_server_cpu_s));
-    }
-    let find = |name: &str| rows.iter().find(|row| row.what == name);
-    if let (Some(ours), Some(bare)) = (find(NODE), find(BARE)) {
-        all.push(Ratio::of("requests/s to the bare handler".into(), ours.per_s, bare.per_s));
     }
     let skewed = |row: &&Row| row.what.ends_with("in one cell");
     for hot in rows.iter().filter(skewed) {
@@ -190,8 +153,6 @@ mod tests {
         ];
         let times: Vec<f64> = shown(&rows).into_iter().map(|(_, times)| times).collect();
         assert_eq!(times, [5.0, 5.0, 10.0, 10.0]);
-        let rows = [row(BARE, 1, 80.0, 1.0), row(NODE, 1, 60.0, 1.0)];
-        assert_eq!(shown(&rows), [("requests/s to the bare handler".to_owned(), 0.75)]);
     }
 
     #[test]

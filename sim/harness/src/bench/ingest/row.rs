@@ -4,7 +4,6 @@ use super::super::load::ResourceUsage;
 use super::super::output::table;
 use super::super::series::{Sample, latencies_ms};
 use super::super::verify::Verification;
-use super::KillReport;
 use crate::stats::Distribution;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write as _;
@@ -82,8 +81,6 @@ pub struct Report {
     pub rows: Vec<Row>,
     /// The comparisons.
     pub ratios: Vec<Ratio>,
-    /// The results of killing a node, if it was requested.
-    pub killed: Option<KillReport>,
     /// What could not be measured, and why.
     pub notes: Vec<String>,
 }
@@ -194,9 +191,6 @@ impl Report {
         for Ratio { what, times } in &self.ratios {
             let _infallible = writeln!(text, "{times:.2} x {what}");
         }
-        if let Some(killed) = &self.killed {
-            let _infallible = writeln!(text, "{}", killed.line());
-        }
         self.notes.iter().for_each(|note| {
             let _infallible = writeln!(text, "{note}");
         });
@@ -240,7 +234,6 @@ mod tests {
             registering_s: 0.5,
             rows: vec![row],
             ratios: vec![Ratio::of("something".into(), 9.0, 2.0)],
-            killed: None,
             notes: vec!["a note".into()],
         };
         let text = report.table();
