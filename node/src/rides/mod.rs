@@ -1,4 +1,8 @@
 //! Bookings, offers and trips, with the streams that follow them.
+//!
+//! Three modules bring changes to apps. `streams` finds out what each open stream must be told. `transports` encodes
+//! that for a WebSocket or as server-sent events. `sessions` knows which drivers are connected to this node, so that
+//! their offers can be pushed here.
 
 pub(crate) mod bookings;
 pub(crate) mod car;
@@ -8,12 +12,12 @@ pub(crate) mod history;
 pub(crate) mod itinerary;
 pub(crate) mod launch;
 mod promises;
-pub mod sockets;
+pub mod sessions;
 pub(crate) mod states;
 mod step_age;
 pub(crate) mod stops;
-pub(crate) mod streaming;
 pub mod streams;
+pub(crate) mod transports;
 pub(crate) mod trip_details;
 pub(crate) mod trips;
 pub(crate) mod validate;
@@ -29,7 +33,7 @@ pub(crate) fn routes() -> Routes {
         trips::offers,
         history::driven,
         promises::bookings,
-        streaming::websocket::open,
+        transports::websocket::open,
         launch::launch,
         launch::read_city,
         bookings::create,
@@ -40,7 +44,7 @@ pub(crate) fn routes() -> Routes {
         desk::extras,
         bookings::cancel,
         bookings::offer,
-        streaming::sse::follow,
+        transports::sse::follow,
         trips::decline,
         trips::accept,
         trip_details::active,

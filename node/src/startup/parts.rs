@@ -18,7 +18,7 @@ use crate::positions::splits::Balancer;
 use crate::pricing::seal::QuoteSeal;
 use crate::random::SeededRandom;
 use crate::regions::{RegionServer, RegionService};
-use crate::rides::sockets::SocketRegistry;
+use crate::rides::sessions::SocketRegistry;
 use crate::router::NodeRouter;
 use crate::sos::endpoints::SosApp;
 use crate::startup::threads::PriorityThreads;

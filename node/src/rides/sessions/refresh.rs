@@ -4,7 +4,7 @@
 //! has the current offer of each driver, so that an offer whose push was lost still reaches the
 //! phone.
 
-use crate::rides::sockets::SocketRegistry;
+use crate::rides::sessions::SocketRegistry;
 use crate::router::NodeRouter;
 use actors::deps::Sockets;
 use ledger::Partitions;

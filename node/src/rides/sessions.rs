@@ -1,7 +1,6 @@
-//! The open sockets of drivers' phones on this node. Each has a driver and a queue of limited
-//! length.
+//! The sessions of drivers at this node. Each is the open socket of a phone, with a queue of limited length.
 
-pub(crate) mod session_refresh;
+pub(crate) mod refresh;
 
 use actors::deps::Sockets;
 use futures_util::future::BoxFuture;

@@ -20,9 +20,9 @@ use crate::http::sse::{HEARTBEAT_INTERVAL, json, random_duration, wait_for_expir
 use crate::payments::charges;
 use crate::people::eligibility;
 use crate::people::views::initiator;
-use crate::rides::streaming::car_view::CarView;
-use crate::rides::streaming::cursor::Cursor;
 use crate::rides::streams::{Audience, Records, RiderUpdate};
+use crate::rides::transports::car_view::CarView;
+use crate::rides::transports::cursor::Cursor;
 use crate::rides::views::{self, trip_status};
 use api::{BookingEvent, DriverPosition, EventName, OfferEnd, SafetyCheck};
 use axum::extract::State;

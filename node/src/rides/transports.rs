@@ -1,4 +1,4 @@
-//! Streams of events to apps: the WebSockets of drivers, and server-sent events of bookings.
+//! How streams reach apps: the WebSockets of drivers, and server-sent events of bookings.
 
 pub(crate) mod car_view;
 pub(crate) mod cursor;

@@ -2,7 +2,7 @@
 //! of their trip.
 //!
 //! When a socket opens, the node registers it with the driver's partition (`RegisterSession`), so
-//! that offers are pushed to this node. [`crate::rides::sockets::session_refresh`] then repeats the
+//! that offers are pushed to this node. [`crate::rides::sessions::refresh`] then repeats the
 //! registration. [`crate::rides::streams`] reads the log of the partition, and decides which
 //! messages are sent and in which order. So an event arrives even if its push was lost. An app that
 //! reconnects with its last `cursor`, to any node, gets the messages that it missed.
@@ -28,10 +28,10 @@ use crate::net::connections::ConnectionPermit;
 use crate::regions::redirect;
 use crate::rides::fares;
 use crate::rides::itinerary::{self, DriverTrips};
-use crate::rides::sockets::Connection;
-use crate::rides::streaming::driver_events::message;
-use crate::rides::streaming::sse::{CursorQuery, LastEventIdHeader};
+use crate::rides::sessions::Connection;
 use crate::rides::streams::{DriverEvent, DriverStreamHandle, DriverUpdate};
+use crate::rides::transports::driver_events::message;
+use crate::rides::transports::sse::{CursorQuery, LastEventIdHeader};
 use actors::deps::Context;
 use api::{AppMessage, DriverMessage};
 use axum::Extension;
