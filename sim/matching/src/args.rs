@@ -12,12 +12,10 @@ const EXAMPLES: &str = "\
 What is compared, with the same riders, cars and random draws:
   batch     every N seconds, the assignment that serves the most riders with the least driving; also
             every 2 s, where riders wait for a decision about as long as with ours
-  nearest   the nearest idle car: without a cap on pickup time, and with a cap tuned for each fleet in
-            two ways: for the least penalised wait, and for the same among caps that serve at most one
-            point fewer riders than batch
+  nearest   the nearest idle car, at once or never
   ours      the shipped cores with their default policy, in a virtual city: dispatch, claims at drivers,
             cells and demand boards; the same for every fleet, unless --set changes it
-  and ours with one part left out or added at a time (--ablations), or with shared rides (--share-pct)
+  and ours with other settings (--try), or with shared rides (--share-pct)
 
 Examples:
   An invented town, in a few seconds
@@ -27,12 +25,7 @@ Examples:
     D=./manhattan
     hansom compare --demand $D/requests_full_hour.csv.gz --fleet $D/taxis_full_hour.csv.gz \\
       --nodes $D/nodes.csv.gz --edges $D/edges_16h_17h.csv.gz \\
-      --references $D/our_python_baselines.csv --cars 2500,3000,3500,4500 --seeds 20 --report ./compare
-
-  The conditions of the published runs: every 5th request and car, no penalty within 3 minutes
-    hansom compare ... --fleet $D/taxis_thesis.csv.gz --demand $D/requests_thesis.csv.gz \\
-      --every 5 --seeds 3 --soft-s 180 --patience-s 3600 \\
-      --set rider_wait_ms=3600000 --set pickup_cap_ms=3600000
+      --cars 2500,3000,3500,4500 --seeds 20 --report ./compare
 
   Shared rides, if 30 % of the riders are willing, and if all are
     hansom compare ... --cars 2500 --only ours --share-pct 30,100
@@ -71,28 +64,22 @@ pub struct InvalidSetting {
 pub enum ContenderName {
     /// The optimal assignment at the intervals of --batch-s, and every 2 s.
     Batch,
-    /// The nearest car, without a cap.
+    /// The nearest car.
     Nearest,
-    /// The nearest car, with its cap tuned in both ways.
-    Tuned,
     /// The shipped policy.
     Ours,
 }
 
 impl ContenderName {
     /// All contenders.
-    pub const ALL: [Self; 4] = [Self::Batch, Self::Nearest, Self::Tuned, Self::Ours];
+    pub const ALL: [Self; 3] = [Self::Batch, Self::Nearest, Self::Ours];
 }
 
 /// Flags that the set of cities would ignore.
-const NOT_FOR_CITIES: [&str; 17] = [
+const NOT_FOR_CITIES: [&str; 13] = [
     "demand",
-    "references",
     "cars",
     "every",
-    "tune_seeds",
-    "soft_s",
-    "ablations",
     "share_pct",
     "scheduled_pct",
     "desk_pct",
@@ -131,9 +118,6 @@ pub struct Args {
     /// Roads
     #[arg(long, value_name = "CSV", requires = "demand")]
     pub edges: Option<PathBuf>,
-    /// Published results to show beside ours: fleet, policy, rate, wait_mean
-    #[arg(long, value_name = "CSV")]
-    pub references: Option<PathBuf>,
     /// Compare on a set of invented cities of all sizes and shapes
     #[arg(long, value_enum, value_name = "HALF", conflicts_with_all = NOT_FOR_CITIES)]
     pub cities: Option<CitySplit>,
@@ -152,17 +136,11 @@ pub struct Args {
     /// Number of draws of fleet and randomness; all policies get the same
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub seeds: u64,
-    /// Number of draws for tuning, different from those that are compared
-    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=100))]
-    pub tune_seeds: u64,
     /// Give all riders this patience, in seconds; a later pickup counts as not served. Batch and nearest know it,
     /// and ours does only with --set rider_wait_ms. Without this flag, each rider has a patience of 5 to 25 minutes
     /// that no policy knows, and cancels when it runs out or when they are told a later arrival
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=36_000))]
     pub patience_s: Option<u64>,
-    /// Count pickups later than this as late, in seconds; needed for the cost of the published runs
-    #[arg(long, value_name = "S")]
-    pub soft_s: Option<u64>,
     /// Interval at which `batch` assigns, in seconds
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub batch_s: u64,
@@ -170,12 +148,9 @@ pub struct Args {
     /// repeated
     #[arg(long, value_name = "NAME=JSON")]
     pub set: Vec<String>,
-    /// Run only these; without `tuned`, there is no sweep over caps
+    /// Run only these
     #[arg(long, value_name = "WHO,WHO", value_enum, value_delimiter = ',', default_values_t = ContenderName::ALL)]
     pub only: Vec<ContenderName>,
-    /// Also run ours with one part left out or added at a time
-    #[arg(long)]
-    pub ablations: bool,
     /// Also run ours with shared rides, once for each share of the riders who are willing, in percent.
     /// Cars have four seats, and parties of over two ride alone
     #[arg(long, value_name = "PCT,PCT", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..=100))]
@@ -193,7 +168,7 @@ pub struct Args {
     /// Compare rules for surge instead of policies, each with the first: none, fixed=1.5, ratio
     /// (of bookings to free cars), feedback (the shipped rule), feedback-soon (counts half of the
     /// cars that come free within 2 minutes)
-    #[arg(long, value_name = "RULE,RULE", value_delimiter = ',', conflicts_with_all = ["only", "ablations", "share_pct", "scheduled_pct", "desk_pct", "follow_pct"])]
+    #[arg(long, value_name = "RULE,RULE", value_delimiter = ',', conflicts_with_all = ["only", "share_pct", "scheduled_pct", "desk_pct", "follow_pct"])]
     pub surge: Vec<Rule>,
     /// How strongly riders react to surge: by how many percent bookings fall if the price rises by
     /// one percent
@@ -209,7 +184,7 @@ pub struct Args {
     /// nodes; then repeat with each turned off in turn
     #[arg(long)]
     pub realism: bool,
-    /// Write the report (report.md, report.svg, report.json) into this directory
+    /// Write the report (report.md, report.json) into this directory
     #[arg(long, value_name = "DIR")]
     pub report: Option<PathBuf>,
     /// Print JSON instead of tables
@@ -250,8 +225,6 @@ impl Args {
         policy.check().map_err(|error| bad(error.to_string()))?;
         Ok(ShippedPolicy {
             policy,
-            boards: true,
-            roads: true,
             surge: None,
             share_pct: 0,
             scheduled_pct: 0,
@@ -278,17 +251,11 @@ impl Args {
 
     /// Returns the settings that all contenders share.
     pub(crate) fn terms(&self) -> SharedSettings {
-        let soft_ms = self.soft_s.map(|s| s * 1_000);
         // Where no policy knows the patience, the opponents get the same limit as ours.
         let ours_ms = self.ours().map_or(0, |ours| ours.policy.rider_wait_ms.into());
         let patience_ms = self.patience_s.map_or(ours_ms, |s| s * 1_000);
         let batch_ms = self.batch_s * 1_000;
-        SharedSettings {
-            patience_ms,
-            is_patience_hidden: self.patience_s.is_none(),
-            soft_ms,
-            batch_ms,
-        }
+        SharedSettings { patience_ms, is_patience_hidden: self.patience_s.is_none(), batch_ms }
     }
 
     /// Returns the files; `None` if the town is invented.
@@ -375,8 +342,8 @@ mod tests {
             let args = Command::try_parse_from(words).unwrap().args;
             ContenderName::ALL.map(|who| args.runs(who))
         };
-        assert_eq!(runs(""), [true; 4]);
-        assert_eq!(runs("--only ours,batch"), [true, false, false, true]);
-        assert_eq!(runs("--surge none,feedback --elasticity 1"), [false; 4]);
+        assert_eq!(runs(""), [true; 3]);
+        assert_eq!(runs("--only ours,batch"), [true, false, true]);
+        assert_eq!(runs("--surge none,feedback --elasticity 1"), [false; 3]);
     }
 }

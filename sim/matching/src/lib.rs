@@ -1,6 +1,6 @@
 //! Compares dispatch policies on the same riders, cars and random draws. The shipped policy runs as
 //! its own cores (the pure logic of `actors`, without their tasks and I/O) under a virtual clock.
-//! It is compared with greedy nearest, whose cap is tuned, and with the globally optimal assignment
+//! It is compared with the nearest car, and with the globally optimal assignment
 //! of a batch.
 //!
 //! * [`city`], [`files`]: the city as values, with its driving times as a `roads::Matrix`.
@@ -23,7 +23,6 @@ pub mod files;
 pub mod fleet;
 #[cfg(test)]
 mod frozen_clock;
-pub mod lower_bound;
 pub mod random_draws;
 pub mod report;
 pub mod score;
@@ -120,8 +119,6 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), CompareError> {
         None => city::town(TownSpec::TOWN, &step)?,
     };
     loading.finish_and_clear();
-    let references =
-        args.references.as_deref().map(roads::demand::read_published_results).transpose()?;
     let stands = city.stands.len();
     let fleets = match (args.cars.as_slice(), args.demand.is_some()) {
         ([], true) => vec![stands],
@@ -151,7 +148,6 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), CompareError> {
         policy_changes: ours.changes(),
         command: std::env::args().collect::<Vec<_>>().join(" "),
         tables,
-        references: references.unwrap_or_default(),
     };
     print(&report, args.json, report::Report::markdown)?;
     match &args.report {

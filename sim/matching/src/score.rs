@@ -1,7 +1,6 @@
 //! The figures of a run.
 
 use crate::fleet::{DWELL_MS, Fleet, Rider};
-use crate::lower_bound::LATE_PICKUP_WEIGHT;
 use crate::surge::SurgeStats;
 use serde::Serialize;
 use std::cmp::Ordering;
@@ -49,11 +48,6 @@ pub struct Score {
     pub decision_p95_us: f64,
     /// Total driving time, in minutes.
     pub driving_min: f64,
-    /// Total lateness of the pickups after the limit `soft_ms`, in minutes; 0 without a limit.
-    pub late_min: f64,
-    /// Cost as in the published runs, in minutes: driving, and twice the lateness of pickups, since
-    /// the rider also arrives late.
-    pub cost_min: f64,
     /// Mean time by which served riders arrive later than if a car had left with them at once, in
     /// seconds. It is the wait plus the detour.
     pub delay_s: f64,
@@ -82,12 +76,7 @@ pub struct Score {
 
 impl Score {
     /// Returns the figures of a run that is over. `decisions_us` may be in any order.
-    pub fn of(
-        fleet: &Fleet<'_>,
-        patience_ms: u64,
-        soft_ms: Option<u64>,
-        mut decisions_us: Vec<u64>,
-    ) -> Self {
+    pub fn of(fleet: &Fleet<'_>, patience_ms: u64, mut decisions_us: Vec<u64>) -> Self {
         let served = || fleet.riders.iter().zip(fleet.requests).filter(|(rider, _)| rider.served);
         let mut waits: Vec<u64> =
             served().map(|(rider, request)| rider.pickup_ms - request.at_ms).collect();
@@ -100,8 +89,6 @@ impl Score {
         let over_ms = served().map(|(rider, _)| rider.pickup_ms).max().unwrap_or(1);
         let busy_ms: u64 = fleet.cars.iter().map(|car| car.earning_ms + car.fetching_ms).sum();
         let busy_ms = busy_ms + 2 * DWELL_MS * waits.len() as u64;
-        let late_ms: u64 = soft_ms
-            .map_or(0, |soft_ms| waits.iter().map(|wait_ms| wait_ms.saturating_sub(soft_ms)).sum());
         let driving_ms: u64 = fleet.cars.iter().map(|car| car.earning_ms + car.fetching_ms).sum();
         let swaps: u64 = fleet.riders.iter().map(|rider| u64::from(rider.swaps)).sum();
         let online_ms = over_ms as f64 * fleet.cars.len().max(1) as f64;
@@ -151,8 +138,7 @@ impl Score {
             decision_p50_us: percentile(&decisions_us, 50) as f64,
             decision_p95_us: percentile(&decisions_us, 95) as f64,
             driving_min: driving_ms as f64 / 60_000.0,
-            late_min: late_ms as f64 / 60_000.0,
-            cost_min: (driving_ms + LATE_PICKUP_WEIGHT * late_ms) as f64 / 60_000.0,
+
             callers_share: count(&|it| it.served && it.is_caller) / callers,
             callers_wait_s: penalised_s(&|it| it.is_caller) / callers,
             surge: fleet.surge,
@@ -179,8 +165,6 @@ impl Score {
             decision_p50_us: of(|it| it.decision_p50_us),
             decision_p95_us: of(|it| it.decision_p95_us),
             driving_min: of(|it| it.driving_min),
-            late_min: of(|it| it.late_min),
-            cost_min: of(|it| it.cost_min),
             delay_s: of(|it| it.delay_s),
             company_share: of(|it| it.company_share),
             late_share: of(|it| it.late_share),

@@ -56,8 +56,6 @@ fn ours(town: &Town, seeds: u64) -> Score {
     let policy = Policy { rider_wait_ms: PATIENCE_MS, ..Policy::default() };
     let ours = ShippedPolicy {
         policy,
-        boards: true,
-        roads: true,
         surge: None,
         share_pct: 0,
         scheduled_pct: 0,
@@ -68,7 +66,7 @@ fn ours(town: &Town, seeds: u64) -> Score {
         let Draw { requests, stands, draws } = town.draw(seed);
         let mut fleet = Fleet::new(&town.city.network, &requests, &stands);
         let took_us = shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
-        Score::of(&fleet, PATIENCE_MS.into(), None, took_us)
+        Score::of(&fleet, PATIENCE_MS.into(), took_us)
     };
     Score::mean(&(1..=seeds).map(run).collect::<Vec<_>>())
 }

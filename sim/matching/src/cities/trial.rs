@@ -73,9 +73,7 @@ pub fn contenders(args: &Args) -> Result<Vec<Contender>, InvalidSetting> {
     let terms = args.terms();
     let mut all = vec![Contender::quick_batch(terms)];
     if args.runs(ContenderName::Nearest) {
-        let mut nearest = Contender::greedy(terms);
-        // The last cap is the riders' patience. There is one contender for each of two rules.
-        all.extend(nearest.split_off(nearest.len() - 2));
+        all.extend([Contender::plain(terms), Contender::in_order(terms)]);
     }
     if args.runs(ContenderName::Ours) {
         all.push(Contender::ours(&args.ours()?));

@@ -1,19 +1,15 @@
-//! The report of a comparison: tables on stdout, and a page with a plot.
+//! The report of a comparison: tables on stdout, or in files.
 
-mod plot;
 mod surge;
 
 use crate::city::SkippedRows;
-use crate::compare::{Role, Row, SweepResult, Table};
-use crate::contest::FAMILIES;
+use crate::compare::{Role, Row, Table};
 use crate::random_draws::PATIENCE_MS;
 use crate::score::{Difference, Score, TIE_SHARE};
 use crate::shipped_policy::PolicyChanges;
 use comfy_table::presets::ASCII_MARKDOWN;
-use roads::demand::PublishedResult;
 use serde::Serialize;
 use std::cmp::Ordering::{Equal, Greater, Less};
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -35,17 +31,13 @@ pub struct Report {
     pub command: String,
     /// One table for each fleet and set of disturbances.
     pub tables: Vec<Table>,
-    /// Published results.
-    pub references: Vec<PublishedResult>,
 }
 
 impl Report {
-    /// Writes the page, the plot and the figures.
+    /// Writes the page and the figures.
     pub fn write(&self, directory: &Path) -> std::io::Result<()> {
         std::fs::create_dir_all(directory)?;
-        std::fs::write(directory.join("report.svg"), plot::svg(self))?;
-        let page = format!("{}\n![waits and shares](report.svg)\n", self.markdown());
-        std::fs::write(directory.join("report.md"), page)?;
+        std::fs::write(directory.join("report.md"), self.markdown())?;
         let figures = serde_json::to_string_pretty(self).unwrap_or_default();
         std::fs::write(directory.join("report.json"), figures)
     }
@@ -80,8 +72,6 @@ impl Report {
             "penalised s",
             "vs batch",
             "vs batch 2 s",
-            "vs tuned",
-            "vs tuned, serving",
             "empty km a trip",
             "empty %",
             "idle %",
@@ -111,8 +101,6 @@ impl Report {
                 format!("{:.1}", mean.penalised_s),
                 against(Role::Batch),
                 against(Role::QuickBatch),
-                against(Role::Tuned),
-                against(Role::Serving),
                 format!("{deadhead_km:.3}"),
                 format!("{:.2}", mean.deadhead_share * 100.0),
                 format!("{:.1}", mean.idle_share * 100.0),
@@ -124,15 +112,6 @@ impl Report {
         let _infallible = writeln!(out, "{grid}\n");
         if let Some(ours) = table.row(Role::Ours) {
             write_comparison(table, ours, out);
-        }
-        for other in self.references.iter().filter(|it| it.fleet as usize == table.cars) {
-            let PublishedResult { policy, served_share, wait_mean_s, .. } = other;
-            let share = served_share * 100.0;
-            let _infallible =
-                writeln!(out, "* published, {policy}: {share:.2} % served, wait {wait_mean_s} s");
-        }
-        if let Some((bound_min, plain)) = table.bound_min.zip(table.row(Role::Plain)) {
-            write_costs(table, bound_min, plain.mean.cost_min, out);
         }
         if table.row(Role::Sharing).is_some() {
             write_sharing(table, out);
@@ -157,9 +136,6 @@ impl Report {
         if table.row(Role::Advising).is_some() {
             write_advice(table, out);
         }
-        if !table.swept.is_empty() {
-            write_cap_sweep(table, out);
-        }
         surge::write_section(&table.rows, out);
     }
 }
@@ -175,7 +151,7 @@ pub(crate) fn patience_text(patience_s: Option<u64>) -> String {
 
 /// Writes how ours compares with each policy that it is compared with.
 fn write_comparison(table: &Table, ours: &Row, out: &mut String) {
-    for than in [Role::Batch, Role::QuickBatch, Role::Tuned, Role::Serving] {
+    for than in [Role::Batch, Role::QuickBatch, Role::Plain] {
         let Some(other) = table.row(than) else { continue };
         let (share, wait) = (&ours.share[&than], &ours.penalised[&than]);
         let _infallible = writeln!(
@@ -246,61 +222,6 @@ fn write_advice(table: &Table, out: &mut String) {
     }
     let _infallible =
         writeln!(out, "\nAdvice to idle drivers. Driving includes the advised ways.\n\n{grid}\n");
-}
-
-/// Writes the cost of each policy as in the published runs, and the lower bound for every policy.
-fn write_costs(table: &Table, bound_min: f64, plain: f64, out: &mut String) {
-    let mut grid = comfy_table::Table::new();
-    grid.load_preset(ASCII_MARKDOWN).set_header([
-        "policy",
-        "served %",
-        "driving min",
-        "late min",
-        "cost min",
-        "vs plain nearest",
-    ]);
-    for Row { policy, mean, cost, .. } in &table.rows {
-        grid.add_row([
-            policy.clone(),
-            format!("{:.2}", mean.share * 100.0),
-            format!("{:.0}", mean.driving_min),
-            format!("{:.0}", mean.late_min),
-            format!("{:.0}", mean.cost_min),
-            cost.as_ref().map_or_else(String::new, |cost| {
-                format!("{} ({:+.2} %)", points(cost, 1.0), cost.mean * 100.0 / plain)
-            }),
-        ]);
-    }
-    let least = (bound_min / plain - 1.0) * 100.0;
-    let _infallible = writeln!(
-        out,
-        "\nCost: driving, and twice the lateness of each pickup. A policy that serves every rider costs \
-         at least {bound_min:.0} min, {least:+.2} % of plain nearest.\n\n{grid}\n"
-    );
-}
-
-/// Writes the results of every policy with every cap, so that an operator can choose one.
-fn write_cap_sweep(table: &Table, out: &mut String) {
-    let mut grid = comfy_table::Table::new();
-    let header = ["cap"].into_iter().chain(FAMILIES);
-    grid.load_preset(ASCII_MARKDOWN).set_header(header);
-    let mut caps: Vec<(&str, BTreeMap<&str, String>)> = Vec::new();
-    for SweepResult { family, name, share, penalised_s } in &table.swept {
-        let cap = name.rsplit_once("cap ").map_or("none", |(_, cap)| cap);
-        let at = caps.iter().position(|(known, _)| *known == cap).unwrap_or_else(|| {
-            caps.push((cap, BTreeMap::new()));
-            caps.len() - 1
-        });
-        caps[at].1.insert(family, format!("{:.2} %, {penalised_s:.1} s", share * 100.0));
-    }
-    for (cap, cells) in &caps {
-        let cell = |family| cells.get(family).cloned().unwrap_or_default();
-        grid.add_row([(*cap).to_owned()].into_iter().chain(FAMILIES.map(cell)));
-    }
-    let _infallible = writeln!(
-        out,
-        "\nEvery policy with every cap, on the seeds for tuning (served, penalised wait):\n\n{grid}"
-    );
 }
 
 /// Says which policy is better, from the differences of ours to another one. Riders served count first,

@@ -3,7 +3,7 @@
 use super::cells::IdleTimes;
 use super::rides::need;
 use super::{PolicyRun, SimEvent, car_of, driver};
-use domain::geo::{self, FlatProjection};
+use domain::geo::FlatProjection;
 use domain::matching::advice::{self, Call};
 use domain::positions::index::Query;
 use proto::record::positions::cell::StatusFilter;
@@ -29,10 +29,9 @@ impl PolicyRun<'_, '_> {
         let flat = FlatProjection::around(query.center);
         let nearest = (0..).zip(roads.junctions()).min_by_key(|(_, at)| flat.distance_m(**at));
         let Some((goal, &place)) = nearest else { return };
-        let rested = cars.into_iter().map(|car| match self.ours.roads {
-            true => (car, roads.ms(self.fleet.cars[car_of(car.driver)].at, goal).into()),
-            false => (car, geo::eta_ms(car.distance_m, policy.speed_cms, policy.detour_pct)),
-        });
+        let rested = cars
+            .into_iter()
+            .map(|car| (car, roads.ms(self.fleet.cars[car_of(car.driver)].at, goal).into()));
         let advised = Call { scope: Scope::All, pickup, place, chosen }.choose(policy, rested);
         let Some(car) = advised.first().map(|(driver, _)| car_of(*driver)) else { return };
         self.driver_actors[car].advised_at = Some(now);

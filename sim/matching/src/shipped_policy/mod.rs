@@ -58,11 +58,6 @@ const NODES: usize = 3;
 pub struct ShippedPolicy {
     /// The policy of the cores.
     pub policy: Policy,
-    /// Whether a car that becomes free wakes the bookings that wait nearby.
-    pub boards: bool,
-    /// Whether estimates use the roads. Otherwise they use straight lines, with the policy's speed
-    /// and detour.
-    pub roads: bool,
     /// The rule for surge, and how riders react. `None` if riders see no prices.
     pub surge: Option<Surge>,
     /// Share of the riders who are willing to share a car, in percent.

@@ -7,7 +7,6 @@ use super::{
 };
 use crate::fleet::{Arrival, ArrivalKind, DWELL_MS, Rider};
 use crate::surge::{self, Cars};
-use domain::geo;
 use domain::matching::dispatch::{
     self, Event, Findings, Prospect, RankedCandidate, SEARCH_RADII_M, WIDEST_RADIUS_M, cost,
 };
@@ -84,11 +83,7 @@ impl PolicyRun<'_, '_> {
     /// Returns a free driver with the actor's estimates.
     fn prospect(&self, now_ms: u64, rider: usize, candidate: Candidate) -> Prospect {
         let car = car_of(candidate.driver);
-        let policy = &self.ours.policy;
-        let drive_ms = match self.ours.roads {
-            true => self.fleet.eta_ms(car, rider),
-            false => geo::eta_ms(candidate.distance_m, policy.speed_cms, policy.detour_pct),
-        };
+        let drive_ms = self.fleet.eta_ms(car, rider);
         let eta_ms = self.draws.estimate(rider, car, drive_ms);
         let idle_ms = now_ms.saturating_sub(self.fleet.cars[car].idle_since_ms);
         let eta_ms = eta_ms + self.fleet.ready_in_ms(car, now_ms);
@@ -147,9 +142,7 @@ impl PolicyRun<'_, '_> {
             &self.ours.policy,
             MonoMs(now_ms),
         );
-        if self.ours.boards {
-            self.wake(now_ms, car, woken);
-        }
+        self.wake(now_ms, car, woken);
     }
 
     /// Wakes the first of these bookings, and later the next ones, as long as the car is free.

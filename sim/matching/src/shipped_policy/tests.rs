@@ -22,8 +22,6 @@ fn ours(patience_ms: u32) -> ShippedPolicy {
     };
     ShippedPolicy {
         policy,
-        boards: true,
-        roads: true,
         surge: None,
         share_pct: 0,
         scheduled_pct: 0,
@@ -79,7 +77,7 @@ fn no_car_has_two_riders_at_once_and_none_comes_after_the_wait_and_the_longest_d
         spans.sort_unstable();
         assert!(spans.windows(2).all(|pair| pair[0].1 < pair[1].0), "{spans:?}");
     }
-    let score = Score::of(&fleet, 300_000, None, Vec::new());
+    let score = Score::of(&fleet, 300_000, Vec::new());
     assert!(score.share > 0.3 && score.swaps >= 0.0, "{score:?}");
 }
 
@@ -143,12 +141,8 @@ fn score(town: &City, contender: &Contender, terms: SharedSettings) -> Score {
     }))
 }
 
-const QUARTER_HOUR: SharedSettings = SharedSettings {
-    patience_ms: 900_000,
-    is_patience_hidden: false,
-    soft_ms: None,
-    batch_ms: 2_000,
-};
+const QUARTER_HOUR: SharedSettings =
+    SharedSettings { patience_ms: 900_000, is_patience_hidden: false, batch_ms: 2_000 };
 
 #[test]
 fn in_a_shortage_the_shipped_policy_serves_as_many_riders_as_batch_assignment() {
@@ -220,7 +214,7 @@ fn shared_cars_serve_more_riders_and_keep_seats_privacy_and_deadlines() {
             let all_share = aboard.iter().all(|(it, _)| it.shares);
             assert!(aboard.len() == 1 || all_share, "{aboard:?}");
         }
-        Score::of(&fleet, 300_000, None, Vec::new())
+        Score::of(&fleet, 300_000, Vec::new())
     };
     let [alone, half, all] = [0, 50, 100].map(|share_pct| run(share_pct, Realism::NONE));
     assert!(
