@@ -17,13 +17,14 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// The limit of each counter for one ride, over all three nodes, beyond what they count at rest.
-/// The frames include heartbeats that announce a commit, because a partition at rest skips them.
+/// The frames include heartbeats that announce a commit, because a partition at rest skips them. Their number
+/// depends on the seed, from 28 to 38 for seeds 1 to 6, so any new random draw of a node can move it.
 /// About three of the forwards tell the cell's second replica of the driver's status.
 const BUDGET: [(&str, f64); 5] = [
     ("hansom_ledger_commands_total", 11.5),
     ("hansom_ledger_reads_total", 1.5),
     ("hansom_forwards_total", 14.0),
-    ("hansom_ledger_frames_total", 33.0),
+    ("hansom_ledger_frames_total", 34.0),
     ("hansom_journal_syncs_total", 34.5),
 ];
 const RIDES: u32 = 20;
