@@ -112,8 +112,8 @@ pub struct Country {
     /// Two capital letters (ISO 3166-1).
     #[schema(example = "US")]
     pub code: String,
-    /// The unit of distances on roads: `km` or `mi`.
-    pub distance_unit: String,
+    /// The unit of distances on roads.
+    pub distance_unit: crate::DistanceUnit,
     /// The hours on the clock: 12 or 24.
     pub clock_hours: u8,
     /// The order and the separator of a date in digits, such as `m/d/y` or `d.m.y`.

@@ -383,8 +383,8 @@ pub struct Rates {
     pub base_minor: u32,
     /// The price of one `distance_unit`.
     pub per_distance_minor: u32,
-    /// `km`, or `mi` for the mile of 1,609.344 m.
-    pub distance_unit: String,
+    /// The unit that `per_distance_minor` is for.
+    pub distance_unit: DistanceUnit,
     /// The price of a minute on the way.
     pub per_minute_minor: u32,
     /// The price of a minute in a pause, or of waiting at the pickup.
@@ -397,6 +397,17 @@ pub struct Rates {
     pub waited_ms: u32,
     /// The tax to add, in basis points. It is 0 if the prices include the tax.
     pub added_tax_bp: u32,
+}
+
+api_enum! {
+    /// A unit of distance on roads.
+    #[serde(rename_all = "snake_case")]
+    pub enum DistanceUnit {
+        /// The kilometre.
+        Km,
+        /// The mile of 1,609.344 m.
+        Mi,
+    }
 }
 
 /// The lines of a fare, in minor units of its currency.

@@ -3,7 +3,7 @@
 use super::privacy::{check_trail_visible, redact_trip};
 use super::reason_text;
 use super::{destination, place};
-use crate::city_views::{country, seller, zone_name};
+use crate::city_views::{country, distance_unit, seller, zone_name};
 use crate::http::reader::{DataKind, Reader, Relation};
 use crate::payments::views::{payment_status, review_reason};
 use crate::people::views::{initiator, mean, vehicle};
@@ -272,7 +272,7 @@ fn rates(trip: &Trip) -> Option<Box<api::Rates>> {
         Box::new(api::Rates {
             base_minor: tariff.base_minor,
             per_distance_minor: tariff.per_distance_minor,
-            distance_unit: tariff.distance_unit.symbol().to_owned(),
+            distance_unit: distance_unit(tariff.distance_unit),
             per_minute_minor: tariff.per_minute_minor,
             per_paused_minute_minor: tariff.per_paused_minute_minor,
             surge_bp: trip.quote.surge_bp,
