@@ -272,7 +272,8 @@ pub(crate) async fn report_cash(
     if let TripStep::Terminal { slip, .. } = &step
         && Box::pin(is_slip_used(&app, &call, trip, slip)).await
     {
-        let why = "is the number of an earlier ride's slip; enter the one on this ride's slip";
+        let why = "is the number of an earlier ride's slip; enter the one on this ride's slip, \
+                   and add the date if the terminal repeats its numbers";
         return Err(Problem::bad_request("terminal_slip", why));
     }
     driver_or_staff_step(&app, &call, trip, step, None, idempotency).await
