@@ -8,6 +8,7 @@
 use crate::auth::Verifier;
 use crate::backup::SealKeys;
 use crate::config::Config;
+use crate::http::problem::invalid_link;
 use crate::random::SeededRandom;
 use actors::deps::Vault as _;
 use base64::Engine as _;
@@ -112,11 +113,6 @@ impl TokenSeal {
         };
         codec::decode(&message?).ok()
     }
-}
-
-/// Returns the refusal of every link that is forged, revoked or ended, so that none tells which.
-pub(crate) fn invalid_link() -> Refusal {
-    Refusal::new(Code::NoSuchPath, "this link is not valid, or has ended")
 }
 
 /// Removes the details of a refusal to read a link's records, because they may have ids.
@@ -256,12 +252,6 @@ impl Links {
         self.target_limiter.admit_one(&tracked, TOO_MANY)?;
         Ok(tracked)
     }
-}
-
-/// Appends a link to a text, which is cut so that both have at most `max` bytes.
-pub(crate) fn append(text: &mut String, link: &str, max: usize) {
-    text.truncate(text.floor_char_boundary(max.saturating_sub(link.len() + 1)));
-    text.extend([" ", link]);
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! * `apns`, `fcm`, `web_push`, `sms`, `mail`: an adapter for each service.
 //! * `device`: the check of the address of a push.
 //! * `http`: what those with an HTTP API have in common. `token`: the proof of who the sender is.
+//! * [`links`]: links in the texts of messages.
 
 mod apns;
 mod channels;
@@ -12,6 +13,7 @@ mod device;
 mod fcm;
 pub mod http;
 mod inbound;
+pub mod links;
 mod mail;
 pub mod phone_numbers;
 mod settings;

@@ -19,6 +19,7 @@ pub mod demand;
 pub mod index;
 pub mod quality;
 pub mod recent;
+pub mod validate;
 
 /// Returns true if a driver with this availability can serve `need`, busy or not. The driver works
 /// in the city of the booking, and their vehicle has one of the accepted types.

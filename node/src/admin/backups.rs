@@ -140,8 +140,7 @@ async fn read(app: &App, source: &ObjectSource) -> Result<(Bytes, Vec<ObjectSour
             Ok((bytes, more.into_iter().map(ObjectSource::Ledger).collect()))
         }
         ObjectSource::Incidents { cut, number, after } => {
-            let rows =
-                app.emergencies.sos.rows_after(after.clone(), INCIDENT_ROWS_PER_OBJECT).await;
+            let rows = app.sos.rows_after(after.clone(), INCIDENT_ROWS_PER_OBJECT).await;
             let rows = rows.map_err(|error| Refusal::new(Code::Retry, error.to_string()))?;
             let last = rows.get(INCIDENT_ROWS_PER_OBJECT - 1).map(|(key, _)| key.clone());
             let number = number.saturating_add(1);

@@ -19,6 +19,7 @@ use proto::Scope;
 use proto::record::CityId;
 use serde::Deserialize;
 use std::convert::Infallible;
+use std::sync::Arc;
 use tokio::time::timeout;
 use utoipa::IntoParams;
 
@@ -91,7 +92,8 @@ pub(crate) async fn live(
     });
     let events = stream::iter([retry, event("extent", &extent, 0)]).chain(events);
     let events = events.map(Ok::<_, Infallible>);
-    let events = events.take_until(Box::pin(wait_for_expiry(app, call.principal())));
+    let events =
+        events.take_until(Box::pin(wait_for_expiry(Arc::clone(&app.http), call.principal())));
     // axum's `Sse` would copy each event for each tab.
     let headers = [(CONTENT_TYPE, "text/event-stream")];
     Ok((headers, Body::from_stream(events)).into_response())

@@ -36,7 +36,7 @@ pub(crate) async fn back_up(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewBackup>,
 ) -> Reply {
-    app.rate_limits.admit_backup(driver)?;
+    app.http.rate_limits.admit_backup(driver)?;
     let request = validate::backup(driver, sent.value)?;
     let context = call.context().within_ms(EXCHANGE_TIMEOUT_MS);
     call.respond(StatusCode::OK, app.router.send(request, context).await, |reader, orders| {

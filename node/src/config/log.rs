@@ -1,10 +1,8 @@
 //! The values of `--log` and `--log-format`.
 
+use crate::http::audit::AUDIT_TARGET;
 use std::io;
 use tracing_subscriber::filter::{self, Targets};
-
-/// The target of the audit trail.
-pub(crate) const AUDIT_TARGET: &str = "audit";
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

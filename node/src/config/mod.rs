@@ -16,7 +16,6 @@ mod settings;
 mod source;
 mod splits;
 mod traces;
-mod web_origin;
 
 pub use cluster_keys::ClusterKeys;
 pub use environment::lenient;
@@ -26,14 +25,15 @@ pub use settings::Settings;
 pub use source::{Args, FileArgs};
 pub use splits::{AdaptiveSplitting, SplitsArgs, Switch};
 pub use traces::{Collector, TracesArgs};
-pub use web_origin::{BadOrigin, WebOrigin};
 
 use crate::auth::{KeySources, TokenRules};
 use crate::config::log::LogFormat;
 use crate::config::policy_document::PolicyBody;
+use crate::http::web_origin::WebOrigin;
 use crate::net::tls::TlsFiles;
+use crate::peer::discovery::DiscoverySettings;
 use domain::seeded_bugs::SeededBugs;
-use ledger::replicated::bootstrap::{ClusterId, Layout};
+use ledger::replicated::bootstrap::ClusterId;
 use ledger::replicated::{SeededBugs as LedgerBugs, Timers};
 use membership::{Address, SplitTable};
 use proto::RegionId;
@@ -190,17 +190,6 @@ impl Config {
     }
 }
 
-/// The layout of a cluster that is bootstrapped without `--partitions` and `--replicas`.
-const LAYOUT_DEFAULT: Layout = Layout { partitions: 12, replicas: 3, tenancy: Tenancy::Single };
-
-/// A flag contradicts what was fixed when the cluster was bootstrapped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the cluster was bootstrapped with {0}, which cannot change; nothing was changed; start this \
-     node with these values, or without the two flags; --tenants is for all nodes or none"
-)]
-pub struct LayoutMismatch(Layout);
-
 impl Config {
     /// Returns the name under which nodes and data directories know this cluster.
     pub(crate) fn qualified_name(&self) -> String {
@@ -212,21 +201,21 @@ impl Config {
         format!("{} #{id}", self.qualified_name())
     }
 
-    /// Returns the layout with which this node would bootstrap a cluster.
-    pub fn layout(&self) -> Layout {
-        self.layout_or(LAYOUT_DEFAULT)
-    }
-
-    /// Checks the flags against the layout of a cluster that exists.
-    pub(crate) fn check_layout(&self, fixed: Layout) -> Result<(), LayoutMismatch> {
-        if self.layout_or(fixed) == fixed { Ok(()) } else { Err(LayoutMismatch(fixed)) }
-    }
-
-    fn layout_or(&self, other: Layout) -> Layout {
-        Layout {
-            partitions: self.partitions.unwrap_or(other.partitions),
-            replicas: self.replicas.unwrap_or(other.replicas),
+    /// Returns what this node needs to find or bootstrap its cluster.
+    pub(crate) fn discovery(&self) -> DiscoverySettings {
+        DiscoverySettings {
+            cluster: self.qualified_name(),
+            keys: self.keys.handshake.clone(),
+            zone: self.zone.clone(),
+            peer: self.peer,
+            peer_advertised: self.peer_advertised.clone(),
+            seeds: self.seeds.clone(),
+            no_bootstrap: self.no_bootstrap,
+            bootstrap_wait_ms: self.bootstrap_wait_ms,
+            partitions: self.partitions,
+            replicas: self.replicas,
             tenancy: self.tenancy,
+            ledger_bugs: self.ledger_bugs,
         }
     }
 }

@@ -203,7 +203,7 @@ pub(crate) async fn set_document(
 ) -> Reply {
     check_access(&app, &call, &name)?;
     reject_internal(&name)?;
-    app.tenant_limits.admit_document(&call)?;
+    app.http.tenant_limits.admit_document(&call)?;
     let DocumentIn { version, why, body } = sent.value;
     let why = why.check("why")?;
     let edit = Edit { version, by: call.author().to_owned(), why, body };

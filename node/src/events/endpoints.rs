@@ -184,7 +184,7 @@ async fn query_all_partitions<A: Rpc>(
             app.router.send(request, context)
         });
         for (group, served) in some.iter().zip(join_all(requests).await) {
-            responses.push((*group, served.value()));
+            responses.push((*group, served.value().map_err(Problem::from)));
         }
     }
     Ok(responses)

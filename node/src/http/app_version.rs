@@ -1,16 +1,15 @@
 //! Refuses apps that are too old for a city. Only launching, booking and going online check this, so that
 //! an old app can finish its ride, and call for help.
 
+use super::guard::APP_VERSION;
 use crate::App;
 use axum::extract::FromRequestParts;
+use axum::http::HeaderValue;
 use axum::http::request::Parts;
-use axum::http::{HeaderName, HeaderValue};
 use domain::policy::app_version::find_unmet_minimum;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use std::convert::Infallible;
-
-pub(super) const APP_VERSION: HeaderName = HeaderName::from_static("x-app-version");
 
 /// The header `X-App-Version` of a request.
 #[derive(Default)]

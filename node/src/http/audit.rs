@@ -9,7 +9,6 @@ use super::extractors::Trace;
 use super::principal::Principal;
 use super::problem::{Problem, format_trace_id};
 use crate::auth::Identity;
-use crate::config::log::AUDIT_TARGET;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::{Method, StatusCode, header};
@@ -26,6 +25,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+/// The target of the log lines.
+pub(crate) const AUDIT_TARGET: &str = "audit";
 /// Pages refresh their lists every few seconds. The same read by the same author gets a record every ten minutes.
 const SAME_READS_PER_HOUR: NonZeroU32 = NonZeroU32::new(6).expect("it is not zero");
 /// The members of a change and of its response that a record repeats, besides amounts.

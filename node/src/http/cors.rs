@@ -1,7 +1,7 @@
 //! Web apps on other hosts, which `--web-origins` lists. Browsers let them use the API only if its
 //! responses say so (Cross-Origin Resource Sharing). The apps send tokens, never cookies.
 
-use crate::config::WebOrigin;
+use crate::http::web_origin::WebOrigin;
 use axum::http::{HeaderName, HeaderValue, Method};
 use std::time::Duration;
 use tower_http::cors::{AllowOrigin, CorsLayer};

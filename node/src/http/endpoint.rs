@@ -6,7 +6,6 @@
 
 use super::access::Access;
 use super::problem::Problem;
-use crate::App;
 use axum::Router;
 use axum::extract::Request;
 use axum::handler::Handler;
@@ -82,7 +81,7 @@ impl<S: Gate> Handler<(), S> for Gated<S> {
 
 /// The endpoints of a feature, with their part of the OpenAPI document. `routes!` makes them. The router
 /// inside is private, so that no handler gets in without a declaration.
-pub(crate) struct Routes<S = App>(OpenApiRouter<S>);
+pub(crate) struct Routes<S>(OpenApiRouter<S>);
 
 impl<S: Gate> Routes<S> {
     pub(crate) fn new() -> Self {
@@ -128,7 +127,7 @@ impl<S: Gate> Routes<S> {
 /// crate's version.
 macro_rules! routes {
     ($($handler:path),+ $(,)?) => {{
-        let mut routes = $crate::http::Routes::new();
+        let mut routes = $crate::http::endpoint::Routes::new();
         $(
             let mut schemas = Vec::new();
             let operation = utoipa_axum::routes!(@resolve_types $handler : schemas);
@@ -143,8 +142,14 @@ pub(crate) use routes;
 
 #[cfg(test)]
 mod tests {
-    use super::{Access, Routes};
+    use super::*;
     use crate::http::access::access;
+
+    impl Gate for () {
+        fn serve(self, endpoint: Arc<Endpoint<Self>>, request: Request) -> ResponseFuture {
+            endpoint.run(request, &self)
+        }
+    }
 
     access!(declared: public);
     #[utoipa::path(get, path = "/declared")]
@@ -164,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_route_without_a_declaration_does_not_compile() {
-        let compiles = |routes: fn() -> Routes| std::panic::catch_unwind(routes).is_ok();
+        let compiles = |routes: fn() -> Routes<()>| std::panic::catch_unwind(routes).is_ok();
         assert!(compiles(|| routes![declared]));
         assert!(!compiles(|| routes![undeclared]));
     }

@@ -6,7 +6,7 @@ use super::fields;
 use super::principal::Principal;
 use super::problem::Problem;
 use super::reader::Reader;
-use crate::App;
+use super::state::HttpState;
 use crate::auth::Identity;
 use crate::router::scope::check_visible;
 use actors::deps::Context;
@@ -62,9 +62,14 @@ impl Deref for RequestContext {
 
 impl RequestContext {
     /// Returns the context of a request that did not come over HTTP. `key` is its idempotency key.
-    pub(crate) fn new(app: &App, principal: Principal, Trace(trace): Trace, key: &str) -> Self {
+    pub(crate) fn new(
+        http: &HttpState,
+        principal: Principal,
+        Trace(trace): Trace,
+        key: &str,
+    ) -> Self {
         let key = Some(frozen_hash(key.as_bytes()));
-        let reader = Reader::new(principal.identity(), app.clock.wall());
+        let reader = Reader::new(principal.identity(), http.clock.wall());
         let (method, path) = (Method::POST, String::new());
         Self { trace, method, path, key, wants_backup: false, reader, principal }
     }
@@ -178,14 +183,14 @@ fn reader_identity(principal: &Principal, parts: &Parts) -> Result<Identity, Pro
     })
 }
 
-impl FromRequestParts<App> for RequestContext {
+impl<S: AsRef<HttpState> + Sync> FromRequestParts<S> for RequestContext {
     type Rejection = Problem;
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         // An endpoint that is declared without a token has no principal.
         let principal =
             parts.extensions.get().cloned().ok_or_else(|| Refusal::from(Code::Unauthenticated))?;
         Ok(Self {
-            reader: Reader::new(reader_identity(&principal, parts)?, app.clock.wall()),
+            reader: Reader::new(reader_identity(&principal, parts)?, state.as_ref().clock.wall()),
             principal,
             trace: parts.extensions.get().map_or(0, |Trace(trace)| *trace),
             method: parts.method.clone(),
@@ -207,10 +212,10 @@ pub(super) fn parse_path_id<T: FromStr<Err: Display>>(text: &str) -> Result<T, P
     text.parse().map_err(|error| Problem::bad_request("id in the path", error))
 }
 
-impl<T: FromStr<Err: Display>> FromRequestParts<App> for Id<T> {
+impl<T: FromStr<Err: Display>, S: Sync> FromRequestParts<S> for Id<T> {
     type Rejection = Problem;
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let Path(text) = Path::<String>::from_request_parts(parts, app)
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        let Path(text) = Path::<String>::from_request_parts(parts, &())
             .await
             .map_err(|error| Problem::bad_request("id in the path", error.body_text()))?;
         parse_path_id(&text).map(Self)
@@ -221,9 +226,9 @@ impl<T: FromStr<Err: Display>> FromRequestParts<App> for Id<T> {
 #[derive(Debug)]
 pub(crate) struct QueryParams<T>(pub(crate) T);
 
-impl<T: DeserializeOwned> FromRequestParts<App> for QueryParams<T> {
+impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for QueryParams<T> {
     type Rejection = Problem;
-    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, Problem> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         query(&parts.uri).map(Self)
     }
 }
@@ -263,11 +268,11 @@ impl<T> JsonBody<T> {
     }
 }
 
-impl<T: DeserializeOwned + 'static> FromRequest<App> for JsonBody<T> {
+impl<T: DeserializeOwned + 'static, S: AsRef<HttpState> + Sync> FromRequest<S> for JsonBody<T> {
     type Rejection = Problem;
-    async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
+    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
-        let bytes = read_limited(&parts.headers, body, app).await?;
+        let bytes = read_limited(&parts.headers, body, state.as_ref()).await?;
         let text: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
         let value: T = parse(text)?;
         if let Some(principal) = parts.extensions.get() {
@@ -279,23 +284,23 @@ impl<T: DeserializeOwned + 'static> FromRequest<App> for JsonBody<T> {
 
 /// Reads the body, up to the size limit. Some of a larger body is read and discarded, because a
 /// client whose connection is closed while it writes never sees the error.
-pub(crate) async fn read_body(request: Request, app: &App) -> Result<Bytes, Problem> {
+pub(crate) async fn read_body(request: Request, http: &HttpState) -> Result<Bytes, Problem> {
     let (parts, body) = request.into_parts();
-    read_limited(&parts.headers, body, app).await
+    read_limited(&parts.headers, body, http).await
 }
 
 /// Reads a body that was split from its request, up to the size limit.
 pub(crate) async fn read_limited(
     headers: &HeaderMap,
     body: Body,
-    app: &App,
+    http: &HttpState,
 ) -> Result<Bytes, Problem> {
     if !has_only_coding(headers, header::CONTENT_ENCODING, "identity")
         || !has_only_coding(headers, header::TRANSFER_ENCODING, "chunked")
     {
         return Err(Refusal::from(Code::UnsupportedEncoding).into());
     }
-    let max = app.limits.http_body_max_bytes;
+    let max = http.body_max_bytes;
     let mut parts = body.into_data_stream();
     let mut body = Vec::new();
     let mut length = 0_usize;
@@ -349,10 +354,10 @@ pub(crate) fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, Problem> {
 #[derive(Debug)]
 pub(crate) struct OneOrMany<T>(pub(crate) Vec<T>);
 
-impl<T: DeserializeOwned> FromRequest<App> for OneOrMany<T> {
+impl<T: DeserializeOwned, S: AsRef<HttpState> + Sync> FromRequest<S> for OneOrMany<T> {
     type Rejection = Problem;
-    async fn from_request(request: Request, app: &App) -> Result<Self, Problem> {
-        let bytes = read_body(request, app).await?;
+    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
+        let bytes = read_body(request, state.as_ref()).await?;
         let list = bytes.trim_ascii_start().starts_with(b"[");
         if list { parse(&bytes).map(Self) } else { parse(&bytes).map(|one| Self(vec![one])) }
     }

@@ -7,11 +7,12 @@ use super::endpoint::{Endpoint, Gate, ResponseFuture};
 use super::extractors::{REQUEST_TIMEOUT_MS, parse_path_id};
 use super::principal::{Principal, unauthenticated};
 use super::problem::Problem;
+use super::proxies::client_address;
 use super::request_trace::Untraced;
-use super::{guard, subprotocol, tenant_limits};
-use crate::App;
+use super::state::HttpState;
+use super::{guard, subprotocol};
 use crate::auth::{TokenError, Verifier};
-use crate::net::connections::{ClientAddress, ConnectionPermit};
+use crate::net::connections::ConnectionPermit;
 use crate::router::scope::check_visible;
 use actors::deps::Context;
 use axum::RequestExt as _;
@@ -27,80 +28,81 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
 
-impl Gate for App {
-    fn serve(self, endpoint: Arc<Endpoint<Self>>, request: Request) -> ResponseFuture {
-        Box::pin(async move {
-            let mut response = serve(&self, &endpoint, request).await.into_response();
-            if endpoint.access.untraced {
-                response.extensions_mut().insert(Untraced);
-            }
-            response
-        })
-    }
+/// Runs an endpoint if its declaration admits the request. This is the [`Gate`] of all but the emergency service.
+pub(crate) fn serve<S: Gate + AsRef<HttpState>>(
+    state: S,
+    endpoint: Arc<Endpoint<S>>,
+    request: Request,
+) -> ResponseFuture {
+    Box::pin(async move {
+        let mut response = check_and_run(&state, &endpoint, request).await.into_response();
+        if endpoint.access.untraced {
+            response.extensions_mut().insert(Untraced);
+        }
+        response
+    })
 }
 
-async fn serve(
-    app: &App,
-    endpoint: &Endpoint<App>,
+async fn check_and_run<S: Gate + AsRef<HttpState>>(
+    state: &S,
+    endpoint: &Endpoint<S>,
     mut request: Request,
 ) -> Result<Response, Problem> {
+    let http = state.as_ref();
     let access = endpoint.access;
     let is_sheddable = access.is_sheddable(request.method());
     let (roles, tenancy) = match access.authentication {
         Authentication::Token(roles, tenancy) => (roles, tenancy),
         Authentication::Signed => {
-            guard::check_serving(app)?;
+            guard::check_serving(http)?;
             // The handler has yet to check the signature.
-            let address = ClientAddress::of(
-                request.extensions(),
-                request.headers(),
-                &app.emergencies.proxies,
-            );
-            let (request, _permit) = guard::admit(app, address.holder(), request).await?;
-            return Ok(endpoint.run(request, app).await);
+            let address = client_address(request.extensions(), request.headers(), &http.proxies);
+            let (request, _permit) = guard::admit(http, address.holder(), request).await?;
+            return Ok(endpoint.run(request, state).await);
         }
         Authentication::Public | Authentication::Emergency => {
             if is_sheddable {
                 // Strangers keep no permit, or their waiting requests could shut out the reads of riders.
-                drop(guard::admit_sheddable(app).await?);
+                drop(guard::admit_sheddable(http).await?);
             }
-            return Ok(endpoint.run(request, app).await);
+            return Ok(endpoint.run(request, state).await);
         }
     };
     let offered = subprotocol::take_token(request.headers_mut());
     let token = offered.as_deref().or(bearer(request.headers()));
-    let sender = authenticate(app, token).await?;
+    let sender = authenticate(http, token).await?;
     let identity = sender.identity();
     let scope = sender.scope();
-    let tenant = || app.documents.current().tenants().name(scope).map(str::to_owned);
-    let mut audit = app.emergencies.audit.begin(access, &sender, &request, tenant);
+    let tenant = || http.host.tenant_name(scope);
+    let mut audit = http.audit.begin(access, &sender, &request, tenant);
     let served = async {
-        let principal = authorize(sender, (roles, tenancy), app.tenancy, &mut request).await?;
+        let principal = authorize(sender, (roles, tenancy), http.tenancy, &mut request).await?;
         if access.unlimited {
-            return Ok(endpoint.run(request, app).await);
+            return Ok(endpoint.run(request, state).await);
         }
         if !access.before_ready {
-            guard::check_serving(app)?;
+            guard::check_serving(http)?;
         }
         let _own =
-            principal.token_party().map(|it| app.rate_limits.begin_request(it)).transpose()?;
+            principal.token_party().map(|it| http.rate_limits.begin_request(it)).transpose()?;
         let is_metered =
             if request.method().is_safe() { !access.unmetered } else { access.metered };
+        let rate = |tenant| http.host.tenant_rate(tenant);
         let _share =
-            is_metered.then(|| tenant_limits::begin_request(app, &principal)).transpose()?;
-        let (mut request, _permit) = guard::admit(app, principal.holder(), request).await?;
+            is_metered.then(|| http.tenant_limits.begin_request(&principal, rate)).transpose()?;
+        let (mut request, _permit) = guard::admit(http, principal.holder(), request).await?;
         if let Some(audit) = &mut audit {
             request = Box::pin(audit.note_request(request)).await;
         }
         endpoint.check_query(request.uri())?;
-        let _read = if is_sheddable { guard::admit_sheddable(app).await? } else { None };
-        Ok::<_, Problem>(endpoint.run(request, app).await)
+        let _read = if is_sheddable { guard::admit_sheddable(http).await? } else { None };
+        Ok::<_, Problem>(endpoint.run(request, state).await)
     };
     let mut response = served.await.into_response();
     if let Some(audit) = &mut audit {
         response = Box::pin(audit.note_response(response)).await;
         if audit.may_lack_rider() {
-            let people = Box::pin(people_of_ride(app, scope, audit.path())).await;
+            let people = Box::pin(people_of_ride(http, scope, audit.path())).await;
             audit.add_people(people);
         }
     }
@@ -169,24 +171,27 @@ async fn verify(verifier: Option<&Verifier>, token: Option<&str>) -> Result<Prin
 }
 
 /// Returns the principal of a token that came over any protocol, and counts the request against its own rate.
-pub(crate) async fn authenticate(app: &App, token: Option<&str>) -> Result<Principal, Problem> {
-    let verified = verify(app.verifier.as_deref(), token).await;
+pub(crate) async fn authenticate(
+    http: &HttpState,
+    token: Option<&str>,
+) -> Result<Principal, Problem> {
+    let verified = verify(http.verifier.as_deref(), token).await;
     if matches!(verified, Err(TokenError::UnknownTenant)) {
         // An app signs out after a 401, so a node that has yet to read the tenants must not send one.
-        app.documents.ready()?;
+        http.host.check_tenants_known()?;
     }
     let principal = verified.map_err(|why| unauthenticated(&why))?;
-    app.rate_limits.admit(&principal)?;
+    http.rate_limits.admit(&principal)?;
     Ok(principal)
 }
 
 /// Returns the principal of a request to a public endpoint, if it has a valid one.
-pub(crate) async fn optional_principal(app: &App, headers: &HeaderMap) -> Option<Principal> {
-    let mut principal = authenticate(app, bearer(headers)).await.ok()?;
+pub(crate) async fn optional_principal(http: &HttpState, headers: &HeaderMap) -> Option<Principal> {
+    let mut principal = authenticate(http, bearer(headers)).await.ok()?;
     for party in named_parties(headers) {
         principal.act_for(party.ok()?).ok()?;
     }
-    principal.narrow_scope(app.tenancy).ok().map(|()| principal)
+    principal.narrow_scope(http.tenancy).ok().map(|()| principal)
 }
 
 /// Completes the principal from the headers, checks its role and its tenant, and adds it to the request.
@@ -259,17 +264,17 @@ pub(crate) fn platform_only() -> Refusal {
 
 /// Returns the rider of the booking, trip or payment that a path names, and the driver of its trip. A trail or a
 /// refusal names nobody, and the audit trail must still say whose data it was.
-async fn people_of_ride(app: &App, scope: Scope, path: &str) -> Vec<Party> {
-    let context = Context { scope, ..app.router.internal_context(REQUEST_TIMEOUT_MS) };
+async fn people_of_ride(http: &HttpState, scope: Scope, path: &str) -> Vec<Party> {
+    let context = Context { scope, ..http.router.internal_context(REQUEST_TIMEOUT_MS) };
     let id = path.split('/').nth(3).unwrap_or_default();
     if let Ok(booking) = id.parse() {
-        let booking = app.router.send(GetBooking { booking }, context).await.result;
+        let booking = http.router.send(GetBooking { booking }, context).await.result;
         return booking.map(|it| Party::Rider(it.rider)).into_iter().collect();
     }
     let Ok(trip) = id.parse().or_else(|_| id.parse().map(PaymentId::trip)) else {
         return Vec::new();
     };
-    let trip = app.router.send(GetTrip { trip }, context).await.result;
+    let trip = http.router.send(GetTrip { trip }, context).await.result;
     trip.iter().flat_map(|it| [Party::Rider(it.rider), Party::Driver(it.driver)]).collect()
 }
 

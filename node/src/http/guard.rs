@@ -1,15 +1,13 @@
 //! Middleware around every request: trace id, load shedding (limits on requests in progress),
 //! timeout, error bodies and metrics.
 
-use super::app_version::APP_VERSION;
 use super::origin_check;
-use super::problem::{Problem, title};
-use crate::App;
+use super::problem::Problem;
+use super::state::{CompletedRequest, HttpState};
 use crate::auth::Identity;
 use crate::http::extractors::{Trace, read_limited};
 use crate::http::problem::format_trace_id;
 use crate::http::request_trace::{RequestTrace, Untraced};
-use crate::telemetry::metrics::{HttpLabels, PathLabels};
 use actors::{ReadPermit, Runtime};
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
@@ -18,13 +16,14 @@ use axum::response::{IntoResponse, Response};
 use domain::quota::{Holder, Permit};
 use proto::Code;
 use proto::code::Refusal;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// Timeout of a request, including its body.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
+pub(crate) const APP_VERSION: HeaderName = HeaderName::from_static("x-app-version");
 const NODE: HeaderName = HeaderName::from_static("x-hansom-node");
 const SERVED_BY: HeaderName = HeaderName::from_static("x-hansom-served-by");
 const HOPS: HeaderName = HeaderName::from_static("x-hansom-hops");
@@ -34,13 +33,13 @@ const ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering")
 
 /// Does the work that is common to all requests.
 pub(crate) async fn common_middleware(
-    State(app): State<App>,
+    State(http): State<Arc<HttpState>>,
     mut request: Request,
     next: Next,
 ) -> Response {
-    let started = app.clock.mono();
+    let started = http.clock.mono();
     let method = method_label(request.method());
-    let traced = RequestTrace::begin(&app, request.headers());
+    let traced = RequestTrace::begin(&*http.rng, &*http.clock, request.headers());
     let trace = traced.id;
     request.extensions_mut().insert(Trace(trace));
     let version = request.headers().get(APP_VERSION).cloned();
@@ -49,7 +48,8 @@ pub(crate) async fn common_middleware(
     let route = request.extensions().get::<MatchedPath>();
     let path = route.map_or("none", MatchedPath::as_str).to_owned();
 
-    let mut response = match origin_check::check(&request, &app.permitted_origins, app.local_only) {
+    let mut response = match origin_check::check(&request, &http.permitted_origins, http.local_only)
+    {
         Ok(()) => timeout(REQUEST_TIMEOUT, next.run(request)).await.unwrap_or_else(|_| {
             refusal(Code::Retry, "the request timed out, but may still take effect").into_response()
         }),
@@ -64,31 +64,39 @@ pub(crate) async fn common_middleware(
         // While the node is overloaded, only reads get a longer retry delay. Steps of a trip do
         // not.
         if method == "GET" {
-            problem.with_min_retry_delay(app.runtime.get().map_or(0, Runtime::retry_after_ms));
+            problem.with_min_retry_delay(http.runtime.get().map_or(0, Runtime::retry_after_ms));
         }
-        let title = title(&app, languages.as_ref(), problem.refusal.code);
+        let title = http.host.error_title(languages.as_ref(), problem.refusal.code);
         response = problem.write(&response, trace, title);
         if let Some((by, hops)) = problem.served {
             add_routing_headers(&mut response, by, hops);
         }
     }
-    add_node_headers(&mut response, app.node, trace);
-    if has_span {
-        traced.end(&app, (method, path.as_str()), &response);
-    }
-    // There are few labels, so only callers with a valid token get one.
-    if let Some((version, caller)) = version.zip(caller) {
-        app.metrics.apps.count(version.as_bytes(), caller.party(), outcome, app.clock.mono());
-    }
-    log(&app, trace, (method, &path), outcome, response.status());
-    record_metrics(&app, method, path, &response, app.clock.mono().since(started));
+    add_node_headers(&mut response, http.node, trace);
+    log(&http, trace, (method, &path), outcome, response.status());
+    http.host.observe(CompletedRequest {
+        method,
+        route: path,
+        outcome,
+        took_ms: http.clock.mono().since(started),
+        trace: has_span.then_some(traced),
+        caller,
+        app_version: version,
+        response: &response,
+    });
     response
 }
 
 /// Logs a request with its trace id: each one at the level `debug`, and some of those that the
 /// cluster has failed at `info`. In an outage all fail, and their lines would bury its cause.
-fn log(app: &App, trace: u128, (method, route): (&str, &str), code: &str, status: StatusCode) {
-    if status.is_server_error() && route != "/readyz" && app.rate_limits.may_log_failure() {
+fn log(
+    http: &HttpState,
+    trace: u128,
+    (method, route): (&str, &str),
+    code: &str,
+    status: StatusCode,
+) {
+    if status.is_server_error() && route != "/readyz" && http.rate_limits.may_log_failure() {
         tracing::info!(trace_id = format_trace_id(trace), method, route, code, "request failed");
     } else {
         tracing::debug!(
@@ -104,31 +112,31 @@ fn log(app: &App, trace: u128, (method, route): (&str, &str), code: &str, status
 /// Reads the body, and then takes a permit for a request in progress. So a slow upload does not
 /// block other clients. The request is served while the permit is held.
 pub(crate) async fn admit(
-    app: &App,
+    http: &HttpState,
     holder: Holder,
     request: Request,
 ) -> Result<(Request, Permit), Problem> {
     let (parts, body) = request.into_parts();
-    let body = read_limited(&parts.headers, body, app).await?;
-    Ok((Request::from_parts(parts, body.into()), begin_request(app, holder)?))
+    let body = read_limited(&parts.headers, body, http).await?;
+    Ok((Request::from_parts(parts, body.into()), begin_request(http, holder)?))
 }
 
 /// Takes a permit for a request in progress. Fails with `OVERLOADED` beyond the holder's share.
-pub(crate) fn begin_request(app: &App, holder: Holder) -> Result<Permit, Problem> {
-    let permit = app.in_flight.try_acquire(holder);
+pub(crate) fn begin_request(http: &HttpState, holder: Holder) -> Result<Permit, Problem> {
+    let permit = http.in_flight.try_acquire(holder);
     permit.ok_or_else(|| refusal(Code::Overloaded, "this node has too many requests in progress"))
 }
 
 /// Admits a read that can wait. Fails with `OVERLOADED` if the node needs its CPU for rides.
-pub(crate) async fn admit_sheddable(app: &App) -> Result<Option<ReadPermit>, Problem> {
-    let Some(runtime) = app.runtime.get() else { return Ok(None) };
+pub(crate) async fn admit_sheddable(http: &HttpState) -> Result<Option<ReadPermit>, Problem> {
+    let Some(runtime) = http.runtime.get() else { return Ok(None) };
     Ok(Some(runtime.admit_read().await?))
 }
 
 /// Refuses requests until this node has seen enough of its cluster. A node that is cut off later
 /// still serves.
-pub(crate) fn check_serving(app: &App) -> Result<(), Problem> {
-    app.cluster_info.check_serving().map_err(|why| refusal(Code::NotReady, &why))
+pub(crate) fn check_serving(http: &HttpState) -> Result<(), Problem> {
+    http.host.check_serving().map_err(|why| refusal(Code::NotReady, &why))
 }
 
 /// Adds the headers with the node that the client reached, and with the trace id. Proxies must not
@@ -155,20 +163,6 @@ pub(crate) fn add_routing_headers(response: &mut Response, by: proto::NodeId, ho
 
 fn refusal(code: Code, detail: &str) -> Problem {
     Problem::from(Refusal::new(code, detail))
-}
-
-fn record_metrics(
-    app: &App,
-    method: &'static str,
-    path: String,
-    response: &Response,
-    took_ms: u64,
-) {
-    let seconds = std::time::Duration::from_millis(took_ms).as_secs_f64();
-    app.metrics.http_seconds.get_or_create(&PathLabels { path: path.clone() }).observe(seconds);
-    let labels = HttpLabels { method, path, status: response.status().as_u16() };
-    app.metrics.http_requests.get_or_create(&labels).inc();
-    app.metrics.requests.fetch_add(1, Ordering::Relaxed);
 }
 
 fn method_label(method: &Method) -> &'static str {

@@ -16,6 +16,7 @@
 //! * `openapi`: the error codes and headers of each endpoint.
 
 pub(crate) mod access;
+pub(crate) mod api_document;
 pub(crate) mod app_version;
 pub(crate) mod audit;
 pub(crate) mod cors;
@@ -25,23 +26,29 @@ pub(crate) mod extractors;
 mod fields;
 pub(crate) mod gate;
 pub(crate) mod guard;
+pub(crate) mod host;
 pub(crate) mod openapi;
 pub(crate) mod origin_check;
 pub(crate) mod paging;
 pub(crate) mod principal;
 pub mod problem;
+pub(crate) mod proxies;
 pub(crate) mod rate_limits;
 pub(crate) mod reader;
-mod request_trace;
+pub(crate) mod request_trace;
 pub(crate) mod response;
 mod security_headers;
 pub mod server;
 pub(crate) mod sse;
 pub(crate) mod stale;
+pub(crate) mod state;
 pub(crate) mod subprotocol;
 pub(crate) mod tenant_limits;
+pub(crate) mod web_origin;
 
-pub(crate) use endpoint::Routes;
+/// The endpoints of a feature.
+pub(crate) type Routes = endpoint::Routes<crate::App>;
+
 pub use origin_check::check_local;
 pub(crate) use principal::{Principal, Proof};
 use problem::Problem;

@@ -5,7 +5,7 @@
 //! page could control a node on the same machine. A page whose own host name points to 127.0.0.1
 //! would pass it (DNS rebinding). So a node that trusts the identity headers also checks `Host`.
 
-use crate::config::WebOrigin;
+use crate::http::web_origin::WebOrigin;
 use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;

@@ -2,7 +2,7 @@
 //! [`Problem`]. The guard around every request writes the body, so that each error carries the
 //! trace id.
 
-use crate::App;
+use crate::router::Refused;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use proto::code::Refusal;
@@ -27,6 +27,12 @@ pub struct Problem {
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
         Self { refusal, served: None, quote: None, route: None, missing_minor: None }
+    }
+}
+
+impl From<Refused> for Problem {
+    fn from(Refused { refusal, by, hops }: Refused) -> Self {
+        Self { served: Some((by, hops)), ..refusal.into() }
     }
 }
 
@@ -205,12 +211,9 @@ impl IntoResponse for Problem {
     }
 }
 
-/// Returns the meaning of a code in a language that the caller accepts, from the text
-/// `problem.CODE`. `None` if there is no such text.
-pub(crate) fn title(app: &App, accepted: Option<&HeaderValue>, code: Code) -> Option<String> {
-    let accepted = accepted?.to_str().ok()?;
-    let texts = app.documents.current().texts();
-    texts.in_accepted_language(accepted, &format!("problem.{code}")).map(str::to_owned)
+/// Returns the refusal of every link that is forged, revoked or ended, so that none tells which.
+pub(crate) fn invalid_link() -> Refusal {
+    Refusal::new(Code::NoSuchPath, "this link is not valid, or has ended")
 }
 
 /// Writes a trace id as headers and logs show it.

@@ -1,13 +1,11 @@
 //! The trace of an HTTP request: its id, which a client may choose, and its span.
 //!
 //! A client names its trace in `X-Trace-Id`, or in `traceparent` as tracing libraries do (W3C Trace
-//! Context). Dispatches have traces of their own, see `stages`.
+//! Context). Dispatches have traces of their own.
 
-use crate::App;
-use crate::telemetry::traces::otlp::{KeyValue, SERVER, Status};
-use crate::telemetry::traces::span;
+use actors::deps::RandomSource;
 use axum::http::HeaderMap;
-use axum::response::Response;
+use proto::units::Clock;
 
 /// Marks the response of an endpoint whose requests get no span.
 #[derive(Debug, Clone, Copy)]
@@ -18,39 +16,17 @@ pub(super) struct Untraced;
 pub(crate) struct RequestTrace {
     pub(crate) id: u128,
     /// The client's span, which contains the request.
-    parent: Option<u64>,
-    began_us: u64,
+    pub(crate) parent: Option<u64>,
+    /// Microseconds since 1970.
+    pub(crate) began_us: u64,
 }
 
 impl RequestTrace {
     /// Begins the span of a request. If the headers have no valid id, its trace gets a random one.
-    pub(crate) fn begin(app: &App, headers: &HeaderMap) -> Self {
-        let random = || (u128::from(app.rng.random()) << 64) | u128::from(app.rng.random());
+    pub(crate) fn begin(rng: &dyn RandomSource, clock: &dyn Clock, headers: &HeaderMap) -> Self {
+        let random = || (u128::from(rng.random()) << 64) | u128::from(rng.random());
         let (id, parent) = client_trace(headers).unwrap_or_else(|| (random(), None));
-        Self { id, parent, began_us: app.clock.wall_us() }
-    }
-
-    /// Sends the span to the collector, if there is one and the trace is sampled.
-    pub(crate) fn end(self, app: &App, (method, path): (&str, &str), response: &Response) {
-        let Self { id, parent, began_us } = self;
-        let sampled = app.traces.as_ref().filter(|traces| traces.samples(id));
-        let Some(traces) = sampled else { return };
-        let times = (began_us, app.clock.wall_us());
-        let mut span = span(id, app.rng.random().max(1), format!("{method} {path}"), times);
-        span.kind = SERVER;
-        span.parent_span_id = parent.map_or(Vec::new(), |parent| parent.to_be_bytes().into());
-        let status = response.status();
-        span.status = status.is_server_error().then_some(Status { code: 2 });
-        span.attributes = vec![
-            KeyValue::text("http.request.method", method),
-            KeyValue::text("http.route", path),
-            KeyValue::number("http.response.status_code", status.as_u16()),
-        ];
-        let served_by = response.headers().get("x-hansom-served-by");
-        if let Some(node) = served_by.and_then(|node| node.to_str().ok()) {
-            span.attributes.push(KeyValue::text("hansom.served_by", node));
-        }
-        traces.send(span);
+        Self { id, parent, began_us: clock.wall_us() }
     }
 }
 

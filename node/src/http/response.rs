@@ -59,14 +59,6 @@ impl<T: Sendable> IntoResponse for Json<T> {
     }
 }
 
-impl<T> Served<T> {
-    /// Returns the response, or the refusal as a problem.
-    pub(crate) fn value(self) -> Result<T, Problem> {
-        let Self { result, by, hops } = self;
-        result.map_err(|refusal| Problem { served: Some((by, hops)), ..refusal.into() })
-    }
-}
-
 impl RequestContext {
     /// Returns the reader's view of a record as JSON with `status`, or a refusal as a problem.
     pub(crate) fn respond<T, V: Serialize + PartialSchema>(

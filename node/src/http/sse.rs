@@ -1,9 +1,10 @@
 //! What all streams of server-sent events share.
 
-use crate::App;
 use crate::http::Principal;
 use crate::http::response::Sendable;
+use crate::http::state::HttpState;
 use axum::response::sse::Event;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -34,11 +35,11 @@ pub(crate) const fn random_duration((least_ms, most_ms): (u64, u64), random: u64
 }
 
 /// Waits until a stream has been open for [`STREAM_LIFETIME_MS`], or its token is no longer valid.
-pub(crate) async fn wait_for_expiry(app: App, caller: Principal) {
-    let lasts = random_duration(STREAM_LIFETIME_MS, app.rng.random());
+pub(crate) async fn wait_for_expiry(http: Arc<HttpState>, caller: Principal) {
+    let lasts = random_duration(STREAM_LIFETIME_MS, http.rng.random());
     let valid = async {
-        while caller.revalidate(app.verifier.as_deref()).is_ok() {
-            let past_grid = Duration::from_millis(app.clock.wall().0 % TIMER_GRID_MS);
+        while caller.revalidate(http.verifier.as_deref()).is_ok() {
+            let past_grid = Duration::from_millis(http.clock.wall().0 % TIMER_GRID_MS);
             sleep(TOKEN_CHECK_INTERVAL.saturating_sub(past_grid)).await;
         }
     };

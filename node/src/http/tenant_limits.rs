@@ -3,7 +3,6 @@
 
 use super::principal::Principal;
 use super::rate_limits::rate_limited;
-use crate::App;
 use domain::quota::{FairPool, FairRate, Holder, Permit, Shares};
 use parking_lot::Mutex;
 use proto::Scope;
@@ -63,6 +62,17 @@ impl TenantLimits {
         spent.map_err(|wait_ms| rate_limited(detail, wait_ms))
     }
 
+    /// Counts an authorized request against its tenant, until the result is dropped. Refuses it with
+    /// `RATE_LIMITED` beyond the caller's share of a limit.
+    pub(super) fn begin_request(
+        &self,
+        principal: &Principal,
+        per_second: impl FnOnce(Scope) -> Option<u32>,
+    ) -> Result<Option<Permit>, Refusal> {
+        let Some(tenant) = limited_tenant(principal) else { return Ok(None) };
+        self.admit(tenant, principal.holder(), per_second(tenant)).map(Some)
+    }
+
     /// Counts a request until the permit is dropped. A burst may use the requests of one second.
     fn admit(
         &self,
@@ -84,15 +94,6 @@ impl TenantLimits {
         let detail = "this tenant has too many requests in progress; nothing was changed";
         in_flight.try_acquire(holder).ok_or_else(|| Refusal::new(Code::RateLimited, detail))
     }
-}
-
-/// Counts an authorized request against its tenant, until the result is dropped. Refuses it with
-/// `RATE_LIMITED` beyond the caller's share of a limit.
-pub(crate) fn begin_request(app: &App, principal: &Principal) -> Result<Option<Permit>, Refusal> {
-    let Some(tenant) = limited_tenant(principal) else { return Ok(None) };
-    let tenants = app.documents.current().tenants();
-    let per_second = tenants.get(tenant).and_then(|(_, entry)| entry.requests_per_second);
-    app.tenant_limits.admit(tenant, principal.holder(), per_second).map(Some)
 }
 
 #[cfg(test)]

@@ -3,7 +3,5 @@
 
 pub(crate) mod area;
 pub(crate) mod language;
-pub(crate) mod links;
 pub(crate) mod place;
-pub(crate) mod position;
 pub(crate) mod ride;

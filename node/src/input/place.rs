@@ -1,11 +1,10 @@
 //! Validates places and positions.
 
 use crate::http::problem::Problem;
-use crate::input::position;
-use crate::input::position::PositionError;
 use crate::input::ride::{capabilities, seats};
 use api::Fix;
 use api::input::Check;
+use domain::positions::validate::{self, PositionError, check_usable};
 use proto::record::positions::cell::Ping;
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::VIA_MAX;
@@ -83,7 +82,7 @@ impl RawPosition<'_> {
             fix_age_ms: 0,
             from_tracker: false,
         };
-        position::check_usable(&ping).map_err(|why| Problem::bad_request(self.at_field, why))?;
+        check_usable(&ping).map_err(|why| Problem::bad_request(self.at_field, why))?;
         Ok(ping)
     }
 }
@@ -93,7 +92,7 @@ pub(crate) fn ping(fix: &Fix, driver: DriverId) -> Result<Ping, Problem> {
     let Fix { lat, lng, speed_kmh, heading_deg, accuracy_m, fix_age_ms, ts } = *fix;
     RawPosition { lat, lng, speed_kmh, heading_deg, accuracy_m, at: ts, at_field: "ts" }
         .check(driver)
-        .map(|ping| Ping { fix_age_ms: position::fix_age_ms(fix_age_ms), ..ping })
+        .map(|ping| Ping { fix_age_ms: validate::fix_age_ms(fix_age_ms), ..ping })
 }
 
 /// The result of checking many positions: the usable ones, and the reason for the first refusal.

@@ -13,13 +13,13 @@ use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
-use crate::links;
 use api::{Invitation, Login, Logins, NewInvitation};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use connectors::notifications::links::append_link;
 use connectors::notifications::{
     Budget, Channel as _, Failed, Notification, Recipient, Service, TEXT_MAX,
 };
@@ -61,7 +61,7 @@ pub(super) async fn invite(
     let NewInvitation { person, reveal } = sent.value;
     let holder: LoginOwner = person.parse().map_err(|why| Problem::bad_request("person", why))?;
     check_may_manage(&call, &holder)?;
-    if app.verifier.as_ref().is_some_and(|verifier| !verifier.can_issue()) {
+    if app.http.verifier.as_ref().is_some_and(|verifier| !verifier.can_issue()) {
         let why = "cannot sign in, because --auth-keys has no shared secret to sign tokens; add one \
                    with `hansom token new-key`";
         return Err(Problem::bad_request("person", why));
@@ -77,7 +77,7 @@ pub(super) async fn invite(
     } else {
         Some(sms_recipient(&app, tenant.as_deref(), details.phone.clone())?)
     };
-    app.rate_limits.admit_invitation(&call)?;
+    app.http.rate_limits.admit_invitation(&call)?;
 
     let code = BASE64.encode(&app.rng.secret().0[..CODE_BYTES]);
     let change =
@@ -190,7 +190,7 @@ async fn send(
     let firm = (scope.unwrap_or(Scope::All), details.city);
     let mut words =
         current.sms(firm, details.locale.as_deref(), Message::Invitation, &BTreeMap::new());
-    links::append(&mut words.text, link, TEXT_MAX);
+    append_link(&mut words.text, link, TEXT_MAX);
     let until = app.clock.wall().plus_ms(INVITATION_TTL_MS);
     let budget = if let Person::Party(party) = person {
         Budget::Rides(party)

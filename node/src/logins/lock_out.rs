@@ -20,7 +20,7 @@ use proto::record::people::party::Party;
 
 /// Returns the generation that all nodes require of a holder. `None` without a revocation in force.
 pub(super) fn min_generation(app: &App, holder: Person) -> Option<Generation> {
-    app.verifier.as_ref()?.min_generation(holder)
+    app.http.verifier.as_ref()?.min_generation(holder)
 }
 
 /// Returns the generation for a new lock-out. While the time is in doubt, an outside issuer may have dated its
@@ -95,7 +95,7 @@ async fn publish_stored(
     call: &RequestContext,
     owner: &LoginOwner,
 ) -> Result<(), Refusal> {
-    let Some(verifier) = &app.verifier else { return Ok(()) };
+    let Some(verifier) = &app.http.verifier else { return Ok(()) };
     let holder = owner.token_holder(app);
     let oldest = app.clock.trusted().0.saturating_sub(verifier.token_lifetime_max_ms(holder));
     let stored = owner.logins(app, call.context()).await?.generation;
@@ -112,11 +112,11 @@ pub(super) async fn publish(
     holder: Person,
     generation: Generation,
 ) -> Result<(), Refusal> {
-    let Some(verifier) = &app.verifier else { return Ok(()) };
+    let Some(verifier) = &app.http.verifier else { return Ok(()) };
     if verifier.min_generation(holder) >= Some(generation) {
         return Ok(());
     }
-    app.tenant_limits.admit_document(call)?;
+    app.http.tenant_limits.admit_document(call)?;
     let quota = Quota::of(call.scope(), call.identity() == Identity::Operator, call.author());
     let until = app.clock.latest().plus_ms(verifier.token_lifetime_max_ms(holder));
     let new = Revocation(generation, until, quota);
@@ -126,7 +126,8 @@ pub(super) async fn publish(
 /// Returns when a person's open invitation was made. `None` if they have none, or if its author was locked out since.
 pub(super) fn valid_invitation(app: &App, logins: &Logins) -> Result<Option<WallMs>, Refusal> {
     let made_at = open_invitation(logins, app.clock.wall());
-    let (Some(at), Some(by), Some(verifier)) = (made_at, logins.invited_by, &app.verifier) else {
+    let (Some(at), Some(by), Some(verifier)) = (made_at, logins.invited_by, &app.http.verifier)
+    else {
         return Ok(made_at);
     };
     app.documents.ready()?;

@@ -14,7 +14,7 @@ use crate::http::extractors::{JsonBody, QueryParams};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
-use crate::links::{self, SignUpLink};
+use crate::links::SignUpLink;
 use crate::router::scan::{RidersByPhone, unread};
 use actors::deps::Context;
 use api::input::Check;
@@ -22,6 +22,7 @@ use api::{Empty, NewSignUp, SignUpInfo, SignUpRedemption, SignedUp};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use connectors::notifications::links::append_link;
 use connectors::notifications::phone_numbers::InternationalNumber;
 use connectors::notifications::{Budget, Channel as _, Failed, Notification, Recipient, TEXT_MAX};
 use domain::logins::{KnownRider, SIGN_UP_TTL_MS, known_rider};
@@ -66,7 +67,7 @@ impl Firm {
     fn is_open(&self, app: &App) -> bool {
         app.channels.takes_sign_ups(self.tenant.as_deref())
             && !app.documents.current().is_off(KILL_SWITCH)
-            && app.verifier.as_ref().is_none_or(|verifier| verifier.can_issue())
+            && app.http.verifier.as_ref().is_none_or(|verifier| verifier.can_issue())
     }
 }
 
@@ -135,7 +136,7 @@ pub(super) async fn request_link(
     let link = SignUpLink { phone: phone.clone(), city: firm.city, at, nonce: app.rng.random() };
     let sender = (firm.scope, Some(firm.city));
     let mut words = app.documents.current().sms(sender, None, Message::SignUp, &BTreeMap::new());
-    links::append(&mut words.text, &app.links.sign_up(&link), TEXT_MAX);
+    append_link(&mut words.text, &app.links.sign_up(&link), TEXT_MAX);
     let (recipient, until) = (Recipient::Phone(phone), at.plus_ms(SIGN_UP_TTL_MS));
     let sms = Notification::new(recipient, Budget::SignUp, &words.language, words.text, until);
     let sms = Notification { tenant: firm.tenant, ..sms };

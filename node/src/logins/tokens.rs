@@ -10,6 +10,7 @@ use crate::http::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
 use crate::http::guard::admit_sheddable;
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::proxies::client_address;
 use crate::http::response::{Json, Reply};
 use crate::net::connections::ClientAddress;
 use actors::ReadPermit;
@@ -47,10 +48,10 @@ pub(super) struct AnonymousRequest {
 impl FromRequestParts<App> for AnonymousRequest {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let source = ClientAddress::of(&parts.extensions, &parts.headers, &app.emergencies.proxies);
-        let over_limit = match app.rate_limits.admit_sign_in(source) {
+        let source = client_address(&parts.extensions, &parts.headers, &app.http.proxies);
+        let over_limit = match app.http.rate_limits.admit_sign_in(source) {
             Ok(()) => None,
-            Err(refusal) => Some((refusal, admit_sheddable(app).await?)),
+            Err(refusal) => Some((refusal, admit_sheddable(&app.http).await?)),
         };
         Ok(Self { context: app.router.internal_context(REQUEST_TIMEOUT_MS), source, over_limit })
     }
@@ -153,7 +154,7 @@ async fn sign_in(
     // It was read together with the device, so a concurrent lock-out also ends this token.
     let generation = logins.generation;
     let for_ms = if holder.is_staff() { STAFF_TOKEN_TTL_MS } else { PARTY_TOKEN_TTL_MS };
-    let (token, until) = match &app.verifier {
+    let (token, until) = match &app.http.verifier {
         Some(verifier) => {
             let no_key = || Refusal::new(Code::NotReady, "this node has no key to sign tokens");
             let (token, until) = verifier

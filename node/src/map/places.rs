@@ -96,7 +96,7 @@ async fn search_geocoder(
     let is_number_first = address_order(app, scope, near) == AddressOrder::NumberFirst;
     let mut places =
         photon.search(holder, text, near.into(), is_number_first).await.unwrap_or_else(|why| {
-            if app.rate_limits.may_log_failure() {
+            if app.http.rate_limits.may_log_failure() {
                 tracing::warn!(
                     error = why,
                     "geocoder request failed; falling back to local place search"

@@ -5,6 +5,7 @@ use crate::App;
 use crate::config::{Config, MapSettings};
 use crate::http::access::access;
 use crate::http::problem::Problem;
+use crate::http::proxies::client_address;
 use crate::http::response::Json;
 use crate::http::response::Reply;
 use crate::http::{etag, openapi};
@@ -82,7 +83,7 @@ impl Tiles {
     }
 
     fn admit(&self, request: &Request) -> Result<Permit, Refusal> {
-        let address = ClientAddress::of(request.extensions(), request.headers(), &self.proxies);
+        let address = client_address(request.extensions(), request.headers(), &self.proxies);
         self.addresses.admit_one(&address, "this address requests too many tiles")?;
         let full = || Refusal::new(Code::Overloaded, "too many requests wait for tiles");
         self.waiting.try_acquire(address.holder()).ok_or_else(full)

@@ -52,7 +52,7 @@ pub(crate) async fn set_up_card(
     call: RequestContext,
     Id(rider): Id<RiderId>,
 ) -> Reply {
-    app.rate_limits.admit_provider_call(&call)?;
+    app.http.rate_limits.admit_provider_call(&call)?;
     let known = app.router.send(GetRider { rider }, call.context()).await.result?;
     let started = app.provider.start_setup(rider, known.card).await;
     let started = started.map_err(|error| provider_problem(rider, error))?;
@@ -82,7 +82,7 @@ pub(crate) async fn check_out_card(
     sent: JsonBody<NewCardCheckout>,
 ) -> Reply {
     let return_url = validate::return_url(&sent.value.return_url)?;
-    app.rate_limits.admit_provider_call(&call)?;
+    app.http.rate_limits.admit_provider_call(&call)?;
     let known = app.router.send(GetRider { rider }, call.context()).await.result?;
     let started = app.provider.start_checkout(rider, known.card, return_url).await;
     let Checkout { reference: setup, url } =
@@ -106,7 +106,7 @@ pub(crate) async fn use_card(
     Id(rider): Id<RiderId>,
     sent: JsonBody<SavedCard>,
 ) -> Reply {
-    app.rate_limits.admit_provider_call(&call)?;
+    app.http.rate_limits.admit_provider_call(&call)?;
     let idempotency = call.idempotency(&sent);
     app.router.send(GetRider { rider }, call.context()).await.result?;
     let card = app.provider.finish_setup(rider, sent.value.setup).await;

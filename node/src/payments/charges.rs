@@ -35,7 +35,7 @@ pub(super) async fn send_to_provider<A: Rpc>(
     call: &RequestContext,
     request: A,
 ) -> Result<Served<A::Response>, Problem> {
-    app.rate_limits.admit_provider_call(call)?;
+    app.http.rate_limits.admit_provider_call(call)?;
     Ok(app.router.send(request, call.context().within_ms(PROVIDER_TIMEOUT_MS)).await)
 }
 

@@ -8,8 +8,9 @@ use crate::http::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
 use crate::http::gate::bearer;
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::problem::invalid_link;
 use crate::http::response::{Json, Reply};
-use crate::links::{invalid_link, without_details};
+use crate::links::without_details;
 use crate::payments::charges::PROVIDER_TIMEOUT_MS;
 use crate::payments::{validate, views};
 use crate::people::views::card;
@@ -62,7 +63,7 @@ impl PaymentLink {
         request: impl Rpc<Response = PaymentReply>,
     ) -> Reply {
         let payer = Party::Rider(self.payment.payer);
-        app.rate_limits.admit_provider_call_of(Some(payer), Holder::person(payer))?;
+        app.http.rate_limits.admit_provider_call_of(Some(payer), Holder::person(payer))?;
         let context = app.router.internal_context(PROVIDER_TIMEOUT_MS);
         let PaymentReply { payment, challenge, .. } =
             app.router.send(request, context).await.result?;

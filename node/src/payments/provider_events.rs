@@ -43,7 +43,7 @@ pub(crate) async fn event(State(app): State<App>, Id(name): Id<String>, request:
     let trace = request.extensions().get().map_or(0, |Trace(trace)| *trace);
     let signature = request.headers().get("stripe-signature").cloned();
     let signature = signature.as_ref().and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let body = read_body(request, &app).await?;
+    let body = read_body(request, &app.http).await?;
     match app.providers.verifies(&name, signature, &body) {
         Some(true) => {}
         Some(false) => return Err(Refusal::from(Code::BadSignature).into()),

@@ -10,11 +10,12 @@
 
 mod join;
 mod seed_monitor;
+mod settings;
 
 pub use join::JoinError;
 pub(crate) use seed_monitor::SeedMonitor;
+pub use settings::{DiscoverySettings, LayoutMismatch};
 
-use crate::config::Config;
 use crate::net::{Net, local_ip_towards};
 use crate::peer::handshake::{HandshakeError, HandshakeRefusal, Identity};
 use crate::peer::probe::{self, Probe, ProbeResponse, ServeProbes};
@@ -46,7 +47,7 @@ const FOREIGN_NODE_TTL_MS: u64 = 10_000;
 
 /// What a node knows of its seeds, and what it tells nodes that have it as a seed.
 pub(crate) struct Discovery {
-    config: Arc<Config>,
+    settings: DiscoverySettings,
     net: Arc<dyn Net>,
     clock: Arc<dyn Clock>,
     rng: Arc<SeededRandom>,
@@ -106,16 +107,15 @@ impl From<HandshakeError> for SeedError {
 
 impl Discovery {
     pub(crate) fn new(
-        config: Arc<Config>,
+        settings: DiscoverySettings,
         net: Arc<dyn Net>,
         clock: Arc<dyn Clock>,
         rng: Arc<SeededRandom>,
     ) -> Arc<Self> {
-        let cluster = config.qualified_name();
-        let identity =
-            Identity { cluster, node: NodeId::NONE, keys: config.keys.handshake.clone() };
+        let cluster = settings.cluster.clone();
+        let identity = Identity { cluster, node: NodeId::NONE, keys: settings.keys.clone() };
         let (state, ledger) = Default::default();
-        Arc::new(Self { config, net, clock, rng, identity, state, ledger })
+        Arc::new(Self { settings, net, clock, rng, identity, state, ledger })
     }
 
     /// Sets what is on the disk. Must be called just before probes are served.
@@ -169,8 +169,8 @@ impl Discovery {
 
     /// Returns the seeds. The only seed of a `--single` node is the node itself.
     fn seeds(&self) -> Vec<Address> {
-        match self.config.seeds.as_slice() {
-            [] => vec![self.config.peer.into()],
+        match self.settings.seeds.as_slice() {
+            [] => vec![self.settings.peer.into()],
             seeds => seeds.to_vec(),
         }
     }
@@ -185,14 +185,14 @@ impl Discovery {
         let listened_ms = self.clock.mono().since(state.listens_since);
         let objection = match state.known_members.first() {
             Some(at) => Some(Objection::KnowsMember((*at).into())),
-            None if self.config.no_bootstrap => Some(Objection::NoBootstrap),
-            None if listened_ms < self.config.bootstrap_wait_ms => Some(Objection::Listening),
+            None if self.settings.no_bootstrap => Some(Objection::NoBootstrap),
+            None if listened_ms < self.settings.bootstrap_wait_ms => Some(Objection::Listening),
             None => None,
         };
         SeedStatus::Empty(EmptyNode {
             disk: origin.map_or(DiskId(0), |origin| origin.disk),
             seeds: self.seeds(),
-            layout: self.config.layout(),
+            layout: self.settings.layout(),
             stored: origin.and_then(|origin| origin.stored.clone()),
             objection,
         })
@@ -260,7 +260,7 @@ impl Discovery {
     /// Debian lists a machine's own name.
     pub(crate) async fn own_address(&self, bound: SocketAddr) -> Result<SocketAddr, String> {
         let is_open = bound.ip().is_unspecified();
-        let mut found = match &self.config.peer_advertised {
+        let mut found = match &self.settings.peer_advertised {
             Some(Address::Ip(at)) => return Ok(*at),
             Some(name) => {
                 let resolved = self.resolve(name).await;
@@ -271,7 +271,7 @@ impl Discovery {
         };
         let mut failures = Vec::new();
         if is_open && found.iter().all(|at| at.ip().is_loopback()) {
-            let seeds = &self.config.seeds;
+            let seeds = &self.settings.seeds;
             for (seed, all) in
                 seeds.iter().zip(join_all(seeds.iter().map(|s| self.resolve(s))).await)
             {
@@ -294,7 +294,7 @@ impl Discovery {
 
     /// Returns the best strength of the cluster that a seed or one of these members confirms.
     pub(crate) async fn strength(&self, members: &[SocketAddr]) -> Redundancy {
-        let resolved = join_all(self.config.seeds.iter().map(|seed| self.resolve(seed))).await;
+        let resolved = join_all(self.settings.seeds.iter().map(|seed| self.resolve(seed))).await;
         let seeds = resolved.into_iter().flatten().flatten();
         let addresses: BTreeSet<SocketAddr> = seeds.chain(members.iter().copied()).collect();
         let probes = addresses.into_iter().map(|at| self.send(at, &Probe::Strength));

@@ -3,7 +3,7 @@
 
 use super::addresses::Addresses;
 use super::pool::{Lane, Pool};
-use crate::telemetry::metrics::{FrameLabels, Metrics, outcome};
+use crate::forwarding_metrics::{ForwardingMetrics, FrameLabels, outcome};
 use bytes::Bytes;
 use ledger::{BoxFuture, FRAME_BYTES_MAX, Peers, Unreachable};
 use proto::NodeId;
@@ -27,12 +27,16 @@ const _: () = assert!(FRAME_BYTES_MAX + 64 <= PAYLOAD_MAX);
 pub struct LedgerPeers {
     addresses: Arc<Addresses>,
     pool: Arc<Pool>,
-    metrics: Arc<Metrics>,
+    metrics: Arc<ForwardingMetrics>,
 }
 
 impl LedgerPeers {
     /// Creates the connections of the pool's node.
-    pub fn new(addresses: Arc<Addresses>, pool: Arc<Pool>, metrics: Arc<Metrics>) -> Arc<Self> {
+    pub fn new(
+        addresses: Arc<Addresses>,
+        pool: Arc<Pool>,
+        metrics: Arc<ForwardingMetrics>,
+    ) -> Arc<Self> {
         Arc::new(Self { addresses, pool, metrics })
     }
 
@@ -80,7 +84,7 @@ impl Peers for LedgerPeers {
 
 /// Counts a frame when its call ends, also if the ledger drops the call.
 struct CountOnDrop<'a> {
-    metrics: &'a Metrics,
+    metrics: &'a ForwardingMetrics,
     labels: FrameLabels,
 }
 

@@ -9,16 +9,17 @@ use super::addresses::Addresses;
 use super::pool::{Lane, Pool};
 use super::replicas::LedgerPeers;
 use super::service::{self, Serve};
+use crate::forwarding_metrics::{ForwardingMetrics, FrameLabels};
 use crate::net::Net;
 use crate::peer::handshake::Identity;
 use crate::random::SeededRandom;
 use crate::router::NodeRouter;
-use crate::telemetry::metrics::Metrics;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use ledger::{FRAME_BYTES_MAX, Peers, Receive};
 use membership::{ClusterKey, KeyRing, Member, Membership, Purpose, View};
 use pipe_net::{ManualClock, PipeNet};
+use prometheus_client::registry::Registry;
 use proto::envelope::{Envelope, Reply, Route, Subject};
 use proto::rpc::{Consensus, Rpc};
 use proto::units::Clock;
@@ -90,8 +91,8 @@ impl DiallingNode {
         reply.and_then(Reply::open).map_err(|refusal| refusal.code)
     }
     /// Starts a node that routes, but has no partitions or actors yet. It also knows node 3.
-    async fn router(&self, node: NodeId) -> (Arc<NodeRouter>, Arc<Metrics>) {
-        let metrics = Arc::new(Metrics::default());
+    async fn router(&self, node: NodeId) -> (Arc<NodeRouter>, Arc<ForwardingMetrics>) {
+        let metrics = Arc::new(ForwardingMetrics::default());
         let net = Arc::clone(&self.wires) as Arc<dyn Net>;
         let clock = Arc::clone(&self.clock) as Arc<dyn Clock>;
         let pool = Pool::new(net, identity(node), rng(node), Arc::clone(&clock));
@@ -100,12 +101,20 @@ impl DiallingNode {
         self.listen(node, Arc::clone(&router) as Arc<dyn Serve>).await;
         (router, metrics)
     }
-    fn peers(&self) -> (Arc<LedgerPeers>, Arc<Metrics>) {
-        let metrics = Arc::new(Metrics::default());
+    fn peers(&self) -> (Arc<LedgerPeers>, Arc<ForwardingMetrics>) {
+        let metrics = Arc::new(ForwardingMetrics::default());
         let addresses = Addresses::new(watch(view(ONE, &[])).1, [(TWO, at(TWO))].into());
         let pool = Arc::clone(&self.pool);
         (LedgerPeers::new(addresses, pool, Arc::clone(&metrics)), metrics)
     }
+}
+
+/// Returns the metrics as Prometheus reads them.
+fn text(metrics: &ForwardingMetrics) -> String {
+    let (mut registry, mut text) = (Registry::with_prefix("hansom"), String::new());
+    metrics.register(&mut registry);
+    prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+    text
 }
 
 fn watch(view: View) -> (watch::Sender<Arc<View>>, watch::Receiver<Arc<View>>) {
@@ -404,8 +413,8 @@ async fn a_frame_goes_there_and_back_before_there_are_actors() {
     let late = peers.call(TWO, ledger::Lane::Consensus, frame()).await.unwrap_err();
     assert!(late.why.starts_with("NOT_READY"), "{late}");
 
-    let sent = at_one.text();
-    let served = at_two.text();
+    let sent = text(&at_one);
+    let served = text(&at_two);
     for (text, line) in [
         (&sent, "hansom_ledger_frames_total{lane=\"consensus\",outcome=\"OK\"} 2"),
         (&sent, "hansom_ledger_frames_total{lane=\"consensus\",outcome=\"NOT_READY\"} 2"),
@@ -449,6 +458,6 @@ async fn the_ledger_finishes_a_frame_after_its_caller_gives_up() {
     ledger.go.notify_waiters();
     sleep(SHORT_WAIT).await;
     assert_eq!(ledger.responded.load(Ordering::Relaxed), 2);
-    let line = "hansom_ledger_frames_total{lane=\"consensus\",outcome=\"GIVEN_UP\"} 1";
-    assert!(metrics.text().contains(line), "{}", metrics.text());
+    let given_up = FrameLabels { lane: "consensus", outcome: "GIVEN_UP" };
+    assert_eq!(metrics.ledger_frames.get_or_create(&given_up).get(), 1);
 }

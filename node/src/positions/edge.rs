@@ -14,10 +14,10 @@ mod frames;
 mod limits;
 
 use crate::App;
+use crate::forwarding_metrics::OutcomeLabels;
 use crate::net::Listener;
 use crate::net::connections::{ConnectionPermit, Connections, EvictionSignal, HANDSHAKES_MAX};
 use crate::net::tls::{self, Tls};
-use crate::telemetry::metrics::OutcomeLabels;
 use connectors::stream::BoxStream;
 use limits::ConnectionLimits;
 use std::net::SocketAddr;

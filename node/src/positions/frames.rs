@@ -2,8 +2,8 @@
 //! what they contain.
 
 use crate::auth::Identity;
-use crate::input::position;
 use crate::router::scope::check_visible;
+use domain::positions::validate::{check_usable, correct_future_times};
 use proto::Scope;
 use proto::WallMs;
 use proto::code::Refusal;
@@ -17,11 +17,11 @@ pub(crate) fn decode(frame: &Frame<'_>, now: WallMs, to: &mut Vec<Ping>) -> Resu
     let mut bad = 0;
     for ping in frame.pings().map_err(refusal)? {
         match ping {
-            Ok(ping) if position::check_usable(&ping).is_ok() => to.push(ping),
+            Ok(ping) if check_usable(&ping).is_ok() => to.push(ping),
             Ok(_) | Err(_) => bad += 1,
         }
     }
-    position::correct_future_times(now, &mut to[before..]);
+    correct_future_times(now, &mut to[before..]);
     Ok(bad)
 }
 

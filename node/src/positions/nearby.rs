@@ -8,7 +8,6 @@ use crate::http::problem::Problem;
 use crate::http::reader::{DataKind, Reader};
 use crate::http::response::{Json, Reply};
 use crate::input::place::{CheckedPings, NearbyParams, ping, point};
-use crate::input::position;
 use crate::people::views::driver_status;
 use actors::{NearbyQuery, NearbyResult};
 use api::{DriverFix, Fix, FixCounts, Nearby};
@@ -16,6 +15,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::matching::dispatch::Prospect;
+use domain::positions::validate::correct_future_times;
 use proto::code::Refusal;
 use proto::record::Key;
 use proto::record::positions::cell::{Candidate, Ping, PingCounts, StatusFilter};
@@ -87,7 +87,7 @@ pub(crate) async fn locate_one(
 
 async fn apply(app: &App, all: impl Iterator<Item = Result<Ping, Problem>>) -> Reply {
     let mut checked = CheckedPings::of(all)?;
-    position::correct_future_times(app.clock.wall(), &mut checked.pings);
+    correct_future_times(app.clock.wall(), &mut checked.pings);
     let PingCounts { applied, stale, refused, lost } = app.pings.apply(&checked.pings).await;
     let counts = FixCounts { applied, stale, refused: refused + lost + checked.refused };
     Ok((StatusCode::ACCEPTED, Json(counts)).into_response())

@@ -13,13 +13,13 @@ use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
 use crate::input::place::RawPosition;
-use crate::input::position::correct_future_times;
 use crate::links::TrackerGrant;
 use api::{FixCounts, NewTrackerKey, TrackerKey};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::positions::index::TRACKER_FRESH_MS;
+use domain::positions::validate::correct_future_times;
 use proto::code::{Code, Refusal};
 use proto::record::DriverStatus;
 use proto::record::logins::{Digest, Person};
@@ -58,7 +58,7 @@ pub(super) async fn create_key(
     let person = Person::Party(Party::Driver(driver));
     let logins = app.router.send(GetLogins { person }, call.context()).await.value()?;
     let login = sent.value.secret.and_then(|it| domain::logins::device(&logins, Digest::of(&it)));
-    if login.is_none() && app.verifier.is_some() {
+    if login.is_none() && app.http.verifier.is_some() {
         let why = "must be that of a device on which the driver is signed in by an invitation";
         return Err(Problem::bad_request("secret", why));
     }
@@ -87,12 +87,12 @@ access!(report: public, untraced);
     responses((status = 200, description = "The result", body = FixCounts), openapi::TakeTrackerPosition),
 )]
 pub(super) async fn report(State(app): State<App>, request: Request) -> Reply {
-    let form = Form::parse(&read_body(request, &app).await?);
+    let form = Form::parse(&read_body(request, &app.http).await?);
     let key = form.text("id").unwrap_or_default();
     let grant = app.links.open_tracker_key(&key).filter(|grant| !is_revoked(&app, *grant));
     let grant @ TrackerGrant { driver, device, .. } = grant.ok_or_else(invalid_key)?;
     let is_alarm = form.text("alarm").is_some_and(|alarm| alarm.eq_ignore_ascii_case("sos"));
-    if let Err(too_many) = app.rate_limits.admit_tracker(driver, device, is_alarm) {
+    if let Err(too_many) = app.http.rate_limits.admit_tracker(driver, device, is_alarm) {
         return if is_alarm { Err(too_many.into()) } else { apply(&app, None).await };
     }
     let is_signed_in = read_sign_in(&app, grant).await;
@@ -107,7 +107,7 @@ pub(super) async fn report(State(app): State<App>, request: Request) -> Reply {
     let place = if is_alarm { form.ping(driver, now) } else { ping };
     let age_ms = form.measured_at().map_or(0, |at| now.since(at).try_into().unwrap_or(u32::MAX));
     let fix = place.map(|it| Fix { point: it.point, accuracy_m: it.accuracy_m, age_ms });
-    let reported = app.emergencies.sos.report_from_tracker(&key, driver, is_alarm, fix).await;
+    let reported = app.sos.report_from_tracker(&key, driver, is_alarm, fix).await;
     if is_alarm {
         reported?;
     }
@@ -130,7 +130,7 @@ fn invalid_key() -> Refusal {
 /// Returns true if this node knows without a read that a key has ended.
 fn is_revoked(app: &App, grant: TrackerGrant) -> bool {
     let person = Person::Party(Party::Driver(grant.driver));
-    app.verifier.as_ref().is_some_and(|verifier| {
+    app.http.verifier.as_ref().is_some_and(|verifier| {
         grant.device.is_none() || Some(grant.generation) < verifier.min_generation(person)
     })
 }

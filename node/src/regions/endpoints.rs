@@ -39,7 +39,7 @@ access!(regions: public);
 )]
 pub(crate) async fn regions(State(app): State<App>, headers: HeaderMap) -> Json<Regions> {
     let all = app.regions.view();
-    let principal = optional_principal(&app, &headers).await;
+    let principal = optional_principal(&app.http, &headers).await;
     let may_see_cluster = principal.is_some_and(|it| it.may_see_cluster());
     Json(if may_see_cluster { all } else { public(all) })
 }
@@ -148,7 +148,7 @@ access!(trips: signed);
 )]
 pub(crate) async fn trips(State(app): State<App>, request: Request) -> Reply {
     let trace = request.extensions().get().map_or(0, |Trace(trace)| *trace);
-    let body = read_body(request, &app).await?;
+    let body = read_body(request, &app.http).await?;
     let context = Context {
         trace,
         subject: Subject::Anonymous,
@@ -182,7 +182,7 @@ access!(copies: signed);
     ),
 )]
 pub(crate) async fn copies(State(app): State<App>, request: Request) -> Reply {
-    let body = read_body(request, &app).await?;
+    let body = read_body(request, &app.http).await?;
     let response = app.regions.handle_copies(&body).await?;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], response).into_response())
 }

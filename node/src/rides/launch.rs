@@ -9,7 +9,7 @@ use crate::http::access::access;
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::{Problem, title};
+use crate::http::problem::Problem;
 use crate::http::reader::Reader;
 use crate::http::response::{Json, Reply};
 use crate::input::place;
@@ -103,7 +103,7 @@ pub(crate) async fn launch(
     }
     let languages = headers.get(header::ACCEPT_LANGUAGE);
     let error_view = |refusal: Refusal| {
-        let title = title(&app, languages, refusal.code);
+        let title = app.http.host.error_title(languages, refusal.code);
         Box::new(Problem::from(refusal).body(context.trace, title))
     };
     let known = rider.as_ref();
@@ -186,7 +186,7 @@ fn city_view(app: &App, book: &Rulebook, id: CityId) -> City {
         time_zone: has_document.then(|| zone_name(&book.cities().time_zone(id))),
         seller: book.cities().seller(id).map(seller),
         country: country(book.cities(), id),
-        emergency_number: app.emergencies.sos.caller_dial(book.cities().country(id)),
+        emergency_number: app.sos.caller_dial(book.cities().country(id)),
     }
 }
 

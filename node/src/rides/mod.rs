@@ -12,6 +12,7 @@ pub(crate) mod history;
 pub(crate) mod itinerary;
 pub(crate) mod launch;
 mod promises;
+mod safety;
 pub mod sessions;
 pub(crate) mod states;
 mod step_age;
@@ -45,6 +46,7 @@ pub(crate) fn routes() -> Routes {
         bookings::cancel,
         bookings::offer,
         transports::sse::follow,
+        safety::answer_safety_check,
         trips::decline,
         trips::accept,
         trip_details::active,

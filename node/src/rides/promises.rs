@@ -51,7 +51,7 @@ pub(crate) async fn bookings(
     let is_verified = record.kyc.as_ref().is_some_and(|kyc| kyc.until > app.clock.wall());
     let (city, is_shown) = (record.city, is_verified || !call.reader().is_driver(driver));
     eligibility::check_not_banned(&app, &call).await?;
-    app.rate_limits.admit_scan(&call)?;
+    app.http.rate_limits.admit_scan(&call)?;
     let context = call.context().within_ms(READ_TIMEOUT_MS);
     let promised = |row| {
         let ListRow::Booking(row) = row else { return None };

@@ -262,7 +262,7 @@ async fn accepted_trip(
         let made = booking.offers.iter().find(|(offer, _)| offer.id == id);
         assigned_trip(&booking.state, id, made.map(|(_, state)| *state))
     });
-    decided.value()
+    Ok(decided.value()?)
 }
 
 /// Returns the trip that a booking has made of an accepted offer. Refused with `RETRY` while the

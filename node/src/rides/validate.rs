@@ -3,11 +3,11 @@
 use crate::http::extractors::RequestContext;
 use crate::http::problem::Problem;
 use crate::input::place::{CheckedPings, RawPosition, place, stops};
-use crate::input::position::{self, TIMESTAMP_MIN_MS};
 use crate::input::ride::{self, RideOptions};
 use crate::people::views::initiator;
 use api::input::{Check, Line, PinCode};
 use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, TripStart};
+use domain::positions::validate::{PositionError, TIMESTAMP_MIN_MS, correct_future_times};
 use domain::rides::booking::schedule::LEAD_MAX_MS;
 use domain::rides::terms::{BookingRequest, NamedDriver};
 use proto::RiderId;
@@ -121,7 +121,7 @@ pub(crate) fn recorded(
         return Err(Refusal::new(Code::TooLarge, detail).into());
     }
     if upload.sent_at_ms.is_some_and(|sent| sent < TIMESTAMP_MIN_MS) {
-        return Err(Problem::bad_request("sent_at_ms", position::PositionError::TimeInSeconds));
+        return Err(Problem::bad_request("sent_at_ms", PositionError::TimeInSeconds));
     }
     let checked = CheckedPings::of(upload.locations.iter().map(|it| {
         let RecordedPosition { lat, lng, accuracy_m, speed_kmh, bearing, recorded_at_ms } = *it;
@@ -141,7 +141,7 @@ pub(crate) fn recorded(
     pings.sort_by_key(|ping| ping.at);
     let mut newest =
         [*pings.last().ok_or_else(|| Problem::bad_request("locations", "is empty"))?];
-    position::correct_future_times(now, &mut newest);
+    correct_future_times(now, &mut newest);
     // If the phone's clock is behind, live positions have its time. With a corrected time, this one
     // would seem newer than those that follow.
     let as_live = |ping: Ping| Ping { at: WallMs(ping.at.0.saturating_sub(behind_ms)), ..ping };

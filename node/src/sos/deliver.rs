@@ -103,11 +103,8 @@ fn start_due_actions(sos: &Arc<Sos>) {
             }
         }
     }
-    sos.metrics.sos.open_incidents.set(crate::telemetry::metrics::gauge(open.len()));
-    sos.metrics
-        .sos
-        .anonymous_incidents
-        .set(crate::telemetry::metrics::gauge(table.count_anonymous()));
+    sos.metrics.open_incidents.set(crate::forwarding_metrics::gauge(open.len()));
+    sos.metrics.anonymous_incidents.set(crate::forwarding_metrics::gauge(table.count_anonymous()));
     let mut attempts = sos.attempts.lock();
     attempts.retain(|(id, ..), _| open.contains(id));
     let all = within_limits(all, &table, &attempts, sos.clock.wall());
@@ -206,7 +203,7 @@ async fn run_action(sos: Arc<Sos>, id: IncidentId, due: Due) {
         Ok(Delivered::Confirmed) => (DeliveryOutcome::Confirmed, String::new()),
         Err(error) => (DeliveryOutcome::Failed, cut(&error.to_string(), DETAIL_MAX).to_owned()),
     };
-    sos.metrics.sos.count_delivery(action.as_str(), outcome_label(outcome));
+    sos.metrics.count_delivery(action.as_str(), outcome_label(outcome));
     let job = (id, action, recipient.clone(), turn);
     let is_first_failure = {
         let now = sos.clock.mono();

@@ -3,9 +3,9 @@
 //! count once.
 
 use super::lenient;
-use crate::input::position;
 use api::input::{SosDetail, SosNote};
 use api::{SosCaller, SosEntry, SosPosition, SosRaised};
+use domain::positions::validate;
 use domain::sos::incident::State;
 use proto::record::notifications::{EMERGENCY_CONTACTS_MAX, EmergencyContact, Private};
 use proto::record::sos::incident::{
@@ -171,7 +171,7 @@ fn parse_position(position: SosPosition) -> Option<Fix> {
         reason = "a cast of a float stays within the range of the integer"
     )]
     let accuracy_m = accuracy_m.map_or(0, |metres| metres.ceil() as u16);
-    Some(Fix { point, accuracy_m, age_ms: position::fix_age_ms(fix_age_ms) })
+    Some(Fix { point, accuracy_m, age_ms: validate::fix_age_ms(fix_age_ms) })
 }
 
 fn details(caller: &SosCaller) -> Caller {

@@ -2,7 +2,7 @@
 //! remains of an incident.
 
 use super::Sos;
-use crate::telemetry::metrics::gauge;
+use crate::forwarding_metrics::gauge;
 use domain::sos::incident::retention;
 use proto::record::sos::incident::Incident;
 use std::fs::{DirEntry, read_dir};
@@ -45,8 +45,8 @@ impl Sos {
             let table = self.store.table();
             table.iter().filter(|(_, known)| !self.is_expired(&known.incident)).count()
         };
-        self.metrics.sos.stored_incidents.set(gauge(stored));
-        self.metrics.sos.stored_bytes.set(gauge(disk_usage(directory)));
+        self.metrics.stored_incidents.set(gauge(stored));
+        self.metrics.stored_bytes.set(gauge(disk_usage(directory)));
     }
 }
 

@@ -1,13 +1,24 @@
 //! What people read about an incident: voice tasks of agents, and messages.
 
-use crate::documents::texts::Texts;
-use crate::input::links::defang_links;
 use api::IncidentAddress;
-use domain::notifications::Message;
+use connectors::notifications::links::defang_links;
 use domain::sos::incident;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Action, Caller, Incident};
 use proto::{IncidentId, Point, WallMs};
+use std::collections::BTreeMap;
+
+/// What an emergency contact is told, before it is put into words.
+#[derive(Debug)]
+pub(crate) struct ContactMessage {
+    pub(crate) caller: Option<Party>,
+    pub(crate) at: Option<Point>,
+    /// The caller's language tag; empty if it is unknown.
+    pub(crate) language: String,
+    /// `name`, `place`, `age` and `car`; empty where unknown. They have no words of their own, so
+    /// that they fit every language.
+    pub(crate) values: BTreeMap<&'static str, String>,
+}
 
 /// What the texts are made of.
 pub(crate) struct TextContext<'a> {
@@ -136,9 +147,7 @@ impl<'a> TextContext<'a> {
         }
     }
 
-    /// Returns the message to an emergency contact, in the language of the caller or else of the
-    /// city. Its values have no words of their own, so that they fit every language.
-    pub(crate) fn for_contact(&self, texts: &Texts, city_language: Option<&str>) -> String {
+    pub(crate) fn for_contact(&self) -> ContactMessage {
         let listed = |parts: &[&str]| {
             let known: Vec<&str> = parts.iter().copied().filter(|part| !part.is_empty()).collect();
             known.join(", ")
@@ -158,8 +167,8 @@ impl<'a> TextContext<'a> {
             ("age", self.age().unwrap_or_default()),
             ("car", listed(&[&vehicle, &plate])),
         ];
-        let locales: Vec<&str> = [language.as_str()].into_iter().chain(city_language).collect();
-        texts.notification(&locales, Message::Emergency, &values.into()).text
+        let (caller, at) = (self.incident.party, self.place.map(|(at, _)| at));
+        ContactMessage { caller, at, language, values: values.into() }
     }
 
     /// Returns the message to a person of the support team. `more` is the number of further
@@ -203,20 +212,8 @@ mod tests {
         let texts = TextContext::new(&incident, place, "112", now);
         let (_, read) = texts.task(Action::CallCentre);
         assert!(read.ends_with("-8.61100, accurate to 3000 m, measured 120 min ago."), "{read}");
-        let sms = texts.for_contact(&Texts::default(), None);
-        assert!(sms.ends_with("+/-3000 m.\nAge of this position: 120 min."), "{sms}");
-    }
-
-    #[test]
-    fn a_contact_is_told_only_what_is_known() {
-        let text = |it: &Incident| {
-            TextContext::new(it, None, "112", WallMs(1)).for_contact(&Texts::default(), None)
-        };
-        let mut incident = Incident::default();
-        assert_eq!(text(&incident), "A person has pressed the emergency button.");
-        let value = Caller { plate: "H 1".into(), ..Caller::default() };
-        incident.caller = Some(Numbered { n: 0, at: WallMs(1), value });
-        assert!(text(&incident).ends_with("button.\nCar: H 1."));
+        let told = texts.for_contact().values;
+        assert!(told["place"].ends_with("+/-3000 m") && told["age"] == "120 min", "{told:?}");
     }
 
     #[test]

@@ -2,9 +2,9 @@
 //! this node's own copy of the incident.
 
 use super::Sos;
-use crate::input::links::defang_links;
-use crate::links::{TrackingTarget, invalid_link};
+use crate::http::problem::invalid_link;
 use api::{Tracking, TrackingStatus};
+use connectors::notifications::links::defang_links;
 use domain::sos::incident::{self, State};
 use proto::IncidentId;
 use proto::code::Refusal;
@@ -13,11 +13,21 @@ use proto::record::sos::incident::{EntryKind, Incident, PHONE, RangeSet};
 /// Maximum number of entries of the phone whose positions a link shows: the last ones.
 const TRAIL_MAX: u16 = 500;
 
+/// The contents of a tracking link.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct IncidentLink {
+    pub(crate) id: IncidentId,
+    /// The link is revoked once the incident has a higher generation.
+    pub(crate) generation: u32,
+    /// The number of taps that were closed before. A new tap does not revive old links.
+    pub(crate) round: u32,
+}
+
 impl Sos {
     /// Returns a new link. `None` if the incident is closed, or the node has no `public_url`.
     pub(super) fn link(&self, id: IncidentId, incident: &Incident) -> Option<String> {
         let (generation, round) = (incident.link_generation.unwrap_or(0), incident.closed.taps);
-        let link = self.links.public_tracking(TrackingTarget::Incident { id, generation, round });
+        let link = self.firm.link_url(IncidentLink { id, generation, round });
         link.filter(|_| incident::state(incident) != State::Closed)
     }
 
@@ -28,10 +38,8 @@ impl Sos {
     }
 
     /// Returns what a link shows. The node that made it may have known later entries than this one.
-    pub(crate) async fn tracking(&self, link: TrackingTarget) -> Result<Tracking, Refusal> {
-        let TrackingTarget::Incident { id, generation, round } = link else {
-            return Err(invalid_link());
-        };
+    pub(crate) async fn tracking(&self, link: IncidentLink) -> Result<Tracking, Refusal> {
+        let IncidentLink { id, generation, round } = link;
         let incident = self.visible_incident(id).map_err(|_| invalid_link())?;
         if incident::state(&incident) == State::Closed
             || round < incident.closed.taps

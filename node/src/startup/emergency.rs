@@ -5,6 +5,7 @@ use super::{PriorityThreads, StartError, Storage};
 use crate::admin::console::Site;
 use crate::auth::Verifier;
 use crate::config::Config;
+use crate::emergency_firm::NodeFirm;
 use crate::http::audit::AuditTrail;
 use crate::http::server::ClientListener;
 use crate::map::tiles::Tiles;
@@ -62,7 +63,7 @@ impl Emergency {
         net: Arc<dyn Net>,
         (verifier, tls): (Option<Arc<Verifier>>, Option<Arc<Tls>>),
         threads: &PriorityThreads,
-        deps: SosDeps,
+        (deps, firm): (SosDeps, &Arc<NodeFirm>),
     ) -> Result<Self, StartError> {
         let threads = threads.separate_pool("sos", THREADS).map_err(StartError::PriorityThreads)?;
         let StoredIncidents { journal, incidents } = open(config, storage, start, keys).await?;
@@ -70,7 +71,7 @@ impl Emergency {
         let app = SosAppState {
             clock: Arc::clone(&deps.clock),
             rng: Arc::clone(&deps.rng),
-            audit: AuditTrail::new(&deps.clock),
+            audit: Arc::new(AuditTrail::new(&deps.clock)),
             rate_limits: SosRateLimits::new(&deps.clock),
             sos: Sos::start(deps, &threads.handle(), journal, incidents),
             verifier,
@@ -86,8 +87,8 @@ impl Emergency {
         let clients = ClientListener::new(bound, CONNECTIONS_MAX, tls);
         let of_sos = Arc::clone(&sos);
         let tiles = Tiles::new(config, &app.clock, move || of_sos.roads());
-        let (mut site, of_sos) = (Site::new(config), Arc::clone(&sos));
-        site.documents = Box::new(move || of_sos.documents());
+        let (mut site, firm) = (Site::new(config), Arc::clone(firm));
+        site.documents = Box::new(move || firm.documents.get().cloned());
         let page = site.routes(&["track"]).merge(tiles.routes());
         let serving = clients.serve(listener(app.clone(), page));
         serving_task

@@ -1,9 +1,10 @@
 //! Why a node cannot start or go on.
 
 use crate::auth::KeySetError;
-use crate::config::{ConfigError, LayoutMismatch};
+use crate::config::ConfigError;
 use crate::net::tls::BadCertificate;
 use crate::peer::discovery::JoinError;
+use crate::peer::discovery::LayoutMismatch;
 use ledger::replicated::{LedgerFailure, OpenReplicatedError};
 use ledger::{DirectoryError, StoreError};
 use membership::MembershipError;

@@ -92,7 +92,7 @@ async fn read_origin(
         if *stored != given {
             return Err(StartError::OtherCluster { stored: stored.clone(), given });
         }
-        config.check_layout(member.initial.layout)?;
+        config.discovery().check_layout(member.initial.layout)?;
     }
     Ok((origin, last_addresses(log).map_err(failed)?))
 }
@@ -168,7 +168,7 @@ async fn join_on_current_thread(
         membership.clone(),
         Arc::clone(&pool),
         Arc::clone(&clock),
-        Arc::clone(&metrics),
+        Arc::clone(&metrics.forwarding),
     );
     // Incidents are copied before the ledger is open.
     router.services().sos.attach(Arc::<Sos>::clone(&sos));
@@ -187,7 +187,7 @@ async fn join_on_current_thread(
     };
     tasks.spawn(monitor.must_run("calls to seeds", contacts.clone().probe_seeds()));
 
-    let lines = LedgerPeers::new(addresses, Arc::clone(&pool), metrics);
+    let lines = LedgerPeers::new(addresses, Arc::clone(&pool), Arc::clone(&metrics.forwarding));
     let ledger = open_ledger(&config, stores, &membership, lines, &clock, &rng, pace).await?;
     router.services().ledger.attach(Arc::new(ledger.clone()));
     discovery.attach_ledger(ledger.clone());

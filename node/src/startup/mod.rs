@@ -256,12 +256,8 @@ async fn serve(
         environment.net = Arc::new(crate::net::BoundTcp(config.peer));
     }
     let NodeDeps { net, clock, rng, .. } = &environment;
-    let seeds = Discovery::new(
-        Arc::new(config.clone()),
-        Arc::clone(net),
-        Arc::clone(clock),
-        Arc::clone(rng),
-    );
+    let seeds =
+        Discovery::new(config.discovery(), Arc::clone(net), Arc::clone(clock), Arc::clone(rng));
     let (settings, clock) = (config.clone(), Arc::clone(clock));
     let starting = async {
         match Box::pin(start::start(config, environment, hangups)).await {

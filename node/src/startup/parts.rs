@@ -3,11 +3,17 @@
 use crate::admin::cluster::ClusterInfo;
 use crate::admin::cluster::stats::node_stats;
 use crate::admin::live::LiveMap;
+use crate::auth::Verifier;
 use crate::backup::SealKeys;
-use crate::config::{AdaptiveSplitting, Config};
+use crate::config::{AdaptiveSplitting, Config, Limits};
 use crate::documents::Documents;
 use crate::events::{EventServer, Feed, Outbox};
+use crate::http::host::NodeHost;
+use crate::http::rate_limits::RateLimits;
 use crate::http::server::ClientListener;
+use crate::http::state::HttpState;
+use crate::http::tenant_limits::TenantLimits;
+use crate::links::Links;
 use crate::matching::explanations::ExplanationStore;
 use crate::net::Listener;
 use crate::net::tls::Tls;
@@ -29,6 +35,7 @@ use actors::{Runtime, RuntimeDeps};
 use connectors::notifications::Channels;
 use connectors::payments::Providers;
 use domain::payments::provider::Provider;
+use domain::quota::FairPool;
 use domain::seeded_bugs::SeededBug;
 use ledger::{Partitions, Replicated, StorageKeys, TaskMonitor};
 use membership::seal::Purpose;
@@ -82,6 +89,7 @@ pub(super) struct NodeParts {
     pub(super) roads: Option<Arc<Roads>>,
     /// The endpoints of the emergency service.
     pub(super) emergencies: SosApp,
+    pub(super) links: Arc<Links>,
     /// This region and its neighbours.
     pub(super) regions: Arc<RegionService>,
     pub(super) threads: PriorityThreads,
@@ -203,6 +211,37 @@ impl NodeParts {
     pub(super) fn quote_seal(&self) -> QuoteSeal {
         let keys = quote_keys(&self.config, &self.rng);
         QuoteSeal::new(&self.config.cluster, keys, Arc::clone(&self.rng))
+    }
+
+    /// Returns the state of the HTTP middleware.
+    pub(super) fn http_state(&self, verifier: Option<Arc<Verifier>>) -> HttpState {
+        let Self { config, clock, .. } = self;
+        let Limits { rate_per_subject, backups_per_minute, in_flight_max, .. } = config.limits;
+        HttpState {
+            node: self.ledger.member().node,
+            clock: Arc::clone(clock),
+            rng: Arc::<SeededRandom>::clone(&self.rng),
+            verifier,
+            tenancy: config.tenancy,
+            local_only: self.emergencies.local_only,
+            permitted_origins: config.permitted_origins(),
+            proxies: config.trusted_proxies.clone(),
+            body_max_bytes: config.limits.http_body_max_bytes,
+            rate_limits: RateLimits::new(rate_per_subject, backups_per_minute, Arc::clone(clock)),
+            tenant_limits: TenantLimits::new(Arc::clone(clock), in_flight_max),
+            in_flight: FairPool::new(in_flight_max),
+            runtime: Arc::clone(&self.runtime),
+            audit: Arc::clone(&self.emergencies.audit),
+            router: Arc::clone(&self.router),
+            host: Box::new(NodeHost {
+                cluster_info: self.cluster_info(),
+                documents: self.documents.clone(),
+                metrics: Arc::clone(&self.metrics),
+                traces: self.traces.clone(),
+                clock: Arc::clone(clock),
+                rng: Arc::<SeededRandom>::clone(&self.rng),
+            }),
+        }
     }
 
     /// Returns what this node knows of its cluster.

@@ -5,8 +5,10 @@ use crate::admin::console::{PAGES, Site};
 use crate::admin::operations;
 use crate::events::topics::EventTypes;
 use crate::http::openapi::{examples, formats};
+use crate::http::web_origin::WebOrigin;
 use crate::http::{Routes, cors, guard, no_such_method, no_such_path};
 use crate::regions::redirect;
+use crate::sos::endpoints::SosApp;
 use crate::{
     App, admin, backup, documents, events, logins, map, matching, notifications, payments, people,
     positions, pricing, regions, rides, sos, tracking,
@@ -49,33 +51,36 @@ fn routes() -> Routes {
         rides::routes(),
         crate::sms::routes(),
         crate::hails::routes(),
-        sos::routes(),
         tracking::routes(),
     ];
     features.into_iter().fold(Routes::new(), Routes::merge)
 }
 
 /// Returns the router with all endpoints and their middleware.
-pub(crate) fn endpoints(app: App, mut site: Site) -> Router {
+pub(crate) fn endpoints(
+    app: App,
+    emergencies: SosApp,
+    mut site: Site,
+    web_origins: &[WebOrigin],
+) -> Router {
     let api = routes().into_router().layer(from_fn_with_state(app.clone(), redirect::serve));
-    let emergencies = sos::endpoints::routes().into_router();
-    let web_origins = app.web_origins.clone();
+    let emergencies = sos::endpoints::routes().into_router().with_state(emergencies);
     let (node, documents) = (app.clone(), app.documents.clone());
     site.documents = Box::new(move || Some(documents.clone()));
     site.fallbacks = Box::new(move || {
         let regions = node.documents.current().regions().urls_for_phones();
-        [regions, node.emergencies.sos.settings().listeners].concat()
+        [regions, node.sos.settings().listeners].concat()
     });
     let router = api
-        .merge(emergencies.with_state(app.emergencies.clone()))
+        .merge(emergencies)
         .merge(site.routes(&PAGES))
-        .merge(documentation(app.verifier.is_some()))
+        .merge(documentation(app.http.verifier.is_some()))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .with_state(app.clone())
-        .layer(from_fn_with_state(app, guard::common_middleware));
+        .layer(from_fn_with_state(Arc::clone(&app.http), guard::common_middleware));
     // This is the outermost layer, because `guard` replaces the headers of errors.
-    if web_origins.is_empty() { router } else { router.layer(cors::layer(&web_origins)) }
+    if web_origins.is_empty() { router } else { router.layer(cors::layer(web_origins)) }
 }
 
 /// Returns the routes of the OpenAPI document and its browser. As a tree the document takes several

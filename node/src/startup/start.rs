@@ -7,10 +7,9 @@ use crate::admin::console::Site;
 use crate::auth::{KeyReader, Verifier};
 use crate::config::Config;
 use crate::documents::Documents;
+use crate::emergency_firm::NodeFirm;
 use crate::events::{LocationPublisher, Outbox};
-use crate::http::rate_limits::RateLimits;
 use crate::http::server::ClientListener;
-use crate::http::tenant_limits::TenantLimits;
 use crate::links::Links;
 use crate::map::tiles::Tiles;
 use crate::matching::explanations::ExplanationStore;
@@ -39,13 +38,12 @@ use crate::startup::{metrics, routes, starting};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
 use domain::payments::provider::Provider;
-use domain::quota::FairPool;
 use ledger::{Ledger, StorageKeys, TaskMonitor, restart_on_panic};
 use proto::units::Clock;
 use roads::Roads;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -69,24 +67,36 @@ pub(super) async fn start(
     let storage_keys = reloadable.storage_keys.clone();
     let (start, new_log) = next_incarnation(&config, &storage, &storage_keys, &rng).await?;
     let link_keys = (Arc::clone(&reloadable.seal_keys), quote_keys(&config, &rng));
+    let firm = Arc::new(NodeFirm {
+        links: Arc::new(Links::new(Arc::clone(&config), link_keys, Arc::clone(&rng), &clock)),
+        verifier: reloadable.verifier.clone(),
+        documents: OnceLock::new(),
+    });
     let sos_deps = SosDeps {
         clock: Arc::clone(&clock),
         rng: Arc::clone(&rng),
-        metrics: Arc::clone(&metrics),
+        metrics: Arc::clone(&metrics.sos),
         settings: sos_settings,
         channels: Arc::clone(&reloadable.channels),
-        links: Arc::new(Links::new(Arc::clone(&config), link_keys, Arc::clone(&rng), &clock)),
+        firm: Arc::<NodeFirm>::clone(&firm),
         simulated: channel,
         seeded_bugs: config.seeded_bugs,
         monitor: monitor.clone(),
     };
     let keys = (reloadable.verifier.clone(), reloadable.tls.clone());
     let disk = (start, storage_keys.clone());
-    let emergency =
-        Emergency::start(&config, &mut storage, disk, Arc::clone(&net), keys, &threads, sos_deps);
+    let emergency = Emergency::start(
+        &config,
+        &mut storage,
+        disk,
+        Arc::clone(&net),
+        keys,
+        &threads,
+        (sos_deps, &firm),
+    );
     let emergency = Box::pin(emergency).await?;
     let common =
-        CommonDeps { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir };
+        CommonDeps { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir, firm };
     let files = LoadedFiles::open(&common.config, reloadable, &emergency.sos).await?;
     let CommonDeps { config, clock, rng, metrics, threads, monitor, storage_keys, .. } = &common;
     let stores = open_stores(config, storage, start.disk, new_log, storage_keys).await?;
@@ -94,9 +104,9 @@ pub(super) async fn start(
 
     let (mut listeners, http, edge) =
         bind_listeners(&*net, config, files.reloadable.tls.clone()).await?;
-    emergency.sos.links.set_address(http);
+    common.firm.links.set_address(http);
     let discovery =
-        Discovery::new(Arc::clone(config), Arc::clone(&net), Arc::clone(clock), Arc::clone(rng));
+        Discovery::new(config.discovery(), Arc::clone(&net), Arc::clone(clock), Arc::clone(rng));
     if set_aside::last_set_aside_at(&config.data_dir).is_some() {
         last_members::read(&config.data_dir).into_iter().for_each(|at| discovery.record_member(at));
     }
@@ -150,6 +160,7 @@ struct CommonDeps {
     storage_keys: StorageKeys,
     /// `None` on a simulated disk.
     data_dir: Option<PathBuf>,
+    firm: Arc<NodeFirm>,
 }
 
 /// What the files in the configuration contain.
@@ -197,7 +208,7 @@ async fn bind_listeners(
 
 /// Creates the parts that need the ledger. Returns them with the tasks that run so far.
 fn assemble(
-    CommonDeps { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir }: CommonDeps,
+    CommonDeps { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir, firm }: CommonDeps,
     LoadedFiles {
         reloadable: Reloadable { channels, providers, sinks, seal_keys, .. }, roads, ..
     }: &LoadedFiles,
@@ -224,11 +235,11 @@ fn assemble(
         router: Arc::clone(&router),
         documents: documents.clone(),
         channels: Arc::clone(channels),
-        links: Arc::clone(&emergencies.sos.links),
+        links: Arc::clone(&firm.links),
         clock: Arc::clone(&clock),
         metrics: Arc::clone(&metrics),
     }));
-    emergencies.sos.attach_documents(documents.clone());
+    let _set_before = firm.documents.set(documents.clone());
     providers.attach_tenants(Arc::clone(&documents.current().tenants));
     if config.settings.may_have_table("channels") {
         let receipts = Receipts::target(Arc::clone(&notifier));
@@ -265,6 +276,7 @@ fn assemble(
         eta,
         roads: roads.clone(),
         emergencies,
+        links: Arc::clone(&firm.links),
         ledger,
         discovery,
         sockets: Arc::new(SocketRegistry::new(threads.pace.clone())),
@@ -459,7 +471,6 @@ impl NodeParts {
         let node_parts = Arc::clone(self);
         let open = Arc::clone(&streams);
         let keys = verifier.clone();
-        let runtime = Arc::clone(&self.runtime);
         let roads = self.roads.clone();
         let app = App::new(crate::AppState {
             node: self.ledger.member().node,
@@ -471,7 +482,7 @@ impl NodeParts {
             geocoder: self.config.map.geocoder.clone(),
             live: self.live_map(),
             quotes: self.quote_seal(),
-            links: Arc::clone(&self.emergencies.sos.links),
+            links: Arc::clone(&self.links),
             surge_tables: SurgeTables::new(Arc::clone(&self.router), Arc::clone(&self.clock)),
             router: Arc::clone(&self.router),
             membership: self.membership.clone(),
@@ -481,37 +492,22 @@ impl NodeParts {
             clock: Arc::clone(&self.clock),
             rng: Arc::clone(&self.rng) as Arc<dyn actors::deps::RandomSource>,
             metrics: Arc::clone(&self.metrics),
-            emergencies: self.emergencies.clone(),
+            sos: Arc::clone(&self.emergencies.sos),
             regions: Arc::clone(&self.regions),
             seal_keys: Arc::clone(&self.seal_keys),
             channels: Arc::clone(&self.channels),
             providers: Arc::clone(&self.providers),
             provider: Arc::clone(&self.provider),
             storage_keys: self.storage_keys.clone(),
-            traces: self.traces.clone(),
             metrics_address: self.config.metrics,
             refresh_metrics: Box::new(move || {
                 metrics::refresh(&node_parts);
                 metrics::set_stream_counts(&node_parts.metrics, open.counts());
                 metrics::set_token_keys_age(&node_parts.metrics, keys.as_deref());
             }),
-            runtime,
-            verifier,
             tenancy: self.config.tenancy,
-            local_only: self.config.auth_keys.is_none() && !self.config.insecure_dev_auth,
-            web_origins: self.config.web_origins.clone(),
-            permitted_origins: self.config.permitted_origins(),
-            rate_limits: RateLimits::new(
-                self.config.limits.rate_per_subject,
-                self.config.limits.backups_per_minute,
-                Arc::clone(&self.clock),
-            ),
             limits: self.config.limits,
-            tenant_limits: TenantLimits::new(
-                Arc::clone(&self.clock),
-                self.config.limits.in_flight_max,
-            ),
-            in_flight: FairPool::new(self.config.limits.in_flight_max),
+            http: Arc::new(self.http_state(verifier)),
             seeded_bugs: self.config.seeded_bugs,
         });
         if let Some(scrapers) = scrapers {
@@ -523,7 +519,9 @@ impl NodeParts {
             let serving = edge::listen(gateways, tls, app.clone());
             tasks.spawn(self.monitor.must_run("listener for gateways", serving));
         }
-        let serving = clients.serve(routes::endpoints(app, Site::new(&self.config)));
+        let (emergencies, site) = (self.emergencies.clone(), Site::new(&self.config));
+        let serving =
+            clients.serve(routes::endpoints(app, emergencies, site, &self.config.web_origins));
         tasks.spawn(self.monitor.must_run("listener for clients", serving));
     }
 }

@@ -2,16 +2,17 @@
 //! `_total`. Labels come from closed sets (codes, request names, route templates), never from ids.
 //!
 //! `docs/monitoring/metrics.md` lists all of them, and a test compares it. `apps` counts requests
-//! by version of the app, and `process` has the metrics that every program has. `sos` has those of
-//! the emergency service, and `backup` those of the copies of trips on phones.
+//! by version of the app, and `process` has the metrics that every program has. `backup` has those of
+//! the copies of trips on phones. Forwarding and the emergency service declare their own.
 
 pub mod apps;
 pub mod backup;
 pub mod process;
 pub mod regions;
-pub mod sos;
 pub mod storage;
 
+use crate::forwarding_metrics::{ForwardingMetrics, LATENCY_BUCKETS_S, OutcomeLabels};
+use crate::sos::metrics::SosMetrics;
 use actors::counters::{CounterRow, Counters};
 use apps::AppRequests;
 use backup::BackupMetrics;
@@ -24,15 +25,11 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Metric, Registry};
 use proto::record::positions::cell::PingCounts;
 use regions::RegionMetrics;
-use sos::SosMetrics;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use storage::StorageMetrics;
 
-/// The buckets of request durations, in seconds: from a local read to a timeout. The clock counts
-/// milliseconds.
-const LATENCY_BUCKETS_S: [f64; 11] =
-    [0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 /// The buckets of the time that riders wait for a driver's acceptance, in seconds. Bookings expire
 /// after 15 minutes by default.
 const ACCEPTANCE_BUCKETS_S: [f64; 13] =
@@ -58,38 +55,6 @@ pub struct HttpLabels {
 pub struct PathLabels {
     /// The route template, or `none`.
     pub path: String,
-}
-
-/// The labels of a request between nodes and its response.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct RequestLabels {
-    /// The request's name.
-    pub request: &'static str,
-    /// `OK` or the code of the refusal.
-    pub outcome: &'static str,
-}
-
-/// The label of an outcome.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct OutcomeLabels {
-    /// `OK` or the code of the refusal.
-    pub outcome: &'static str,
-}
-
-/// The label of the number of forwards of a request.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct HopsLabels {
-    /// 0, 1 or 2.
-    pub hops: u8,
-}
-
-/// The labels of a frame to another node's ledger.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct FrameLabels {
-    /// `consensus` or `snapshots`.
-    pub lane: &'static str,
-    /// `OK`, the code of the refusal, or `GIVEN_UP` if the ledger stopped waiting.
-    pub outcome: &'static str,
 }
 
 /// The label of the result of a ping.
@@ -149,7 +114,7 @@ pub struct Metrics {
     /// Requests by version of the app.
     pub apps: AppRequests,
     /// The emergency service.
-    pub sos: SosMetrics,
+    pub sos: Arc<SosMetrics>,
     /// The copies of trips on phones.
     pub backup: BackupMetrics,
     /// History, damage, encryption and backups.
@@ -175,18 +140,8 @@ pub struct Metrics {
     pub requests: AtomicU64,
     /// The durations of HTTP requests, by route.
     pub http_seconds: Family<PathLabels, Histogram>,
-    /// Requests served by this node's own actors.
-    pub rpcs: Family<RequestLabels, Counter>,
-    /// The same requests, by number of forwards.
-    pub hops: Family<HopsLabels, Counter>,
-    /// Requests forwarded to another node.
-    pub forwards: Family<OutcomeLabels, Counter>,
-    /// Forwards that reached their owner through a third node, because the direct link was down.
-    pub detours: Counter,
-    /// Requests that this node refused to route.
-    pub refusals: Family<OutcomeLabels, Counter>,
-    /// Frames sent to other nodes' ledgers. Those served here are among [`Self::requests`].
-    pub ledger_frames: Family<FrameLabels, Counter>,
+    /// Requests and frames between nodes.
+    pub forwarding: Arc<ForwardingMetrics>,
     /// Pings by result.
     pub pings: Family<PingResultLabels, Counter>,
     /// Frames of edge gateways: served `pings` and `near`, and those that were `refused`.
@@ -271,14 +226,6 @@ pub struct Metrics {
     pub runtime: BTreeMap<&'static str, Counter>,
 }
 
-/// Returns the name of an outcome.
-pub fn outcome<T>(result: &Result<T, proto::code::Refusal>) -> &'static str {
-    match result {
-        Ok(_) => "OK",
-        Err(refusal) => refusal.code.as_str(),
-    }
-}
-
 /// Registers a metric, and returns it.
 fn add<M: Metric + Clone>(r: &mut Registry, name: &str, help: &str, metric: M) -> M {
     r.register(name, help, metric.clone());
@@ -304,8 +251,10 @@ impl Default for Metrics {
         regions.register(r);
         let apps = AppRequests::default();
         apps.register(r);
-        let sos = SosMetrics::default();
+        let sos = Arc::<SosMetrics>::default();
         sos.register(r);
+        let forwarding = Arc::<ForwardingMetrics>::default();
+        forwarding.register(r);
         let backup = BackupMetrics::default();
         backup.register(r);
         Self {
@@ -346,12 +295,7 @@ impl Default for Metrics {
                 "Time to respond",
                 Family::new_with_constructor(by_label),
             ),
-            rpcs: new(r, "actor_requests", "Requests served by this node's actors"),
-            hops: new(r, "actor_requests_by_hops", "Served requests by number of forwards"),
-            forwards: new(r, "forwards", "Requests forwarded to another node"),
-            detours: new(r, "detours", "Forwards through a third node"),
-            refusals: new(r, "routing_refusals", "Requests not routed"),
-            ledger_frames: new(r, "ledger_frames", "Frames to others' ledgers"),
+            forwarding,
             pings: new(r, "pings", "Pings by result"),
             edge_frames: new(r, "edge_frames", "Frames of edge gateways by kind"),
             edge_hellos: new(r, "edge_hellos", "Connections of edge gateways by outcome"),
@@ -490,11 +434,6 @@ impl Metrics {
             Err(error) => format!("# not encoded: {error}\n"),
         }
     }
-}
-
-/// Converts a count to the value of a gauge.
-pub fn gauge(count: impl TryInto<i64>) -> i64 {
-    count.try_into().unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use super::{BUILT_IN_LANGUAGE, Table, Texts};
 use crate::input::language::Language;
-use crate::input::links;
+use connectors::notifications::links;
 use domain::notifications::Message;
 use domain::policy::city::Cities;
 use proto::Scope;

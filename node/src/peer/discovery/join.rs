@@ -1,7 +1,7 @@
 //! The first start of a node: it probes its seeds until it is a member of a cluster.
 
 use super::Discovery;
-use crate::config::LayoutMismatch;
+use super::LayoutMismatch;
 use crate::peer::probe::{Probe, ProbeResponse};
 use futures_util::future::join_all;
 use ledger::replicated::bootstrap::{
@@ -75,24 +75,24 @@ impl Discovery {
                 unreachable!("only this function makes the node a member");
             };
             let origin = Origin { disk: me.disk, stored: me.stored.clone(), member: None };
-            let record = match next_step(&me, &round.seeds, &round.callers, self.config.ledger_bugs)
-            {
-                Step::Wait(reasons) => Err(reasons),
-                Step::Store(set) => {
-                    self.config.check_layout(set.layout)?;
-                    self.save(log, Origin { stored: Some(set), ..origin }).await?;
-                    pause = BACKOFF.0;
-                    continue;
-                }
-                Step::Start(record) => {
-                    self.config.check_layout(record.initial.layout)?;
-                    Ok(record)
-                }
-                Step::Join(cluster, layout) => {
-                    self.config.check_layout(layout)?;
-                    self.join(&me, cluster, level, &round).await?
-                }
-            };
+            let record =
+                match next_step(&me, &round.seeds, &round.callers, self.settings.ledger_bugs) {
+                    Step::Wait(reasons) => Err(reasons),
+                    Step::Store(set) => {
+                        self.settings.check_layout(set.layout)?;
+                        self.save(log, Origin { stored: Some(set), ..origin }).await?;
+                        pause = BACKOFF.0;
+                        continue;
+                    }
+                    Step::Start(record) => {
+                        self.settings.check_layout(record.initial.layout)?;
+                        Ok(record)
+                    }
+                    Step::Join(cluster, layout) => {
+                        self.settings.check_layout(layout)?;
+                        self.join(&me, cluster, level, &round).await?
+                    }
+                };
             match record {
                 Ok(record) => {
                     let member = Some((self.identity.cluster.clone(), record.clone()));
@@ -122,15 +122,15 @@ impl Discovery {
 
     /// Probes the seeds, and the members that have called this node, all at once.
     async fn query_all(&self) -> ProbeRound {
-        let is_single = self.config.seeds.is_empty();
-        let mut targets = self.config.seeds.clone();
+        let is_single = self.settings.seeds.is_empty();
+        let mut targets = self.settings.seeds.clone();
         targets.extend(self.state.lock().known_members.iter().copied().map(Address::from));
         let request =
             async |address: &Address| self.request(&self.resolve(address).await?, None).await;
         let responses = join_all(targets.iter().map(request)).await;
         let mut round = ProbeRound::default();
         if is_single {
-            round.seeds.push((self.config.peer.into(), Ok(self.status())));
+            round.seeds.push((self.settings.peer.into(), Ok(self.status())));
         }
         for (index, (address, response)) in targets.into_iter().zip(responses).enumerate() {
             if let Ok((at, status)) = &response {
@@ -141,7 +141,7 @@ impl Discovery {
                 }
             }
             let status = response.map(|(_, status)| status).map_err(|error| error.to_string());
-            let is_seed = index < self.config.seeds.len();
+            let is_seed = index < self.settings.seeds.len();
             if is_seed { &mut round.seeds } else { &mut round.callers }.push((address, status));
         }
         round
@@ -156,7 +156,7 @@ impl Discovery {
         round: &ProbeRound,
     ) -> Result<Result<MemberRecord, Vec<String>>, TooOld> {
         let probe =
-            Probe::Join(cluster, Join { disk: me.disk, zone: self.config.zone.clone(), level });
+            Probe::Join(cluster, Join { disk: me.disk, zone: self.settings.zone.clone(), level });
         let members = round.responded.iter().filter(|(_, is_member)| *is_member);
         let members: BTreeSet<SocketAddr> = members.map(|(at, _)| *at).collect();
         let mut reasons = Vec::new();

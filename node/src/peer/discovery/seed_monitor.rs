@@ -33,7 +33,7 @@ pub(crate) struct SeedMonitor {
 impl SeedMonitor {
     pub(crate) async fn probe_seeds(self) {
         // Each seed has its own loop, so that a machine which is off delays no other call.
-        join_all(self.discovery.config.seeds.iter().map(|seed| self.probe_periodically(seed)))
+        join_all(self.discovery.settings.seeds.iter().map(|seed| self.probe_periodically(seed)))
             .await;
         // A `--single` node has no seeds.
         std::future::pending().await
@@ -96,7 +96,7 @@ impl SeedMonitor {
             }
             let missing = stored.iter().filter(|(id, _)| view.member(**id).is_none());
             let missing: Vec<_> = missing.map(|(_, last)| last).collect();
-            let seeds = self.discovery.config.seeds.iter();
+            let seeds = self.discovery.settings.seeds.iter();
             let names: BTreeSet<&Address> = seeds.chain(missing.iter().map(|(at, _)| at)).collect();
             let resolved = join_all(names.into_iter().map(|at| self.discovery.resolve(at))).await;
             // The last address still helps while the name server is down.

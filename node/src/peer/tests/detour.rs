@@ -14,7 +14,7 @@ async fn a_broken_link_is_bypassed_through_one_relay() {
     let seen = View::of(ONE, parts);
     let key = (0..).find(|key| seen.cell_owner(*key) == Some(THREE)).unwrap();
     let clock = Arc::clone(&one.clock) as Arc<dyn Clock>;
-    let metrics = Arc::new(Metrics::default());
+    let metrics = Arc::new(ForwardingMetrics::default());
     let membership = Membership::fixed(seen);
     let router = NodeRouter::new(membership, Arc::clone(&one.pool), clock, Arc::clone(&metrics));
     let request = async |route| {
@@ -36,7 +36,7 @@ async fn a_broken_link_is_bypassed_through_one_relay() {
     });
     let response = response.await.expect("a response through node 2");
     assert_eq!(response.hops, 2);
-    assert!(metrics.text().contains("hansom_detours_total 1"), "{}", metrics.text());
+    assert_eq!(metrics.detours.get(), 1);
 
     let for_one_node = request(Route::Node(THREE)).await;
     assert_eq!((for_one_node.result, for_one_node.hops), (Ok("x".into()), 2));
@@ -78,5 +78,5 @@ async fn a_request_is_repeated_while_its_owner_starts_and_the_refusal_names_the_
     let (served, ()) =
         tokio::join!(router.send(request, router.internal_context(1_000)), deadline_passes);
     assert_eq!(served.result.unwrap_err().detail, "the owner n2 is starting or stopping");
-    assert!(at_two.text().contains("outcome=\"NOT_READY\"} 4"), "{}", at_two.text());
+    assert!(text(&at_two).contains("outcome=\"NOT_READY\"} 4"), "{}", text(&at_two));
 }

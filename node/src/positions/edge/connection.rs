@@ -245,5 +245,5 @@ async fn admit(app: &App, frame: &Frame<'_>) -> Result<Principal, Refusal> {
     }
     app.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))?;
     let token = (!token.is_empty()).then_some(token);
-    gate::authenticate(app, token).await.map_err(|problem| problem.refusal)
+    gate::authenticate(&app.http, token).await.map_err(|problem| problem.refusal)
 }

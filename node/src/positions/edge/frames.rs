@@ -62,7 +62,7 @@ impl FrameHandler {
 
     /// Checks that the gateway's token is still valid and that this node serves requests.
     pub(super) fn check(&self) -> Result<(), Refusal> {
-        self.caller.revalidate(self.app.verifier.as_deref())?;
+        self.caller.revalidate(self.app.http.verifier.as_deref())?;
         self.app.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))
     }
 
@@ -104,7 +104,7 @@ impl FrameHandler {
         let more = frame.pings().map_err(refusal)?.len();
         check_sender(self.caller.identity(), self.caller.scope(), frame)?;
         if let Identity::Driver(driver) = self.caller.identity() {
-            self.app.rate_limits.admit_pings(driver, more)?;
+            self.app.http.rate_limits.admit_pings(driver, more)?;
         }
         if self.pings.len() + more > PINGS_PER_BATCH_MAX {
             self.flush_batch().await;

@@ -38,6 +38,7 @@ use proto::rpc::{GetBooking, Mark};
 use proto::{BookingId, RegionId, WallMs};
 use serde::Deserialize;
 use std::convert::Infallible;
+use std::sync::Arc;
 use utoipa::IntoParams;
 
 /// How long riders wait before they reconnect, in milliseconds. It is random, because a node can
@@ -164,7 +165,8 @@ pub(crate) async fn follow(
         Some((stream::iter(events), (news, follower)))
     });
     let events = stream::iter([hello]).chain(events.flatten()).map(Ok::<_, Infallible>);
-    let events = events.take_until(Box::pin(wait_for_expiry(app, call.principal())));
+    let events =
+        events.take_until(Box::pin(wait_for_expiry(Arc::clone(&app.http), call.principal())));
     Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(HEARTBEAT_INTERVAL)).into_response())
 }
 

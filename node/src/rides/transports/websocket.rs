@@ -22,7 +22,6 @@ use crate::http::server::IDLE_TIMEOUT;
 use crate::http::sse::TIMER_GRID_MS;
 use crate::http::{openapi, subprotocol};
 use crate::input::place::{CheckedPings, ping};
-use crate::input::position;
 use crate::net::coalescing::CoalescingSwitch;
 use crate::net::connections::ConnectionPermit;
 use crate::regions::redirect;
@@ -41,6 +40,7 @@ use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use binary::{FrameRejection, Response, await_response};
+use domain::positions::validate::correct_future_times;
 use proto::code::{Code, Refusal};
 use proto::edge::Refused;
 use proto::record::CityId;
@@ -197,10 +197,10 @@ pub(crate) async fn open(
     // the driver's partition is down, the socket opens anyway, and is registered when the partition
     // is back.
     let registered = app.router.send(RegisterSession { driver, session }, context).await;
-    if let Err(problem) = registered.value()
-        && !problem.refusal.code.retryable()
+    if let Err(refused) = registered.value()
+        && !refused.refusal.code.retryable()
     {
-        return Err(problem);
+        return Err(refused.into());
     }
     // The stream opens after the registration. If the rider cancels while the log is read, the end
     // of the offer is then pushed to this node.
@@ -334,7 +334,7 @@ impl OpenSocket {
     }
 
     async fn heartbeat(&mut self, socket: &mut WebSocket, beats: u32) -> Result<(), CloseReason> {
-        if let Err(refusal) = self.caller.revalidate(self.app.verifier.as_deref()) {
+        if let Err(refusal) = self.caller.revalidate(self.app.http.verifier.as_deref()) {
             return Err(CloseReason::ClosedByServer(close_code::POLICY, refusal.detail));
         }
         let Self { app, driver, city, context, .. } = self;
@@ -424,7 +424,7 @@ impl OpenSocket {
             }
             Message::Ping(_) | Message::Pong(_) => {
                 // The WebSocket library responds to pings, which costs as much as a position.
-                let admitted = self.app.rate_limits.admit_pings(self.driver, 1);
+                let admitted = self.app.http.rate_limits.admit_pings(self.driver, 1);
                 let too_many = |refusal: Refusal| {
                     CloseReason::ClosedByServer(close_code::POLICY, refusal.detail)
                 };
@@ -458,10 +458,10 @@ impl OpenSocket {
             AppMessage::Ping(fix) => vec![fix],
             AppMessage::Pings { pings } => pings,
         };
-        self.app.rate_limits.admit_pings(self.driver, positions.len())?;
+        self.app.http.rate_limits.admit_pings(self.driver, positions.len())?;
         let checked = CheckedPings::of(positions.iter().map(|fix| ping(fix, self.driver)));
         let mut checked = checked.map_err(|problem| problem.refusal)?;
-        position::correct_future_times(now, &mut checked.pings);
+        correct_future_times(now, &mut checked.pings);
         checked.pings.into_iter().for_each(|ping| self.app.pings.apply_without_waiting(ping));
         Ok(checked.first_error.map(|problem| problem.refusal))
     }

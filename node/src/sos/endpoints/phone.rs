@@ -3,7 +3,8 @@
 use super::{IncidentPath, SosApp, body};
 use crate::http::Principal;
 use crate::http::access::access;
-use crate::http::openapi;
+use crate::http::api_document::{Operations, PartyHeaders};
+use crate::http::proxies::client_address;
 use crate::http::response::{Json, Reply};
 use crate::net::connections::ClientAddress;
 use crate::sos::{Origin, Sender, SosCaller};
@@ -54,7 +55,7 @@ access!(settings: public);
     operation_id = "sos_settings",
     tag = "emergencies",
     security(()),
-    responses((status = 200, description = "The settings", body = SosSettings), openapi::Operations),
+    responses((status = 200, description = "The settings", body = SosSettings), Operations),
 )]
 pub(crate) async fn settings(State(app): State<SosApp>) -> Reply {
     Ok(Json(app.sos.settings()).into_response())
@@ -77,12 +78,12 @@ access!(raise: emergency);
     path = "/v1/sos/{id}",
     operation_id = "raise_emergency",
     tag = "emergencies",
-    params(("id" = String, Path, description = "The incident"), openapi::PartyHeaders),
+    params(("id" = String, Path, description = "The incident"), PartyHeaders),
     request_body = SosUpload,
     responses(
         (status = 200, description = "The incident was known", body = SosReceipt),
         (status = 201, description = "The incident is new", body = SosReceipt),
-        openapi::Operations,
+        Operations,
     ),
 )]
 pub(crate) async fn raise(
@@ -93,7 +94,7 @@ pub(crate) async fn raise(
     let principal = request.extensions().get::<Principal>();
     let (caller, token) =
         (principal.and_then(|it| proven_caller(&app, it)), principal.map(Principal::holder));
-    let address = ClientAddress::of(request.extensions(), request.headers(), &app.proxies);
+    let address = client_address(request.extensions(), request.headers(), &app.proxies);
     let holder = token.unwrap_or_else(|| address.holder());
     // A trusted gateway that names nobody sends the requests of many phones.
     if caller != Some(SosCaller::Trusted(None)) {

@@ -2,7 +2,7 @@
 
 use super::{Agent, SosApp, incident_view};
 use crate::http::access::access;
-use crate::http::openapi;
+use crate::http::api_document::Operations;
 use crate::http::response::Reply;
 use crate::http::sse::{HEARTBEAT_INTERVAL, RECONNECT_DELAY, json};
 use api::Incident;
@@ -36,7 +36,7 @@ access!(follow: DISPATCHER | SUPPORT, Platform);
     tag = "emergencies",
     responses(
         (status = 200, description = "Events", body = Incident, content_type = "text/event-stream"),
-        openapi::Operations,
+        Operations,
     ),
 )]
 pub(crate) async fn follow(State(app): State<SosApp>, agent: Agent) -> Reply {

@@ -3,7 +3,7 @@
 
 use super::{Agent, IncidentPath, SosApp, incident_view, json, query};
 use crate::http::access::access;
-use crate::http::openapi;
+use crate::http::api_document::{Operations, endpoints};
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
 use crate::sos::ListCursor;
@@ -18,6 +18,11 @@ use domain::sos::incident;
 use proto::{IncidentId, WallMs};
 use serde::Deserialize;
 use utoipa::IntoParams;
+
+endpoints! {
+    ReadIncident: IncidentNotFound;
+    CloseIncident: IncidentNotFound IncidentRaisedAgain;
+}
 
 /// The default and the highest number of incidents in a page.
 const DEFAULT_PAGE_SIZE: usize = 100;
@@ -51,7 +56,7 @@ access!(list: DISPATCHER | SUPPORT, Platform);
     operation_id = "incidents",
     tag = "emergencies",
     params(ListQuery),
-    responses((status = 200, description = "The incidents", body = IncidentList), openapi::Operations),
+    responses((status = 200, description = "The incidents", body = IncidentList), Operations),
 )]
 pub(crate) async fn list(State(app): State<SosApp>, agent: Agent, uri: Uri) -> Reply {
     let ListQuery { state, cursor, limit } = query(&uri)?;
@@ -99,7 +104,7 @@ access!(incident: DISPATCHER | SUPPORT, Platform);
     operation_id = "incident",
     tag = "emergencies",
     params(("id" = IncidentId, Path)),
-    responses((status = 200, description = "The incident", body = IncidentDetails), openapi::ReadIncident),
+    responses((status = 200, description = "The incident", body = IncidentDetails), ReadIncident),
 )]
 pub(crate) async fn incident(
     State(app): State<SosApp>,
@@ -127,7 +132,7 @@ access!(trail: DISPATCHER | SUPPORT, Platform);
     operation_id = "incident_trail",
     tag = "emergencies",
     params(("id" = IncidentId, Path), TrailQuery),
-    responses((status = 200, description = "Positions", body = IncidentTrail), openapi::ReadIncident),
+    responses((status = 200, description = "Positions", body = IncidentTrail), ReadIncident),
 )]
 pub(crate) async fn trail(
     State(app): State<SosApp>,
@@ -154,7 +159,7 @@ access!(acknowledge: DISPATCHER | SUPPORT, Platform);
     operation_id = "acknowledge_incident",
     tag = "emergencies",
     params(("id" = IncidentId, Path)),
-    responses((status = 201, description = "The incident", body = Incident), openapi::ReadIncident),
+    responses((status = 201, description = "The incident", body = Incident), ReadIncident),
 )]
 pub(crate) async fn acknowledge(
     State(app): State<SosApp>,
@@ -176,7 +181,7 @@ access!(note: DISPATCHER | SUPPORT, Platform);
     tag = "emergencies",
     params(("id" = IncidentId, Path)),
     request_body = NewIncidentNote,
-    responses((status = 201, description = "The note", body = IncidentNote), openapi::ReadIncident),
+    responses((status = 201, description = "The note", body = IncidentNote), ReadIncident),
 )]
 pub(crate) async fn note(
     State(app): State<SosApp>,
@@ -209,7 +214,7 @@ access!(finish: DISPATCHER | SUPPORT, Platform);
         ("id" = IncidentId, Path),
         ("task" = u8, Path, minimum = 1, maximum = 4, description = "The number of the task"),
     ),
-    responses((status = 201, description = "The incident", body = Incident), openapi::ReadIncident),
+    responses((status = 201, description = "The incident", body = Incident), ReadIncident),
 )]
 pub(crate) async fn finish(
     State(app): State<SosApp>,
@@ -236,7 +241,7 @@ access!(close: DISPATCHER | SUPPORT, Platform);
     tag = "emergencies",
     params(("id" = IncidentId, Path)),
     request_body = IncidentClosing,
-    responses((status = 201, description = "The incident", body = Incident), openapi::CloseIncident),
+    responses((status = 201, description = "The incident", body = Incident), CloseIncident),
 )]
 pub(crate) async fn close(
     State(app): State<SosApp>,
@@ -264,7 +269,7 @@ access!(revoke_links: DISPATCHER | SUPPORT, Platform);
     operation_id = "revoke_incident_links",
     tag = "emergencies",
     params(("id" = IncidentId, Path)),
-    responses((status = 204, description = "No earlier link is valid"), openapi::ReadIncident),
+    responses((status = 204, description = "No earlier link is valid"), ReadIncident),
 )]
 pub(crate) async fn revoke_links(
     State(app): State<SosApp>,
@@ -286,7 +291,7 @@ access!(close_anonymous: DISPATCHER | SUPPORT, Platform);
     operation_id = "close_anonymous_incidents",
     tag = "emergencies",
     request_body = AnonymousClosing,
-    responses((status = 200, description = "The result", body = AnonymousClosed), openapi::Operations),
+    responses((status = 200, description = "The result", body = AnonymousClosed), Operations),
 )]
 pub(crate) async fn close_anonymous(
     State(app): State<SosApp>,

@@ -1,6 +1,6 @@
 //! Metrics of the process, under the names that all client libraries of Prometheus use.
 
-use super::gauge;
+use crate::forwarding_metrics::gauge;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;

@@ -1,4 +1,5 @@
 use super::*;
+use crate::forwarding_metrics::{FrameLabels, HopsLabels, RequestLabels};
 use std::collections::BTreeSet;
 use std::fs::{read_to_string, write};
 use std::path::Path;
@@ -19,12 +20,14 @@ fn filled() -> Metrics {
     let http = HttpLabels { method: "GET", path: path(), status: 200 };
     drop(metrics.http_requests.get_or_create(&http));
     drop(metrics.http_seconds.get_or_create(&PathLabels { path: path() }));
-    drop(metrics.rpcs.get_or_create(&RequestLabels { request: "Accept", outcome: "OK" }));
-    drop(metrics.hops.get_or_create(&HopsLabels { hops: 0 }));
-    drop(metrics.forwards.get_or_create(&OutcomeLabels { outcome: "OK" }));
-    drop(metrics.refusals.get_or_create(&OutcomeLabels { outcome: "RETRY" }));
+    drop(
+        metrics.forwarding.rpcs.get_or_create(&RequestLabels { request: "Accept", outcome: "OK" }),
+    );
+    drop(metrics.forwarding.hops.get_or_create(&HopsLabels { hops: 0 }));
+    drop(metrics.forwarding.forwards.get_or_create(&OutcomeLabels { outcome: "OK" }));
+    drop(metrics.forwarding.refusals.get_or_create(&OutcomeLabels { outcome: "RETRY" }));
     let frame = FrameLabels { lane: "consensus", outcome: "OK" };
-    drop(metrics.ledger_frames.get_or_create(&frame));
+    drop(metrics.forwarding.ledger_frames.get_or_create(&frame));
     metrics.ping("applied", 1);
     metrics.notification("sms", "sent");
     drop(metrics.edge_frames.get_or_create(&KindLabels { kind: "pings" }));

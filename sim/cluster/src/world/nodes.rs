@@ -19,9 +19,10 @@ use domain::payments::provider::Provider;
 use ledger::replicated::AgreedClock;
 use ledger::replicated::{Origin, Retention};
 use ledger::{MemoryDisk, Replicated, TaskMonitor};
+use node::forwarding_metrics::RequestLabels;
 use node::random::SeededRandom;
 use node::startup::{PriorityThreads, Storage};
-use node::telemetry::metrics::{Metrics, RequestLabels};
+use node::telemetry::metrics::Metrics;
 use node::{Config, Node, NodeDeps};
 use proto::{GroupId, NodeId, WallMs};
 use std::cell::{Cell, Ref, RefCell};
@@ -478,7 +479,7 @@ impl Cluster {
         let served = |node: usize| {
             let machine = self.machine(node);
             let metrics = machine.metrics.borrow();
-            let served = metrics.as_ref()?.rpcs.get_or_create(&labels).get();
+            let served = metrics.as_ref()?.forwarding.rpcs.get_or_create(&labels).get();
             Some((node, served))
         };
         self.running().into_iter().filter_map(served).collect()

@@ -46,7 +46,7 @@ impl OpenSocket {
     fn decode_pings(&self, frame: &Frame<'_>, now: WallMs) -> Result<(Vec<Ping>, u32), Refusal> {
         let count = frame.pings().map_err(frames::refusal)?.len();
         frames::check_sender(Identity::Driver(self.driver), Scope::All, frame)?;
-        self.app.rate_limits.admit_pings(self.driver, count)?;
+        self.app.http.rate_limits.admit_pings(self.driver, count)?;
         let mut pings = Vec::new();
         let bad = frames::decode(frame, now, &mut pings)?;
         self.app.metrics.ping("refused", bad.into());

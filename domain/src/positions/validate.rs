@@ -5,11 +5,11 @@ use proto::{DriverId, WallMs};
 use std::cmp::Reverse;
 
 /// Smaller times must be in seconds: as milliseconds, they would be before 1973.
-pub(crate) const TIMESTAMP_MIN_MS: u64 = 100_000_000_000;
+pub const TIMESTAMP_MIN_MS: u64 = 100_000_000_000;
 
 /// Why a position is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PositionError {
+pub enum PositionError {
     /// The position is 0,0, which clients send if they have none.
     #[error("0,0 means that the client has no position")]
     ZeroCoordinates,
@@ -19,7 +19,7 @@ pub(crate) enum PositionError {
 }
 
 /// Checks that a position can be used.
-pub(crate) fn check_usable(ping: &Ping) -> Result<(), PositionError> {
+pub fn check_usable(ping: &Ping) -> Result<(), PositionError> {
     if ping.point.to_e7() == (0, 0) {
         return Err(PositionError::ZeroCoordinates);
     }
@@ -31,14 +31,14 @@ pub(crate) fn check_usable(ping: &Ping) -> Result<(), PositionError> {
 
 /// Reads the field `fix_age_ms`. A missing or negative age is 0.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
-pub(crate) fn fix_age_ms(sent: Option<f64>) -> u32 {
+pub fn fix_age_ms(sent: Option<f64>) -> u32 {
     sent.unwrap_or(0.0) as u32
 }
 
 /// Corrects times that are ahead of this node's clock. Otherwise, correct positions of the driver
 /// would look older. The newest position of a driver gets the current time, and each earlier one a
 /// millisecond less.
-pub(crate) fn correct_future_times(now: WallMs, pings: &mut [Ping]) {
+pub fn correct_future_times(now: WallMs, pings: &mut [Ping]) {
     let mut ahead: Vec<&mut Ping> = pings.iter_mut().filter(|ping| ping.at > now).collect();
     ahead.sort_by_key(|ping| (ping.driver, Reverse(ping.at)));
     let mut later: Option<(DriverId, u64)> = None;

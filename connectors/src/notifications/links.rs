@@ -5,7 +5,7 @@ use linkify::{LinkFinder, LinkKind};
 
 /// Returns a text in which phones find no link. Each dot in one gets a space after it, which leaves
 /// a name readable: `R. Kumar`.
-pub(crate) fn defang_links(text: &str) -> String {
+pub fn defang_links(text: &str) -> String {
     let mut finder = LinkFinder::new();
     finder.url_must_have_scheme(false).kinds(&[LinkKind::Url, LinkKind::Email]);
     // Phones also take the full stops of other scripts for the dots of a host.
@@ -15,6 +15,12 @@ pub(crate) fn defang_links(text: &str) -> String {
         None => span.as_str().to_owned(),
     });
     spans.collect()
+}
+
+/// Appends a link to a text, which is cut so that both have at most `max` bytes.
+pub fn append_link(text: &mut String, link: &str, max: usize) {
+    text.truncate(text.floor_char_boundary(max.saturating_sub(link.len() + 1)));
+    text.extend([" ", link]);
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Metrics of the emergency service.
 
-use super::LATENCY_BUCKETS_S;
+use crate::forwarding_metrics::LATENCY_BUCKETS_S;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -51,7 +51,7 @@ impl Default for SosMetrics {
 }
 
 impl SosMetrics {
-    pub(super) fn register(&self, r: &mut Registry) {
+    pub(crate) fn register(&self, r: &mut Registry) {
         let response_seconds = self.response_seconds.clone();
         r.register(
             "sos_answer_seconds",
@@ -78,11 +78,13 @@ impl SosMetrics {
 
 #[cfg(test)]
 mod tests {
-    use crate::telemetry::metrics::Metrics;
+    use super::*;
 
     #[test]
     fn the_counters_of_failed_messages_are_there_before_the_first_failure() {
-        let text = Metrics::default().text();
+        let (mut registry, mut text) = (Registry::with_prefix("hansom"), String::new());
+        SosMetrics::default().register(&mut registry);
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
         for action in ["inform_centre", "inform_contact", "inform_support"] {
             let line =
                 format!(r#"hansom_sos_deliveries_total{{action="{action}",outcome="failed"}} 0"#);

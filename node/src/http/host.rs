@@ -1,0 +1,109 @@
+//! Connects the HTTP server to this node: its readiness, its documents and its telemetry.
+
+use super::endpoint::{Endpoint, Gate, ResponseFuture};
+use super::gate;
+use super::request_trace::RequestTrace;
+use super::state::{CompletedRequest, Host, HttpState};
+use crate::App;
+use crate::admin::cluster::ClusterInfo;
+use crate::documents::Documents;
+use crate::telemetry::metrics::{HttpLabels, Metrics, PathLabels};
+use crate::telemetry::traces::otlp::{KeyValue, SERVER, Status};
+use crate::telemetry::traces::{Traces, span};
+use actors::deps::RandomSource;
+use axum::extract::Request;
+use axum::http::HeaderValue;
+use proto::Scope;
+use proto::code::{Code, Refusal};
+use proto::units::Clock;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+impl AsRef<HttpState> for App {
+    fn as_ref(&self) -> &HttpState {
+        &self.http
+    }
+}
+
+impl Gate for App {
+    fn serve(self, endpoint: Arc<Endpoint<Self>>, request: Request) -> ResponseFuture {
+        gate::serve(self, endpoint, request)
+    }
+}
+
+pub(crate) struct NodeHost {
+    pub(crate) cluster_info: ClusterInfo,
+    pub(crate) documents: Documents,
+    pub(crate) metrics: Arc<Metrics>,
+    /// `None` without a collector.
+    pub(crate) traces: Option<Arc<Traces>>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) rng: Arc<dyn RandomSource>,
+}
+
+impl Host for NodeHost {
+    fn check_serving(&self) -> Result<(), String> {
+        self.cluster_info.check_serving()
+    }
+
+    fn check_tenants_known(&self) -> Result<(), Refusal> {
+        self.documents.ready().map(drop)
+    }
+
+    fn tenant_name(&self, tenant: Scope) -> Option<String> {
+        self.documents.current().tenants().name(tenant).map(str::to_owned)
+    }
+
+    fn tenant_rate(&self, tenant: Scope) -> Option<u32> {
+        self.documents.current().tenants().get(tenant)?.1.requests_per_second
+    }
+
+    fn error_title(&self, accepted: Option<&HeaderValue>, code: Code) -> Option<String> {
+        let accepted = accepted?.to_str().ok()?;
+        let texts = self.documents.current().texts();
+        texts.in_accepted_language(accepted, &format!("problem.{code}")).map(str::to_owned)
+    }
+
+    fn observe(&self, request: CompletedRequest<'_>) {
+        self.send_span(&request);
+        let CompletedRequest { method, route: path, outcome, response, .. } = request;
+        // There are few labels, so only callers with a valid token get one.
+        if let Some((version, caller)) = request.app_version.zip(request.caller) {
+            self.metrics.apps.count(version.as_bytes(), caller.party(), outcome, self.clock.mono());
+        }
+        let seconds = Duration::from_millis(request.took_ms).as_secs_f64();
+        self.metrics
+            .http_seconds
+            .get_or_create(&PathLabels { path: path.clone() })
+            .observe(seconds);
+        let labels = HttpLabels { method, path, status: response.status().as_u16() };
+        self.metrics.http_requests.get_or_create(&labels).inc();
+        self.metrics.requests.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl NodeHost {
+    /// Sends the span of a request to the collector, if there is one and the trace is sampled.
+    fn send_span(&self, request: &CompletedRequest<'_>) {
+        let CompletedRequest { method, route, response, .. } = request;
+        let Some(RequestTrace { id, parent, began_us }) = request.trace else { return };
+        let Some(traces) = self.traces.as_ref().filter(|traces| traces.samples(id)) else { return };
+        let times = (began_us, self.clock.wall_us());
+        let mut span = span(id, self.rng.random().max(1), format!("{method} {route}"), times);
+        span.kind = SERVER;
+        span.parent_span_id = parent.map_or(Vec::new(), |parent| parent.to_be_bytes().into());
+        let status = response.status();
+        span.status = status.is_server_error().then_some(Status { code: 2 });
+        span.attributes = vec![
+            KeyValue::text("http.request.method", *method),
+            KeyValue::text("http.route", route),
+            KeyValue::number("http.response.status_code", status.as_u16()),
+        ];
+        let served_by = response.headers().get("x-hansom-served-by");
+        if let Some(node) = served_by.and_then(|node| node.to_str().ok()) {
+            span.attributes.push(KeyValue::text("hansom.served_by", node));
+        }
+        traces.send(span);
+    }
+}
