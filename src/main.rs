@@ -6,7 +6,7 @@ mod commands;
 mod help;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use roads::print_message;
 use std::process::ExitCode;
 #[cfg(feature = "tools")]
@@ -232,7 +232,10 @@ async fn run(command: Tool) -> ExitCode {
         #[cfg(feature = "tools")]
         Tool::Demo(args) => {
             let clock = Arc::new(SystemClock::new());
-            exit_status("demo", sim_harness::demo::run(*args, clock, node::http::check_local).await)
+            exit_status(
+                "demo",
+                sim_harness::demo::run(*args, clock, http_server::check_local).await,
+            )
         }
         #[cfg(feature = "tools")]
         Tool::Compare(args) => compare_policies(&args),

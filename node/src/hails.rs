@@ -1,10 +1,6 @@
 //! A driver books a ride for a passenger who has hailed their car. [`domain::rides::street`] has the rules.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::endpoint::routes;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
-use crate::http::response::Reply;
 use crate::http::{Routes, openapi};
 use crate::input::place;
 use crate::map::places::address_of;
@@ -13,6 +9,10 @@ use api::{Hail, NewHail};
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::rides::terms::{self, BookingRequest};
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::response::Reply;
+use http_server::routes;
 use proto::record::Place;
 use proto::record::positions::is_coarse;
 use proto::rpc::GetDriver;

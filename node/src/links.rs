@@ -5,16 +5,16 @@
 //! stored. It is no JWT, so it opens no other endpoint. The key of a tracker app is a sealed [`TrackerGrant`], and a
 //! payment link is a sealed [`PaymentId`]. The link of a sign-up is a sealed [`SignUpLink`].
 
-use crate::auth::Verifier;
 use crate::backup::SealKeys;
 use crate::config::Config;
-use crate::http::problem::invalid_link;
-use crate::random::SeededRandom;
 use actors::deps::Vault as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use connectors::limiter::Limiter;
+use forwarding::random::SeededRandom;
 use governor::Quota;
+use http_server::auth::Verifier;
+use http_server::problem::invalid_link;
 use membership::{KeyRing, Seal};
 use proto::code::{Code, Refusal};
 use proto::record::logins::{Generation, Grant};

@@ -1,8 +1,8 @@
 //! Reads the file of `--storage-keys`. [`ledger::Encrypted`] uses the keys.
 
-use crate::auth::{KeySetError, read_keys};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use http_server::auth::{KeySetError, read_keys};
 use ledger::StorageKeys;
 use proto::cipher::Secret;
 use serde_json::Value;

@@ -4,8 +4,8 @@
 
 mod three;
 
+use forwarding::clock::SystemClock;
 use ledger::{Ledger, Replicated};
-use node::clock::SystemClock;
 use node::print;
 use node::startup::shutdown_signal;
 use proto::GroupId;

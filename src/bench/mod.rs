@@ -3,7 +3,7 @@
 
 mod ledger;
 
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use sim_harness::bench::output::Output;
 use sim_harness::bench::{BenchError, city, ingest, nearby, rides};
 use std::process::ExitCode;

@@ -5,7 +5,7 @@ mod border;
 
 use super::{QueryOptions, ToolError, exchange, finish, request};
 use api::url_path;
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use node::documents::endpoints::{
     DocumentEntry, DocumentIn, DocumentView, DocumentsView, VersionsPage,
 };

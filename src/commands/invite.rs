@@ -3,7 +3,7 @@
 use super::token::{SigningKeys, TokenError};
 use super::{NodeOption, RetryingClient, ToolError};
 use api::{Invitation, NewInvitation};
-use node::auth::Role;
+use http_server::auth::Role;
 use node::documents::endpoints::DocumentView;
 use node::print;
 use reqwest::{Method, StatusCode};

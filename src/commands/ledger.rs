@@ -3,13 +3,13 @@
 use actors::deps::RandomSource as _;
 use domain::machine::Machine;
 use domain::seeded_bugs::SeededBugs;
+use forwarding::clock::SystemClock;
+use forwarding::random::SeededRandom;
 use ledger::StorageKeys;
 use ledger::replicated::CLUSTER_GROUP;
 use ledger::replicated::bootstrap::{ClusterId, MemberRecord};
 use ledger::replicated::offline::{self, GroupOnDisk, OfflineError, OnDisk};
-use node::clock::SystemClock;
 use node::print;
-use node::random::SeededRandom;
 use proto::machine::StateMachine;
 use proto::record::Key;
 use proto::units::Clock as _;

@@ -9,10 +9,10 @@ use domain::payments::payment::REFUNDABLE_MS;
 use domain::payments::provider::{
     Provider as _, ProviderError, StatementKind, StatementLine, StatementPage, StatementQuery,
 };
+use forwarding::clock::SystemClock;
 use futures_util::future::join_all;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use node::clock::SystemClock;
 use node::config::{ConfigError, FileArgs};
 use node::print;
 use proto::units::Clock as _;

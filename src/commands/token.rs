@@ -6,14 +6,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use connectors::secret::Secret;
 use domain::policy::tenants::PLATFORM;
+use forwarding::clock::SystemClock;
+use forwarding::random::SeededRandom;
+use http_server::auth::{self, Claims, KeySetError, KeySources, Role};
 use jsonwebtoken::jwk::{
     AlgorithmParameters, CommonParameters, Jwk, KeyAlgorithm, OctetKeyParameters, OctetKeyType,
 };
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
-use node::auth::{self, Claims, KeySetError, KeySources, Role};
-use node::clock::SystemClock;
 use node::print;
-use node::random::SeededRandom;
 use proto::units::Clock as _;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};

@@ -91,7 +91,7 @@ fn the_error_codes_are_all_there() {
     for code in Code::ALL {
         subjects[usize::from(*code as u16 / 1_000) - 1].1.push([
             format!("`{code}`"),
-            node::http::problem::status(*code).as_u16().to_string(),
+            http_server::problem::status(*code).as_u16().to_string(),
             if code.retryable() { "retry" } else { "final" }.to_owned(),
             code.meaning().to_owned(),
         ]);
@@ -189,7 +189,7 @@ fn the_policy_and_the_tariff_name_every_value_with_its_default() {
 /// fields need a row there.
 const STRUCTS: [(&str, &str, &str, &[&str]); 14] = {
     const CHANNELS: &str = "connectors/src/notifications/settings.rs";
-    const EMERGENCIES: &str = "node/src/sos/settings.rs";
+    const EMERGENCIES: &str = "node/emergency/src/settings.rs";
     const PAGE: &str = "configuration.md";
     [
         (PAGE, "payments", "connectors/src/payments/settings.rs", &["ProviderEntry"]),

@@ -11,7 +11,7 @@ use api::{
     BookingStatus, Device, DriverStatus, Fix, KeyKind, NewBooking, NewDevice, NewDriver,
     NewVehicle, PushService, RecordedPosition, TripStatus,
 };
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use proto::record::VehicleType;
 use proto::units::Clock;
 use proto::{Point, WallMs};

@@ -4,7 +4,7 @@ use crate::support::follower::Follower;
 use crate::support::nodes::Cluster;
 use api::client::{Client, Config, RideEventData};
 use api::{BookingStatus, TripStatus};
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use proto::units::Clock;
 use std::sync::Arc;
 use testkit::{SQUARE, WAIT_TIMEOUT, north_of};

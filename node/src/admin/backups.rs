@@ -5,10 +5,7 @@
 //! the emergency service are not in the ledger, and come from the node that serves the request.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{JsonBody, QueryParams};
 use crate::http::openapi;
-use crate::http::response::{Json, Reply};
 use actors::refusal;
 use api::{BackupBegun, BackupLink, BackupObject, BackupStored, Empty};
 use axum::extract::State;
@@ -16,6 +13,9 @@ use axum::response::IntoResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
+use http_server::access;
+use http_server::extractors::{JsonBody, QueryParams};
+use http_server::response::{Json, Reply};
 use ledger::KeyId;
 use ledger::replicated::backup::{Cut, Object, ObjectId};
 use proto::code::{Code, Refusal};

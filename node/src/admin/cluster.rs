@@ -5,10 +5,10 @@ pub mod state;
 pub mod stats;
 pub mod warnings;
 
-use crate::peer::discovery::Discovery;
-use crate::router::{NodeRouter, Owner};
 use api::{KeyKind, Lookup, Member, SplitCell};
 use domain::geo::cell_of;
+use forwarding::peer::discovery::Discovery;
+use forwarding::router::{NodeRouter, Owner};
 use h3o::CellIndex;
 use ledger::replicated::{CLUSTER_GROUP, Splits};
 use ledger::{Ledger, Replicated};

@@ -18,13 +18,13 @@ mod folder;
 
 use crate::config::Config;
 use crate::documents::Documents;
-use crate::http::response::Reply;
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use bytes::Bytes;
 use domain::policy::country::Country;
+use http_server::response::Reply;
 use proto::Code;
 use proto::code::Refusal;
 use proto::slot::frozen_hash;

@@ -5,11 +5,7 @@ use crate::App;
 use crate::admin::views::{
     listed_bookings, listed_drivers, listed_holds, listed_payments, listed_trips,
 };
-use crate::http::access::access;
-use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use crate::input::ride::{booking_phase, driver_statuses, trip_state};
 use api::{
     BookingList, BookingStatus, DriverList, DriverStatus, HoldList, PaymentList, TripList,
@@ -17,6 +13,10 @@ use api::{
 };
 use axum::extract::State;
 use axum::response::IntoResponse;
+use http_server::access;
+use http_server::extractors::{QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::record::admin::list::{ListKind, ListQuery, ListRow};

@@ -17,7 +17,6 @@ mod nodes;
 
 use crate::admin::cluster::ClusterInfo;
 use crate::admin::cluster::state::ClusterState;
-use crate::http::reader::{DataKind, Reader};
 use api::{LiveExtent, LiveJobs};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -27,6 +26,7 @@ use domain::quota::{FairPool, Holder, Permit};
 use domain::seeded_bugs::SeededBugs;
 use futures_util::future::join_all;
 use h3o::CellIndex;
+use http_server::reader::{DataKind, Reader};
 use intervals::TickTimer;
 use ledger::restart_on_panic;
 use membership::View;

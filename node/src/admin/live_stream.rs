@@ -2,12 +2,7 @@
 
 use crate::App;
 use crate::admin::live::{Layers, event};
-use crate::http::access::access;
-use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::Reply;
-use crate::http::sse::{HEARTBEAT_INTERVAL, RECONNECT_DELAY, wait_for_expiry};
 use crate::input::area::map_box;
 use axum::body::Body;
 use axum::extract::State;
@@ -15,6 +10,11 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use http_server::access;
+use http_server::extractors::{QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::Reply;
+use http_server::sse::{HEARTBEAT_INTERVAL, RECONNECT_DELAY, wait_for_expiry};
 use proto::Scope;
 use proto::record::CityId;
 use serde::Deserialize;

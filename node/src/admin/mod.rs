@@ -11,7 +11,7 @@ pub(crate) mod search;
 pub(crate) mod views;
 
 use crate::http::Routes;
-use crate::http::endpoint::routes;
+use http_server::routes;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {

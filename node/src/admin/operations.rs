@@ -1,15 +1,15 @@
 //! Endpoints for operators: health, readiness, metrics, nodes, partitions and policy.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply, Sendable};
 use api::{Addresses, Cluster, Lookup, Partitions, Readiness};
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use http_server::access;
+use http_server::extractors::{Id, QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply, Sendable};
 use proto::code::Refusal;
 use proto::{Code, NodeId};
 use serde::{Deserialize, Serialize};

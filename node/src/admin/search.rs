@@ -5,12 +5,7 @@
 //! may be a phone number, and proxies log paths.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::{Problem, status};
-use crate::http::reader::{DataKind, Reader};
-use crate::http::response::{Json, Reply};
 use crate::rides::views::{booking_status, trip_status};
 use api::input::Check;
 use api::{MatchedBy, NewSearch, ResultKind, SearchResult, SearchResults};
@@ -19,6 +14,11 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
+use http_server::access;
+use http_server::extractors::{JsonBody, RequestContext};
+use http_server::problem::{Problem, status};
+use http_server::reader::{DataKind, Reader};
+use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::ids::IdError;
 use proto::record::admin::list::BookingPhase;

@@ -1,11 +1,11 @@
 //! Converts the rows of operators' lists. Each function leaves out rows of other kinds.
 
 use crate::admin::live::jobs::job;
-use crate::http::reader::{DataKind, Reader};
 use crate::payments::views::bare_payment;
 use crate::people::views::driver_status;
 use crate::rides::views::destination;
 use crate::rides::views::{booking_status, place, trip_status};
+use http_server::reader::{DataKind, Reader};
 use proto::code::Refusal;
 use proto::record::admin::list::{BookingRow, DriverRow, HoldsRow, ListRow, TripRow};
 

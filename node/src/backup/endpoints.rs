@@ -2,13 +2,13 @@
 
 use crate::App;
 use crate::backup::{validate, views};
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
 use api::{BackupOrders, NewBackup, PhoneBackup};
 use axum::extract::State;
 use axum::http::StatusCode;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::response::Reply;
 use proto::DriverId;
 use proto::rpc::GetPhone;
 

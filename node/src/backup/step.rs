@@ -2,9 +2,9 @@
 
 use crate::App;
 use crate::backup::views;
-use crate::http::extractors::RequestContext;
 use actors::deps::{Context, Vault as _};
 use domain::rides::trip::ended;
+use http_server::extractors::RequestContext;
 use proto::Scope;
 use proto::record::Trip;
 use proto::record::backup::{Backup, BackupKey, BackupOrders};

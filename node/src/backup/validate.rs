@@ -1,8 +1,8 @@
 //! Checks what a driver's phone sends about its copies of trips. No error repeats a value.
 
-use crate::http::problem::Problem;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use http_server::problem::Problem;
 use proto::record::backup::{BackupKey, KEYS_MAX, VALUE_LEN_MAX};
 use proto::rpc::BackUp;
 use proto::{DriverId, TripId};

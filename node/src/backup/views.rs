@@ -1,8 +1,8 @@
 //! Converts the orders for a driver's phone, and what the phone said last.
 
-use crate::http::reader::{DataKind, Reader};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use http_server::reader::{DataKind, Reader};
 use proto::DriverId;
 use proto::code::Refusal;
 use proto::record::backup::{BackupKey, BackupOrders, PhoneState};

@@ -5,11 +5,11 @@ use super::{
     ClusterKeys, Config, ConfigError, Limits, Settings, SplitsArgs, TracesArgs, WebOrigin,
     qualified_name,
 };
-use crate::auth::{KeySources, TokenRules};
 use crate::config::log::LogFormat;
-use crate::net::tls::TlsFiles;
 use connectors::secret::Secret;
 use domain::seeded_bugs::SeededBugs;
+use http_server::auth::{KeySources, TokenRules};
+use http_server::tls::TlsFiles;
 use ipnet::IpNet;
 use ledger::replicated::{SeededBugs as LedgerBugs, Timers};
 use membership::Address;

@@ -1,7 +1,7 @@
 //! The keys that the nodes of a cluster share: one secret, or a JWK set that rotates while they run.
 
 use super::ConfigError;
-use crate::auth::read_keys;
+use http_server::auth::read_keys;
 use membership::{KeyRing, Purpose};
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,6 @@
 //! The values of `--log` and `--log-format`.
 
-use crate::http::audit::AUDIT_TARGET;
+use http_server::audit::AUDIT_TARGET;
 use std::io;
 use tracing_subscriber::filter::{self, Targets};
 

@@ -26,13 +26,13 @@ pub use source::{Args, FileArgs};
 pub use splits::{AdaptiveSplitting, SplitsArgs, Switch};
 pub use traces::{Collector, TracesArgs};
 
-use crate::auth::{KeySources, TokenRules};
 use crate::config::log::LogFormat;
 use crate::config::policy_document::PolicyBody;
-use crate::http::web_origin::WebOrigin;
-use crate::net::tls::TlsFiles;
-use crate::peer::discovery::DiscoverySettings;
 use domain::seeded_bugs::SeededBugs;
+use forwarding::peer::discovery::DiscoverySettings;
+use http_server::auth::{KeySources, TokenRules};
+use http_server::tls::TlsFiles;
+use http_server::web_origin::WebOrigin;
 use ledger::replicated::bootstrap::ClusterId;
 use ledger::replicated::{SeededBugs as LedgerBugs, Timers};
 use membership::{Address, SplitTable};

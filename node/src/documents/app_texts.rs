@@ -1,13 +1,14 @@
 //! The texts that apps show.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, RequestContext};
-use crate::http::response::Reply;
-use crate::http::{etag, openapi};
+use crate::http::openapi;
 use api::Texts;
 use axum::extract::State;
 use axum::http::HeaderMap;
+use http_server::access;
+use http_server::etag;
+use http_server::extractors::{Id, RequestContext};
+use http_server::response::Reply;
 use proto::code::{Code, Refusal};
 
 access!(texts: RIDER | DRIVER | GATEWAY, Shared);

@@ -1,19 +1,20 @@
 //! Documents: the configuration that applies on all nodes, with its history.
 
 use crate::App;
-use crate::auth::{revoked, staff};
 use crate::documents::{Edit, not_found, reject_internal, vehicles};
-use crate::http::access::{OPERATOR, access};
-use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
-use crate::http::gate::platform_only;
 use crate::http::openapi;
-use crate::http::paging::PageQuery;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply, Sendable};
 use crate::logins::lock_out_changed_staff;
 use api::input::{ChangeReason, Check};
 use axum::extract::State;
 use axum::response::IntoResponse;
+use http_server::access;
+use http_server::access::OPERATOR;
+use http_server::auth::{revoked, staff};
+use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use http_server::gate::platform_only;
+use http_server::paging::PageQuery;
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply, Sendable};
 use ledger::replicated::Document;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

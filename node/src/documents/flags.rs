@@ -4,11 +4,7 @@
 //! Invalid requests and unknown flags get the errors of that protocol, others problem+json.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
-use crate::http::problem::{Problem, status};
-use crate::http::response::{Json, Reply};
-use crate::http::{etag, openapi};
+use crate::http::openapi;
 use crate::input::{place, ride};
 use api::{
     EvaluatedFlag, EvaluatedFlags, FlagContext, FlagError, FlagFailure, FlagReason, FlagRequest,
@@ -20,6 +16,11 @@ use axum::response::IntoResponse;
 use domain::policy::flags::{Evaluation, Flags, Missing, Reason};
 use domain::policy::rulebook::Rulebook;
 use domain::policy::rules::RuleInput;
+use http_server::access;
+use http_server::etag;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::{Problem, status};
+use http_server::response::{Json, Reply};
 use proto::record::people::party::Party;
 use proto::{DriverId, RiderId};
 

@@ -1,8 +1,6 @@
 //! The kinds of documents. To add one, add a row to [`KINDS`], and a field to [`CurrentDocuments`] for its
 //! value.
 
-use crate::auth::revoked::{self, Revoked};
-use crate::auth::staff::{self, Staff};
 use crate::config::policy_document::{self, PolicyBody};
 use crate::documents::drill::{self, LastDrill};
 use crate::documents::places::{self, Places};
@@ -22,6 +20,8 @@ use domain::policy::rules::Rule;
 use domain::policy::tenants::Tenants;
 use domain::policy::zone::QueueZone;
 use domain::rides::terms::{Class, Settings};
+use http_server::auth::revoked::{self, Revoked};
+use http_server::auth::staff::{self, Staff};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::{RegionId, Scope, Tenancy, Tenant, WallMs};

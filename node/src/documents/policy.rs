@@ -2,15 +2,15 @@
 
 use crate::App;
 use crate::config::policy_document;
-use crate::http::access::access;
-use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Json, Reply};
 use crate::input::{place, ride};
 use api::{Policy, PolicyAt, PolicyChange, PolicySetting};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::policy::rulebook::Setting;
+use http_server::access;
+use http_server::extractors::{JsonBody, QueryParams, RequestContext};
+use http_server::response::{Json, Reply};
 use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::record::VehicleType;

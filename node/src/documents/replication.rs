@@ -3,7 +3,7 @@
 
 use super::kinds::bad_request;
 use super::{Documents, Edit, drill, retention, vehicles};
-use crate::auth::{revoked, staff};
+use http_server::auth::{revoked, staff};
 use ledger::replicated::{Document, NewDocument};
 use proto::WallMs;
 use proto::code::Refusal;

@@ -1,8 +1,8 @@
-//! Adds to the document `revoked`, whose shape is in [`crate::auth::revoked`].
+//! Adds to the document `revoked`, whose shape is in [`http_server::auth::revoked`].
 
 use super::kinds::bad_request;
 use super::{Documents, Edit};
-use crate::auth::revoked::{NAME, Revocation, Revoked};
+use http_server::auth::revoked::{NAME, Revocation, Revoked};
 use proto::WallMs;
 use proto::code::{Code, Refusal};
 use proto::record::logins::Person;

@@ -1,7 +1,7 @@
 //! The document `vehicles`: the classes that riders can book, and the labels of capabilities.
 
-use crate::http::problem::Problem;
 use api::{LabelledCapability, VehicleClass, Vehicles};
+use http_server::problem::Problem;
 use proto::record::VehicleType;
 use proto::record::people::vehicle::{Capabilities, TYPES_MAX};
 

@@ -2,18 +2,18 @@
 
 use crate::App;
 use crate::events::topics;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::Reader;
-use crate::http::response::{Json, JsonSchema, Reply};
 use actors::deps::Context;
 use api::{DeadLetter, Event, EventsPage, NewCursor, Sink, SinkPartition};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use connectors::events::DRIVER_LOCATION;
 use futures_util::future::join_all;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::Reader;
+use http_server::response::{Json, JsonSchema, Reply};
 use ledger::Partitions;
 use proto::code::{Code, Refusal};
 use proto::record::events::event::Mark;

@@ -3,11 +3,11 @@
 
 use super::delivery::ProgressTable;
 use super::feed::{Feed, predecessors};
-use crate::router::Service;
 use actors::deps::Context;
 use actors::refusal;
 use domain::machine::system;
 use domain::quota::{FairPool, Holder};
+use forwarding::router::Service;
 use futures_util::future::BoxFuture;
 use proto::code::{Code, Refusal};
 use proto::record::Key;

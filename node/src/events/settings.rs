@@ -278,7 +278,7 @@ fn parse_webhook(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use serde_json::{Value, json};
 
     fn parsed(entries: &Value) -> Result<Vec<ConfiguredSink>, String> {

@@ -1,12 +1,12 @@
 //! Refuses apps that are too old for a city. Only launching, booking and going online check this, so that
 //! an old app can finish its ride, and call for help.
 
-use super::guard::APP_VERSION;
 use crate::App;
 use axum::extract::FromRequestParts;
 use axum::http::HeaderValue;
 use axum::http::request::Parts;
 use domain::policy::app_version::find_unmet_minimum;
+use http_server::guard::APP_VERSION;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use std::convert::Infallible;

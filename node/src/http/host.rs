@@ -1,9 +1,5 @@
 //! Connects the HTTP server to this node: its readiness, its documents and its telemetry.
 
-use super::endpoint::{Endpoint, Gate, ResponseFuture};
-use super::gate;
-use super::request_trace::RequestTrace;
-use super::state::{CompletedRequest, Host, HttpState};
 use crate::App;
 use crate::admin::cluster::ClusterInfo;
 use crate::documents::Documents;
@@ -13,6 +9,10 @@ use crate::telemetry::traces::{Traces, span};
 use actors::deps::RandomSource;
 use axum::extract::Request;
 use axum::http::HeaderValue;
+use http_server::endpoint::{Endpoint, Gate, ResponseFuture};
+use http_server::gate;
+use http_server::request_trace::RequestTrace;
+use http_server::state::{CompletedRequest, Host, HttpState};
 use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::units::Clock;

@@ -5,12 +5,13 @@
 pub(crate) mod examples;
 pub(crate) mod formats;
 
-pub(crate) use super::api_document::{
+pub(crate) use http_server::openapi::{
     BackupHeader, DriverHeader, IdempotencyHeader, Operations, PartyHeaders, RiderHeader,
 };
 
-use super::api_document::{Responses, endpoints, error_responses};
 use axum::http::StatusCode;
+use http_server::endpoints;
+use http_server::openapi::{Responses, error_responses};
 use utoipa::IntoResponses;
 
 /// The errors of the endpoints for feature flags. Invalid requests get the error of their protocol.

@@ -3,12 +3,12 @@
 //! as the replica's lag: milliseconds, or longer if the node was cut off and has not detected it
 //! yet.
 
-use super::reader::Reader;
-use super::response::Reply;
 use crate::App;
-use crate::http::extractors::RequestContext;
-use crate::router::Served;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
+use forwarding::router::Served;
+use http_server::extractors::RequestContext;
+use http_server::reader::Reader;
+use http_server::response::Reply;
 use ledger::Ledger as _;
 use proto::code::Refusal;
 use proto::codec;

@@ -1,6 +1,6 @@
 //! Reads the box of a map.
 
-use crate::http::problem::Problem;
+use http_server::problem::Problem;
 use proto::Point;
 use proto::record::admin::map::MapBox;
 

@@ -1,10 +1,10 @@
 //! Validates places and positions.
 
-use crate::http::problem::Problem;
 use crate::input::ride::{capabilities, seats};
 use api::Fix;
 use api::input::Check;
 use domain::positions::validate::{self, PositionError, check_usable};
+use http_server::problem::Problem;
 use proto::record::positions::cell::Ping;
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::VIA_MAX;

@@ -1,6 +1,6 @@
 //! Validates what a ride needs of a vehicle, and reads the states by which rides are filtered.
 
-use crate::http::problem::Problem;
+use http_server::problem::Problem;
 use proto::record::admin::list::BookingPhase;
 use proto::record::people::vehicle::Capabilities;
 use proto::record::rides::booking::Need;

@@ -6,12 +6,12 @@
 
 use super::owner::LoginOwner;
 use crate::App;
-use crate::auth::Identity;
-use crate::auth::revoked::{Quota, Revocation};
-use crate::auth::staff::{Member, Staff};
-use crate::http::extractors::RequestContext;
 use domain::logins::open_invitation;
 use domain::people::profile::replaces_phone;
+use http_server::auth::Identity;
+use http_server::auth::revoked::{Quota, Revocation};
+use http_server::auth::staff::{Member, Staff};
+use http_server::extractors::RequestContext;
 use proto::WallMs;
 use proto::code::{Code, Refusal};
 use proto::record::Phone;

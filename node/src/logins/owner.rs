@@ -1,10 +1,10 @@
 //! The people who can sign in: riders, drivers, and the members in the document `staff`.
 
 use crate::App;
-use crate::auth::staff::{self, Member, Staff};
-use crate::auth::{Role, revoked};
-use crate::router::scope::check_visible;
 use actors::deps::Context;
+use forwarding::router::scope::check_visible;
+use http_server::auth::staff::{self, Member, Staff};
+use http_server::auth::{Role, revoked};
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::logins::{Generation, Logins, LoginsChange, Person};

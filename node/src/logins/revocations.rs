@@ -3,18 +3,19 @@
 use super::lock_out::{lock_out, next_generation, publish};
 use super::owner::LoginOwner;
 use crate::App;
-use crate::auth::revoked;
-use crate::auth::{Role, identity};
-use crate::http::access::{OPERATOR, access};
-use crate::http::extractors::{JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::Reply;
 use api::NewRevocation;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use clap::ValueEnum as _;
+use http_server::access;
+use http_server::access::OPERATOR;
+use http_server::auth::revoked;
+use http_server::auth::{Role, identity};
+use http_server::extractors::{JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::Reply;
 use proto::code::Code;
 use proto::{Scope, Tenancy};
 

@@ -6,7 +6,7 @@ pub(crate) mod route;
 pub(crate) mod tiles;
 
 use crate::http::Routes;
-use crate::http::endpoint::routes;
+use http_server::routes;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {

@@ -1,16 +1,16 @@
 //! The place search: the firm's places, then those of Photon if there is one, else those of the road file.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use api::input::Check;
 use api::{FoundPlace, FoundPlaces, NewPlaceSearch, PlaceKind};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::quota::Holder;
+use http_server::access;
+use http_server::extractors::{JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::{Point, Scope};
 use roads::{

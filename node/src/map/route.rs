@@ -1,17 +1,17 @@
 //! The line of a booking's route, for maps. Prices and estimates do not depend on it.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::reader::{DataKind, Reader};
-use crate::http::response::{Json, Reply};
 use crate::rides::car::Car;
 use crate::rides::itinerary::other_stops;
 use crate::rides::views::driver_of;
 use api::RouteLine;
 use axum::extract::State;
 use axum::response::IntoResponse;
+use http_server::access;
+use http_server::extractors::{Id, RequestContext};
+use http_server::reader::{DataKind, Reader};
+use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::Trip;
 use proto::record::rides::itinerary::Stage;

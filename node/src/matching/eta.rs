@@ -190,7 +190,7 @@ mod tests {
     fn only_speed_limits_get_the_initial_correction_and_it_does_not_shrink_the_reach() {
         let estimator = Estimator::new(
             Arc::new(town()),
-            Arc::new(crate::clock::SystemClock::new()),
+            Arc::new(forwarding::clock::SystemClock::new()),
             Arc::new(arc_swap::ArcSwap::from_pointee(Policy::default().into())),
             Arc::default(),
         );
@@ -225,13 +225,13 @@ mod tests {
             None => (town(), vec![41.0, -8.0]),
         };
         let policy = Policy::default();
-        let mut rng = crate::random::SeededRandom::from_seed(1).fork();
+        let mut rng = forwarding::random::SeededRandom::from_seed(1).fork();
         let mut near = |degrees: f64| {
             let [lat, lng] =
                 [around[0], around[1]].map(|it| it + rng.random_range(-degrees..degrees));
             Point::from_degrees(lat, lng).unwrap()
         };
-        let clock = crate::clock::SystemClock::new();
+        let clock = forwarding::clock::SystemClock::new();
         let mut took_us: Vec<u64> = (0..500)
             .map(|_| {
                 let ride = (near(0.001), near(0.01));

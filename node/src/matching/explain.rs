@@ -2,15 +2,15 @@
 //! search, which the searching nodes store.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
 use crate::rides::views::{attempts, search_log};
-use crate::router::Served;
 use axum::extract::State;
 use axum::http::StatusCode;
+use forwarding::router::Served;
 use futures_util::future::join_all;
+use http_server::access;
+use http_server::extractors::{Id, RequestContext};
+use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::record::Booking;
 use proto::record::matching::explain::Explanation;

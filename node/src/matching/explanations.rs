@@ -113,7 +113,7 @@ impl Explanations for ExplanationStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use ledger::MemoryPages;
     use proto::{NodeId, Slot, WallMs};
 

@@ -1,16 +1,16 @@
 //! Shows operators what a city has learned about its traffic, and lets them delete it.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Json, Reply};
 use actors::eta::LEARNED_ETA_SWITCH;
 use api::{CellFactor, HourFactor};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::matching::travel_times::{cell_factor, factor, hour_factor};
+use http_server::access;
+use http_server::extractors::{Id, RequestContext};
+use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::record::command::Command;

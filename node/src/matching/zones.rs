@@ -2,14 +2,8 @@
 //! place.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::{DataKind, Reader};
-use crate::http::response::{Json, Reply};
 use crate::input::place::point;
-use crate::router::Served;
 use api::input::Check;
 use api::{LatLng, NewZone, NewZones, PolicyChange, Queue, QueuePlace, QueuedDriver, Zone, Zones};
 use axum::extract::State;
@@ -17,6 +11,12 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::policy::tenants::Tenants;
 use domain::policy::zone::{QueueZone, QueueZones};
+use forwarding::router::Served;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::{DataKind, Reader};
+use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::matching::queue;
 use proto::record::people::party::Party;

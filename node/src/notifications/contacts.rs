@@ -2,16 +2,16 @@
 //! emergency, and the devices that get pushes.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::Reply;
 use crate::notifications::{validate, views};
 use api::{Contacts, Empty, NewContact, NewDevice};
 use axum::extract::{FromRequestParts, Path, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::Reply;
 use proto::record::command::{Command, Idempotency};
 use proto::record::notifications::{Contact, ContactsChange, Device, Private};
 use proto::record::people::party::Party;

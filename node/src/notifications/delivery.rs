@@ -59,9 +59,9 @@ pub(super) async fn deliver(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::SystemClock;
     use crate::notifications::topics::Topics;
     use connectors::notifications::{Budget, Delivered, Recipient};
+    use forwarding::clock::SystemClock;
     use ledger::BoxFuture;
     use parking_lot::Mutex;
     use proptest::prelude::*;

@@ -10,12 +10,12 @@
 //! mails flow, each holder can cause that once a day, and again after each of their mails that was taken.
 
 use super::{KILL_SWITCH, Notifier, OutgoingNotification};
-use crate::http::problem;
 use actors::refusal;
 use connectors::events::{ConfiguredSink, MAIL, Sink, SinkError, Start};
 use connectors::notifications::{Budget, Service, SmtpError};
 use domain::notifications::{Medium, sources};
 use domain::quota::Holder;
+use http_server::problem;
 use ledger::{BoxFuture, Cursor, Ledger as _};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};

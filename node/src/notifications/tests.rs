@@ -69,7 +69,7 @@ fn each_device_with_a_service_gets_the_push_in_its_language() {
 /// Returns a queue with a service, and its end.
 fn queue() -> (Arc<NotificationQueue>, mpsc::Receiver<LogPosition>) {
     let sms = r#"{ "sms": { "account": "AC1", "auth_token": "t", "from": "1" } }"#;
-    let clock = Arc::new(crate::clock::SystemClock::new());
+    let clock = Arc::new(forwarding::clock::SystemClock::new());
     let channels = Channels::new(clock);
     channels.prepare(serde_json::from_str(sms).unwrap()).unwrap()();
     NotificationQueue::new(Arc::new(channels), Arc::default(), Arc::default())

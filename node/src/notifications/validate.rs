@@ -1,8 +1,8 @@
 //! Checks of mail addresses, emergency contacts and devices. No error repeats the value.
 
-use crate::http::problem::Problem;
 use api::input::Check;
 use connectors::notifications::{BadDevice, checked_device};
+use http_server::problem::Problem;
 use proto::record::notifications::{
     Contact, Device, EMERGENCY_CONTACTS_MAX, EmergencyContact, Private,
 };

@@ -1,7 +1,7 @@
 //! Converts how a party is reached. Tokens of devices stay here.
 
-use crate::http::reader::{DataKind, Reader};
 use api::PushService;
+use http_server::reader::{DataKind, Reader};
 use proto::code::Refusal;
 use proto::record::Phone;
 use proto::record::notifications::{Contact, Contacts, Device, DeviceKind, EmergencyContact};

@@ -1,12 +1,7 @@
 //! The accounts of all partitions, and the balances of drivers.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageQuery;
-use crate::http::reader::DataKind;
-use crate::http::response::{Json, Reply};
 use crate::payments::charges::require_idempotency_key;
 use crate::payments::{validate, views};
 use api::{Accounts, AdjustmentsPage, DriverBalances, NewAdjustment};
@@ -14,6 +9,11 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures_util::future::join_all;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use http_server::paging::PageQuery;
+use http_server::reader::DataKind;
+use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::payments::{PastAdjustment, Signature};

@@ -2,17 +2,17 @@
 //! `domain::pricing::collect` decides which bills wait.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
 use crate::payments::charges::{self, require_idempotency_key, send_to_provider};
 use crate::payments::views;
-use crate::router::Served;
 use api::input::Check;
 use api::{Empty, NewSettlement, Payment};
 use axum::extract::State;
 use axum::http::StatusCode;
+use forwarding::router::Served;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::response::Reply;
 use proto::record::command::Command;
 use proto::rpc::SettleBill;
 use proto::{Code, PaymentId};

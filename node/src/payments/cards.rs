@@ -1,11 +1,7 @@
 //! The saved cards of riders. The app gives the card to the payment service, so no node ever sees
 //! its number.
 
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use crate::payments::validate;
 use crate::{App, people};
 use api::{CardCheckout, CardSetup, Empty, NewCardCheckout, Rider, SavedCard};
@@ -13,6 +9,10 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::payments::provider::{Checkout, ProviderError, Setup};
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::command::Command;
 use proto::rpc::GetRider;

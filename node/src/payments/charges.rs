@@ -1,19 +1,20 @@
 //! Payments of trips: reading, paying again, looking up, late cash, refunds and write-offs.
 
 use crate::App;
-use crate::http::access::{STAFF, access};
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::DataKind;
-use crate::http::response::Reply;
 use crate::payments::{validate, views};
-use crate::router::Served;
 use actors::deps::Context;
 use api::{Empty, NewPaymentAttempt, NewRefund, Payment, PaymentStatus, Refund};
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::payment::is_charged;
+use forwarding::router::Served;
+use http_server::access;
+use http_server::access::STAFF;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::DataKind;
+use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::record::command::Idempotency;
 use proto::record::payments::{Method, PaymentState};

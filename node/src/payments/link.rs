@@ -3,13 +3,7 @@
 
 use crate::App;
 use crate::city_views::seller;
-use crate::http::access::access;
-use crate::http::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
-use crate::http::gate::bearer;
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::problem::invalid_link;
-use crate::http::response::{Json, Reply};
 use crate::links::without_details;
 use crate::payments::charges::PROVIDER_TIMEOUT_MS;
 use crate::payments::{validate, views};
@@ -19,6 +13,12 @@ use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
 use domain::quota::Holder;
+use http_server::access;
+use http_server::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
+use http_server::gate::bearer;
+use http_server::problem::Problem;
+use http_server::problem::invalid_link;
+use http_server::response::{Json, Reply};
 use proto::code::Code;
 use proto::record::command::Command;
 use proto::record::payments::{PaymentState, Wait};

@@ -15,7 +15,7 @@ pub(crate) mod views;
 pub(crate) mod wallets;
 
 use crate::http::Routes;
-use crate::http::endpoint::routes;
+use http_server::routes;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {

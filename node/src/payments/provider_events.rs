@@ -2,16 +2,16 @@
 //! a look-up.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, Trace, read_body};
 use crate::http::openapi;
-use crate::http::response::{Json, Reply};
 use crate::payments::charges::PROVIDER_TIMEOUT_MS;
 use actors::deps::Context;
 use api::Empty;
 use axum::extract::{Request, State};
 use axum::response::IntoResponse;
 use domain::payments::provider::IntentRef;
+use http_server::access;
+use http_server::extractors::{Id, Trace, read_body};
+use http_server::response::{Json, Reply};
 use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;

@@ -1,11 +1,7 @@
 //! Split fares. `domain::payments::split` has the rules.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use crate::payments::{charges, views, wallets};
 use crate::people::views as people;
 use api::{Empty, NewSplit, Rider, Split};
@@ -13,6 +9,10 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::payments::split;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::{self, wallet};

@@ -1,16 +1,16 @@
 //! A tip after the ride. `domain::payments::tip` has the rules.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::Reply;
 use crate::payments::{charges, views};
 use crate::regions::redirect;
 use api::{NewTip, Payment};
 use axum::extract::State;
 use axum::http::StatusCode;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::Reply;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::pricing::fare::Bill;

@@ -1,17 +1,17 @@
 //! Totals by day: what a rider owed, and what a driver earned.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::Reply;
 use crate::payments::views;
 use crate::people::eligibility;
 use api::DayTotals;
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::totals::{DAYS_MAX, Days};
+use http_server::access;
+use http_server::extractors::{Id, QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::Reply;
 use proto::record::people::party::Party;
 use proto::rpc::GetTotals;
 use proto::{DriverId, RiderId, WallMs};

@@ -1,8 +1,8 @@
 //! Checks of return URLs, refunds, adjustments and changes of wallets.
 
-use crate::http::problem::Problem;
 use api::input::Check;
 use api::{NewAdjustment, NewRefund, WalletChangeKind};
+use http_server::problem::Problem;
 use proto::record::payments::{Adjustment, AdjustmentKind, BalanceChange};
 use proto::record::pricing::fare::Currency;
 use proto::record::wallet::WalletChange;

@@ -1,7 +1,7 @@
 //! Converts payments, accounts and totals.
 
-use crate::http::reader::{DataKind, Reader};
 use crate::people::views::{balances_of, card};
+use http_server::reader::{DataKind, Reader};
 use proto::code::{Code, Refusal};
 use proto::record::payments::{
     Accounts, AdjustmentKind, DayTotal, Failure, PastAdjustment, PaymentState, RefundState,

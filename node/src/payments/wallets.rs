@@ -1,12 +1,7 @@
 //! Wallets: their statements, and credits and debits.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageQuery;
-use crate::http::problem::Problem;
-use crate::http::response::Reply;
 use crate::payments::charges::require_idempotency_key;
 use crate::payments::{validate, views};
 use crate::people::views::rider_balances;
@@ -14,6 +9,11 @@ use api::{RiderBalances, Wallet, WalletChange};
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::wallet;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use http_server::paging::PageQuery;
+use http_server::problem::Problem;
+use http_server::response::Reply;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::payments::Signature;

@@ -1,17 +1,17 @@
 //! Whether riders and drivers may take part, and the bans that operators set.
 
 use crate::App;
-use crate::auth::Identity;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::Reply;
 use crate::people::{validate, views};
 use api::{Driver, DriverMeta, Eligibility, Empty, NewBan, Rider};
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::rides::{driver, rider};
+use http_server::access;
+use http_server::auth::Identity;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::record::Ban;
 use proto::record::command::{Command, Idempotency};

@@ -1,14 +1,14 @@
 //! Erases riders and drivers (GDPR, Article 17). The rules are in `domain::people::erasure`.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
 use api::Erasure;
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::people::erasure::{driver_obstacle, rider_obstacle};
+use http_server::access;
+use http_server::extractors::{Id, RequestContext};
+use http_server::response::Reply;
 use proto::record::command::Command;
 use proto::record::people::party::Party;
 use proto::rpc::{GetDriver, GetRider, Submit};

@@ -1,23 +1,24 @@
 //! Riders and drivers: registration, availability, and the offers of a driver.
 
 use crate::App;
-use crate::http::access::{GATEWAY, STAFF, access};
 use crate::http::app_version::AppVersion;
-use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
 use crate::logins::{calling_code, check_phone_change, publish_phone_change};
 use crate::people::validate::{self, NewPerson};
 use crate::people::views;
 use crate::regions::redirect;
-use crate::router::scan::unread;
 use api::{
     Driver, DriverChanges, Empty, NewDriver, NewRider, NewVerification, Rider, RiderChanges,
 };
 use axum::extract::State;
 use axum::http::StatusCode;
+use forwarding::router::scan::unread;
+use http_server::access;
+use http_server::access::{GATEWAY, STAFF};
+use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::Reply;
 use proto::code::{Code, Refusal};
 use proto::record::admin::list::{ListKind, ListRow};
 use proto::record::command::{Command, Idempotency};

@@ -1,14 +1,14 @@
 //! Ratings of trips.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
 use crate::people::validate;
 use api::{NewRating, TripRating};
 use axum::extract::State;
 use axum::http::StatusCode;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::response::Reply;
 use proto::TripId;
 use proto::rpc::RateTrip;
 

@@ -2,11 +2,11 @@
 
 use crate::App;
 use crate::documents::vehicles;
-use crate::http::problem::Problem;
 use crate::input::language::Language;
 use crate::input::ride::{self, capabilities, seats};
 use api::NewRating;
 use api::input::Check;
+use http_server::problem::Problem;
 use proto::WallMs;
 use proto::record::BanReason;
 use proto::record::command::{DriverChanges, RiderChanges};

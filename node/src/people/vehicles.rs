@@ -1,14 +1,14 @@
 //! The vehicle classes and capabilities that apps offer.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use api::Vehicles;
 use axum::extract::State;
 use axum::response::IntoResponse;
+use http_server::access;
+use http_server::extractors::{QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use proto::Scope;
 use proto::record::CityId;
 use serde::Deserialize;

@@ -1,8 +1,8 @@
 //! Converts riders, drivers and vehicles to JSON.
 
-use crate::http::reader::{DataKind, Reader};
 use domain::matching::dispatch::cost::MISSED_OFFER_TTL_MS;
 use domain::payments::wallet::reserved_amount;
+use http_server::reader::{DataKind, Reader};
 use proto::Code;
 use proto::code::Refusal;
 use proto::record::payments::{Card, Standing};

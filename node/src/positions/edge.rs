@@ -14,11 +14,11 @@ mod frames;
 mod limits;
 
 use crate::App;
-use crate::forwarding_metrics::OutcomeLabels;
-use crate::net::Listener;
-use crate::net::connections::{ConnectionPermit, Connections, EvictionSignal, HANDSHAKES_MAX};
-use crate::net::tls::{self, Tls};
 use connectors::stream::BoxStream;
+use forwarding::metrics::OutcomeLabels;
+use forwarding::net::Listener;
+use forwarding::net::connections::{ConnectionPermit, Connections, EvictionSignal, HANDSHAKES_MAX};
+use http_server::tls::{self, Tls};
 use limits::ConnectionLimits;
 use std::net::SocketAddr;
 use std::sync::Arc;

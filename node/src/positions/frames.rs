@@ -1,9 +1,9 @@
 //! Positions in binary frames, from gateways and from drivers' WebSockets: who may send them, and
 //! what they contain.
 
-use crate::auth::Identity;
-use crate::router::scope::check_visible;
 use domain::positions::validate::{check_usable, correct_future_times};
+use forwarding::router::scope::check_visible;
+use http_server::auth::Identity;
 use proto::Scope;
 use proto::WallMs;
 use proto::code::Refusal;

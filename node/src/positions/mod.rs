@@ -9,7 +9,7 @@ pub(crate) mod supply;
 mod tracker;
 
 use crate::http::Routes;
-use crate::http::endpoint::routes;
+use http_server::routes;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {

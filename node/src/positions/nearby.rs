@@ -1,12 +1,7 @@
 //! Positions of drivers, and the search for drivers near a point.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, OneOrMany, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::{DataKind, Reader};
-use crate::http::response::{Json, Reply};
 use crate::input::place::{CheckedPings, NearbyParams, ping, point};
 use crate::people::views::driver_status;
 use actors::{NearbyQuery, NearbyResult};
@@ -16,6 +11,11 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::matching::dispatch::Prospect;
 use domain::positions::validate::correct_future_times;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, OneOrMany, QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::{DataKind, Reader};
+use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::Key;
 use proto::record::positions::cell::{Candidate, Ping, PingCounts, StatusFilter};

@@ -10,9 +10,9 @@
 
 mod outbox;
 
-use crate::router::NodeRouter;
 use crate::telemetry::metrics::Metrics;
 use actors::{CellPings, PingsByCell, Runtime};
+use forwarding::router::NodeRouter;
 use ledger::TaskMonitor;
 use membership::Membership;
 use outbox::{CellRole, Outbox, PendingBatch};

@@ -3,7 +3,7 @@
 //! members and sets the next table.
 
 use crate::config::AdaptiveSplitting;
-use crate::router::NodeRouter;
+use forwarding::router::NodeRouter;
 use futures_util::future::join_all;
 use h3o::{CellIndex, Resolution};
 use ledger::replicated::{CLUSTER_GROUP, SplitCell, Splits};

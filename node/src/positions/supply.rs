@@ -1,11 +1,7 @@
 //! Supply and demand by area, for pricing and operators.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use crate::input::place::point;
 use api::{AreaSupply, Supply};
 use axum::extract::State;
@@ -13,6 +9,10 @@ use axum::response::IntoResponse;
 use domain::geo::cell_of;
 use futures_util::future::join_all;
 use h3o::{CellIndex, Resolution};
+use http_server::access;
+use http_server::extractors::{QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use membership::View;
 use proto::NodeId;
 use proto::record::VehicleType;

@@ -7,11 +7,7 @@
 //! * Nothing is cached, so each position costs two reads at the driver's partition.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext, read_body};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use crate::input::place::RawPosition;
 use crate::links::TrackerGrant;
 use api::{FixCounts, NewTrackerKey, TrackerKey};
@@ -20,6 +16,10 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::positions::index::TRACKER_FRESH_MS;
 use domain::positions::validate::correct_future_times;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext, read_body};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::DriverStatus;
 use proto::record::logins::{Digest, Person};

@@ -1,11 +1,7 @@
 //! Demand of a city: hotspots for drivers, and the surge tables over time.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use crate::input::place::point;
 use api::{CitySurge, Hotspot, Hotspots, SurgeArea, text};
 use axum::extract::State;
@@ -14,6 +10,10 @@ use axum::response::IntoResponse;
 use domain::geo::{center_of, distance_m};
 use domain::pricing::surge::{self, MINUTE_MS};
 use h3o::CellIndex;
+use http_server::access;
+use http_server::extractors::{Id, QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::pricing::fare::ONE_BP;
 use proto::record::pricing::surge::{SurgeRow, SurgeTable};

@@ -8,7 +8,7 @@ pub(crate) mod surge;
 pub(crate) mod views;
 
 use crate::http::Routes;
-use crate::http::endpoint::routes;
+use http_server::routes;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {

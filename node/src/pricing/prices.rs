@@ -1,12 +1,7 @@
 //! What a ride and a cancellation cost, for services that know the ride already.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::DataKind;
-use crate::http::response::{Json, Reply};
 use crate::input::ride::trip_state;
 use crate::pricing::views::fare_lines;
 use api::{CancellationFee, CancellationFeeReason, Fare, TripStatus};
@@ -16,6 +11,11 @@ use domain::policy::rules::RuleInput;
 use domain::pricing::fare;
 use domain::rides::terms::tariff;
 use domain::rides::trip;
+use http_server::access;
+use http_server::extractors::{QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::DataKind;
+use http_server::response::{Json, Reply};
 use proto::record::command::TripStep;
 use proto::record::pricing::fare::{ONE_BP, Tariff};
 use proto::record::{CityId, Initiator, VehicleType};

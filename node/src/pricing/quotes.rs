@@ -1,11 +1,7 @@
 //! Prices before booking, and free cars as riders may see them.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use crate::input::ride::RideOptions;
 use crate::input::{place, ride};
 use actors::NearbyQuery;
@@ -21,6 +17,10 @@ use domain::rides::terms::{Journey, QUOTE_TTL_MS, Ride, RideOption, RideRequest,
 use domain::seeded_bugs::SeededBug;
 use futures_util::future::join_all;
 use h3o::{CellIndex, LatLng, Resolution};
+use http_server::access;
+use http_server::extractors::{JsonBody, QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::positions::cell::{Candidate, StatusFilter};
 use proto::record::pricing::fare::{ONE_BP, Quote};

@@ -1,10 +1,10 @@
 //! Prices that clients hold. A node seals the price of a ride into a text, and any node of the
 //! cluster honours it later. So no node stores quotes.
 
-use crate::random::SeededRandom;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use domain::rides::terms::SealedQuote;
+use forwarding::random::SeededRandom;
 use membership::{KeyRing, Seal};
 use proto::codec;
 use std::sync::Arc;

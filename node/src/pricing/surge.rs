@@ -5,10 +5,10 @@
 //! All requests that need a missing table share one read. They wait for it for a limited time. Then
 //! the last table applies, and a later request gets the new one.
 
-use crate::router::NodeRouter;
 use domain::geo::cell_of;
 use domain::policy::Policy;
 use domain::pricing::surge::{self, MINUTE_MS};
+use forwarding::router::NodeRouter;
 use h3o::Resolution;
 use parking_lot::Mutex;
 use proto::code::Refusal;
@@ -167,7 +167,7 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use futures_util::future::join_all;
     use proto::Code;
     use std::sync::atomic::{AtomicUsize, Ordering};

@@ -2,17 +2,17 @@
 
 use crate::App;
 use crate::documents::regions::public;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext, Trace, read_body};
-use crate::http::gate::optional_principal;
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::response::{Json, Reply};
 use actors::deps::Context;
 use api::{Regions, RegionsFile};
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext, Trace, read_body};
+use http_server::gate::optional_principal;
+use http_server::problem::Problem;
+use http_server::response::{Json, Reply};
 use proto::Scope;
 use proto::envelope::Subject;
 use serde::Deserialize;

@@ -1,11 +1,11 @@
 //! Requests to the nodes of other regions.
 
-use crate::random::SeededRandom;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::metrics::regions::{REGIONS_PATH, TRIPS_PATH};
 use actors::deps::RandomSource as _;
 use api::{RegionPlace, Regions};
 use connectors::http_client;
+use forwarding::random::SeededRandom;
 use proto::RegionId;
 use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url};
 use serde_json::Value;

@@ -2,13 +2,13 @@
 
 use crate::App;
 use crate::documents::regions::wrong_region;
-use crate::http::extractors::REQUEST_TIMEOUT_MS;
-use crate::http::problem::Problem;
 use actors::deps::Context;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use domain::rides::booking::transfer;
+use http_server::extractors::REQUEST_TIMEOUT_MS;
+use http_server::problem::Problem;
 use proto::code::{Code, Refusal};
 use proto::record::Reason;
 use proto::record::{Booking, CityId, Trip};

@@ -169,8 +169,8 @@ impl Message for CopiesResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::SystemClock;
-    use crate::random::SeededRandom;
+    use forwarding::clock::SystemClock;
+    use forwarding::random::SeededRandom;
     use proptest::prelude::*;
     use serde_json::json;
     use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The days that a report is about, in the time zone of a city.
 
-use crate::http::problem::Problem;
 use domain::payments::totals::{DAYS_MAX, Days, date_at, midnight};
+use http_server::problem::Problem;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use proto::WallMs;

@@ -1,11 +1,11 @@
 //! Converts rows of the daybook, their sums, and entries of statements.
 
-use crate::http::reader::{DataKind, Reader};
 use crate::payments::views::{payment_status, review_reason};
 use crate::people::views::balances_of;
 use api::{DaybookOutcome, StatementKind};
 use domain::payments::daybook::Sums;
 use domain::payments::{accounts, earnings};
+use http_server::reader::{DataKind, Reader};
 use proto::code::Refusal;
 use proto::record::Driver;
 use proto::record::daybook::{Amounts, Line, Row, RowKind};

@@ -1,13 +1,8 @@
 //! Bookings: create, replace, read, cancel. [`super::desk`] changes them.
 
 use crate::App;
-use crate::http::access::access;
 use crate::http::app_version::AppVersion;
-use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::DataKind;
-use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
 use crate::input::place;
 use crate::payments::{charges, wallets};
@@ -15,7 +10,6 @@ use crate::people::{eligibility, parties};
 use crate::pricing::quotes;
 use crate::rides::views::{self, BookingOrOffer};
 use crate::rides::{fares, promises, validate};
-use crate::router::Served;
 use actors::deps::Context;
 use api::{Booking, BookingCancellation, NewBooking, NewOffer};
 use axum::extract::{FromRequestParts, State};
@@ -23,6 +17,12 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use domain::rides::terms::{self, Facts, NamedDriver, Plan, SealedQuote};
 use domain::seeded_bugs::SeededBug;
+use forwarding::router::Served;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::DataKind;
+use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::record::command::Idempotency;
 use proto::record::rides::booking::{BookingDraft, Promise};

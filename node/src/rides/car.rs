@@ -3,8 +3,8 @@
 //! A car that fetches Ann and then Bob stops at Ann's door. So Bob sees it only when their own pickup is next,
 //! and it has left Ann's neighbourhood. Once it has arrived, Bob always sees it.
 
-use crate::http::reader::{DataKind, Reader};
 use domain::geo::{BLUR_MAX_M, blur_position, distance_m};
+use http_server::reader::{DataKind, Reader};
 use proto::record::rides::itinerary::Company;
 use proto::record::{Trip, TripState};
 use proto::rpc::LastPosition;

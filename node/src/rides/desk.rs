@@ -2,12 +2,7 @@
 //! the reading of a taximeter.
 
 use crate::App;
-use crate::http::access::{STAFF, access};
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::DataKind;
-use crate::http::response::{Json, Reply};
 use crate::rides::{validate, views};
 use api::{AllowedExtras, Booking, BookingChanges, Empty, TripEnd};
 use axum::extract::State;
@@ -18,6 +13,12 @@ use domain::pricing::fare;
 use domain::pricing::limit::Limit;
 use domain::pricing::measure::End;
 use domain::rides::booking::desk;
+use http_server::access;
+use http_server::access::STAFF;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::DataKind;
+use http_server::response::{Json, Reply};
 use proto::record;
 use proto::record::command::Command;
 use proto::record::rides::itinerary::Company;

@@ -4,11 +4,7 @@
 //! and whatever was added meanwhile. Clients return it unchanged.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageQuery;
-use crate::http::response::Reply;
 use crate::payments::charges;
 use crate::people::eligibility;
 use crate::rides::fares;
@@ -18,6 +14,10 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use domain::rides::booking::transfer;
 use futures_util::future::{join, join_all};
+use http_server::access;
+use http_server::extractors::{Id, QueryParams, RequestContext};
+use http_server::paging::PageQuery;
+use http_server::response::Reply;
 use proto::record::rides::trip::PastTrip;
 use proto::record::{Booking, Payment, Trip};
 use proto::rpc::{DriverTrips, GetTrip, RiderBookings};

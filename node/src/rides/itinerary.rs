@@ -5,11 +5,7 @@
 //! needs none of this, and pays nothing for it.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::reader::{DataKind, Reader};
-use crate::http::response::{Json, Reply};
 use crate::rides::car::{Approach, Car, OtherStops, may_serve_others};
 use crate::rides::fares::OFFER_DETAILS_TIMEOUT_MS;
 use crate::rides::views;
@@ -20,6 +16,10 @@ use axum::response::IntoResponse;
 use domain::payments::payment::awaits_cash;
 use domain::rides::itinerary::remaining;
 use futures_util::future::try_join_all;
+use http_server::access;
+use http_server::extractors::{Id, RequestContext};
+use http_server::reader::{DataKind, Reader};
+use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::people::party::Party;
 use proto::record::rides::itinerary::{Action, Stage, Stop};

@@ -5,13 +5,8 @@
 
 use crate::city_views::{country, seller, zone_name};
 use crate::documents::flags;
-use crate::http::access::access;
 use crate::http::app_version::AppVersion;
-use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::Reader;
-use crate::http::response::{Json, Reply};
 use crate::input::place;
 use crate::pricing::quotes::{CarsQuery, PricedOption, cars_near, price_options, tier_of};
 use crate::rides::views;
@@ -30,6 +25,11 @@ use domain::rides::rider;
 use domain::rides::terms::{Ride, RideRequest};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
+use http_server::access;
+use http_server::extractors::{QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::Reader;
+use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::VehicleType;
 use proto::record::people::party::Party;

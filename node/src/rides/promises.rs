@@ -2,19 +2,19 @@
 //! an index, so both read all partitions.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Json, Reply};
 use crate::people::eligibility;
 use crate::pricing::quotes;
 use crate::rides::views::{destination, place};
-use crate::router::scan::unread;
 use actors::deps::Context;
 use api::{PromisedBooking, PromisedBookings};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::rides::booking::promise::why_unfit;
+use forwarding::router::scan::unread;
+use http_server::access;
+use http_server::extractors::{Id, RequestContext};
+use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::admin::list::{ListKind, ListRow};
 use proto::record::people::party::Party;

@@ -1,13 +1,13 @@
 //! The answers of riders whom the app asks whether they are safe.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
 use api::{SafetyAnswer, SafetyOutcome};
 use axum::extract::State;
 use axum::http::StatusCode;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::response::Reply;
 use proto::TripId;
 use proto::rpc::AnswerSafetyCheck;
 

@@ -2,9 +2,9 @@
 //! binds. Unlike a timestamp, it does not depend on the phone's clock being right.
 
 use crate::App;
-use crate::http::problem::Problem;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
+use http_server::problem::Problem;
 use proto::Point;
 use proto::record::command::StepReport;
 use utoipa::IntoParams;

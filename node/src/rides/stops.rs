@@ -1,10 +1,7 @@
 //! The rider, the driver or staff change the stops or the destination of a trip.
 
 use crate::App;
-use crate::http::access::{STAFF, access};
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
 use crate::input::place;
 use crate::pricing::quotes;
 use crate::rides::trips::{ForDriver, driver_or_staff_step, respond};
@@ -12,6 +9,10 @@ use axum::extract::State;
 use domain::policy::rules::RuleInput;
 use domain::pricing::{measure, repricing};
 use domain::rides::terms::{self, Journey};
+use http_server::access;
+use http_server::access::STAFF;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::record::command::{NewRoute, TripStep};
 use proto::record::people::party::Party;

@@ -18,7 +18,6 @@ mod estimates;
 mod feeds;
 mod table;
 
-use crate::router::NodeRouter;
 use actors::FEEDS_PER_REQUEST_MAX;
 use actors::deps::Context;
 use actors::eta::Estimator;
@@ -31,6 +30,7 @@ use driver::DriverStream;
 pub(crate) use driver::{DriverCursor, DriverEvent, DriverUpdate, Job, OfferEnding};
 use estimates::ArrivalEstimates;
 use feeds::{Feeds, Wakeups};
+use forwarding::router::NodeRouter;
 use futures_util::future::join_all;
 use ledger::Partitions;
 use membership::Membership;

@@ -1,13 +1,7 @@
 //! Trips during and after the ride: the active trip, its positions, its trail and its receipt.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageQuery;
-use crate::http::problem::Problem;
-use crate::http::reader::DataKind;
-use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
 use crate::payments::charges;
 use crate::people::eligibility;
@@ -16,12 +10,18 @@ use crate::rides::car::Approach;
 use crate::rides::itinerary::{self, DriverTrips};
 use crate::rides::validate::{ValidPositions, recorded};
 use crate::rides::views::{self, TripDetails, trip_status};
-use crate::router::Served;
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::payment::awaits_cash;
 use domain::pricing::{measure, meter};
 use domain::rides::history;
+use forwarding::router::Served;
+use http_server::access;
+use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use http_server::paging::PageQuery;
+use http_server::problem::Problem;
+use http_server::reader::DataKind;
+use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::record::people::party::Party;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};

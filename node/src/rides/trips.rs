@@ -1,15 +1,9 @@
 //! Replies of drivers to offers, and the steps of a trip.
 
 use crate::backup::step::orders_after_step;
-use crate::http::access::{STAFF, access};
-use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::Reader;
-use crate::http::response::Reply;
 use crate::rides::step_age::StepAge;
 use crate::rides::{desk, fares, itinerary, validate, views};
-use crate::router::Served;
 use crate::{App, people};
 use api::{
     Acceptance, Driver, Empty, Offers, Trip, TripCancellation, TripCash, TripEnd, TripPause,
@@ -19,7 +13,14 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use domain::pricing::measure;
 use domain::rides::trip::waiting;
+use forwarding::router::Served;
 use futures_util::future::join_all;
+use http_server::access;
+use http_server::access::STAFF;
+use http_server::extractors::{Id, JsonBody, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::Reader;
+use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::record::command::{Idempotency, StepReport, TripStep};
 use proto::record::payments::Collection;

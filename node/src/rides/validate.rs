@@ -1,7 +1,5 @@
 //! Validates requests about bookings and trips, and converts them to records.
 
-use crate::http::extractors::RequestContext;
-use crate::http::problem::Problem;
 use crate::input::place::{CheckedPings, RawPosition, place, stops};
 use crate::input::ride::{self, RideOptions};
 use crate::people::views::initiator;
@@ -10,6 +8,8 @@ use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, Trip
 use domain::positions::validate::{PositionError, TIMESTAMP_MIN_MS, correct_future_times};
 use domain::rides::booking::schedule::LEAD_MAX_MS;
 use domain::rides::terms::{BookingRequest, NamedDriver};
+use http_server::extractors::RequestContext;
+use http_server::problem::Problem;
 use proto::RiderId;
 use proto::code::Refusal;
 use proto::record::Reason;
@@ -189,7 +189,7 @@ pub(crate) fn new_booking(
             .and(call.staff())
             .map(|staff| PriceAuthor { staff, at: call.reader().now() }),
     };
-    let origin = if matches!(call.proof(), crate::http::Proof::SmsWebhook(_)) {
+    let origin = if matches!(call.proof(), http_server::Proof::SmsWebhook(_)) {
         Origin::Sms
     } else if new.by_staff || call_sign.is_some() || new.lead_ms.is_some() {
         Origin::Desk

@@ -4,9 +4,9 @@ pub(crate) mod dispatch;
 mod privacy;
 mod trip;
 
-use crate::http::reader::{DataKind, Reader, Relation};
 use crate::people::views::{initiator, names};
 pub(crate) use dispatch::{attempts, search_log};
+use http_server::reader::{DataKind, Reader, Relation};
 pub(crate) use privacy::are_places_hidden;
 use proto::DriverId;
 use proto::code::Refusal;

@@ -2,13 +2,13 @@
 //! provides its own.
 
 use super::StartError;
-use crate::clock::MachineClock;
-use crate::net::{Net, Tcp};
-use crate::random::SeededRandom;
 use crate::startup::threads::PriorityThreads;
 use connectors::events::ConfiguredSink;
 use connectors::notifications::Channel;
 use domain::payments::provider::Provider;
+use forwarding::clock::MachineClock;
+use forwarding::net::{Net, Tcp};
+use forwarding::random::SeededRandom;
 use ledger::replicated::{AgreedClock, Retention};
 use ledger::{MemoryStore, Pace, TaskMonitor};
 use proto::units::Clock;

@@ -3,18 +3,18 @@
 
 use super::{PriorityThreads, StartError, Storage};
 use crate::admin::console::Site;
-use crate::auth::Verifier;
 use crate::config::Config;
-use crate::emergency_firm::NodeFirm;
-use crate::http::audit::AuditTrail;
-use crate::http::server::ClientListener;
+use crate::firm::NodeFirm;
 use crate::map::tiles::Tiles;
-use crate::net::tls::Tls;
-use crate::net::{Listener, Net};
-use crate::sos::endpoints::{CONNECTIONS_MAX, SosApp, SosAppState, SosRateLimits, listener};
-use crate::sos::{self, Sos, SosDeps};
 use crate::startup::listeners::{address, bind};
 use crate::startup::stores::{DiskStore, Incarnation};
+use emergency::endpoints::{CONNECTIONS_MAX, SosApp, SosAppState, SosRateLimits, listener};
+use emergency::{Sos, SosDeps};
+use forwarding::net::{Listener, Net};
+use http_server::audit::AuditTrail;
+use http_server::auth::Verifier;
+use http_server::server::ClientListener;
+use http_server::tls::Tls;
 use ledger::replicated::{Journal, SeededBugs};
 use ledger::{DirectoryError, DiskId, MemoryDisk, StorageKeys, Store as _, StoreError};
 use proto::IncidentId;
@@ -134,7 +134,7 @@ async fn open(
     match storage {
         Storage::Memory { incidents, sync_takes, .. } => {
             let store = incidents.take().unwrap_or_else(|| MemoryDisk::default().open());
-            let stored = sos::load(&store).map_err(DirectoryError::from);
+            let stored = emergency::load(&store).map_err(DirectoryError::from);
             let incidents = stored.map_err(start_error(&data))?;
             let journal = Journal::on_task(store, *sync_takes, SeededBugs::default());
             Ok(StoredIncidents { journal, incidents })
@@ -180,7 +180,7 @@ fn open_directory(
         if failed.exists() {
             verify_checksums(&store)?;
         }
-        let incidents = sos::load(&store)?;
+        let incidents = emergency::load(&store)?;
         Ok((store, incidents))
     };
     let opened = match read() {

@@ -1,10 +1,10 @@
 //! Why a node cannot start or go on.
 
-use crate::auth::KeySetError;
 use crate::config::ConfigError;
-use crate::net::tls::BadCertificate;
-use crate::peer::discovery::JoinError;
-use crate::peer::discovery::LayoutMismatch;
+use forwarding::peer::discovery::JoinError;
+use forwarding::peer::discovery::LayoutMismatch;
+use http_server::auth::KeySetError;
+use http_server::tls::BadCertificate;
 use ledger::replicated::{LedgerFailure, OpenReplicatedError};
 use ledger::{DirectoryError, StoreError};
 use membership::MembershipError;

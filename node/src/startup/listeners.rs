@@ -1,11 +1,11 @@
 //! Opens the ports of a node.
 
-use crate::net::Listener;
 use crate::startup::error::StartError;
+use forwarding::net::Listener;
 use std::net::SocketAddr;
 
 pub(super) async fn bind(
-    net: &dyn crate::net::Net,
+    net: &dyn forwarding::net::Net,
     at: SocketAddr,
     purpose: &'static str,
 ) -> Result<Box<dyn Listener>, StartError> {

@@ -1,11 +1,11 @@
 //! Updates the metrics whose values other parts of the node count. Runs when `/metrics` is read.
 
-use crate::auth::Verifier;
-use crate::forwarding_metrics::gauge;
 use crate::startup::parts::NodeParts;
 use crate::startup::set_aside;
 use crate::telemetry::metrics::{KindLabels, Metrics};
 use actors::{ActorStats, Gauges, Runtime};
+use forwarding::metrics::gauge;
+use http_server::auth::Verifier;
 
 use ledger::{Ledger, Replicated};
 use std::path::Path;

@@ -27,17 +27,17 @@ pub use error::StartError;
 pub use threads::{PriorityThreads, threads};
 
 use super::print;
-use crate::clock::SystemClock;
 use crate::config::limits::RESERVED_FILE_DESCRIPTORS;
 use crate::config::log::LogFormat;
 use crate::config::{Args, Config, ConfigError};
-use crate::peer::discovery::Discovery;
-use crate::random::SeededRandom;
 use crate::startup::emergency::Emergency;
 use crate::startup::parts::NodeParts;
 use crate::startup::reload::{ReloadSignal, Reloadable};
 use crate::telemetry::log;
 use crate::telemetry::metrics::Metrics;
+use forwarding::clock::SystemClock;
+use forwarding::peer::discovery::Discovery;
+use forwarding::random::SeededRandom;
 use ledger::{Pace, Replicated};
 use membership::Membership;
 use proto::units::Clock;
@@ -253,7 +253,7 @@ async fn serve(
     config.no_bootstrap |= set_aside::last_set_aside_at(&config.data_dir).is_some();
     let mut environment = NodeDeps::paced(pace)?;
     if !config.peer.ip().is_unspecified() {
-        environment.net = Arc::new(crate::net::BoundTcp(config.peer));
+        environment.net = Arc::new(forwarding::net::BoundTcp(config.peer));
     }
     let NodeDeps { net, clock, rng, .. } = &environment;
     let seeds =

@@ -4,19 +4,19 @@
 //! returns the step that cannot fail. These steps run only after all parts have returned theirs.
 
 use super::StartError;
-use crate::auth::{KeySetError, Verifier};
 use crate::backup::SealKeys;
 use crate::config::{Args, Config, ConfigError, Settings};
 use crate::events::Sinks;
-use crate::forwarding_metrics::gauge;
-use crate::net::tls::Tls;
-use crate::random::SeededRandom;
-use crate::sos::{self, Sos};
 use crate::storage_keys;
 use crate::telemetry::metrics::Metrics;
 use connectors::events::ConfiguredSink;
 use connectors::notifications::Channels;
 use connectors::payments::Providers;
+use emergency::Sos;
+use forwarding::metrics::gauge;
+use forwarding::random::SeededRandom;
+use http_server::auth::{KeySetError, Verifier};
+use http_server::tls::Tls;
 use ledger::StorageKeys;
 use proto::units::Clock;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ impl Reloadable {
         rng: &Arc<SeededRandom>,
         metrics: &Arc<Metrics>,
         more_sinks: Vec<ConfiguredSink>,
-    ) -> Result<(Self, sos::settings::Settings), StartError> {
+    ) -> Result<(Self, emergency::settings::Settings), StartError> {
         let open_keys = |sources| {
             Verifier::open(sources, &config.tokens, &config.cluster, Arc::clone(clock))
                 .map(|verifier| verifier.with_tenancy(config.tenancy))
@@ -118,13 +118,13 @@ impl Reloadable {
     fn prepare_tables(
         &self,
         settings: &Settings,
-    ) -> Result<(Vec<PreparedChange<'_>>, sos::settings::Settings), ConfigError> {
+    ) -> Result<(Vec<PreparedChange<'_>>, emergency::settings::Settings), ConfigError> {
         let payments = self.providers.prepare(settings.table("payments")?);
         let channels = self.channels.prepare(settings.table("channels")?.unwrap_or_default());
         let sinks = self.sinks.prepare_reload(settings.table("sinks")?.unwrap_or_default());
         let emergencies = settings.table("emergencies")?;
         let has_emergencies = emergencies.is_some();
-        let emergencies = sos::settings::checked(emergencies.unwrap_or_default());
+        let emergencies = emergency::settings::checked(emergencies.unwrap_or_default());
         let changes: Vec<PreparedChange<'_>> = vec![
             Box::new(payments.map_err(|error| settings.error("payments", error))?),
             // Before the sinks, because that of receipts follows the mail server.

@@ -4,14 +4,12 @@ use super::openapi::{Api, Messages};
 use crate::admin::console::{PAGES, Site};
 use crate::admin::operations;
 use crate::events::topics::EventTypes;
+use crate::http::Routes;
 use crate::http::openapi::{examples, formats};
-use crate::http::web_origin::WebOrigin;
-use crate::http::{Routes, cors, guard, no_such_method, no_such_path};
 use crate::regions::redirect;
-use crate::sos::endpoints::SosApp;
 use crate::{
     App, admin, backup, documents, events, logins, map, matching, notifications, payments, people,
-    positions, pricing, regions, rides, sos, tracking,
+    positions, pricing, regions, rides, tracking,
 };
 use axum::Router;
 use axum::body::Body;
@@ -21,7 +19,10 @@ use axum::middleware::{from_fn_with_state, map_response};
 use axum::response::Response;
 use axum::routing::get;
 use bytes::Bytes;
+use emergency::endpoints::SosApp;
 use futures_util::stream;
+use http_server::web_origin::WebOrigin;
+use http_server::{cors, guard, no_such_method, no_such_path};
 use std::convert::Infallible;
 use std::future::ready;
 use std::sync::{Arc, LazyLock};
@@ -64,7 +65,7 @@ pub(crate) fn endpoints(
     web_origins: &[WebOrigin],
 ) -> Router {
     let api = routes().into_router().layer(from_fn_with_state(app.clone(), redirect::serve));
-    let emergencies = sos::endpoints::routes().into_router().with_state(emergencies);
+    let emergencies = emergency::endpoints::routes().into_router().with_state(emergencies);
     let (node, documents) = (app.clone(), app.documents.clone());
     site.documents = Box::new(move || Some(documents.clone()));
     site.fallbacks = Box::new(move || {
@@ -115,7 +116,7 @@ fn documentation(is_sandboxed: bool) -> Router<App> {
 /// Returns the OpenAPI document.
 pub fn document() -> utoipa::openapi::OpenApi {
     let whole = Api::openapi().merge_from(Messages::openapi());
-    let whole = whole.merge_from(sos::endpoints::routes().into_openapi());
+    let whole = whole.merge_from(emergency::endpoints::routes().into_openapi());
     let whole = whole.merge_from(EventTypes::openapi());
     let mut api = whole.merge_from(routes().into_openapi());
     formats::complete(&mut api);

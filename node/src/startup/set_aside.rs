@@ -11,7 +11,7 @@
 
 use super::last_members;
 use crate::config::Config;
-use crate::peer::discovery::Discovery;
+use forwarding::peer::discovery::Discovery;
 use ledger::Replicated;
 use ledger::replicated::Redundancy;
 use proto::WallMs;

@@ -2,10 +2,6 @@
 //! before that, so clients can connect. Without these responses, each request would wait until its
 //! client gives up.
 
-use crate::http::problem::Problem;
-use crate::http::response::Json;
-use crate::peer::discovery::Discovery;
-use crate::sos::endpoints::{self, SosApp};
 use api::Readiness;
 use axum::Router;
 use axum::extract::Request;
@@ -13,6 +9,10 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use axum::routing::get;
+use emergency::endpoints::{self, SosApp};
+use forwarding::peer::discovery::Discovery;
+use http_server::problem::Problem;
+use http_server::response::Json;
 use proto::code::{Code, Refusal};
 use std::sync::Arc;
 

@@ -4,11 +4,11 @@
 use super::{Storage, set_aside};
 use crate::config::Config;
 use crate::matching::explanations::{self, ExplanationStore};
-use crate::peer::replicas::LedgerPeers;
-use crate::random::SeededRandom;
 use crate::startup::error::StartError;
 use actors::deps::RandomSource;
 use domain::machine::Machine;
+use forwarding::peer::replicas::LedgerPeers;
+use forwarding::random::SeededRandom;
 use ledger::replicated::{Parts, Retention, Settings};
 use ledger::{
     DiskId, Encrypted, LogStore, MemoryPages, MemoryStore, Pace, Pages, Replicated, SledPages,

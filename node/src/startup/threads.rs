@@ -9,7 +9,7 @@
 //! With one task queue for everything, a burst of searches causes elections, and these cause another
 //! burst. `work` and `urgent` follow the ledger's [`Pace`]. Emergencies never wait for it.
 
-use crate::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use ledger::Pace;
 use parking_lot::Mutex;
 use proto::units::Clock;

@@ -11,11 +11,11 @@ pub mod process;
 pub mod regions;
 pub mod storage;
 
-use crate::forwarding_metrics::{ForwardingMetrics, LATENCY_BUCKETS_S, OutcomeLabels};
-use crate::sos::metrics::SosMetrics;
 use actors::counters::{CounterRow, Counters};
 use apps::AppRequests;
 use backup::BackupMetrics;
+use emergency::metrics::SosMetrics;
+use forwarding::metrics::{ForwardingMetrics, LATENCY_BUCKETS_S, OutcomeLabels};
 use process::ProcessMetrics;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;

@@ -1,7 +1,7 @@
 //! Tests of changes that are committed late, most of them after their node has given up on them.
 
 use crate::support::{Disks, environment, peer_pool, single_node_config, solo_in, start};
-use node::peer::pool::Pool;
+use forwarding::peer::pool::Pool;
 use proto::envelope::{Envelope, Subject, decode_response};
 use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldResponse, Rpc};
 use proto::{BookingId, NodeId, OfferId, Slot, WallMs, codec};

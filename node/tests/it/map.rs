@@ -4,7 +4,7 @@ use crate::support::{ClockAhead, TestNode, config, solo, solo_with_clock};
 use axum::Json;
 use axum::extract::RawQuery;
 use clap::Parser;
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use testkit::{Client, Response, text, until};

@@ -2,10 +2,10 @@
 
 use crate::support::{Disks, SLOW_ELECTIONS, TestNode, config, environment};
 use connectors::stream::BoxStream;
+use forwarding::net::{Listener, Net, Tcp};
 use futures_util::future::{BoxFuture, join_all};
 use membership::Address;
 use node::NodeDeps;
-use node::net::{Listener, Net, Tcp};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;

@@ -2,14 +2,14 @@
 //! oversized call affects no other.
 
 use bytes::Bytes;
+use forwarding::clock::SystemClock;
+use forwarding::net::{Net, Tcp};
+use forwarding::peer::handshake::Identity;
+use forwarding::peer::pool::Pool;
+use forwarding::peer::service::{self, Serve};
+use forwarding::random::SeededRandom;
 use futures_util::future::BoxFuture;
 use membership::{ClusterKey, Purpose};
-use node::clock::SystemClock;
-use node::net::{Net, Tcp};
-use node::peer::handshake::Identity;
-use node::peer::pool::Pool;
-use node::peer::service::{self, Serve};
-use node::random::SeededRandom;
 use proto::envelope::{Envelope, PAYLOAD_MAX, Reply, Route, Subject};
 use proto::{Code, NodeId};
 use std::net::SocketAddr;
@@ -128,7 +128,7 @@ async fn a_peer_that_swallows_everything_is_dialled_again() {
         let rng = SeededRandom::from_seed(2);
         let (mut stream, _) = listener.accept().await.unwrap();
         let me = identity(2, SECRET);
-        node::peer::handshake::respond(&mut stream, |_| Some(&*me), &rng).await.unwrap();
+        forwarding::peer::handshake::respond(&mut stream, |_| Some(&*me), &rng).await.unwrap();
         let mut sink = vec![0; 1024];
         while stream.read(&mut sink).await.is_ok_and(|n| n > 0) {}
         drop(listener); // the pool has closed the connection

@@ -4,9 +4,9 @@ use crate::support::{
     Disks, TestNode, environment, environment_with_clock, single_node_config, solo, start,
 };
 use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient};
+use forwarding::clock::SystemClock;
 use ledger::BoxFuture;
 use node::NodeDeps;
-use node::clock::SystemClock;
 use parking_lot::Mutex;
 use proto::WallMs;
 use proto::record::Phone;

@@ -1,14 +1,14 @@
 //! Nodes for tests: in this process, on loopback, on simulated disks.
 
 use clap::Parser;
+use forwarding::clock::SystemClock;
+use forwarding::net::Tcp;
+use forwarding::peer::handshake::Identity;
+use forwarding::peer::pool::Pool;
+use forwarding::random::SeededRandom;
 use ledger::replicated::{Retention, last_addresses};
 use ledger::{MemoryDisk, TaskMonitor};
-use node::clock::SystemClock;
 use node::config::ConfigError;
-use node::net::Tcp;
-use node::peer::handshake::Identity;
-use node::peer::pool::Pool;
-use node::random::SeededRandom;
 use node::startup::{PriorityThreads, Storage};
 use node::{Args, Config, Node, NodeDeps};
 use parking_lot::Mutex;

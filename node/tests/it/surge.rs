@@ -1,7 +1,7 @@
 //! Tests of the surge table: from bookings on a node to the responses of its API.
 
 use crate::support::{Disks, environment_with_clock, solo_in};
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use proto::units::Clock;
 use proto::{MonoMs, WallMs};
 use serde_json::{Value, json};

@@ -35,7 +35,7 @@ const DISK: DiskId = DiskId(1);
 
 /// The time of the runtime, and a wall clock that tests move.
 #[derive(Debug)]
-struct JumpingClock(node::clock::SystemClock, AtomicU64);
+struct JumpingClock(forwarding::clock::SystemClock, AtomicU64);
 
 impl Clock for JumpingClock {
     fn mono(&self) -> MonoMs {
@@ -79,7 +79,7 @@ impl SingleNodeLedger {
         };
         let member = set.member_record_for(DISK).map(|record| ("hansom".to_owned(), record));
         Origin { disk: DISK, stored: None, member }.save(&mut log).await.unwrap();
-        let system = node::clock::SystemClock::new();
+        let system = forwarding::clock::SystemClock::new();
         let now = AtomicU64::new(system.wall().0 - DAY_MS);
         let clock = Arc::new(JumpingClock(system, now));
         let parts = Parts {

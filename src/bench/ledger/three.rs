@@ -2,12 +2,12 @@
 //! state machine that only stores values.
 
 use super::{BenchError, LedgerArgs};
+use forwarding::clock::SystemClock;
 use ledger::replicated::bootstrap::{InitialSet, Layout};
 use ledger::replicated::{Origin, Parts, Settings};
 use ledger::{
     BoxFuture, DiskId, Lane, Ledger, LogStore, MemoryPages, Peers, Receive, Replicated, Unreachable,
 };
-use node::clock::SystemClock;
 use proto::codec::CodecError;
 use proto::machine::{Applied, Level, StateMachine};
 use proto::units::Clock;

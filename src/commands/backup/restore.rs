@@ -7,6 +7,8 @@ use super::repository::{Manifest, Repository};
 use super::{BackupError, BackupSelector, CONCURRENCY, progress};
 use crate::commands::ledger::StorageKeysFile;
 use actors::deps::RandomSource as _;
+use forwarding::clock::SystemClock;
+use forwarding::random::SeededRandom;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use ledger::replicated::backup::{Image, Restore};
@@ -15,9 +17,7 @@ use ledger::replicated::{NewDocument, Recovery};
 use ledger::{
     Batch, DirectoryError, DiskId, Encrypted, LiveRecords, Pair, StorageKeys, Store as _,
 };
-use node::clock::SystemClock;
 use node::print;
-use node::random::SeededRandom;
 use proto::codec;
 use proto::record::command::{Command, Proposal};
 use proto::record::{Key, Trip};

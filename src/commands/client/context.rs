@@ -3,8 +3,8 @@
 use super::args::{ConnectionArgs, IdempotencyArgs};
 use super::error::CommandError;
 use api::client::{Call, Client, Config, Failure, Transport, Unreadable, connections};
-use node::clock::SystemClock;
-use node::random::SeededRandom;
+use forwarding::clock::SystemClock;
+use forwarding::random::SeededRandom;
 use proto::WallMs;
 use proto::units::Clock as _;
 use serde::de::DeserializeOwned;

@@ -2,8 +2,8 @@
 
 use crate::config::Config;
 use crate::events::Outbox;
-use crate::peer::discovery::Discovery;
 use crate::telemetry::metrics::Metrics;
+use forwarding::peer::discovery::Discovery;
 use ledger::Replicated;
 use ledger::replicated::{Health, ReplicaProgress, Takeover};
 use proto::record::admin::map::{Damage, NewLeader, NodeStats, ReplicaStats};

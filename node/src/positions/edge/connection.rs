@@ -1,12 +1,12 @@
 //! The connection of one gateway, from HELLO to its end.
 
 use crate::App;
-use crate::auth::Identity;
-use crate::http::{self, Principal, gate};
 use crate::positions::edge::frames::FrameHandler;
 use crate::positions::edge::limits::{ConnectionLimits, EdgePermit};
 use crate::positions::frames::refusal;
 use connectors::stream::BoxStream;
+use http_server::auth::Identity;
+use http_server::{Principal, gate};
 use proto::code::Refusal;
 use proto::edge::{
     self, BadFrame, CONNECTION_FRAME_NUMBER, Frame, FrameBuffer, HELLO_MAX, Hello, Kind, Refused,
@@ -229,7 +229,7 @@ impl Connection {
 fn welcome(node: NodeId, identity: Identity) -> Welcome {
     let pings_max = match identity.acts_for_others() {
         true => u32::try_from(edge::PINGS_MAX).unwrap_or(u32::MAX),
-        false => http::PINGS_MAX,
+        false => http_server::PINGS_MAX,
     };
     Welcome { node, pings_max, pending_max: FRAMES_IN_FLIGHT_MAX }
 }

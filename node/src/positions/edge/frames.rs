@@ -1,14 +1,14 @@
 //! Handles the frames of one gateway: pings in batchs, and searches one by one, in order.
 
 use crate::App;
-use crate::auth::Identity;
-use crate::http::Principal;
-use crate::http::access::GATEWAY;
 pub(crate) use crate::positions::frames::{check_sender, decode, refusal};
 use crate::positions::nearby;
 use crate::positions::pings::BatchWriter;
 use crate::telemetry::metrics::KindLabels;
 use actors::{NearbyQuery, NearbyResult};
+use http_server::Principal;
+use http_server::access::GATEWAY;
+use http_server::auth::Identity;
 use prometheus_client::metrics::counter::Counter;
 use proto::code::Refusal;
 use proto::edge::{BadBody, Found, FoundDriver, Frame, Kind, Near, Pinged, Refused};

@@ -1,7 +1,7 @@
 //! The limits on connections to the port for gateways.
 
-use crate::auth::Identity;
 use domain::quota::{FairPool, Holder, Permit, Shares};
+use http_server::auth::Identity;
 use prometheus_client::metrics::gauge::Gauge;
 use proto::code::{Code, Refusal};
 

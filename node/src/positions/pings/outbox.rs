@@ -1,9 +1,9 @@
 //! The queue of pings to one peer: the newest one of each driver, for a limited number of drivers.
 
-use crate::router::NodeRouter;
 use crate::telemetry::metrics::Metrics;
 use actors::deps::Context;
 use domain::positions::quality;
+use forwarding::router::NodeRouter;
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::envelope::Subject;

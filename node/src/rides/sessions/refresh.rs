@@ -5,8 +5,8 @@
 //! phone.
 
 use crate::rides::sessions::SocketRegistry;
-use crate::router::NodeRouter;
 use actors::deps::Sockets;
+use forwarding::router::NodeRouter;
 use ledger::Partitions;
 use membership::Membership;
 use proto::rpc::{RefreshSessions, Session};

@@ -3,12 +3,12 @@
 //! A private ride needs no reads.
 
 use crate::App;
-use crate::http::reader::Reader;
 use crate::rides::car::{Approach, Car, may_serve_others};
 use crate::rides::fares::OFFER_DETAILS_TIMEOUT_MS;
 use crate::rides::itinerary;
 use crate::rides::streams::Records;
 use api::CarApproach;
+use http_server::reader::Reader;
 use proto::MonoMs;
 use proto::record::rides::itinerary::Company;
 use proto::record::{Trip, TripState};

@@ -1,13 +1,13 @@
 //! Converts the events of a driver to the messages to their app.
 
 use super::cursor;
-use crate::http::reader::Reader;
 use crate::people::views::{driver, initiator};
 use crate::rides::streams::{DriverEvent, DriverUpdate, OfferEnding};
 use crate::rides::views::reason_text;
 use crate::rides::views::{offer, trip, trip_status};
 use api::{DriverMessage, Itinerary, OfferEndReason};
 use domain::matching::advice::DRIVE_MAX_MS;
+use http_server::reader::Reader;
 use proto::code::Refusal;
 use proto::{DriverId, NodeId, RegionId};
 

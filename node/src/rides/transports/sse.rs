@@ -10,13 +10,7 @@
 //! event has the complete state.
 
 use crate::App;
-use crate::http::access::access;
-use crate::http::extractors::{Id, QueryParams, REQUEST_TIMEOUT_MS, RequestContext};
 use crate::http::openapi;
-use crate::http::problem::Problem;
-use crate::http::reader::{DataKind, Reader};
-use crate::http::response::Reply;
-use crate::http::sse::{HEARTBEAT_INTERVAL, json, random_duration, wait_for_expiry};
 use crate::payments::charges;
 use crate::people::eligibility;
 use crate::people::views::initiator;
@@ -32,6 +26,12 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use domain::payments::payment::is_charged;
 use domain::sos::safety::Sign;
 use futures_util::{StreamExt, stream};
+use http_server::access;
+use http_server::extractors::{Id, QueryParams, REQUEST_TIMEOUT_MS, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::{DataKind, Reader};
+use http_server::response::Reply;
+use http_server::sse::{HEARTBEAT_INTERVAL, json, random_duration, wait_for_expiry};
 use proto::code::{Code, Refusal};
 use proto::record::events::event::{EventKind, OfferCloseReason};
 use proto::rpc::{GetBooking, Mark};
@@ -362,9 +362,9 @@ const fn name(what: &EventKind) -> Option<EventName> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::Identity;
-    use crate::http::server::IDLE_TIMEOUT;
-    use crate::http::sse::STREAM_LIFETIME_MS;
+    use http_server::auth::Identity;
+    use http_server::server::IDLE_TIMEOUT;
+    use http_server::sse::STREAM_LIFETIME_MS;
     use proto::record::people::party::Pin;
     use proto::record::rides::trip::StartCode;
     use proto::record::{BookingState, Trip};

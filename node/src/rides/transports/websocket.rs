@@ -11,19 +11,8 @@ mod binary;
 
 use super::cursor;
 use crate::App;
-use crate::auth::Identity;
-use crate::http::Principal;
-use crate::http::access::access;
-use crate::http::extractors::{Id, QueryParams, RequestContext};
-use crate::http::problem::Problem;
-use crate::http::reader::{Reader, Viewed};
-use crate::http::response::Reply;
-use crate::http::server::IDLE_TIMEOUT;
-use crate::http::sse::TIMER_GRID_MS;
-use crate::http::{openapi, subprotocol};
+use crate::http::openapi;
 use crate::input::place::{CheckedPings, ping};
-use crate::net::coalescing::CoalescingSwitch;
-use crate::net::connections::ConnectionPermit;
 use crate::regions::redirect;
 use crate::rides::fares;
 use crate::rides::itinerary::{self, DriverTrips};
@@ -41,6 +30,18 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use binary::{FrameRejection, Response, await_response};
 use domain::positions::validate::correct_future_times;
+use forwarding::net::coalescing::CoalescingSwitch;
+use forwarding::net::connections::ConnectionPermit;
+use http_server::Principal;
+use http_server::access;
+use http_server::auth::Identity;
+use http_server::extractors::{Id, QueryParams, RequestContext};
+use http_server::problem::Problem;
+use http_server::reader::{Reader, Viewed};
+use http_server::response::Reply;
+use http_server::server::IDLE_TIMEOUT;
+use http_server::sse::TIMER_GRID_MS;
+use http_server::subprotocol;
 use proto::code::{Code, Refusal};
 use proto::edge::Refused;
 use proto::record::CityId;
@@ -74,7 +75,7 @@ const LINGER: Duration = Duration::from_secs(2);
 const END_SESSION_TIMEOUT_MS: u32 = 500;
 /// After this many bad messages in a row, the socket is closed, because the client is broken.
 const INVALID_MESSAGES_MAX: u32 = 16;
-/// From this many sockets on, a node [coalesces](crate::net::coalescing) their reads. With fewer, the
+/// From this many sockets on, a node [coalesces](forwarding::net::coalescing) their reads. With fewer, the
 /// timer would save hardly more wake-ups than it causes.
 const COALESCING_SOCKETS_MIN: usize = 64;
 

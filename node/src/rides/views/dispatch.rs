@@ -1,7 +1,7 @@
 //! Converts the offers and attempts of a booking, and the explanation of its searches.
 
-use crate::http::reader::{DataKind, Reader};
 use domain::rides::booking::attempts::offers as offers_of;
+use http_server::reader::{DataKind, Reader};
 use proto::code::Refusal;
 use proto::record::matching::explain::{
     CandidateOutcome, ConsideredCandidate, Dropped, Explanation, SearchRecord, SearchedNode,

@@ -2,8 +2,8 @@
 //! can call each other, for example about a bag on the back seat. Then phone numbers are hidden, and
 //! staff pass on messages. After a day, the driver sees only approximate places.
 
-use crate::http::reader::Relation;
 use domain::rides::history::coarsen;
+use http_server::reader::Relation;
 use proto::WallMs;
 use proto::code::{Code, Refusal};
 use proto::record::rides::delivery::Delivery;

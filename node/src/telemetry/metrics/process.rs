@@ -1,6 +1,6 @@
 //! Metrics of the process, under the names that all client libraries of Prometheus use.
 
-use crate::forwarding_metrics::gauge;
+use forwarding::metrics::gauge;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -104,7 +104,7 @@ fn bytes(status: &str, name: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use std::fs::File;
 
     #[test]

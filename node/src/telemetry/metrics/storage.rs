@@ -1,7 +1,7 @@
 //! Metrics of what a node stores: history, damage, encryption and backups.
 
 use super::{KindLabels, new};
-use crate::forwarding_metrics::gauge;
+use forwarding::metrics::gauge;
 use ledger::replicated::{Extent, Health};
 use ledger::{Replicated, StorageKeys};
 use prometheus_client::metrics::family::Family;

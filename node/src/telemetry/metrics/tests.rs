@@ -1,5 +1,5 @@
 use super::*;
-use crate::forwarding_metrics::{FrameLabels, HopsLabels, RequestLabels};
+use forwarding::metrics::{FrameLabels, HopsLabels, RequestLabels};
 use std::collections::BTreeSet;
 use std::fs::{read_to_string, write};
 use std::path::Path;

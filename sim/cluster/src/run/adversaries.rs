@@ -32,7 +32,7 @@ use crate::world::nodes::{Cluster, ClusterSpec};
 use crate::world::provider::SimulatedProvider;
 use crate::world::tokens::{KEYS, token};
 use futures_util::future::join_all;
-use node::auth::Role;
+use http_server::auth::Role;
 use proto::{DriverId, GroupId, IncidentId, PaymentId, TripId};
 use serde_json::{Value, json};
 use sim_harness::clients::payments::SHORT_NOTICE_FLAG;

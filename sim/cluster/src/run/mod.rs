@@ -21,7 +21,7 @@ use crate::world::nodes::{Cluster, ClusterSpec};
 use crate::world::provider::SimulatedProvider;
 use crate::world::sink::SimulatedSink;
 use crate::world::trace::{Detail, Trace};
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use parking_lot::Mutex;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! The clock of a machine. Its wall time can be wrong, while its monotonic time is always right.
 
 use super::libc_overrides;
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use proto::units::{Clock, MonoMs, WallMs};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

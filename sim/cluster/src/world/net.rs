@@ -2,9 +2,9 @@
 
 use super::{hosts, libc_overrides};
 use connectors::stream::BoxStream;
+use forwarding::net::{Listener, Net};
 use futures_util::future::BoxFuture;
 use membership::Address;
-use node::net::{Listener, Net};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;

@@ -1,8 +1,8 @@
 //! The login of a simulation whose nodes check tokens.
 
 use crate::world::libc_overrides::EPOCH;
+use http_server::auth::{Claims, Role};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
-use node::auth::{Claims, Role};
 
 /// The file for `--auth-keys`.
 pub const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/auth_keys.json");

@@ -209,7 +209,7 @@ mod tests {
     use connectors::notifications::{
         Channel as _, Channels, Delivered, Failed, Notification, Recipient,
     };
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use proto::record::Phone;
     use proto::record::notifications::{Device, DeviceKind, Private};
 

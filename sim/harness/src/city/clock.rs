@@ -66,7 +66,7 @@ impl CityClock {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
 
     #[tokio::test(start_paused = true)]
     async fn a_city_minute_takes_two_seconds_at_speed_30() {

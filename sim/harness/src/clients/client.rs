@@ -288,7 +288,7 @@ pub(crate) fn is_overload(failure: &Failure) -> bool {
 mod tests {
     use super::*;
     use api::client::NoResponse;
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use proto::NodeId;
 
     fn client() -> Client {

@@ -149,7 +149,7 @@ pub(crate) async fn left_by_phone(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use proto::{Slot, WallMs};
 
     #[tokio::test]

@@ -251,7 +251,7 @@ mod tests {
     use crate::clients::addresses::NodeAddresses;
     use crate::clients::counters::ClientCounters;
     use axum::{Json, Router};
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use serde_json::json;
     use std::net::Ipv4Addr;
     use tokio::net::TcpListener;

@@ -219,7 +219,7 @@ pub(crate) async fn respond(reply: Reply) -> Result<Response<Body>, ResponseDrop
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
 
     async fn server(faults: Faults) -> ProviderServer {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());

@@ -92,7 +92,7 @@ pub(super) async fn check_driver_view(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use proto::{OfferId, Slot, WallMs};
 
     #[test]

@@ -1,9 +1,9 @@
 //! Binary messages of drivers' apps: frames of positions, as edge gateways send them.
 
 use super::OpenSocket;
-use crate::auth::Identity;
 use crate::positions::frames;
 use futures_util::future::BoxFuture;
+use http_server::auth::Identity;
 use proto::Scope;
 use proto::WallMs;
 use proto::code::{Code, Refusal};

@@ -5,7 +5,7 @@ use super::{END, FAULTS_END, Ride, World};
 use crate::clients::phone::Phone;
 use crate::clients::{expect_success, id, now_ms, text};
 use crate::world::libc_overrides;
-use node::auth::Role;
+use http_server::auth::Role;
 use proto::{DriverId, RiderId, TripId};
 use serde_json::{Value, json};
 use sim_harness::payments::TestCard;

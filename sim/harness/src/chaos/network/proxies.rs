@@ -249,7 +249,7 @@ fn node_at(address: IpAddr) -> Option<usize> {
 mod tests {
     use super::super::{Network, Slowness};
     use super::*;
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
 
     /// Creates a link from node 1 to node 2, which returns all bytes.
     async fn link() -> (Network, TcpStream) {

@@ -13,8 +13,8 @@ use api::TripStatus::{self, Completed, DriverArrived, DriverAssigned, InProgress
 use api::client::{NoResponse, Store, Stream, Transport};
 use axum::body::Bytes;
 use axum::http::{Request, Response};
+use forwarding::clock::SystemClock;
 use futures_util::future::BoxFuture;
-use node::clock::SystemClock;
 use proto::units::Clock;
 use proto::{Slot, WallMs};
 use serde_json::{Value, json};

@@ -12,7 +12,7 @@ use crate::nodes::metrics::Counters;
 use crate::report::{FaultReport, Report, ReportInputs, RunSettings};
 use axum::http::StatusCode;
 use clap::Parser;
-use node::clock::SystemClock;
+use forwarding::clock::SystemClock;
 use node::{Node, NodeDeps};
 use proto::Code;
 use proxy::Fault;

@@ -336,7 +336,7 @@ pub(super) fn events(timeline: &Arc<Timeline>) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
 
     #[tokio::test]
     async fn the_process_waits_until_each_open_tab_has_the_last_event() {

@@ -104,7 +104,7 @@ impl ServerState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::clock::SystemClock;
+    use forwarding::clock::SystemClock;
     use serde_json::Value;
 
     #[tokio::test]

@@ -1,0 +1,160 @@
+//! Adds what the cluster knows of a caller to their emergency: name, phone number, trip, car and
+//! emergency contacts. An app in an emergency may send nothing but a position.
+//!
+//! The emergency service works without the ledger, so this follows the acceptance and never delays
+//! it. A node tries each second until the partitions respond, and stores the result as an entry.
+
+use super::Sos;
+use actors::deps::{Context, Router};
+use domain::notifications::describe_vehicle;
+use domain::seeded_bugs::SeededBug;
+use domain::sos::incident;
+use futures_util::future::try_join_all;
+use proto::code::{Code, Refusal};
+use proto::envelope::Subject;
+use proto::record::notifications::Private;
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{Caller, DETAIL_MAX, EntryKind, cut};
+use proto::record::{Trip, TripState};
+use proto::rpc::{GetBooking, GetDriver, GetReach, GetRider, GetTrip};
+use proto::{IncidentId, Scope, WallMs};
+use std::sync::{Arc, Weak};
+
+/// How long each read may take, in milliseconds.
+const READ_TIMEOUT_MS: u32 = 1_000;
+/// A trip that has ended still belongs to an emergency for this long, in milliseconds. A rider may
+/// press the button after they have got out.
+const RECENT_TRIP_MS: u64 = 30 * 60 * 1_000;
+
+impl Sos {
+    /// Gives the service its way to the partitions.
+    pub fn attach_records(&self, router: Weak<dyn Router>) {
+        let _attached_before = self.records.set(router);
+    }
+
+    /// Returns true if this node has a way to the partitions.
+    pub(crate) fn can_read_records(&self) -> bool {
+        self.records.get().is_some() && !self.seeded_bugs.has(SeededBug::SosWithoutRecords)
+    }
+
+    /// Reads the records of the caller of an incident, and stores them.
+    pub(crate) async fn add_records(self: Arc<Self>, id: IncidentId) -> Result<(), Refusal> {
+        let known = self.visible_incident(id)?;
+        let router = self.records.get().and_then(Weak::upgrade).ok_or(Code::NotReady)?;
+        let party = known.party.ok_or(Code::IncidentNotFound)?;
+        let named = known.caller.as_ref().map_or("", |claimed| &claimed.value.trip);
+        let caller = match read(&*router, party, named, self.clock.wall()).await {
+            Ok(caller) => caller,
+            // A token can be older than the registration.
+            Err(no) if matches!(no.code, Code::RiderNotFound | Code::DriverNotFound) => {
+                Caller::default()
+            }
+            Err(refusal) => return Err(refusal),
+        };
+        let records = EntryKind::Records { taps: incident::taps(&known), caller: Box::new(caller) };
+        self.write(id, |_| Ok(vec![records])).await.map(drop)
+    }
+}
+
+/// `named` is the trip that the phone has sent, if any.
+async fn read(
+    router: &dyn Router,
+    party: Party,
+    named: &str,
+    now: WallMs,
+) -> Result<Caller, Refusal> {
+    let context = Context {
+        trace: 0,
+        subject: Subject::Anonymous,
+        deadline_ms: READ_TIMEOUT_MS,
+        scope: Scope::All,
+    };
+    let (name, vehicle, trips): (_, _, Vec<_>) = match party {
+        Party::Rider(rider) => {
+            let rider = router.request(GetRider { rider }, context).await?;
+            let open = rider.active.iter().chain(&rider.beside);
+            let reads: Vec<_> =
+                open.map(|&booking| router.request(GetBooking { booking }, context)).collect();
+            let rides = try_join_all(reads).await?.into_iter().filter(|it| it.delivery.is_none());
+            let last = rider.last_trip.map(|last| last.trip);
+            (rider.name, None, rides.filter_map(|ride| ride.trip).chain(last).collect())
+        }
+        Party::Driver(driver) => {
+            let driver = router.request(GetDriver { driver }, context).await?;
+            // Of several trips, the oldest is the most likely to have its rider on board.
+            let trip = driver.trips().next();
+            (driver.name, Some(driver.vehicle), trip.into_iter().collect())
+        }
+    };
+    let reads = trips.into_iter().map(|trip| async move {
+        match router.request(GetTrip { trip }, context).await {
+            // Another region may have the trip.
+            Err(refusal) if !refusal.code.retryable() => Ok(None),
+            trip => trip.map(Some),
+        }
+    });
+    let trips = try_join_all(reads).await?;
+    let is_recent = |trip: &Trip| {
+        let last = trip.transitions.last();
+        !trip.state.is_over() || last.is_some_and(|ended| now.since(ended.at) <= RECENT_TRIP_MS)
+    };
+    let mut caller =
+        caller_from_trips(trips.into_iter().flatten().filter(is_recent).collect(), party, named);
+    if let Some(vehicle) = vehicle {
+        caller.vehicle = detail(&describe_vehicle(&vehicle));
+        caller.plate = detail(&vehicle.plate);
+    }
+    let reach = router.request(GetReach { party }, context).await?;
+    Ok(Caller {
+        name: Private(detail(&name)),
+        phone: reach.phone.unwrap_or_default(),
+        language: reach.locale.unwrap_or_default(),
+        contacts: reach.contacts.contact.emergency,
+        ..caller
+    })
+}
+
+/// Returns what the trips of a caller say about them. A rider can have several cars under way, and sit in any of
+/// them, so the result lists all. The likeliest trip is first, and gives the other details: the one that the
+/// phone names, or else one with a passenger on board.
+fn caller_from_trips(mut trips: Vec<Trip>, party: Party, named: &str) -> Caller {
+    let is_named = |trip: &Trip| trip.id.to_string() == named;
+    if trips.iter().any(|trip| !trip.state.is_over()) {
+        trips.retain(|trip| !trip.state.is_over() || is_named(trip));
+    }
+    let is_aboard = |trip: &Trip| matches!(trip.state, TripState::InProgress | TripState::Paused);
+    trips.sort_by_cached_key(|trip| (!is_named(trip), !is_aboard(trip)));
+    let add = |first: Caller, next: Caller| Caller {
+        vehicle: detail(&format!("{} / {}", first.vehicle, next.vehicle)),
+        plate: detail(&format!("{} / {}", first.plate, next.plate)),
+        ..first
+    };
+    trips.iter().map(|trip| caller_from_trip(trip, party)).reduce(add).unwrap_or_default()
+}
+
+/// Returns what a trip says about one of its parties.
+pub(crate) fn caller_from_trip(trip: &Trip, party: Party) -> Caller {
+    let rider = (&trip.rider_card.name, &trip.rider_card.phone);
+    let driver = (&trip.driver_card.name, &trip.driver_card.phone);
+    let ((name, phone), (other_name, _)) = match party {
+        Party::Rider(_) => (rider, driver),
+        Party::Driver(_) => (driver, rider),
+    };
+    let vehicle = &trip.driver_card.vehicle;
+    Caller {
+        name: Private(detail(name)),
+        phone: phone.clone().unwrap_or_default(),
+        other_name: Private(detail(other_name)),
+        trip: trip.id.to_string(),
+        vehicle: detail(&describe_vehicle(vehicle)),
+        plate: detail(&vehicle.plate),
+        destination: Private(
+            trip.destination.as_ref().map(|it| detail(&it.address)).unwrap_or_default(),
+        ),
+        ..Caller::default()
+    }
+}
+
+fn detail(text: &str) -> String {
+    cut(text, DETAIL_MAX).to_owned()
+}

@@ -1,0 +1,255 @@
+//! What people read about an incident: voice tasks of agents, and messages.
+
+use api::IncidentAddress;
+use connectors::notifications::links::defang_links;
+use domain::sos::incident;
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{Action, Caller, Incident};
+use proto::{IncidentId, Point, WallMs};
+use std::collections::BTreeMap;
+
+/// What an emergency contact is told, before it is put into words.
+#[derive(Debug)]
+pub struct ContactMessage {
+    pub caller: Option<Party>,
+    pub at: Option<Point>,
+    /// The caller's language tag; empty if it is unknown.
+    pub language: String,
+    /// `name`, `place`, `age` and `car`; empty where unknown. They have no words of their own, so
+    /// that they fit every language.
+    pub values: BTreeMap<&'static str, String>,
+}
+
+/// What the texts are made of.
+pub(crate) struct TextContext<'a> {
+    incident: &'a Incident,
+    caller: Option<Caller>,
+    /// The last position and its address.
+    place: Option<(Point, &'a IncidentAddress)>,
+    /// The number that agents call in an emergency.
+    agent_dial: &'a str,
+    now: WallMs,
+}
+
+impl<'a> TextContext<'a> {
+    pub(crate) fn new(
+        incident: &'a Incident,
+        place: Option<(Point, &'a IncidentAddress)>,
+        agent_dial: &'a str,
+        now: WallMs,
+    ) -> Self {
+        Self { incident, caller: incident::caller(incident), place, agent_dial, now }
+    }
+
+    pub(crate) const fn caller(&self) -> Option<&Caller> {
+        self.caller.as_ref()
+    }
+
+    /// Returns the name of the caller, or who they are.
+    fn caller_name(&self) -> &str {
+        let name = self.caller().map_or("", |caller| caller.name.0.as_str());
+        match self.incident.party {
+            _ if !name.is_empty() => name,
+            Some(Party::Rider(_)) => "A passenger",
+            Some(Party::Driver(_)) => "A driver",
+            None => "A person",
+        }
+    }
+
+    /// Returns the age of the position, as in "120 min". `None` in its first minute.
+    fn age(&self) -> Option<String> {
+        let minutes = incident::best_fix(self.incident)?.age_ms(self.now) / 60_000;
+        (minutes > 0).then(|| format!("{minutes} min"))
+    }
+
+    /// Returns the accuracy of the position, as in "8 m". `None` if it is unknown.
+    fn accuracy(&self) -> Option<String> {
+        let metres = incident::best_fix(self.incident)?.value.accuracy_m;
+        (metres > 0).then(|| format!("{metres} m"))
+    }
+
+    /// Returns the place in words.
+    fn place(&self) -> String {
+        let Some((point, IncidentAddress { street, between, plus_code })) = self.place else {
+            return "an unknown place".to_owned();
+        };
+        let between = match &between[..] {
+            [] => String::new(),
+            [one] => format!(" near {one}"),
+            [one, other, ..] => format!(" between {one} and {other}"),
+        };
+        let street = street.as_ref().map_or(String::new(), |street| format!("{street}{between}, "));
+        let accuracy = self.accuracy().map_or(String::new(), |it| format!(", accurate to {it}"));
+        let age = self.age().map_or(String::new(), |it| format!(", measured {it} ago"));
+        format!(
+            "{street}plus code {plus_code}, coordinates {:.5},{:.5}{accuracy}{age}",
+            point.lat(),
+            point.lng()
+        )
+    }
+
+    /// Returns a sentence about the car; empty if it is unknown.
+    fn car(&self) -> String {
+        let Some(Caller { vehicle, plate, .. }) = self.caller() else { return String::new() };
+        let parts = [vehicle.clone(), format!("plate {plate}")];
+        let known = parts.into_iter().zip([vehicle, plate]).filter(|(_, value)| !value.is_empty());
+        let known: Vec<String> = known.map(|(part, _)| part).collect();
+        if known.is_empty() { String::new() } else { format!(" Car: {}.", known.join(", ")) }
+    }
+
+    /// Returns the number of the caller; empty if it is unknown, or if nobody may call it.
+    fn phone(&self) -> &str {
+        let phone = self.caller().map_or("", |caller| caller.phone.0.as_str());
+        if self.incident.silent { "" } else { phone }
+    }
+
+    /// Returns the number to call for a task, and what to say or do.
+    pub(crate) fn task(&self, action: Action) -> (String, String) {
+        let who = self.caller_name();
+        let place = self.place();
+        let quiet = match self.incident.silent {
+            true => " Do not call the phone of the caller: a sound could endanger them.",
+            false => "",
+        };
+        match action {
+            Action::CallCentre => {
+                let car = self.car();
+                let read = format!("{who} needs help at {place}.{car}{quiet}");
+                (self.agent_dial.to_owned(), read)
+            }
+            Action::FindCaller => {
+                let read = format!(
+                    "The phone of the caller has sent nothing for a minute. It was last at \
+                     {place}.{quiet}"
+                );
+                (self.phone().to_owned(), read)
+            }
+            Action::CallContacts => {
+                let phones = incident::unreached_contacts(self.incident);
+                let read = format!(
+                    "These emergency contacts got no SMS: {}. Tell them that {who} needs help at \
+                     {place}.{quiet}",
+                    phones.join(", ")
+                );
+                (phones.first().copied().unwrap_or_default().to_owned(), read)
+            }
+            Action::CheckCaller
+            | Action::InformCentre
+            | Action::InformContact
+            | Action::InformSupport => {
+                let dial = self.agent_dial;
+                let read = format!(
+                    "Nobody has confirmed this emergency. Find out whether the caller needs help \
+                     at {place}. If they do, call {dial}.{quiet}"
+                );
+                (self.phone().to_owned(), read)
+            }
+        }
+    }
+
+    pub(crate) fn for_contact(&self) -> ContactMessage {
+        let listed = |parts: &[&str]| {
+            let known: Vec<&str> = parts.iter().copied().filter(|part| !part.is_empty()).collect();
+            known.join(", ")
+        };
+        let place = self.place.map_or_else(
+            String::new,
+            |(at, IncidentAddress { street, plus_code, .. })| {
+                let coordinates = format!("{:.5},{:.5}", at.lat(), at.lng());
+                let accuracy = self.accuracy().map_or(String::new(), |it| format!("+/-{it}"));
+                listed(&[street.as_deref().unwrap_or_default(), plus_code, &coordinates, &accuracy])
+            },
+        );
+        let Caller { vehicle, plate, language, .. } = self.caller.clone().unwrap_or_default();
+        let values = [
+            ("name", self.caller_name().to_owned()),
+            ("place", place),
+            ("age", self.age().unwrap_or_default()),
+            ("car", listed(&[&vehicle, &plate])),
+        ];
+        let (caller, at) = (self.incident.party, self.place.map(|(at, _)| at));
+        ContactMessage { caller, at, language, values: values.into() }
+    }
+
+    /// Returns the message to a person of the support team. `more` is the number of further
+    /// anonymous incidents, which get no message of their own.
+    pub(crate) fn for_support(&self, id: IncidentId, more: usize) -> String {
+        // An anonymous sender must not choose a word of what the phones of staff show.
+        let who =
+            if incident::is_anonymous(self.incident) { "A person" } else { self.caller_name() };
+        let who = defang_links(who);
+        let needs = if self.incident.verified { "needs" } else { "may need" };
+        let place = self.place();
+        let more = match more {
+            0 => String::new(),
+            more => format!(" Further anonymous emergencies are open: {more}."),
+        };
+        format!(
+            "Emergency {id}: {who} {needs} help at {place}. Please take over the incident.{more}"
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::record::Phone;
+    use proto::record::notifications::Private;
+    use proto::record::sos::incident::Numbered;
+
+    #[test]
+    fn a_place_of_two_hours_ago_goes_out_with_its_age_and_accuracy() {
+        let body = br#"{"entries": [{"n": 0, "raised":
+            {"lat": 41.1496, "lng": -8.611, "accuracy_m": 3000, "fix_age_ms": 7200000}}]}"#;
+        let now = WallMs(1_700_000_000_000);
+        let mut incident = Incident::default();
+        for entry in crate::intake::entries(IncidentId::from_raw(7), body, now, None) {
+            incident::add(&mut incident, &entry);
+        }
+        let address =
+            IncidentAddress { street: None, between: Vec::new(), plus_code: "8CHH49XQ+RJR".into() };
+        let place = incident::best_fix(&incident).map(|fix| (fix.value.point, &address));
+        let texts = TextContext::new(&incident, place, "112", now);
+        let (_, read) = texts.task(Action::CallCentre);
+        assert!(read.ends_with("-8.61100, accurate to 3000 m, measured 120 min ago."), "{read}");
+        let told = texts.for_contact().values;
+        assert!(told["place"].ends_with("+/-3000 m") && told["age"] == "120 min", "{told:?}");
+    }
+
+    #[test]
+    fn a_task_can_be_read_aloud_and_nobody_calls_a_silent_caller() {
+        let caller = Caller {
+            name: Private("Ada".into()),
+            phone: Phone("42".into()),
+            plate: "H 1".into(),
+            ..Caller::default()
+        };
+        let mut incident = Incident {
+            caller: Some(Numbered { n: 0, at: WallMs(1), value: caller }),
+            ..Incident::default()
+        };
+        let address = IncidentAddress {
+            street: Some("Main Street".into()),
+            between: vec!["First".into(), "Second".into()],
+            plus_code: "8CHH49XQ+RJR".into(),
+        };
+        let point = Point::from_degrees(41.149_6, -8.611).unwrap();
+        let task = |incident: &Incident, place, action| {
+            TextContext::new(incident, place, "112", WallMs(1)).task(action)
+        };
+        let (dial, read) = task(&incident, Some((point, &address)), Action::CallCentre);
+        assert_eq!(dial, "112");
+        assert_eq!(
+            read,
+            "Ada needs help at Main Street between First and Second, plus code 8CHH49XQ+RJR, \
+             coordinates 41.14960,-8.61100. Car: plate H 1."
+        );
+        assert_eq!(task(&incident, None, Action::FindCaller).0, "42");
+        incident.silent = true;
+        let (dial, read) = task(&incident, None, Action::FindCaller);
+        assert!(dial.is_empty() && read.contains("Do not call"), "{read}");
+        incident.caller = None;
+        let (_, read) = task(&incident, None, Action::CallCentre);
+        assert!(read.starts_with("A person needs help at an unknown place."), "{read}");
+    }
+}

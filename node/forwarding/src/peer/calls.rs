@@ -1,0 +1,10 @@
+//! The tarpc service for calls between nodes.
+
+use proto::envelope::{Envelope, Reply};
+
+/// The service that nodes offer each other.
+#[tarpc::service]
+pub(crate) trait Peer {
+    /// Serves or forwards a request.
+    async fn call(envelope: Envelope) -> Reply;
+}

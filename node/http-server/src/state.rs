@@ -1,0 +1,79 @@
+//! The state of the middleware, and what the middleware asks of the node around it.
+
+use super::audit::AuditTrail;
+use super::rate_limits::RateLimits;
+use super::request_trace::RequestTrace;
+use super::tenant_limits::TenantLimits;
+use super::web_origin::WebOrigin;
+use crate::auth::{Identity, Verifier};
+use actors::deps::RandomSource;
+use axum::http::HeaderValue;
+use axum::response::Response;
+use domain::quota::FairPool;
+use forwarding::router::NodeRouter;
+use proto::code::{Code, Refusal};
+use proto::units::Clock;
+use proto::{NodeId, Scope, Tenancy};
+use std::sync::{Arc, OnceLock};
+
+/// All that the middleware and the extractors use. The state of a router provides it through `AsRef`.
+pub struct HttpState {
+    pub node: NodeId,
+    pub clock: Arc<dyn Clock>,
+    pub rng: Arc<dyn RandomSource>,
+    /// Verifies tokens. `None` if the node has no keys and trusts the identity headers.
+    pub verifier: Option<Arc<Verifier>>,
+    pub tenancy: Tenancy,
+    /// True if the node trusts the identity headers because only programs on this machine reach it.
+    pub local_only: bool,
+    /// The origins whose pages may call this node: the firm's own, and those of its web apps.
+    pub permitted_origins: Vec<WebOrigin>,
+    /// The proxies that may name the address of a client.
+    pub proxies: Vec<ipnet::IpNet>,
+    pub body_max_bytes: usize,
+    /// The rate limits of riders and drivers.
+    pub rate_limits: RateLimits,
+    pub tenant_limits: TenantLimits,
+    /// One permit for each request in progress.
+    pub in_flight: FairPool,
+    /// The actors, which know whether the node is overloaded. Set once they have started.
+    pub runtime: Arc<OnceLock<actors::Runtime>>,
+    pub audit: Arc<AuditTrail>,
+    /// Looks up the people of a ride, for the audit trail.
+    pub router: Arc<NodeRouter>,
+    pub host: Box<dyn Host>,
+}
+
+/// The node that runs the server. It knows the cluster and the operator's configuration.
+pub trait Host: Send + Sync {
+    /// Fails with the reason until the node has seen enough of its cluster to serve.
+    fn check_serving(&self) -> Result<(), String>;
+    /// Fails with `NOT_READY` until the node has read the list of tenants.
+    fn check_tenants_known(&self) -> Result<(), Refusal>;
+    fn tenant_name(&self, tenant: Scope) -> Option<String>;
+    /// Returns the requests per second that a tenant may send to this node. `None` if there is no limit.
+    fn tenant_rate(&self, tenant: Scope) -> Option<u32>;
+    /// Translates the meaning of a code for a header `Accept-Language`. `None` if there is no translation.
+    fn error_title(&self, accepted: Option<&HeaderValue>, code: Code) -> Option<String>;
+    /// Records a request in the metrics and traces.
+    fn observe(&self, request: CompletedRequest<'_>);
+}
+
+/// A request whose response is about to be sent.
+#[derive(Debug)]
+pub struct CompletedRequest<'a> {
+    /// `GET`, `POST`, `PUT` or `other`.
+    pub method: &'static str,
+    /// The route template, or `none`.
+    pub route: String,
+    /// `OK` or the code of the refusal.
+    pub outcome: &'static str,
+    pub took_ms: u64,
+    /// `None` for an endpoint whose requests get no span.
+    pub trace: Option<RequestTrace>,
+    /// `None` without a valid token.
+    pub caller: Option<Identity>,
+    /// The header `X-App-Version`.
+    pub app_version: Option<HeaderValue>,
+    pub response: &'a Response,
+}
