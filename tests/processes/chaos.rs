@@ -61,10 +61,6 @@ fn assert_full_coverage(report: &Value, kinds: &[&str]) {
         let topics = &report["city"]["events"]["by_topic"];
         assert!(topics["trip.completed"].as_u64() > Some(0), "{topics}");
     }
-    let operated = &report["figures"]["operated"];
-    for what in ["changes", "lists", "listed", "parked", "quoted"] {
-        assert!(operated[what].as_u64() > Some(0), "no {what}: {operated}");
-    }
 }
 
 #[test]

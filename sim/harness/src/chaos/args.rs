@@ -14,8 +14,7 @@ use std::time::Duration;
 ///
 /// Nodes are killed, paused, cut off, slowed down, wiped, joined and drained. A disk is filled, and
 /// clocks jump.
-/// Meanwhile, operators change prices and offer bookings to drivers, and each second a rider
-/// presses the emergency button.
+/// Meanwhile, each second a rider presses the emergency button.
 /// Faults come from the seed, one about every ten seconds. Each kind occurs once before any is
 /// repeated. A fault that takes nodes away waits until the cluster has recovered from the last one.
 /// So all kinds but kill-majority, kill-all and clock-at-start leave

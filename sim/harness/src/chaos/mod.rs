@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! flags -> own namespaces, or proxies -> nodes -> users registered
-//!      -> [ riders and drivers | faults from the seed | operators | emergencies | probes | view ]
+//!      -> [ riders and drivers | faults from the seed | emergencies | probes | view ]
 //!      -> all replicas caught up -> read back -> check -> restore a backup -> check again
 //!      -> report.html, report.json, history.jsonl
 //! ```
@@ -12,7 +12,6 @@
 //!   [`fault_record`]: the result of each. `cut_links`: which links a network partition cuts.
 //! * `network`: links that can be cut and slowed down. `cpu_limit`: cores and disks that can be
 //!   filled. `fake_time`: clocks that can be set.
-//! * [`operators`]: changes of prices, offers and ratings, and the checks of these.
 //! * `backups`: takes them during the run, and restores the last one.
 //! * [`notifications`]: the services for push and SMS.
 //! * [`locate`], [`counter_series`]: measurements during the whole run. [`invariants`]: what must
@@ -37,7 +36,6 @@ pub mod invariants;
 pub mod locate;
 mod network;
 pub mod notifications;
-pub mod operators;
 pub mod report;
 mod run;
 mod view;

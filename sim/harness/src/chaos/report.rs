@@ -10,7 +10,6 @@ use super::fault_record::{FaultRecord, FaultStats};
 use super::invariants::Violation;
 use super::locate::{LocationStats, Probe};
 use super::notifications::{DeliveryLog, NotificationStats};
-use super::operators::OperatorStats;
 use crate::bench::machine::Machine;
 use crate::chaos::counter_series::SecondStats;
 use crate::chaos::invariants;
@@ -116,8 +115,6 @@ pub struct RunStats {
     pub located: LocationStats,
     /// How locations were served during cuts.
     pub located_in_cuts: LocationStats,
-    /// What operators did.
-    pub operated: OperatorStats,
     /// The pushes and SMS.
     pub notifications: NotificationStats,
     /// Time from an event to the first request for its push or SMS, in milliseconds.
@@ -169,8 +166,7 @@ pub(super) struct ChaosReportInputs<'a> {
     pub(super) panics: Vec<String>,
     pub(super) unrecovered: bool,
     pub(super) availability: Availability,
-    /// What operators did, and the violations that they found.
-    pub(super) operated: OperatorStats,
+    /// Violations that the run has found by itself.
     pub(super) found: Vec<Violation>,
     /// What the services for push and SMS have delivered.
     pub(super) journal: DeliveryLog,
@@ -245,7 +241,6 @@ impl ChaosReport {
             stall_ms: sources.stall_ms,
             located: LocationStats::of(looks.iter()),
             located_in_cuts: invariants::served_in_cuts(&records, &looks),
-            operated: sources.operated,
             notifications,
             notification_after_ms: sources.notification_after_ms,
             bound_pct: 300.0 / faults.max(1) as f64,

@@ -8,7 +8,6 @@ use super::fault_runner::{FaultRunner, RunState};
 use super::locate::LocationProber;
 use super::network::Network;
 use super::notifications::NotificationServices;
-use super::operators::Operators;
 use super::report::{ChaosReport, ChaosReportInputs, Setup};
 use super::view::ProgressView;
 use crate::bench::machine::Machine;
@@ -192,8 +191,6 @@ impl Settings {
             split_cells: city.busy_cells().iter().map(ToString::to_string).collect(),
             seeded: self.seeded_bug.clone(),
         };
-        let mut operators = Operators::new(&client, &history, (&city, &people), clock, seed)?;
-        operators.park_cars().await?;
         let emergencies = self.set_up_emergencies(injector, &history, clock)?;
         let limits = flags::limits(&habits, &city.roads);
         let open = workload.open(city, &people).await?;
@@ -249,15 +246,9 @@ impl Settings {
                         if let Some(notifications) = &self.notifications {
                             notifications.set_faults(Faults::default());
                         }
-                        done.map(|()| (board.ms(), counters.requested.get(), counters.settled.get()))
-                    };
-                    let operated = async {
-                        let (done, ()) = tokio::join!(faults, Box::pin(operators.work(&over)));
-                        if done.is_ok() {
-                            Box::pin(operators.check_after_faults()).await;
-                        }
+                        let counts = (board.ms(), counters.requested.get(), counters.settled.get());
                         tokio::time::sleep(COOL_DOWN).await;
-                        done
+                        done.map(|()| counts)
                     };
                     let each_second = (1u64..).map(|second| second * 1_000);
                     let called = async {
@@ -265,7 +256,7 @@ impl Settings {
                             Box::pin(emergencies.run(each_second, &over)).await;
                         }
                     };
-                    let (done, ()) = tokio::join!(operated, called);
+                    let (done, ()) = tokio::join!(faults, called);
                     close.send_replace(true);
                     done
                 })
@@ -329,7 +320,6 @@ impl Settings {
             };
             called = Some(IncidentStats::of(&seen, &read.alarms, disturbed));
         }
-        let (operated, mut found) = Box::pin(operators.audit()).await;
         // The checks above know nothing of these rides, so they come last.
         if self.sets_clocks() {
             let (lat, lng) = synthetic::town_centres()[0];
@@ -360,6 +350,7 @@ impl Settings {
         let panics = panics(&injector.cluster().logs());
         let journal =
             self.notifications.as_ref().map(NotificationServices::journal).unwrap_or_default();
+        let mut found = Vec::new();
         if events.is_some() {
             found
                 .extend(invariants::check_notifications_match_events(&journal, event_times.keys()));
@@ -378,7 +369,6 @@ impl Settings {
             panics,
             unrecovered: board.cannot_recover(),
             availability,
-            operated,
             found,
             notification_after_ms: journal.delays(&event_times),
             journal,

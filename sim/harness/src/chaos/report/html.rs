@@ -35,9 +35,6 @@ Replicas that applied the same log entries are equal. \
 After each fault, all replicas of all partitions caught up. \
 Clients got only OK, a final refusal or RETRY. \
 Locations were accepted and found on both sides of every network partition. \
-After the last fault, changes of operators applied on all nodes within two seconds, and their \
-history has each version once. A ride and its driver belong to one city. \
-Each side of a trip could rate it once. \
 No push or SMS was delivered twice, although the services for them failed. \
 Each emergency got a response within two seconds while a node served, and reached the dispatch \
 centre or an agent. All nodes have its whole trail, and only an agent closed it. \

@@ -1,7 +1,6 @@
 //! The report for a terminal.
 
 use super::super::fault_record::FaultStats;
-use super::super::operators::OperatorStats;
 use super::ChaosReport;
 use crate::chaos::notifications::NotificationStats;
 use crate::report::{EventStats, IncidentStats, PaymentStats, PhoneBackupStats};
@@ -37,8 +36,6 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
             of.looks
         )
     };
-    let OperatorStats { changes, offers, ratings, lists, listed, parked, quoted } =
-        figures.operated;
     let NotificationStats { pushes, sms, failed, pending } = figures.notifications;
     let after = figures.notification_after_ms;
     let states: Vec<String> =
@@ -101,14 +98,6 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
         row("positions", located(&figures.located)),
         row("positions during cuts", located(&figures.located_in_cuts)),
         row("bookings by final state", states.join(", ")),
-        row(
-            "operators",
-            format!(
-                "{changes} changes of prices, {offers} offers, {ratings} ratings, {lists} lists with \
-                 {listed} expected bookings, {parked} views of parked cars, \
-                 quotes of {quoted} nodes"
-            ),
-        ),
         row(
             "notifications delivered",
             format!(
