@@ -13,16 +13,12 @@ mod ride;
 pub(in crate::commands) mod tables;
 mod wallet;
 
-use args::{
-    BookingArgs, CancelArgs, CashArgs, ConnectionArgs, DriverArgs, EndArgs, HistoryArgs,
-    IdempotencyArgs, NewDriverArgs, PastTripArgs, PauseArgs, RateArgs, RerouteArgs, ResponseArgs,
-    RiderArgs, StartArgs, StepArgs, place,
-};
+use args::{CancelArgs, ConnectionArgs, IdempotencyArgs, NewDriverArgs, PastTripArgs, place};
 use context::CommandContext;
 use error::CommandError;
 use node::print;
+use proto::Point;
 use proto::record::VehicleType;
-use proto::{BookingId, DriverId, Point, RiderId, TripId};
 use std::process::ExitCode;
 
 /// The options of `hansom client`.
@@ -38,26 +34,15 @@ Examples:
     hansom client quote --rider ada --from 40.7585,-73.9850 --to 40.7128,-74.0060 --json
     hansom client ride --name ada --from 40.7585,-73.9850 --to 40.7128,-74.0060 --quote TEXT
 
-  The same ride step by step
-    hansom client register driver dee
-    hansom client register rider ada
-    hansom client online dee
-    hansom client ping dee 40.7580,-73.9855      (valid for ten seconds: book before they end)
-    hansom client book --rider ada --from 40.7585,-73.9850 --to 40.7128,-74.0060
-    hansom client offers dee --wait
-    hansom client accept dee
-    hansom client arrive --driver dee
-    hansom client start --driver dee
-    hansom client end --driver dee
+  What the ride cost
     hansom client receipt --rider ada
-    hansom client rate --rider ada --stars 5
-    hansom client history --rider ada
 
   JSON for a program, from another cluster, with a token
-    HANSOM_TOKEN=... hansom client --node http://10.0.0.5:8001,http://10.0.0.6:8001 --json trip trp_...
+    HANSOM_TOKEN=... hansom client --node http://10.0.0.5:8001,http://10.0.0.6:8001 --json receipt trp_... --rider ada
 
-Name a rider or a driver by id, or by the name under which they are registered. A command that names
-no trip or offer uses their current one. After a ride, `receipt` and `rate` use the last one.
+Name a rider or a driver by id, or by the name under which they are registered. Without an id,
+`cancel` uses their current ride, and `receipt` their last one. For all other requests, use curl: a
+node shows its API at /docs.
 
 All attempts of a change use one idempotency key, so that it is applied once. If no attempt gets a
 response for five seconds, the outcome is unknown. The error then shows the key; repeat the command
@@ -81,19 +66,6 @@ enum Command {
     /// Register a rider or a driver. Repeating it with the same details changes nothing.
     #[command(subcommand)]
     Register(Register),
-    /// Put a driver on duty.
-    Online(DriverArgs),
-    /// Take a driver off duty. This declines a pending offer.
-    Offline(DriverArgs),
-    /// Send the position of a driver. Searches use it for ten seconds.
-    Ping {
-        /// Driver, by id or name.
-        #[arg(value_parser = args::driver)]
-        driver: DriverId,
-        /// Position as lat,lng in degrees.
-        #[arg(value_parser = place, allow_hyphen_values = true)]
-        at: Point,
-    },
     /// List the drivers around a place.
     Nearby {
         /// Place as lat,lng in degrees.
@@ -120,89 +92,13 @@ enum Command {
     },
     /// Show the prices of a ride with each vehicle type.
     Quote(args::QuoteArgs),
-    /// Book a ride. The search for a driver starts at once.
-    Book {
-        /// Rider, by id or name.
-        #[arg(long, value_parser = args::rider)]
-        rider: RiderId,
-        #[command(flatten)]
-        booking: BookingArgs,
-        #[command(flatten)]
-        idempotency: IdempotencyArgs,
-    },
-    /// Show the pending offer of a driver.
-    Offers {
-        /// Driver, by id or name.
-        #[arg(value_parser = args::driver)]
-        driver: DriverId,
-        /// Wait until there is an offer.
-        #[arg(long)]
-        wait: bool,
-    },
-    /// Accept the pending offer of a driver, and show the trip.
-    Accept(ResponseArgs),
-    /// Decline the pending offer of a driver.
-    Decline(ResponseArgs),
-    /// Report that the driver is at the pickup.
-    Arrive(StepArgs),
-    /// Start the trip: the rider is aboard.
-    Start(StartArgs),
-    /// Pause the trip.
-    Pause(PauseArgs),
-    /// Resume a paused trip.
-    Resume(StepArgs),
-    /// Give up waiting for the rider at the pickup.
-    NoShow(StepArgs),
-    /// Give up waiting for the recipient of a delivery, and take the goods back.
-    Undeliverable(StepArgs),
-    /// Change the stops or the destination of a rider's trip.
-    Reroute(RerouteArgs),
-    /// Show the remaining stops of a driver.
-    Itinerary {
-        /// Driver, by id or name.
-        #[arg(value_parser = args::driver)]
-        driver: DriverId,
-    },
-    /// End the trip.
-    End(EndArgs),
-    /// Report that the rider has paid in cash. Before that, the driver gets no other ride.
-    Cash(CashArgs),
     /// Show the receipt of a trip that is over, with each line of the fare.
     Receipt(PastTripArgs),
-    /// Rate the driver as the rider of a trip, or the rider as its driver. Each can do so once,
-    /// until the rider completes another trip.
-    Rate(RateArgs),
     /// Cancel a trip that has not started, or a rider's booking.
     Cancel(CancelArgs),
-    /// Show a booking.
-    Booking {
-        /// Booking (bkg_...).
-        booking: BookingId,
-        #[command(flatten)]
-        freshness: args::Freshness,
-    },
-    /// Show a trip with all its steps.
-    Trip {
-        /// Trip (trp_...).
-        trip: TripId,
-        #[command(flatten)]
-        freshness: args::Freshness,
-    },
-    /// Show a rider.
-    Rider(RiderArgs),
     /// Show, credit or debit a rider's wallet, and split fares.
     #[command(subcommand)]
     Wallet(wallet::WalletCommand),
-    /// Show a driver.
-    Driver {
-        /// Driver, by id or name.
-        #[arg(value_parser = args::driver)]
-        driver: DriverId,
-        #[command(flatten)]
-        freshness: args::Freshness,
-    },
-    /// List all bookings of a rider, or all ended trips of a driver, newest first.
-    History(HistoryArgs),
 }
 
 /// The kinds of clients that can be registered.

@@ -7,7 +7,7 @@ use crate::support::tokens::{self, Issuer};
 use proto::{DriverId, RiderId};
 use serde_json::Value;
 use std::process::{Command, Stdio};
-use testkit::{WAIT_TIMEOUT, eventually, free_address};
+use testkit::{WAIT_TIMEOUT, booking_body, eventually, free_address, merged, text};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -47,6 +47,11 @@ async fn run_failing(cluster: &Cluster, arguments: &str, status: i32) -> String 
     stderr
 }
 
+/// Reads the record of the driver dee.
+async fn dee(cluster: &Cluster) -> Value {
+    cluster.at(cluster.any()).read(&format!("/v1/drivers/{}", DriverId::of_name("dee"))).await
+}
+
 /// Fails unless all words are in the text, in this order.
 fn assert_in_order(text: &str, words: &[&str]) {
     assert_eq!(missing(text, words), None, "is missing, or too early, in\n{text}");
@@ -75,17 +80,14 @@ async fn a_ride_is_two_commands() {
     let steps = ["on duty at 40.75800,-73.98550", "off_", "ASSIGNED", "IN_PROGRESS", "COMPLETED"];
     drive.wait_for_output(&steps).await;
     eventually("the driver is free again", async || {
-        let driver = json(&cluster, "driver dee").await;
+        let driver = dee(&cluster).await;
         (driver["can_accept_bookings"] == true).then_some(())
     })
     .await;
     let (status, out, stderr) = drive.interrupt().await;
     assert_eq!((status, stderr.as_str()), (0, ""), "{out}");
     assert_in_order(&out, &["COMPLETED", "dee is off duty"]);
-    assert_eq!(json(&cluster, "driver dee").await["status"], "offline");
-    let past = json(&cluster, "history --rider ada").await;
-    assert_eq!(past[0]["status"], "COMPLETED", "{past}");
-    assert!(run_ok(&cluster, "history --driver dee").await.contains("2 in all"));
+    assert_eq!(dee(&cluster).await["status"], "offline");
 }
 
 #[tokio::test]
@@ -128,61 +130,40 @@ async fn a_rider_who_stops_waiting_calls_it_off_and_no_ride_is_no_success() {
     let booking = booked["booking_id"].as_str().unwrap();
     let (status, _, stderr) = waiting.interrupt().await;
     assert!(status == 1 && stderr.contains("is called off"), "{stderr}");
-    let booking = json(&cluster, &format!("booking {booking}")).await;
+    let booking = cluster.at(cluster.any()).read(&format!("/v1/bookings/{booking}")).await;
     assert_eq!(booking["status"], "CANCELLED", "{booking}");
 }
 
 #[tokio::test]
-async fn every_step_of_a_ride_is_a_command() {
+async fn single_requests_register_search_quote_cancel_and_show_receipts() {
     let cluster = Cluster::start(1, &[]).await;
-    assert!(run_ok(&cluster, "register rider ada").await.contains("rdr_"));
+    let rider = text(&json(&cluster, "register rider ada").await["rider_id"]);
     let van = "register driver dee --vehicle suv --seats 6 --capability child_seat --plate H7";
-    let driver = json(&cluster, van).await["driver_id"].as_str().unwrap().to_owned();
-    let shown = run_ok(&cluster, &format!("driver {driver}")).await;
+    let shown = run_ok(&cluster, van).await;
     assert_in_order(&shown, &["offline", "SUV, 6 seats, child_seat, H7", "can be asked", "no"]);
-    assert!(run_ok(&cluster, "offers dee").await.contains("the driver has no open offer"));
-    assert!(run_failing(&cluster, "accept dee", 1).await.contains("offers DRIVER --wait"));
-    run_ok(&cluster, "online dee").await;
+    let driver = DriverId::of_name("dee").to_string();
+    let at = (40.758, -73.985_5);
+    cluster.at(cluster.any()).go_online(&driver, at).await;
     eventually("the driver is found", async || {
-        assert!(run_ok(&cluster, &format!("ping dee {DRIVER_POSITION}")).await.contains("applied"));
+        cluster.ping(&driver, at).await;
         let near = run_ok(&cluster, &format!("nearby {PICKUP} --vehicle suv --limit 3")).await;
         near.contains(&driver).then_some(())
     })
     .await;
+    let places = format!("--from {PICKUP} --to {DROPOFF} --seats 5");
+    let quotes = run_ok(&cluster, &format!("quote --rider ada {places}")).await;
+    assert_in_order(&quotes, &["SUV", "EUR", "--quote"]);
 
-    let ride = format!("--rider ada --from {PICKUP} --to {DROPOFF} --seats 5");
-    assert_in_order(&run_ok(&cluster, &format!("quote {ride}")).await, &["SUV", "EUR", "--quote"]);
-    let quotes = json(&cluster, &format!("quote {ride}")).await;
-    let mut rides = quotes["rides"].as_array().unwrap().iter();
-    let quote =
-        rides.find(|ride| ride["vehicle_type"] == "SUV").unwrap()["quote"].as_str().unwrap();
-    let book = format!("book {ride} --vehicle suv");
-    let mut wait = BackgroundCommand::start(client(&cluster, "offers dee --wait"));
-    let booked = json(&cluster, &format!("{book} --quote={quote}")).await;
-    let booking = booked["booking_id"].as_str().unwrap().to_owned();
+    let body = merged(booking_body(at), serde_json::json!({ "vehicle_type": "SUV" }));
+    cluster.at(cluster.any()).book_with(&rider, &body).await;
+    let trip = cluster.accept(&driver).await;
     // An error has its code, and says what to do.
-    let busy = run_failing(&cluster, &book, 1).await;
+    let busy = run_failing(&cluster, &format!("ride --name ada {places} --vehicle suv"), 1).await;
     assert_in_order(&busy, &["refused with 409 RIDER_HAS_ACTIVE_BOOKING: ", "cancel --rider"]);
-    let (status, offers, stderr) = wait.ended().await;
-    assert!(status == 0 && offers.contains(&booking), "{offers}{stderr}");
-    let trip = json(&cluster, "accept dee").await["trip_id"].as_str().unwrap().to_owned();
-    assert!(run_failing(&cluster, "offline dee", 1).await.contains("DRIVER_BUSY"));
-    for (step, status) in [
-        ("arrive", "DRIVER_ARRIVED"),
-        ("start", "IN_PROGRESS"),
-        ("pause", "PAUSED"),
-        ("resume", "IN_PROGRESS"),
-    ] {
-        let shown = run_ok(&cluster, &format!("{step} --driver dee")).await;
-        assert_in_order(&shown, &[&trip, status]);
-    }
-    assert!(
-        run_failing(&cluster, "cancel --rider ada", 1).await.contains("CANNOT_CANCEL_IN_PROGRESS")
-    );
-    run_ok(&cluster, &format!("end {trip} --driver {driver} --odometer 3.5")).await;
-    let shown = run_ok(&cluster, &format!("trip {trip}")).await;
-    assert_in_order(&shown, &["COMPLETED", "3.5 km", "PAUSED by DRIVER", "COMPLETED by DRIVER"]);
-    assert!(run_ok(&cluster, &format!("booking {booking} --stale-ok")).await.contains(&trip));
+    cluster.step(&driver, &trip, &["arrive", "start"]).await;
+    let too_late = run_failing(&cluster, "cancel --rider ada", 1).await;
+    assert!(too_late.contains("CANNOT_CANCEL_IN_PROGRESS"), "{too_late}");
+    cluster.step(&driver, &trip, &["end"]).await;
     let receipt = run_ok(&cluster, "receipt --rider ada").await;
     assert_in_order(
         &receipt,
@@ -193,48 +174,21 @@ async fn every_step_of_a_ride_is_a_command() {
         &run_ok(&cluster, "receipt --driver dee").await,
         &[&trip, "total", "driver's share"],
     );
-    assert_in_order(&run_ok(&cluster, "rate --rider ada --stars 5").await, &[&trip, "5"]);
-    assert_in_order(&run_ok(&cluster, "rate --driver dee --stars 4").await, &[&trip, "4"]);
-    let again = run_failing(&cluster, &format!("rate {trip} --rider ada --stars 1"), 1).await;
-    assert!(again.contains("RATING_CLOSED"), "{again}");
 
-    // The rider cancels the second booking.
-    run_ok(&cluster, &book).await;
-    let cancelled_in_time = run_ok(&cluster, "cancel --rider ada --reason rain").await;
-    assert!(cancelled_in_time.contains("CANCELLED"), "{cancelled_in_time}");
-    assert!(!run_ok(&cluster, "rider ada").await.contains("active booking"));
-    let past = json(&cluster, "history --rider ada").await;
-    assert_eq!(past.as_array().unwrap().len(), 2, "{past}");
-    let past = json(&cluster, &format!("history {driver}")).await;
-    assert_eq!(past[0]["trip_id"], trip.as_str(), "{past}");
-
-    // An operator cancels the third one.
-    let booking = json(&cluster, &book).await["booking_id"].as_str().unwrap().to_owned();
-    let cancelled_in_time = run_ok(&cluster, &format!("cancel {booking} --reason rain")).await;
-    assert_in_order(&cancelled_in_time, &["CANCELLED", "SYSTEM"]);
-}
-
-#[tokio::test]
-async fn a_driver_without_a_position_learns_why_no_offer_comes() {
-    let cluster = Cluster::start(1, &[]).await;
-    run_ok(&cluster, "register driver dee").await;
-    run_ok(&cluster, "online dee").await;
-    let ping = format!("hansom client ping {} LAT,LNG", DriverId::of_name("dee"));
-    let wait = BackgroundCommand::start(client(&cluster, "offers dee --wait"));
-    eventually("the command says why it waits", async || {
-        let stderr = std::fs::read_to_string(wait.stderr.path()).unwrap();
-        stderr.contains(&ping).then_some(())
-    })
-    .await;
-    eventually("the command names the reason without --wait too", async || {
-        run_ok(&cluster, "offers dee").await.contains(&ping).then_some(())
-    })
-    .await;
-    eventually("a position removes the reason", async || {
-        run_ok(&cluster, &format!("ping dee {DRIVER_POSITION}")).await;
-        (!run_ok(&cluster, "offers dee").await.contains(&ping)).then_some(())
-    })
-    .await;
+    // The rider cancels the second booking. The same key gives the same response, but not to another command.
+    let booking = cluster.at(cluster.any()).book_with(&rider, &body).await;
+    let cancel = format!("cancel {booking} --rider ada --key {}", "5".repeat(32));
+    for _ in 0..2 {
+        assert_eq!(json(&cluster, &cancel).await["status"], "CANCELLED");
+    }
+    let other = run_failing(&cluster, &format!("{cancel} --reason rain"), 1).await;
+    assert_in_order(&other, &["422 IDEMPOTENCY_KEY_REUSED", "without --key"]);
+    // The command finds the third one by itself, and an operator cancels the fourth.
+    let booking = cluster.at(cluster.any()).book_with(&rider, &body).await;
+    assert_in_order(&run_ok(&cluster, "cancel --rider ada").await, &[&booking, "CANCELLED"]);
+    let booking = cluster.at(cluster.any()).book_with(&rider, &body).await;
+    let cancelled = run_ok(&cluster, &format!("cancel {booking} --reason rain")).await;
+    assert_in_order(&cancelled, &["CANCELLED", "SYSTEM"]);
 }
 
 #[tokio::test]
@@ -242,19 +196,16 @@ async fn nonsense_is_refused_with_status_2_and_never_repeats_a_token() {
     let cluster = Cluster::start(1, &[]).await;
     let table = [
         ("", "Usage"),
-        ("ping dee 91,0", "latitude"),
-        ("ping dee here", "lat,lng"),
-        ("online rdr_0000000000000", "begins with drv_"),
-        ("history ada", "--rider or --driver"),
-        ("history", "--rider"),
+        ("nearby 91,0", "latitude"),
+        ("nearby here", "lat,lng"),
+        ("receipt --driver rdr_0000000000000", "begins with drv_"),
         ("cancel --rider ada --driver dee", "--driver"),
         ("cancel off_1 --rider ada", "trp_"),
-        ("rate --rider ada --stars 6", "1..=5"),
         ("receipt", "--rider"),
         ("register driver dee --vehicle cable-car", "SEDAN"),
-        ("book --rider ada --from 1,2 --to 1,3 --key 12", "32"),
-        ("--node https://127.0.0.1:1/v1 rider ada", "https://host"),
-        ("--token gr\u{fc}n rider ada", "visible ASCII"),
+        ("ride --name ada --from 1,2 --to 1,3 --key 12", "32"),
+        ("--node https://127.0.0.1:1/v1 register rider ada", "https://host"),
+        ("--token gr\u{fc}n register rider ada", "visible ASCII"),
     ];
     for (arguments, word) in table {
         let stderr = run_failing(&cluster, arguments, 2).await;
@@ -292,10 +243,10 @@ async fn a_client_with_a_token_acts_as_its_own_rider_or_driver() {
     let (status, out, stderr) = drive.interrupt().await;
     assert_eq!(status, 0, "{out}{stderr}");
 
-    let (status, _, none) = run(as_("", "rider ada")).await;
+    let (status, _, none) = run(as_("", "register rider ada")).await;
     assert_eq!(status, 1, "{none}");
     assert_in_order(&none, &["401 UNAUTHENTICATED", "HANSOM_TOKEN"]);
-    let (status, _, stderr) = run(as_(&ada, "driver dee")).await;
+    let (status, _, stderr) = run(as_(&ada, "receipt --driver dee")).await;
     assert!(status == 1 && stderr.contains("403 FORBIDDEN"), "{stderr}");
     // The commands for operators need a token as well.
     let node = format!("http://{}", cluster.http(1));
@@ -309,7 +260,7 @@ async fn a_client_with_a_token_acts_as_its_own_rider_or_driver() {
 
 #[tokio::test]
 async fn a_proxy_with_tls_gets_no_token_in_plain_text() {
-    for arguments in ["client rider ada", "ring"] {
+    for arguments in ["client register rider ada", "ring"] {
         let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = proxy.local_addr().unwrap();
         let mut command = hansom();
@@ -352,12 +303,6 @@ async fn a_change_without_a_response_is_settled_by_the_same_command_with_its_key
     assert_in_order(&stderr, &["gave up", "nobody knows", "--key ", "settles it"]);
     let key = stderr.split_once("--key ").unwrap().1.split('`').next().unwrap();
     assert!(run_ok(&cluster, &format!("register rider ada --key {key}")).await.contains("ada"));
-    // The same command with the same key books once. Another command with that key is refused.
-    let book = format!("book --rider ada --from {PICKUP} --to {DROPOFF} --key {}", "5".repeat(32));
-    let booking = &json(&cluster, &book).await["booking_id"];
-    assert_eq!(json(&cluster, &book).await["booking_id"], *booking);
-    let other = run_failing(&cluster, &format!("{book} --seats 2"), 1).await;
-    assert_in_order(&other, &["422 IDEMPOTENCY_KEY_REUSED", "without --key"]);
 }
 
 #[tokio::test]
@@ -374,12 +319,16 @@ async fn a_rider_agrees_to_a_surge_with_the_quote() {
         rides.find(|ride| ride["vehicle_type"] == "SEDAN" && ride["surge"] == 1.5).cloned()
     })
     .await;
-    assert_in_order(
-        &run_failing(&cluster, &format!("book {ride}"), 1).await,
-        &["PRICE_CHANGED", "--quote"],
-    );
-    let quote = sedan["quote"].as_str().unwrap();
-    let booked = json(&cluster, &format!("book {ride} --quote={quote}")).await;
+    let ride = format!("ride --name ada --from {PICKUP} --to {DROPOFF}");
+    assert_in_order(&run_failing(&cluster, &ride, 1).await, &["PRICE_CHANGED", "--quote"]);
+    let agreed = format!("--json {ride} --quote={}", text(&sedan["quote"]));
+    let mut waiting = BackgroundCommand::start(client(&cluster, &agreed));
+    let booked = waiting.wait_for_output(&["booked", "\n"]).await;
+    let booked: Value = serde_json::from_str(booked.lines().next().unwrap()).unwrap();
+    let booked = cluster
+        .at(cluster.any())
+        .read(&format!("/v1/bookings/{}", text(&booked["booking_id"])))
+        .await;
     assert_eq!(booked["surge_multiplier"], 1.5, "{booked}");
 }
 
@@ -405,7 +354,7 @@ async fn a_closed_stdout_is_not_an_error() {
         format!("ring --json --node {node}"),
         format!("lookup --node {} 40.75,-73.98", cluster.http(1)),
         "node --single --print-config".to_owned(),
-        format!("client --node {node} rider ada"),
+        format!("client --node {node} register rider ada"),
         format!("client --node {node} drive --name dee --at {DRIVER_POSITION}"),
         format!("client --node {node} ride --name ada --from {PICKUP} --to {DROPOFF}"),
     ];
@@ -417,8 +366,10 @@ async fn a_closed_stdout_is_not_an_error() {
         assert_eq!((status, stderr.as_str()), (0, ""), "`{arguments}`");
     }
     // The commands that ended have taken the driver off duty and cancelled the booking.
-    assert_eq!(json(&cluster, "driver dee").await["status"], "offline");
-    assert_eq!(json(&cluster, "rider ada").await["active_booking_id"], Value::Null);
+    assert_eq!(dee(&cluster).await["status"], "offline");
+    let ada =
+        cluster.at(cluster.any()).read(&format!("/v1/riders/{}", RiderId::of_name("ada"))).await;
+    assert_eq!(ada["active_booking_id"], Value::Null);
 }
 
 #[tokio::test]

@@ -4,9 +4,8 @@
 //! This measures how many payments a second one partition makes with a slow service:
 //! `HANSOM_CHARGES=60 cargo test --release --features slow-tests --test processes -- --nocapture one_partition`
 
-use crate::support::commands::run;
 use crate::support::emulator::{Emulator, reconcile};
-use crate::support::nodes::{Cluster, hansom, table_from};
+use crate::support::nodes::{Cluster, table_from};
 use crate::support::people::Caller;
 use futures_util::future::join_all;
 use proto::RiderId;
@@ -95,11 +94,6 @@ async fn a_driver_reports_cash_once_although_the_leader_of_the_trip_dies() {
         "held_minor": 0,
     }]);
     cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "balances", owed).await;
-    let mut command = hansom();
-    let node = format!("http://{}", cluster.http(cluster.any()));
-    command.args(["client", "--node", &node, "trip", &trip]);
-    let (status, shown, stderr) = run(command).await;
-    assert!(status == 0 && shown.contains(" EUR, CASH, PAID"), "{status}: {shown}{stderr}");
     cluster.restart(leader).await;
 }
 

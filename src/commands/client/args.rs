@@ -3,12 +3,10 @@
 use super::error::CommandError;
 use crate::commands::Credentials;
 use api::client::{Key, Party, Token};
-use api::{
-    NewBooking, NewDelivery, NewDriver, NewPlace, NewQuote, NewRecipient, NewVehicle, Proof,
-};
+use api::{NewBooking, NewDriver, NewPlace, NewQuote, NewVehicle};
 use clap::builder::{StringValueParser, TypedValueParser};
 use proto::record::VehicleType;
-use proto::{BookingId, DriverId, OfferId, Point, RiderId, TripId};
+use proto::{BookingId, DriverId, Point, RiderId, TripId};
 use std::str::FromStr;
 
 /// The start of the address of a proxy with TLS.
@@ -66,110 +64,7 @@ pub(super) struct IdempotencyArgs {
     pub(super) key: Option<Key>,
 }
 
-/// Whether a read may return outdated data.
-#[derive(Debug, Clone, Copy, clap::Args)]
-pub(super) struct Freshness {
-    /// Read the copy of the node that responds, which may be outdated.
-    #[arg(long)]
-    pub(super) stale_ok: bool,
-}
-
-/// The options of commands that show a rider.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct RiderArgs {
-    /// Rider, by id or name.
-    #[arg(value_parser = rider)]
-    pub(super) rider: RiderId,
-    #[command(flatten)]
-    pub(super) freshness: Freshness,
-}
-
-/// The options of commands that change a driver.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct DriverArgs {
-    /// Driver, by id or name.
-    #[arg(value_parser = driver)]
-    pub(super) driver: DriverId,
-    #[command(flatten)]
-    pub(super) idempotency: IdempotencyArgs,
-}
-
-/// The options of commands that respond to an offer.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct ResponseArgs {
-    /// Driver, by id or name.
-    #[arg(value_parser = driver)]
-    pub(super) driver: DriverId,
-    /// Offer (off_...); without it, the driver's pending offer.
-    pub(super) offer: Option<OfferId>,
-    #[command(flatten)]
-    pub(super) idempotency: IdempotencyArgs,
-}
-
-/// The options of commands that take a step of a trip.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct StepArgs {
-    /// Trip (trp_...); without it, the driver's current trip.
-    pub(super) trip: Option<TripId>,
-    /// Driver of the trip, by id or name.
-    #[arg(long, value_parser = driver)]
-    pub(super) driver: DriverId,
-    #[command(flatten)]
-    pub(super) idempotency: IdempotencyArgs,
-}
-
-/// The options of `start`.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct StartArgs {
-    #[command(flatten)]
-    pub(super) step: StepArgs,
-    /// Code that the rider told the driver, if the cluster requires one.
-    #[arg(long, value_name = "CODE")]
-    pub(super) otp: Option<String>,
-}
-
-/// The options of `end`.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct EndArgs {
-    #[command(flatten)]
-    pub(super) step: StepArgs,
-    /// Odometer reading, in kilometres.
-    #[arg(long, value_name = "KM")]
-    pub(super) odometer: Option<f64>,
-    /// Code that the recipient of a delivery told the driver.
-    #[arg(long, value_name = "CODE", conflicts_with = "reference")]
-    pub(super) otp: Option<String>,
-    /// Other proof of a delivery, such as the address of a photo.
-    #[arg(long, value_name = "TEXT")]
-    pub(super) reference: Option<String>,
-}
-
-/// The options of `pause`.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct PauseArgs {
-    #[command(flatten)]
-    pub(super) step: StepArgs,
-    /// Number of the stop on the way at which the car has arrived, from 1.
-    #[arg(long, value_name = "N")]
-    pub(super) stop: Option<u8>,
-}
-
-/// The options of `reroute`.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct RerouteArgs {
-    /// Rider, by id or name.
-    #[arg(long, value_parser = rider)]
-    pub(super) rider: RiderId,
-    /// Stop on the way as lat,lng. Can be repeated. These replace the stops that are ahead, so
-    /// without any, the car drives straight to the destination.
-    #[arg(long, value_name = "LAT,LNG", value_parser = place, allow_hyphen_values = true)]
-    pub(super) via: Vec<Point>,
-    /// New destination as lat,lng; without it, the destination stays.
-    #[arg(long, value_name = "LAT,LNG", value_parser = place, allow_hyphen_values = true)]
-    pub(super) to: Option<Point>,
-}
-
-/// The options that make a booking more than a private ride at once.
+/// The options that make a booking more than a direct, private ride.
 #[derive(Debug, Clone, clap::Args)]
 struct KindArgs {
     /// Share the car with other riders, for a lower, fixed price. Cars need --capability shared.
@@ -178,32 +73,12 @@ struct KindArgs {
     /// Stop on the way as lat,lng. Can be given three times.
     #[arg(long, value_name = "LAT,LNG", value_parser = place, allow_hyphen_values = true)]
     via: Vec<Point>,
-    /// Book for later, as in 2030-05-17T06:30. Without an offset, this is the time of the city.
-    #[arg(long, value_name = "TIME")]
-    pickup_at: Option<String>,
-    /// Send goods that take this many boxes. Cars need --boxes too.
-    #[arg(long, value_name = "N")]
-    boxes: Option<u8>,
 }
 
 impl KindArgs {
     fn stops(&self) -> Vec<NewPlace> {
         self.via.iter().copied().map(Into::into).collect()
     }
-
-    fn delivery(&self) -> Option<NewDelivery> {
-        self.boxes.map(|boxes| NewDelivery { recipient: None, boxes, note: None, proof: None })
-    }
-}
-
-/// The options of `cash`.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct CashArgs {
-    #[command(flatten)]
-    pub(super) step: StepArgs,
-    /// Report that the rider did not pay.
-    #[arg(long)]
-    pub(super) unpaid: bool,
 }
 
 /// A rider or a driver.
@@ -225,47 +100,13 @@ impl PartyArgs {
     }
 }
 
-/// The options of `history`.
-#[derive(Debug, Clone, Copy, clap::Args)]
-#[group(required = true, multiple = false)]
-pub(super) struct HistoryArgs {
-    /// Rider (rdr_...) or driver (drv_...).
-    #[arg(value_parser = party_id)]
-    id: Option<Party>,
-    /// Rider, by id or name.
-    #[arg(long, value_parser = rider)]
-    rider: Option<RiderId>,
-    /// Driver, by id or name.
-    #[arg(long, value_parser = driver)]
-    driver: Option<DriverId>,
-}
-
-impl HistoryArgs {
-    pub(super) fn party(self) -> Option<Party> {
-        let Self { id, rider, driver } = self;
-        id.or(PartyArgs { rider, driver }.party())
-    }
-}
-
-/// The options of commands about a ride that is over.
+/// The options of `receipt`.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct PastTripArgs {
     /// Trip (trp_...); without it, the last one that was not cancelled.
     pub(super) trip: Option<TripId>,
     #[command(flatten)]
     pub(super) by: PartyArgs,
-}
-
-/// The options of `rate`.
-#[derive(Debug, Clone, clap::Args)]
-pub(super) struct RateArgs {
-    #[command(flatten)]
-    pub(super) ridden: PastTripArgs,
-    /// Stars, 1 to 5.
-    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=5))]
-    pub(super) stars: u8,
-    #[command(flatten)]
-    pub(super) idempotency: IdempotencyArgs,
 }
 
 /// The options of `cancel`.
@@ -339,40 +180,14 @@ pub(super) struct BookingArgs {
     quote: Option<String>,
     #[command(flatten)]
     kind: KindArgs,
-    /// Name of the person who takes the goods.
-    #[arg(long, value_name = "NAME", requires_all = ["boxes", "recipient_phone"])]
-    recipient: Option<String>,
-    /// Their phone number.
-    #[arg(long, value_name = "NUMBER", requires = "recipient")]
-    recipient_phone: Option<String>,
-    /// Note for the driver of a delivery.
-    #[arg(long, requires = "boxes")]
-    note: Option<String>,
-    /// What the driver needs to end a delivery.
-    #[arg(long, requires = "boxes", value_parser = ["code", "reference"])]
-    proof: Option<String>,
 }
 
 impl BookingArgs {
     pub(super) fn new_booking(&self) -> NewBooking {
-        let delivery = self.kind.delivery().map(|goods| NewDelivery {
-            recipient: self.recipient.clone().map(|name| NewRecipient {
-                name: name.into(),
-                phone: self.recipient_phone.as_ref().map(Into::into),
-            }),
-            note: self.note.as_ref().map(Into::into),
-            proof: self
-                .proof
-                .as_ref()
-                .map(|proof| if proof == "code" { Proof::Code } else { Proof::Reference }),
-            ..goods
-        });
         NewBooking {
             vehicle_type: Some(self.vehicle),
             share: self.kind.share,
             stops: self.kind.stops(),
-            pickup_at: self.kind.pickup_at.clone(),
-            delivery,
             seats: self.seats,
             capabilities: self.capability.clone(),
             payment_method: self.pay.clone(),
@@ -410,8 +225,8 @@ impl QuoteArgs {
             capabilities: Vec::new(),
             share: self.kind.share,
             stops: self.kind.stops(),
-            pickup_at: self.kind.pickup_at.clone(),
-            delivery: self.kind.delivery(),
+            pickup_at: None,
+            delivery: None,
             by_staff: false,
             with_route: false,
         }
@@ -487,16 +302,6 @@ fn parse_id_or_name<T: FromStr<Err = proto::ids::IdError>>(
     if id { Err(format!("begins with {prefix}, or is a name")) } else { Ok(of_name(text)) }
 }
 
-/// Parses the id of a rider or a driver.
-fn party_id(text: &str) -> Result<Party, String> {
-    if let Ok(rider) = text.parse() {
-        return Ok(Party::Rider(rider));
-    }
-    let driver = text.parse().map(Party::Driver);
-    let no_id = "is not an id (rdr_..., drv_...); give a name with --rider or --driver";
-    driver.map_err(|_| no_id.to_owned())
-}
-
 fn parse_cancel_target(text: &str) -> Result<CancelTarget, String> {
     if let Ok(trip) = text.parse() {
         return Ok(CancelTarget::Trip(trip));
@@ -539,8 +344,6 @@ mod tests {
         assert_eq!(rider("dee"), Ok(RiderId::of_name("dee")));
         assert!(rider(&dee.to_string()).is_err());
         assert!(driver("drv_short").unwrap_err().contains("digits"));
-        assert_eq!(party_id(&dee.to_string()), Ok(Party::Driver(dee)));
-        assert!(party_id("dee").unwrap_err().contains("--driver"));
     }
 
     #[test]

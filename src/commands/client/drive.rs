@@ -40,10 +40,8 @@ Examples:
   Take shared rides and deliveries too
     hansom client drive --name dee --at 40.7580,-73.9855 --accept --capability shared --boxes 4
 
-  Show the offers, and respond to them from another terminal
+  Only send positions and show the offers, while your own app or curl responds
     hansom client drive --name dee --at 40.7580,-73.9855
-    hansom client accept dee
-    hansom client arrive --driver dee
 
   Store the trip as a phone does, and continue in another region if this one is lost
     hansom client drive --name dee --at 40.7580,-73.9855 --accept --phone phones
@@ -77,7 +75,7 @@ pub(super) struct DriveArgs {
 struct Car<'a> {
     printer: EventPrinter<'a>,
     driver: DriverId,
-    /// The duration of a leg; `None` if another terminal drives the trip.
+    /// The duration of a leg; `None` if another client drives the trip.
     leg_ms: Option<u64>,
     /// Where the driver waits for offers.
     home: Point,
@@ -194,8 +192,7 @@ async fn act(
         Ok(_) if context.json => Ok(json!({ "event": "offline" }).to_string()),
         Ok(_) => Ok(format!("{} is off duty", args.name)),
         Err(busy) if busy.is(Code::DriverBusy) => Err(CommandError::Sentence(format!(
-            "{driver} is on a trip and stays on duty\n  hansom client end --driver {driver} (or \
-             cancel), then hansom client offline {driver}"
+            "{driver} is on a trip and stays on duty\n  run the same command with --accept to complete the trip"
         ))),
         Err(trouble) => Err(trouble.repeatable()),
     }
@@ -376,7 +373,7 @@ impl Car<'_> {
         let left_s = Milliseconds(offer.expires_in_ms).seconds();
         let response = match self.leg_ms {
             Some(_) => String::new(),
-            None => format!("; hansom client accept {}", self.driver),
+            None => "; send its `offer_id` to POST /v1/trips/accept".to_owned(),
         };
         ClientEvent {
             event: "offer",
@@ -466,7 +463,7 @@ impl Car<'_> {
                 // Only the user has the proof. They end the trip, or report that nobody is there.
                 (None, Some(goods)) if goods.proof.is_some() && !goods.returned => {
                     print::print_message(format_args!(
-                        "the delivery needs its proof\n  hansom client end {id} --driver {driver} --otp CODE (or --reference), or undeliverable"
+                        "the delivery needs its proof\n  send `otp` or `reference` to POST /v1/trips/{id}/end"
                     ));
                     client.pause(driver, id)
                 }
@@ -484,7 +481,7 @@ impl Car<'_> {
             TripStatus::Completed if cash_due(trip).is_some() => {
                 client.report_cash(driver, id, true)
             }
-            // The terminal that paused the trip also resumes it.
+            // The client that paused the trip also resumes it.
             TripStatus::Paused | TripStatus::Completed | TripStatus::Cancelled => return Ok(()),
         };
         let call = call.with_backup(self.phone.is_some());

@@ -161,13 +161,13 @@ mod tests {
 
     #[test]
     fn a_refusal_says_its_code_its_sentence_and_what_to_do() {
-        let code = Reason::Known(Code::DriverOffline);
-        let detail = "the driver is off duty".to_owned();
-        let failure = Refused { status: 409, code, detail }.into();
+        let code = Reason::Known(Code::ZoneNotFound);
+        let detail = "no such zone".to_owned();
+        let failure = Refused { status: 404, code, detail }.into();
         let text = CommandError::Failed { failure, needs_key: true, found: None }.to_string();
         assert_eq!(
             text,
-            "refused with 409 DRIVER_OFFLINE: the driver is off duty\n  hansom client online DRIVER"
+            "refused with 404 ZONE_NOT_FOUND: no such zone\n  hansom zones lists all zones"
         );
     }
 }

@@ -97,12 +97,12 @@ impl PrintedState {
     fn code(&mut self, trip: &Trip) -> Option<ClientEvent> {
         let code = trip.otp.as_ref().filter(|_| !self.code)?;
         self.code = true;
-        let (trip, driver) = (trip.trip_id, trip.driver_id);
+        let trip = trip.trip_id;
         Some(ClientEvent {
             event: "code",
             about: json!({ "trip_id": trip.to_string(), "otp": code }),
             text: format!(
-                "tell the driver {code}; hansom client start --driver {driver} --otp {code}"
+                "tell the driver {code}; they send it as `otp` to POST /v1/trips/{trip}/start"
             ),
         })
     }
@@ -112,10 +112,6 @@ impl PrintedState {
 pub(super) async fn run(context: &CommandContext, args: RideArgs) -> Result<String, CommandError> {
     let printer = EventPrinter::new(context);
     let wanted = args.new_booking.new_booking();
-    if wanted.pickup_at.is_some() || wanted.delivery.is_some() {
-        let sentence = "ride follows the rider's one active ride; use hansom client book for later rides and deliveries";
-        return Err(CommandError::Usage(sentence.to_owned()));
-    }
     let registered = context.request(context.client.register_rider(&args.name)).await;
     let rider = registered.map_err(CommandError::repeatable)?.rider_id;
     let call = context.client.book(rider, &wanted);

@@ -2,9 +2,8 @@
 
 use crate::commands::status_name;
 use api::{
-    Booking, BookingOffer, Delivery, Driver, Fare, FixCounts, Itinerary, LatLng, Nearby, Offer,
-    Offers, PastTrip, PaymentStatus, Place, Quotes, Receipt, Rider, Trip, TripRating, TripSummary,
-    Vehicle,
+    Booking, BookingOffer, Delivery, Driver, Fare, LatLng, Nearby, PaymentStatus, Place, Quotes,
+    Receipt, Rider, Trip, TripSummary, Vehicle,
 };
 use node::print::{list, record};
 use proto::WallMs;
@@ -84,14 +83,6 @@ pub(super) fn driver(driver: &Driver, _: WallMs) -> String {
     ])
 }
 
-pub(super) fn counts(counts: &FixCounts, _: WallMs) -> String {
-    record([
-        ("applied", Some(counts.applied.to_string())),
-        ("older than known", Some(counts.stale.to_string())),
-        ("refused", Some(counts.refused.to_string())),
-    ])
-}
-
 pub(super) fn nearby(nearby: &Nearby, now: WallMs) -> String {
     let rows = nearby.drivers.iter().map(|seen| {
         let id = seen.driver_id.to_string();
@@ -129,7 +120,6 @@ pub(super) fn quotes(quotes: &Quotes, _: WallMs) -> String {
     format!("{table}\n{km:.1} km, {} min{keep}", duration_s.div_ceil(60))
 }
 
-/// Formats an amount in minor units with its currency, such as `6.42 EUR`.
 /// Formats an amount that may be negative.
 pub(super) fn signed_amount(minor: i64, currency: &str) -> String {
     let sign = if minor < 0 { "-" } else { "" };
@@ -142,6 +132,7 @@ pub(super) fn balances(balances: &[api::WalletBalance]) -> Option<String> {
     (!balances.is_empty()).then(|| each.collect::<Vec<_>>().join(", "))
 }
 
+/// Formats an amount in minor units with its currency, such as `6.42 EUR`.
 pub(super) fn amount(minor: u64, currency: &str) -> Option<String> {
     let currency: Currency = currency.parse().ok()?;
     Some(format!("{} {currency}", money(minor, currency.decimals())))
@@ -194,23 +185,6 @@ fn delivery(goods: &Delivery) -> String {
     let code = goods.code.as_ref().map_or(String::new(), |code| format!(", code {code}"));
     let returned = if goods.returned { ", back to the sender" } else { "" };
     format!("{} boxes for {}{code}{returned}", goods.boxes, goods.recipient.name)
-}
-
-pub(super) fn itinerary(itinerary: &Itinerary, _: WallMs) -> String {
-    let rows = itinerary.stops.iter().map(|stop| {
-        let eta = stop.eta_sec.map_or(String::new(), |s| format!("in {s} s"));
-        [
-            status_name(&stop.action),
-            format_place(&stop.place),
-            stop.load.to_string(),
-            eta,
-            optional_cell(stop.trip_id).unwrap_or_default(),
-        ]
-    });
-    match itinerary.stops.is_empty() {
-        true => "the driver has no stop ahead".to_owned(),
-        false => list(["action", "at", "load", "arrival", "trip"], rows),
-    }
 }
 
 /// Returns the fare of a completed trip, with its currency.
@@ -314,65 +288,6 @@ pub(super) fn receipt(receipt: &Receipt, now: WallMs) -> String {
         ("payment", Some(payment)),
         ("late tip", receipt.late_tip.as_ref().and_then(late_tip)),
     ])
-}
-
-pub(super) fn rating(rating: &TripRating, _: WallMs) -> String {
-    record([("trip", Some(rating.trip_id.to_string())), ("stars", Some(rating.stars.to_string()))])
-}
-
-pub(super) fn offers(offers: &Offers, _: WallMs) -> String {
-    let rows = offers.offers.iter().map(|offer: &Offer| {
-        let fare = offer.estimated_fare_minor.zip(offer.currency.as_deref());
-        [
-            offer.offer_id.to_string(),
-            offer.booking_id.to_string(),
-            degrees(offer.pickup),
-            if offer.no_destination {
-                NO_DESTINATION.to_owned()
-            } else {
-                degrees(offer.destination)
-            },
-            format!("{} m, {} s", offer.distance_m, offer.eta_sec),
-            fare.and_then(|(minor, currency)| amount(minor, currency)).unwrap_or_default(),
-            format!("{:.0} s", Milliseconds(offer.expires_in_ms).seconds()),
-        ]
-    });
-    list(["offer", "booking", "from", "to", "to the pickup", "estimated price", "left"], rows)
-}
-
-pub(super) fn bookings(bookings: &[Booking], now: WallMs) -> String {
-    let rows = bookings.iter().map(|booking| {
-        let id = |id: Option<String>| id.unwrap_or_default();
-        let price = booking.total_minor.and_then(|minor| amount(minor, &booking.currency));
-        [
-            booking.booking_id.to_string(),
-            status_name(&booking.status),
-            format_place(&booking.pickup),
-            format_place(&booking.destination),
-            id(optional_cell(booking.driver_id)),
-            id(optional_cell(booking.trip_id)),
-            price.unwrap_or_default(),
-            ago(now, booking.created_at_ms),
-        ]
-    });
-    let header = ["booking", "status", "from", "to", "driver", "trip", "price", "made"];
-    let table = list(header, rows);
-    format!("{table}\n{} in all", bookings.len())
-}
-
-pub(super) fn format_past_trips(trips: &[PastTrip], now: WallMs) -> String {
-    let rows = trips.iter().map(|trip| {
-        [
-            trip.trip_id.to_string(),
-            trip.booking_id.to_string(),
-            status_name(&trip.status),
-            degrees(trip.pickup),
-            trip.destination.map_or(NO_DESTINATION.to_owned(), degrees),
-            ago(now, trip.ended_at_ms),
-        ]
-    });
-    let table = list(["trip", "booking", "status", "from", "to", "ended"], rows);
-    format!("{table}\n{} in all", trips.len())
 }
 
 /// A time in milliseconds that is printed in seconds.
