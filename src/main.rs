@@ -120,9 +120,9 @@ enum Tool {
     #[command(subcommand)]
     Bench(Box<bench::Bench>),
     #[cfg(feature = "tools")]
-    Demo(Box<sim_harness::demo::Args>),
+    Demo(Box<sim_processes::demo::Args>),
     #[cfg(feature = "tools")]
-    Chaos(Box<sim_harness::chaos::Args>),
+    Chaos(Box<sim_processes::chaos::Args>),
     #[cfg(feature = "tools")]
     Compare(Box<sim_matching::Args>),
 }
@@ -234,15 +234,16 @@ async fn run(command: Tool) -> ExitCode {
             let clock = Arc::new(SystemClock::new());
             exit_status(
                 "demo",
-                sim_harness::demo::run(*args, clock, http_server::check_local).await,
+                sim_processes::demo::run(*args, clock, http_server::check_local).await,
             )
         }
         #[cfg(feature = "tools")]
         Tool::Compare(args) => compare_policies(&args),
         #[cfg(feature = "tools")]
-        Tool::Chaos(args) => {
-            exit_status("chaos", sim_harness::chaos::run(*args, Arc::new(SystemClock::new())).await)
-        }
+        Tool::Chaos(args) => exit_status(
+            "chaos",
+            sim_processes::chaos::run(*args, Arc::new(SystemClock::new())).await,
+        ),
     }
 }
 
@@ -261,7 +262,7 @@ fn compare_policies(args: &sim_matching::Args) -> ExitCode {
 /// The exit status is 0 if the checks pass, 1 if they fail or the run fails, and 2 for invalid
 /// usage.
 #[cfg(feature = "tools")]
-fn exit_status(command: &str, verdict: Result<bool, sim_harness::demo::DemoError>) -> ExitCode {
+fn exit_status(command: &str, verdict: Result<bool, sim_processes::demo::DemoError>) -> ExitCode {
     match verdict {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,

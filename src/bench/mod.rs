@@ -1,11 +1,11 @@
-//! `hansom bench`. [`ledger`] measures the replicated log in this process. The crate `sim-harness`
+//! `hansom bench`. [`ledger`] measures the replicated log in this process. The crate `sim-processes`
 //! measures whole nodes through their listeners.
 
 mod ledger;
 
 use forwarding::clock::SystemClock;
-use sim_harness::bench::output::Output;
-use sim_harness::bench::{BenchError, city, ingest, nearby, rides};
+use sim_processes::bench::output::Output;
+use sim_processes::bench::{BenchError, city, ingest, nearby, rides};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -47,11 +47,11 @@ pub(crate) async fn run(bench: Bench) -> ExitCode {
     let clock = || Arc::new(SystemClock::new());
     let shown = match bench {
         Bench::Ledger(args) => return ledger::run(args).await,
-        Bench::City(args) => sim_harness::bench::city(args, clock()).await,
+        Bench::City(args) => sim_processes::bench::city(args, clock()).await,
         Bench::Phones => city::run_worker(clock()),
-        Bench::Ingest { args, output } => sim_harness::bench::ingest(args, output, clock()).await,
-        Bench::Nearby { args, output } => sim_harness::bench::nearby(args, output, clock()).await,
-        Bench::Rides(args) => sim_harness::bench::rides(args, clock()).await,
+        Bench::Ingest { args, output } => sim_processes::bench::ingest(args, output, clock()).await,
+        Bench::Nearby { args, output } => sim_processes::bench::nearby(args, output, clock()).await,
+        Bench::Rides(args) => sim_processes::bench::rides(args, clock()).await,
     };
     shown.map_or_else(|error| report_error(&error), |()| ExitCode::SUCCESS)
 }

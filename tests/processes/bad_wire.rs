@@ -15,7 +15,7 @@ use ledger::replicated::bootstrap::ClusterId;
 use proto::envelope::{Envelope, FRAME_MAX, Route, Subject};
 use proto::{Code, DriverId, NodeId, Slot};
 use serde_json::{Value, json};
-use sim_harness::nodes::process::KillOnDrop;
+use sim_processes::nodes::process::KillOnDrop;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -290,7 +290,7 @@ async fn a_node_starts_with_the_files_of_init_and_nothing_replaces_them() {
     let http = free_address();
     let mut command = node(&format!("--http {http} --peer {} --config", free_address()));
     command.arg(home.join("hansom.toml")).stderr(Stdio::null());
-    let _node = sim_harness::nodes::process::KillOnDrop(command.spawn().unwrap());
+    let _node = sim_processes::nodes::process::KillOnDrop(command.spawn().unwrap());
     let mut mint = hansom();
     mint.args(["token", "mint", "--role", "operator", "--keys"]).arg(home.join("token-keys.json"));
     let (_, token, _) = run(mint).await;

@@ -6,7 +6,7 @@
 
 use crate::support::nodes::Cluster;
 use serde_json::{Value, json};
-use sim_harness::stats::Distribution;
+use sim_processes::stats::Distribution;
 use testkit::{SQUARE, eventually, now_ms};
 
 /// Number of responses in a run that is no measurement.

@@ -5,7 +5,7 @@ use crate::support::skip::{PROMETHEUS, has};
 use reqwest::Url;
 use reqwest::header::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
-use sim_harness::nodes::process::KillOnDrop;
+use sim_processes::nodes::process::KillOnDrop;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};

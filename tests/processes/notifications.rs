@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use proto::IncidentId;
 use reqwest::Url;
 use serde_json::{Value, json};
-use sim_harness::nodes::process::KillOnDrop;
+use sim_processes::nodes::process::KillOnDrop;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{SocketAddr, TcpStream};

@@ -9,7 +9,7 @@ use crate::support::nodes::{Cluster, hansom, table_from};
 use crate::support::people::Caller;
 use crate::support::skip;
 use serde_json::{Value, json};
-use sim_harness::nodes::process::KillOnDrop;
+use sim_processes::nodes::process::KillOnDrop;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};

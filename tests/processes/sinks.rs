@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use proto::consumer::{Verdict, classify};
 use serde_json::{Value, json};
 use sha2::Sha256;
-use sim_harness::nodes::process::KillOnDrop;
+use sim_processes::nodes::process::KillOnDrop;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader};
 use std::process::{ChildStdout, Command, Stdio};

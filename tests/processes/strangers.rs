@@ -6,7 +6,7 @@ use crate::support::test_lock::ClusterPermit;
 use crate::support::tokens::{Issuer, authorization, cluster_with};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use sim_harness::nodes::process::KillOnDrop;
+use sim_processes::nodes::process::KillOnDrop;
 use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;

@@ -69,9 +69,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
         &["fuzz", "samples", "testkit"],
     ),
     ("roads", &["proto"], &["fuzz"]),
+    ("sim-harness", &["api", "proto", "roads"], &["forwarding"]),
     (
-        "sim-harness",
-        &["api", "proto", "roads"],
+        "sim-processes",
+        &["api", "proto", "roads", "sim-harness"],
         &["connectors", "forwarding", "http-server", "node"],
     ),
     (
@@ -108,6 +109,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
             "roads",
             "sim-harness",
             "sim-matching",
+            "sim-processes",
         ],
         &["testkit"],
     ),

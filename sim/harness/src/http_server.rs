@@ -24,10 +24,10 @@ pub(crate) const HANG_DURATION: Duration = Duration::from_secs(60);
 /// The caller gets no response.
 #[derive(Debug, thiserror::Error)]
 #[error("the response is lost")]
-pub(crate) struct ResponseDropped;
+pub struct ResponseDropped;
 
 /// Serves requests until it is dropped. All connections end with it.
-pub(crate) async fn serve<H, A>(listener: TcpListener, handle: H)
+pub async fn serve<H, A>(listener: TcpListener, handle: H)
 where
     H: Fn(hyper::Request<Incoming>) -> A + Clone + Send + 'static,
     A: Future<Output = Result<Response<Body>, ResponseDropped>> + Send + 'static,

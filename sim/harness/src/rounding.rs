@@ -8,12 +8,12 @@
     clippy::cast_sign_loss,
     reason = "the cast saturates, as documented"
 )]
-pub(crate) fn saturating_round(quantity: f64) -> u64 {
+pub fn saturating_round(quantity: f64) -> u64 {
     quantity.round() as u64
 }
 
 /// Like [`saturating_round`], but returns 32 bits.
-pub(crate) fn saturating_u32(quantity: f64) -> u32 {
+pub fn saturating_u32(quantity: f64) -> u32 {
     u32::try_from(saturating_round(quantity)).unwrap_or(u32::MAX)
 }
 

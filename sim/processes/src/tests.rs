@@ -2,21 +2,32 @@
 
 mod proxy;
 
-use super::*;
-use crate::checker::{Violation, check};
-use crate::city::clock::CityMs;
-use crate::city::synthetic::{self, TownSpec};
-use crate::clients::readback::read_back;
 use crate::nodes::flags;
-use crate::nodes::metrics::Counters;
 use crate::report::{FaultReport, Report, ReportInputs, RunSettings};
 use axum::http::StatusCode;
 use clap::Parser;
 use forwarding::clock::SystemClock;
 use node::{Node, NodeDeps};
 use proto::Code;
+use proto::units::Clock;
 use proxy::Fault;
+use sim_harness::checker::{Violation, check};
+use sim_harness::city::City;
+use sim_harness::city::clock::CityMs;
+use sim_harness::city::synthetic::{self, TownSpec};
+use sim_harness::clients::addresses::NodeAddresses;
+use sim_harness::clients::client::Client;
+use sim_harness::clients::constant_load::ConstantLoad;
+use sim_harness::clients::context::Habits;
+use sim_harness::clients::counters::ClientCounters;
+use sim_harness::clients::readback::read_back;
+use sim_harness::clients::workload::Workload;
+use sim_harness::history::History;
+use sim_harness::node_metrics::Counters;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
 
 #[derive(Parser)]
 struct Cli {
@@ -213,19 +224,4 @@ fn a_phone_reports_at_least_once_a_second_and_a_fleet_is_not_a_flood() {
     assert_eq!(period(60.0, 200), 250);
     assert_eq!(period(30.0, 2_400), 800);
     assert_eq!(period(30.0, 20_000), 1_000);
-}
-
-#[test]
-fn the_load_nears_its_target_and_stays() {
-    let riders = 300.0;
-    let others = 100.0;
-    let target = 500.0;
-    let measured = |pause_ms: f64| others + riders * 1000.0 / pause_ms;
-    for mut pause_ms in [50.0, 1_000.0, 6_000.0] {
-        for _ in 0..20 {
-            pause_ms = adjusted_interval(pause_ms, measured(pause_ms), target);
-        }
-        assert!((measured(pause_ms) - target).abs() < 5.0, "{pause_ms}");
-    }
-    assert_eq!(adjusted_interval(4_000.0, 2_000.0, 500.0), 6_000.0, "the longest pause");
 }

@@ -3,7 +3,7 @@
 use crate::support::test_lock::ClusterPermit;
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process_group};
-use sim_harness::nodes::process::KillOnDrop;
+use sim_processes::nodes::process::KillOnDrop;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::sync_channel;

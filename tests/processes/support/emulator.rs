@@ -4,7 +4,7 @@ use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom, table_from};
 use reqwest::Client;
 use serde_json::{Value, json};
-use sim_harness::nodes::process::KillOnDrop;
+use sim_processes::nodes::process::KillOnDrop;
 use std::collections::BTreeSet;
 use tempfile::NamedTempFile;
 use testkit::{eventually, free_address};

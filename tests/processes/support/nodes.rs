@@ -10,7 +10,7 @@ use rustix::process::{
     Pid, Resource, Rlimit, Signal, WaitId, WaitIdOptions, getrlimit, setrlimit, waitid,
 };
 use serde_json::Value;
-use sim_harness::nodes::process::{ClusterSpec, KillOnDrop, Node, NodeResources, seed_flag};
+use sim_processes::nodes::process::{ClusterSpec, KillOnDrop, Node, NodeResources, seed_flag};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -44,7 +44,7 @@ use sim_harness::clients::addresses::NodeAddresses;
 use sim_harness::clients::counters::ClientCounters;
 use sim_harness::clients::population::Population;
 use sim_harness::history::{AtEnd, History, Observation, Operation};
-use sim_harness::report::WaitingBillStats;
+use sim_harness::payments::WaitingBillStats;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;

@@ -13,7 +13,7 @@ use parking_lot::MutexGuard;
 use proto::record::people::party;
 use serde_json::Value;
 use sim_harness::clients::addresses::NodeAddresses;
-use sim_harness::nodes::metrics::Counters;
+use sim_harness::node_metrics::Counters;
 use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;

@@ -5,7 +5,7 @@
 use crate::plan::fault::Kind;
 use serde::{Deserialize, Serialize};
 use sim_harness::checker::liveness::Coverage;
-use sim_harness::report::WaitingBillStats;
+use sim_harness::payments::WaitingBillStats;
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 

@@ -8,7 +8,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use sim_harness::checker::liveness::Coverage;
 use sim_harness::checker::liveness::availability::Availability;
-use sim_harness::report::WaitingBillStats;
+use sim_harness::payments::WaitingBillStats;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 

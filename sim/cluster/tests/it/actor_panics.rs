@@ -7,7 +7,7 @@ use sim_cluster::plan::schedule::{Schedule, usual};
 use sim_cluster::run::{Job, Run, run};
 use sim_cluster::search::report::SearchReport;
 use sim_cluster::world::trace::Detail;
-use sim_harness::report::WaitingBillStats;
+use sim_harness::payments::WaitingBillStats;
 
 /// Runs with card payments and frequent changes of driver, so that every kind of actor has work.
 /// Panics are the only fault of the nodes.

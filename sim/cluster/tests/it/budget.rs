@@ -11,7 +11,7 @@ use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, fetch_
 use sim_cluster::clients::{expect_success, now_ms, open, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
-use sim_harness::nodes::metrics::Counters;
+use sim_harness::node_metrics::Counters;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;

@@ -19,7 +19,7 @@ use sim_cluster::clients::{expect_success, now_ms, place, poll_until, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::{quiet_plan, visit_plan};
 use sim_cluster::world::nodes::{Cluster, ClusterSpec, http};
-use sim_harness::nodes::metrics::Counters;
+use sim_harness::node_metrics::Counters;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;

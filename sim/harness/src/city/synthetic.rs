@@ -141,7 +141,7 @@ pub fn two_towns_with_streets(plan: TownSpec) -> Result<City, BuildError> {
 
 /// Creates two towns with streets, whose rides are short. The smaller the fleet, the nearer to the
 /// centres are riders and cars, so that each rider has a free car within reach.
-pub(crate) fn two_compact_towns(plan: TownSpec) -> Result<City, BuildError> {
+pub fn two_compact_towns(plan: TownSpec) -> Result<City, BuildError> {
     let radius_m = radius_m(plan.fleet / 2, COMPACT_CARS_PER_KM2).min(RADIUS_M);
     let shape = DemandPattern { radius_m, ride_m: COMPACT_RIDE_M, ..USUAL };
     with_streets(two_towns_of_shape(plan, shape), plan.seed)
@@ -200,12 +200,12 @@ fn snap_to_street(at: Point) -> Point {
 }
 
 /// Returns the latitude and longitude of the middle of each of the two towns.
-pub(crate) fn town_centres() -> [(f64, f64); 2] {
+pub fn town_centres() -> [(f64, f64); 2] {
     [CENTRE, (CENTRE.0, CENTRE.1 + NEXT_TOWN_LNG)]
 }
 
 /// Returns which of the two towns a place is in, 1 or 2.
-pub(crate) fn town_of(place: Point) -> u16 {
+pub fn town_of(place: Point) -> u16 {
     if place.lng() < CENTRE.1 + NEXT_TOWN_LNG / 2.0 { 1 } else { 2 }
 }
 

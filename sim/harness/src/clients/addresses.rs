@@ -51,7 +51,7 @@ impl NodeAddresses {
 
 /// The address of one node index, for clients that use only this node.
 #[derive(Debug)]
-pub(crate) struct OneAddress(pub(crate) NodeAddresses, pub(crate) usize);
+pub struct OneAddress(pub NodeAddresses, pub usize);
 
 impl Seeds for OneAddress {
     fn addresses(&self) -> Vec<String> {

@@ -20,27 +20,27 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Arrivals in riders a second, as the bits of a float. It can change at any time.
 #[derive(Debug, Default)]
-pub(crate) struct Rate(AtomicU64);
+pub struct Rate(AtomicU64);
 
 impl Rate {
     /// Sets the rate, in riders a second.
-    pub(crate) fn set(&self, per_s: f64) {
+    pub fn set(&self, per_s: f64) {
         self.0.store(per_s.to_bits(), Ordering::Relaxed);
     }
 
     /// Returns the rate, in riders a second.
-    pub(crate) fn get(&self) -> f64 {
+    pub fn get(&self) -> f64 {
         f64::from_bits(self.0.load(Ordering::Relaxed))
     }
 }
 
 /// The settings of riders who arrive at a given rate.
 #[derive(Debug, Clone)]
-pub(crate) struct Arrivals {
+pub struct Arrivals {
     /// Number of riders. Each has at most one booking at a time.
-    pub(crate) riders: usize,
+    pub riders: usize,
     /// How many riders arrive each second.
-    pub(crate) rate: Arc<Rate>,
+    pub rate: Arc<Rate>,
 }
 
 /// Creates riders at the given rate, each with the next request of the list, until it is dropped.

@@ -29,9 +29,9 @@ const NOT_EXECUTED: u16 = 429;
 
 /// A client. Clones are cheap, and share their connections.
 #[derive(Debug, Clone)]
-pub(crate) struct Client {
+pub struct Client {
     /// The calls of the API.
-    pub(crate) api: api::client::Client,
+    pub api: api::client::Client,
     pub(crate) network: Arc<dyn Network>,
     addresses: NodeAddresses,
     counters: Arc<ClientCounters>,
@@ -40,7 +40,7 @@ pub(crate) struct Client {
 
 impl Client {
     /// Creates a client of these nodes.
-    pub(crate) fn new(
+    pub fn new(
         addresses: NodeAddresses,
         counters: Arc<ClientCounters>,
         clock: Arc<dyn Clock>,
@@ -73,7 +73,7 @@ impl Client {
     }
 
     /// The addresses of the nodes.
-    pub(crate) const fn addresses(&self) -> &NodeAddresses {
+    pub const fn addresses(&self) -> &NodeAddresses {
         &self.addresses
     }
 
@@ -84,7 +84,7 @@ impl Client {
 
     /// Sends a request until it gets a final response, or until the call's time is over. The
     /// idempotency key comes from `rng`.
-    pub(crate) async fn send<T: DeserializeOwned + Send>(
+    pub async fn send<T: DeserializeOwned + Send>(
         &self,
         call: Call<'_, T>,
         rng: &mut SeededRng,
@@ -130,16 +130,12 @@ impl Client {
 
     /// Reads a text such as `/metrics` or `/readyz` from one node, without retries. The error has
     /// the other response, or the reason why there was none.
-    pub(crate) async fn get_text(&self, node_index: usize, path: &str) -> Result<String, String> {
+    pub async fn get_text(&self, node_index: usize, path: &str) -> Result<String, String> {
         self.get_text_at(self.addresses.at(node_index), path).await
     }
 
     /// Reads a text from the node at an address.
-    pub(crate) async fn get_text_at(
-        &self,
-        address: SocketAddr,
-        path: &str,
-    ) -> Result<String, String> {
+    pub async fn get_text_at(&self, address: SocketAddr, path: &str) -> Result<String, String> {
         let path = api::UrlPath::from_encoded(path.to_owned());
         let read = self.api.text_of(&address.to_string(), path).await;
         match read.map_err(|none| none.to_string())? {
@@ -151,7 +147,7 @@ impl Client {
 
 /// Creates the client that all parts of the simulation use. The addresses of nodes may change. All
 /// idempotency keys come from the run's seed.
-pub(crate) fn build_client(
+pub fn build_client(
     addresses: impl Seeds + 'static,
     retry_policy: RetryPolicy,
     clock: Arc<dyn Clock>,

@@ -32,7 +32,7 @@ const POLLS_MAX: u32 = 40;
 type Result<T, E = Box<dyn Error>> = std::result::Result<T, E>;
 
 /// Takes all rides at once, east of a latitude and longitude where no other car is.
-pub(crate) async fn take(
+pub async fn take(
     client: &Client,
     clock: &dyn Clock,
     (lat, lng): (f64, f64),

@@ -6,7 +6,7 @@ use api::PastTrip;
 use proto::DriverId;
 
 /// Reads all past trips of a driver. They end where the cluster gives no response for a minute.
-pub(crate) async fn past_trips(client: &Client, driver: DriverId, seed: u64) -> Vec<PastTrip> {
+pub async fn past_trips(client: &Client, driver: DriverId, seed: u64) -> Vec<PastTrip> {
     let mut rng = SeededRng::of(seed, &format!("past trips of {driver}"));
     let mut trips = Vec::new();
     let mut cursor: Option<String> = None;

@@ -6,7 +6,7 @@ mod bills;
 mod records;
 
 pub use bills::SHORT_NOTICE_FLAG;
-pub(crate) use records::read_payments;
+pub use records::read_payments;
 
 use crate::clients::client::{Client, build_client_with_transport};
 use crate::history::{History, Operation, PaymentObservation, PaymentRequest};
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The method of rides that are paid in cash.
-pub(crate) const CASH: &str = "CASH";
+pub const CASH: &str = "CASH";
 /// One ride in this many is paid in cash. Of those, one in `one_in` is not paid at first.
 const CASH_ONE_IN: usize = 4;
 /// A tip after the ride, in minor units. It is so far below every fare that it is never cut.
@@ -80,7 +80,7 @@ pub(crate) struct EndedRide<'a> {
 
 /// The payments of all riders.
 #[derive(Debug)]
-pub(crate) struct Payments {
+pub struct Payments {
     client: Client,
     /// For requests that wait for the provider. They would count as late otherwise.
     slow: api::client::Client,
@@ -192,7 +192,7 @@ impl Payments {
     }
 
     /// Pays everything that all riders still owe, for half a minute at most.
-    pub(crate) async fn finish(&self, seed: u64) {
+    pub async fn finish(&self, seed: u64) {
         let open = self.open.lock().clone();
         let pay = |(payment, rider): (PaymentId, RiderId)| async move {
             let mut rng = SeededRng::of(seed, &format!("last look at {payment}"));

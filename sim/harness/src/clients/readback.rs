@@ -22,7 +22,7 @@ const RETRIES_MAX: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Reads all records that this history refers to.
-pub(crate) async fn read_back(client: &Client, observations: &[Observation], seed: u64) -> AtEnd {
+pub async fn read_back(client: &Client, observations: &[Observation], seed: u64) -> AtEnd {
     let (booking_ids, mut trip_ids, driver_ids) = referenced_ids(observations);
     let booking = |id| client.api.booking(id);
     let trip = |id| client.api.trip(id);

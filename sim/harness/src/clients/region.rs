@@ -36,10 +36,10 @@ const PINGS_PER_S: f64 = 2_500.0;
 
 /// The region in use. It is always the first one in a run with a single region.
 #[derive(Debug)]
-pub(crate) struct ActiveRegion {
+pub struct ActiveRegion {
     number: watch::Sender<u16>,
     /// Makes all phones run an exchange. Real ones do so each minute, and a drill here is shorter.
-    pub(crate) drills: watch::Sender<()>,
+    pub drills: watch::Sender<()>,
     /// Number of trips that wait until the region is lost, so that all are under way at once. 0 in
     /// other runs.
     crowd: usize,
@@ -49,7 +49,7 @@ pub(crate) struct ActiveRegion {
 
 impl ActiveRegion {
     /// Creates the region of a run in which a crowd of trips waits. `crowd` is 0 if none does.
-    pub(crate) fn new(crowd: usize) -> Self {
+    pub fn new(crowd: usize) -> Self {
         Self {
             number: watch::Sender::new(FIRST_REGION),
             drills: watch::Sender::new(()),
@@ -76,11 +76,7 @@ impl ActiveRegion {
     }
 
     /// Moves all clients to the nodes of the next region.
-    pub(crate) fn move_on(
-        &self,
-        (addresses, next): (&NodeAddresses, &NodeAddresses),
-        history: &History,
-    ) {
+    pub fn move_on(&self, (addresses, next): (&NodeAddresses, &NodeAddresses), history: &History) {
         let region = self.number() + 1;
         // Every observation after this one comes from the next region.
         history.note(Operation::Phone(PhoneObservation::Moved { region }));
@@ -119,7 +115,7 @@ impl ActiveRegion {
     }
 
     /// The interval between two positions of a car. `usual` unless there is a crowd.
-    pub(crate) fn ping_period(&self, usual: Duration, fleet: usize) -> Duration {
+    pub fn ping_period(&self, usual: Duration, fleet: usize) -> Duration {
         match self.crowd {
             0 => usual,
             _ => usual.max(Duration::from_secs_f64(fleet as f64 / PINGS_PER_S)),
@@ -129,7 +125,7 @@ impl ActiveRegion {
 
 /// Returns when the phone of a driver has left the region in use, because no node responds any more.
 /// `known` is the list of regions that the phone has stored.
-pub(crate) async fn left_by_phone(
+pub async fn left_by_phone(
     driver: DriverId,
     known: Regions,
     clock: Arc<dyn Clock>,

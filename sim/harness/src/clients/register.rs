@@ -14,7 +14,7 @@ use proto::record::payments::Method;
 const TOP_UP_MINOR: u64 = 10_000_000;
 
 /// A driver with an ordinary car.
-pub(crate) fn sedan(name: &str) -> NewDriver {
+pub fn sedan(name: &str) -> NewDriver {
     let plate = Some(format!("H {name}").into());
     NewDriver::new(name, NewVehicle { plate, ..NewVehicle::new(VehicleType::SEDAN) })
 }
@@ -34,7 +34,7 @@ pub(crate) async fn save_card(
 }
 
 /// Fills a rider's wallet, and lets them pay all rides from it.
-pub(crate) async fn use_wallet(
+pub async fn use_wallet(
     client: &Client,
     payments: &Payments,
     rider: RiderId,
@@ -68,7 +68,7 @@ pub(crate) async fn register_device(
 }
 
 /// Sends a request that must not be refused.
-pub(crate) async fn send_expecting_success<T: serde::de::DeserializeOwned + Send>(
+pub async fn send_expecting_success<T: serde::de::DeserializeOwned + Send>(
     client: &Client,
     call: Call<'_, T>,
     rng: &mut SeededRng,

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 const PROBE_INTERVAL_MS: u64 = 100;
 
 /// Asks all nodes whether they are ready, until it is dropped.
-pub(crate) async fn watch(client: &Client, history: &History) -> Infallible {
+pub async fn watch(client: &Client, history: &History) -> Infallible {
     // When the last round ended in which all nodes were ready.
     let mut since_ms = history.now_ms();
     loop {

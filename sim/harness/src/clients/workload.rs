@@ -95,9 +95,9 @@ enum Demand {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct People {
     /// In the order of the fleet.
-    pub(crate) drivers: Vec<DriverId>,
+    pub drivers: Vec<DriverId>,
     /// In the order of the requests.
-    pub(crate) riders: Vec<RiderId>,
+    pub riders: Vec<RiderId>,
 }
 
 impl Workload {
@@ -132,22 +132,22 @@ impl Workload {
 
     /// Lets drivers' phones store copies of their trips, if `backs_up` is true. The nodes need seal
     /// keys for it.
-    pub(crate) fn with_trip_backups(self, backs_up: bool) -> Self {
+    pub fn with_trip_backups(self, backs_up: bool) -> Self {
         Self { backs_up, ..self }
     }
 
     /// Registers all users for pushes, and riders with invented phone numbers for SMS.
-    pub(crate) fn with_notifications(self) -> Self {
+    pub fn with_notifications(self) -> Self {
         Self { is_notified: true, ..self }
     }
 
     /// Lets all clients follow this region to the next one.
-    pub(crate) fn in_region(self, region: Arc<ActiveRegion>) -> Self {
+    pub fn in_region(self, region: Arc<ActiveRegion>) -> Self {
         Self { region, ..self }
     }
 
     /// Lets riders pay by card at this provider, if one is given.
-    pub(crate) fn with_payments(
+    pub fn with_payments(
         self,
         provider: Option<Arc<ProviderServer>>,
     ) -> Result<Self, WorkloadError> {
@@ -165,12 +165,12 @@ impl Workload {
     }
 
     /// The riders' payments, for the end of the run.
-    pub(crate) fn payments(&self) -> Option<Arc<Payments>> {
+    pub fn payments(&self) -> Option<Arc<Payments>> {
         self.payments.clone()
     }
 
     /// Lets each driver work in the city that `city_of` returns for their first position.
-    pub(crate) fn in_cities(self, city_of: fn(Point) -> u16) -> Self {
+    pub fn in_cities(self, city_of: fn(Point) -> u16) -> Self {
         Self { city_of, ..self }
     }
 
@@ -180,12 +180,12 @@ impl Workload {
     }
 
     /// Replaces riders who book once by riders who arrive at a given rate.
-    pub(crate) fn with_arrivals(self, arrivals: Arrivals) -> Self {
+    pub fn with_arrivals(self, arrivals: Arrivals) -> Self {
         Self { demand: Demand::Arrivals(arrivals), ..self }
     }
 
     /// The HTTP client, for reading the records back.
-    pub(crate) fn client(&self) -> &Client {
+    pub fn client(&self) -> &Client {
         &self.client
     }
 
@@ -507,10 +507,27 @@ pub(crate) async fn control_rate(
 /// Returns the pause for `target` requests a second, if `measured` requests a second were made with
 /// this one. Requests other than polls do not depend on the pause, so repeated corrections approach
 /// the right value.
-pub(crate) fn adjusted_interval(pause_ms: f64, measured: f64, target: f64) -> f64 {
+fn adjusted_interval(pause_ms: f64, measured: f64, target: f64) -> f64 {
     (pause_ms * (measured / target).clamp(0.5, 2.0))
         .clamp(POLL_INTERVAL_RANGE_MS.0, POLL_INTERVAL_RANGE_MS.1)
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_load_nears_its_target_and_stays() {
+        let riders = 300.0;
+        let others = 100.0;
+        let target = 500.0;
+        let measured = |pause_ms: f64| others + riders * 1000.0 / pause_ms;
+        for mut pause_ms in [50.0, 1_000.0, 6_000.0] {
+            for _ in 0..20 {
+                pause_ms = adjusted_interval(pause_ms, measured(pause_ms), target);
+            }
+            assert!((measured(pause_ms) - target).abs() < 5.0, "{pause_ms}");
+        }
+        assert_eq!(adjusted_interval(4_000.0, 2_000.0, 500.0), 6_000.0, "the longest pause");
+    }
+}

@@ -378,7 +378,7 @@ pub enum PhoneObservation {
 
 impl Operation {
     /// Returns the trip and the number of a step that was confirmed to its driver. The acceptance is step 1.
-    pub(crate) const fn confirmed_step(&self) -> Option<(TripId, u32)> {
+    pub const fn confirmed_step(&self) -> Option<(TripId, u32)> {
         if let Self::AcceptAcked { trip, .. } = self {
             return Some((*trip, 1));
         }
@@ -428,7 +428,7 @@ impl History {
     }
 
     /// Creates a history that stays empty, for clients that run without end and are not checked.
-    pub(crate) fn disabled(clock: Arc<dyn Clock>) -> Self {
+    pub fn disabled(clock: Arc<dyn Clock>) -> Self {
         Self { keeps: false, ..Self::begin(clock) }
     }
 

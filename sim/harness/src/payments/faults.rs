@@ -68,7 +68,7 @@ impl Faults {
 
 /// What happens to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RequestFault {
+pub enum RequestFault {
     /// It is executed and gets a response.
     NoFault,
     /// It has no effect and no response.
@@ -95,14 +95,14 @@ struct Outage {
 
 /// Draws the fate of each request from a seed.
 #[derive(Debug)]
-pub(crate) struct FaultGenerator {
+pub struct FaultGenerator {
     faults: Faults,
     rng: SeededRng,
     outage: Option<Outage>,
 }
 
 impl FaultGenerator {
-    pub(crate) fn new(rng: SeededRng) -> Self {
+    pub fn new(rng: SeededRng) -> Self {
         Self { faults: Faults::default(), rng, outage: None }
     }
 
@@ -115,7 +115,7 @@ impl FaultGenerator {
     }
 
     /// Changes the faults from now on.
-    pub(crate) fn set(&mut self, faults: Faults, now: WallMs) {
+    pub fn set(&mut self, faults: Faults, now: WallMs) {
         self.faults = faults;
         self.outage = faults.outages.then(|| self.next_outage(now, FIRST_OUTAGE_MS));
     }
@@ -126,7 +126,7 @@ impl FaultGenerator {
         Outage { from, refuses: self.rng.chance(0.5) }
     }
 
-    pub(crate) fn next(&mut self, now: WallMs) -> RequestFault {
+    pub fn next(&mut self, now: WallMs) -> RequestFault {
         while let Some(Outage { from, refuses }) = self.outage
             && now >= from
         {

@@ -24,6 +24,7 @@ mod form;
 pub mod records;
 mod refusal;
 mod server;
+mod waiting_bills;
 mod webhook;
 
 pub use account::{
@@ -35,8 +36,9 @@ pub use card::TestCard;
 pub use command::{EmulateArgs, EmulateError, emulate};
 pub use emulator::{Emulator, Handled, Keys, PROVIDER, Reply};
 pub use faults::Faults;
-pub(crate) use faults::{FaultGenerator, RequestFault};
+pub use faults::{FaultGenerator, RequestFault};
 pub use refusal::{Decline, Refusal};
 pub use server::{ProviderServer, ServerError};
-pub(crate) use server::{read, respond};
+pub use server::{read, respond};
+pub use waiting_bills::WaitingBillStats;
 pub use webhook::Webhook;

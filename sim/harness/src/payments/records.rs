@@ -166,9 +166,8 @@ impl PaymentsAtEnd {
     }
 }
 
-/// Returns a payment of one cent.
-#[cfg(test)]
-pub(crate) fn sample_payment(id: PaymentId, status: PaymentStatus) -> Payment {
+/// Returns a payment of one cent, for tests.
+pub fn sample_payment(id: PaymentId, status: PaymentStatus) -> Payment {
     let booking = proto::BookingId::generate(id.slot(), WallMs(1), 1);
     let payment = serde_json::json!({
         "payment_id": id.to_string(), "trip_id": id.trip().to_string(), "booking_id": booking.to_string(),
@@ -176,7 +175,7 @@ pub(crate) fn sample_payment(id: PaymentId, status: PaymentStatus) -> Payment {
         "status": status, "total_minor": 1, "billed_minor": 1, "refunded_minor": 0, "currency": "EUR",
         "opened_at_ms": 1,
     });
-    serde_json::from_value(payment).unwrap()
+    serde_json::from_value(payment).expect("it has all required fields")
 }
 
 /// Returns the partitions whose accounts do not sum to zero, with the sum.

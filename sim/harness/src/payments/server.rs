@@ -177,7 +177,7 @@ impl ServerState {
 }
 
 /// Reads a request.
-pub(crate) async fn read(request: hyper::Request<Incoming>) -> Result<Request, ResponseDropped> {
+pub async fn read(request: hyper::Request<Incoming>) -> Result<Request, ResponseDropped> {
     let (parts, body) = request.into_parts();
     let form = match parts.method {
         Method::GET => parts.uri.query().unwrap_or_default().to_owned(),
@@ -197,7 +197,7 @@ pub(crate) async fn read(request: hyper::Request<Incoming>) -> Result<Request, R
 }
 
 /// Gives the caller a reply, when its time has come.
-pub(crate) async fn respond(reply: Reply) -> Result<Response<Body>, ResponseDropped> {
+pub async fn respond(reply: Reply) -> Result<Response<Body>, ResponseDropped> {
     let (status, body, replayed, after_ms) = match reply {
         Reply::Response { status, body, replayed, after_ms } => (status, body, replayed, after_ms),
         Reply::Closed => return Err(ResponseDropped),

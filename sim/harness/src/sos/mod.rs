@@ -54,7 +54,7 @@ const TASKS_MAX: usize = 1_024;
 
 /// The emergencies of a run.
 #[derive(Debug)]
-pub(crate) struct Emergencies {
+pub struct Emergencies {
     addresses: NodeAddresses,
     listeners: NodeAddresses,
     centre: Arc<CentreServer>,
@@ -72,7 +72,7 @@ pub(crate) struct Emergencies {
 impl Emergencies {
     /// Creates the phones and the support team of a run. `addresses` are the nodes' addresses for
     /// all clients, and `listeners` those for emergencies.
-    pub(crate) fn new(
+    pub fn new(
         (addresses, listeners): (NodeAddresses, NodeAddresses),
         centre: Arc<CentreServer>,
         history: &Arc<History>,
@@ -97,7 +97,7 @@ impl Emergencies {
 
     /// Lets callers press the button at these times, in milliseconds from now, until `over` is
     /// true. Then support closes everything, and all phones finish.
-    pub(crate) async fn run(&self, times_ms: impl Iterator<Item = u64>, over: &AtomicBool) {
+    pub async fn run(&self, times_ms: impl Iterator<Item = u64>, over: &AtomicBool) {
         tokio::select! {
             () = self.run_emergency_callers(times_ms, over) => {}
             never = self.support.work() => match never {},
@@ -177,7 +177,7 @@ impl Emergencies {
 
     /// Reads everything back, after all faults have ended. `names` has the nodes' names by node
     /// index.
-    pub(crate) async fn records(&self, names: Vec<String>) -> IncidentsAtEnd {
+    pub async fn records(&self, names: Vec<String>) -> IncidentsAtEnd {
         let finished = *self.finished.lock();
         let gone_ms = finished.map_or(0, |at| self.clock.mono().since(at));
         sleep(Duration::from_millis(CONVERGENCE_TIMEOUT_MS.saturating_sub(gone_ms))).await;

@@ -6,7 +6,7 @@
 //! time of an offer counts from when the rider sends the booking.
 //!
 //! This file grows the fleet and measures it. Each `worker` is a process with `driver`s and `rider`s,
-//! whose `phone`s read what the `script` lists. They are not those of [`crate::clients`], which record
+//! whose `phone`s read what the `script` lists. They are not those of [`sim_harness::clients`], which record
 //! a history, and would need much of the CPU that they share with the nodes.
 //!
 //! # Not done
@@ -31,8 +31,6 @@ use super::BenchError;
 use super::cluster::BenchCluster;
 use super::machine::{CpuTicks, Usage};
 use super::output::Measurements;
-use crate::city::clock::CityMs;
-use crate::city::synthetic::{TownSpec, two_towns_with_streets};
 use crate::report::progress::print_status;
 use crate::stats::Distribution;
 use clap::value_parser;
@@ -40,6 +38,8 @@ use futures_util::future::try_join_all;
 use process::WorkerProcess;
 use proto::units::Clock;
 use report::{Row, largest_increase};
+use sim_harness::city::clock::CityMs;
+use sim_harness::city::synthetic::{TownSpec, two_towns_with_streets};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};

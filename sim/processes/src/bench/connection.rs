@@ -114,7 +114,7 @@ pub(super) async fn drive_connection<T: Protocol>(
         while any_left && requested.len() < pacing.window && out.len() < pacing.flush_bytes {
             let now_us = clock.precise_us();
             let due_us = pacing.per_s.map_or(now_us, |per_s| {
-                began_us + crate::rounding::saturating_round(questions as f64 * 1e6 / per_s)
+                began_us + sim_harness::rounding::saturating_round(questions as f64 * 1e6 / per_s)
             });
             if due_us > now_us {
                 break;

@@ -1,11 +1,11 @@
 //! Cars in a city, as cheap as possible: a ping takes two additions, two comparisons and 32 bytes.
 //! So the result measures the nodes and not the cars.
 
-use crate::random::SeededRng;
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::record::positions::cell::Ping;
 use proto::record::positions::pings;
 use proto::{DriverId, Point, WallMs};
+use sim_harness::random::SeededRng;
 
 /// The area of the cars.
 pub(super) const CITY: &str = "New York, 40 x 40 km around Times Square";

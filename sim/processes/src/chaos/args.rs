@@ -3,8 +3,8 @@
 use super::fault::{Kind, Needs};
 use super::notifications::NotificationServices;
 use crate::demo::DemoError;
-use crate::payments::ProviderServer;
-use crate::sos::centre::CentreServer;
+use sim_harness::payments::ProviderServer;
+use sim_harness::sos::centre::CentreServer;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;

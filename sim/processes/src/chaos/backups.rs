@@ -1,12 +1,12 @@
 //! Takes backups while faults happen. At the end, the last one replaces the cluster, and must pass the checker.
 
-use crate::checker::{self, Violation};
-use crate::clients::client::Client;
-use crate::clients::readback::read_back;
 use crate::demo::Failure;
-use crate::history::Observation;
 use crate::nodes::injector::FaultInjector;
 use crate::report::progress::print_status;
+use sim_harness::checker::{self, Violation};
+use sim_harness::clients::client::Client;
+use sim_harness::clients::readback::read_back;
+use sim_harness::history::Observation;
 use std::cell::Cell;
 use std::convert::Infallible;
 use std::ffi::OsStr;

@@ -1,10 +1,10 @@
 //! Reads the counters once a second, for the timeline and for the share of seconds without late
 //! requests.
 
-use crate::clients::counters::ClientCounters;
 use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
 use serde::Serialize;
+use sim_harness::clients::counters::ClientCounters;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;

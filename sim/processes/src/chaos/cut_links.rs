@@ -2,7 +2,7 @@
 
 use super::fault::Kind;
 use super::network::Link;
-use crate::random::SeededRng;
+use sim_harness::random::SeededRng;
 
 /// The links to cut.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! The faults of a run, as values: the kinds with their properties, and a fault schedule that draws
 //! faults at random from the seed.
 
-use crate::random::SeededRng;
 use serde::Serialize;
+use sim_harness::random::SeededRng;
 use std::fmt;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The invariants of a run besides those of [`crate::checker`]. The cluster recovers from every
+//! The invariants of a run besides those of [`sim_harness::checker`]. The cluster recovers from every
 //! fault, gives no unexpected responses, sends no notification twice, and serves locations on both
 //! sides of every network partition. Also decides whether the run is valid. All are pure functions
 //! of the evidence.

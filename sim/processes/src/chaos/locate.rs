@@ -3,17 +3,17 @@
 //! Locations are served on both sides of every cut, so no node may refuse for long, whichever nodes
 //! it cannot reach.
 
-use crate::clients::addresses::{NodeAddresses, OneAddress};
-use crate::clients::client::{Client, build_client};
-use crate::clients::context::WorkloadError;
-use crate::clients::register::{sedan, send_expecting_success};
-use crate::random::SeededRng;
 use api::Fix;
 use api::client::{NearbyQuery, RetryPolicy};
 use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
 use proto::{DriverId, Point};
 use serde::Serialize;
+use sim_harness::clients::addresses::{NodeAddresses, OneAddress};
+use sim_harness::clients::client::{Client, build_client};
+use sim_harness::clients::context::WorkloadError;
+use sim_harness::clients::register::{sedan, send_expecting_success};
+use sim_harness::random::SeededRng;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

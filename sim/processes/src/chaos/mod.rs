@@ -15,7 +15,7 @@
 //! * `backups`: takes them during the run, and restores the last one.
 //! * [`notifications`]: the services for push and SMS.
 //! * [`locate`], [`counter_series`]: measurements during the whole run. [`invariants`]: what must
-//!   hold besides the invariants of [`crate::checker`]. [`report`]: figures, page and table.
+//!   hold besides the invariants of [`sim_harness::checker`]. [`report`]: figures, page and table.
 //!   `view`: the progress bar. `run`: one complete run.
 //!
 //! # Not done
@@ -50,7 +50,6 @@ use crate::demo::{
 use crate::events::NatsServer;
 use crate::nodes::injector::FaultInjector;
 use crate::nodes::process::Cluster;
-use crate::random::SeededRng;
 use crate::report::progress::print_status;
 use args::{INSIDE_NAMESPACE_FLAG, Settings};
 use cpu_limit::{CpuLimit, SmallDisk};
@@ -63,6 +62,7 @@ use network::proxies::Proxies;
 use notifications::NotificationServices;
 use proto::units::Clock;
 use report::{ChaosReport, Verdict};
+use sim_harness::random::SeededRng;
 use std::path::Path;
 use std::sync::Arc;
 

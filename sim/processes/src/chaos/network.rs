@@ -12,11 +12,11 @@ pub(super) mod proxies;
 mod relay;
 
 use crate::nodes::process::{Loopback, Sandbox};
-use crate::random::SeededRng;
 use namespaces::Namespaces;
 use parking_lot::Mutex;
 use proxies::Proxies;
 use serde::Serialize;
+use sim_harness::random::SeededRng;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;

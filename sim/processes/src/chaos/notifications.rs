@@ -2,9 +2,6 @@
 //! faults of the payment provider, and run in this process, so no fault of a node stops them. Like
 //! the real ones, they deliver a repeated request again.
 
-use crate::http_server::{ResponseDropped, serve};
-use crate::payments::{FaultGenerator, Faults, Reply, Request, RequestFault, read, respond};
-use crate::random::SeededRng;
 use crate::stats::Distribution;
 use axum::body::Body;
 use axum::http::Response;
@@ -14,6 +11,9 @@ use proto::EventId;
 use proto::units::{Clock, WallMs};
 use serde::Serialize;
 use serde_json::{Value, json};
+use sim_harness::http_server::{ResponseDropped, serve};
+use sim_harness::payments::{FaultGenerator, Faults, Reply, Request, RequestFault, read, respond};
+use sim_harness::random::SeededRng;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;

@@ -13,11 +13,11 @@ use super::notifications::{DeliveryLog, NotificationStats};
 use crate::bench::machine::Machine;
 use crate::chaos::counter_series::SecondStats;
 use crate::chaos::invariants;
-use crate::checker::liveness::availability::Availability;
-use crate::clients::counters::ClientCounters;
 use crate::report::Report;
 use crate::stats::Distribution;
 use serde::Serialize;
+use sim_harness::checker::liveness::availability::Availability;
+use sim_harness::clients::counters::ClientCounters;
 use std::collections::BTreeMap;
 
 /// The settings of a run.

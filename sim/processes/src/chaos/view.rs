@@ -2,9 +2,9 @@
 //! seconds.
 
 use super::fault_runner::RunState;
-use crate::clients::counters::ClientCounters;
 use crate::report::progress::{Printer, print_status};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use sim_harness::clients::counters::ClientCounters;
 use std::convert::Infallible;
 use std::time::Duration;
 

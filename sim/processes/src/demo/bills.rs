@@ -1,13 +1,13 @@
 //! Compares the bills of rides with the prices that were shown before.
 
-use crate::clients::client::Client;
-use crate::history::AtEnd;
-use crate::random::SeededRng;
 use crate::report::BillStats;
 use api::client::Party;
 use api::{DistanceSource, Receipt, TripStatus};
 use futures_util::stream::{self, StreamExt};
 use proto::{BookingId, DriverId, TripId};
+use sim_harness::clients::client::Client;
+use sim_harness::history::AtEnd;
+use sim_harness::random::SeededRng;
 
 /// The highest speed of a run whose bills are compared. Nodes measure a way every two seconds, and
 /// faster cars turn several corners in that time.

@@ -1,19 +1,19 @@
 //! The two cities of the demo and of chaos, each with a currency and prices of its own. They are
 //! set as documents through the API, as an operator does.
 
-use crate::city::synthetic::{town_centres, town_of};
-use crate::clients::client::Client;
-use crate::clients::context::WorkloadError;
-use crate::clients::past_trips::past_trips;
-use crate::clients::register::send_expecting_success;
 use crate::nodes::injector::{FaultInjector, READY_TIMEOUT_S};
-use crate::random::SeededRng;
 use crate::report::CityRides;
 use api::{PastTrip, PolicyAt, TripStatus};
 use futures_util::stream::{self, StreamExt};
 use proto::DriverId;
 use proto::units::Point;
 use serde_json::{Value, json};
+use sim_harness::city::synthetic::{town_centres, town_of};
+use sim_harness::clients::client::Client;
+use sim_harness::clients::context::WorkloadError;
+use sim_harness::clients::past_trips::past_trips;
+use sim_harness::clients::register::send_expecting_success;
+use sim_harness::random::SeededRng;
 use std::time::Duration;
 
 /// Distance from the middle of a city to its borders, in degrees. All places of a town are nearer.

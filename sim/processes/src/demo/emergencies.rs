@@ -2,14 +2,14 @@
 //! so no fault of a node stops it.
 
 use super::{DemoError, millis};
-use crate::clients::context::WorkloadError;
-use crate::history::History;
 use crate::nodes::injector::FaultInjector;
 use crate::report::FaultReport;
-use crate::sos::Emergencies;
-use crate::sos::centre::{CentreServer, DispatchCentre};
-use crate::sos::records::IncidentsAtEnd;
 use proto::units::Clock;
+use sim_harness::clients::context::WorkloadError;
+use sim_harness::history::History;
+use sim_harness::sos::Emergencies;
+use sim_harness::sos::centre::{CentreServer, DispatchCentre};
+use sim_harness::sos::records::IncidentsAtEnd;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Errors of `hansom demo`.
 
-use crate::clients::context::WorkloadError;
 use crate::nodes::process::ClusterError;
 use roads::{BuildError, FileError, SourceError};
+use sim_harness::clients::context::WorkloadError;
 use std::path::{Path, PathBuf};
 
 /// Why a run has no verdict.

@@ -1,11 +1,11 @@
 //! Chooses the size and the speed of a demo's city, by how much this build does on this machine. On a
 //! slow machine, a city that is too large or too fast shows an overloaded cluster instead of rides.
 
-use crate::city::clock::CityMs;
-use crate::city::synthetic::TownSpec;
-use crate::rounding::saturating_u32;
 use proto::codec;
 use proto::units::{Clock, WallMs};
+use sim_harness::city::clock::CityMs;
+use sim_harness::city::synthetic::TownSpec;
+use sim_harness::rounding::saturating_u32;
 use std::num::NonZero;
 use std::ops::RangeInclusive;
 use std::thread;
@@ -82,8 +82,8 @@ fn messages(clock: &dyn Clock) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::city::synthetic::{town_of, two_compact_towns};
-    use crate::clients::context::Habits;
+    use sim_harness::city::synthetic::{town_of, two_compact_towns};
+    use sim_harness::clients::context::Habits;
 
     #[test]
     fn a_slower_machine_gets_smaller_towns_and_only_then_a_lower_speed() {

@@ -2,9 +2,9 @@
 
 use super::stay::Town;
 use super::{DemoError, Failure};
-use crate::history::History;
 use crate::report::Report;
 use crate::report::progress::print_status;
+use sim_harness::history::History;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -9,7 +9,6 @@ mod proxy;
 pub(super) mod timeline;
 
 use super::DemoError;
-use crate::clients::addresses::NodeAddresses;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
@@ -21,6 +20,7 @@ use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use proto::Code;
 use proxy::{Proxy, refusal};
+use sim_harness::clients::addresses::NodeAddresses;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

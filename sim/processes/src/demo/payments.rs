@@ -1,9 +1,9 @@
 //! The payment provider of a run. It runs in this process, so no fault of a node stops it.
 
 use super::DemoError;
-use crate::payments::{Emulator, ProviderServer};
 use proto::units::Clock;
 use serde::Deserialize;
+use sim_harness::payments::{Emulator, ProviderServer};
 use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};

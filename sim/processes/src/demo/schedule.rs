@@ -7,16 +7,16 @@
 
 use super::Failure;
 use super::page::timeline::{FaultKind, Timeline};
-use crate::clients::client::Client;
-use crate::clients::counters::ClientCounters;
 use crate::nodes::injector::FaultInjector;
 use crate::nodes::injector::crash::{Crash, CrashEvent, CrashOutcome};
 use crate::nodes::takeover::Probes;
-use crate::random::SeededRng;
 use crate::report::faults::{DiskLoss, FaultReport, Kill, KillAll, Kills, failover_times};
 use crate::report::progress::Printer;
 use crate::scheduler_delay::SchedulerDelay;
 use proto::units::MonoMs;
+use sim_harness::clients::client::Client;
+use sim_harness::clients::counters::ClientCounters;
+use sim_harness::random::SeededRng;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -4,18 +4,18 @@
 
 use super::page::DemoPage;
 use super::{DemoError, shutdown_signal};
-use crate::city::City;
-use crate::clients::addresses::NodeAddresses;
-use crate::clients::constant_load::ConstantLoad;
-use crate::clients::context::{Habits, WorkloadError};
-use crate::clients::counters::ClientCounters;
-use crate::clients::workload::{OpenCity, People, Workload};
-use crate::history::History;
 use crate::nodes::injector::FaultInjector;
-use crate::payments::{Faults, ProviderServer};
 use crate::report::progress::print_status;
-use crate::sos::centre::CentreServer;
 use proto::units::Clock;
+use sim_harness::city::City;
+use sim_harness::clients::addresses::NodeAddresses;
+use sim_harness::clients::constant_load::ConstantLoad;
+use sim_harness::clients::context::{Habits, WorkloadError};
+use sim_harness::clients::counters::ClientCounters;
+use sim_harness::clients::workload::{OpenCity, People, Workload};
+use sim_harness::history::History;
+use sim_harness::payments::{Faults, ProviderServer};
+use sim_harness::sos::centre::CentreServer;
 use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -8,10 +8,6 @@ mod server;
 
 pub(crate) use server::NatsServer;
 
-use crate::checker::Violation;
-use crate::checker::events::check_events;
-use crate::history::AtEnd;
-use crate::history::events::{ConsumedEvent, Received};
 use crate::report::EventStats;
 use crate::report::progress::Printer;
 use api::Event;
@@ -20,6 +16,10 @@ use parking_lot::Mutex;
 use proto::EventId;
 use proto::units::Clock;
 use serde_json::json;
+use sim_harness::checker::Violation;
+use sim_harness::checker::events::check_events;
+use sim_harness::history::AtEnd;
+use sim_harness::history::events::{ConsumedEvent, Received};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;

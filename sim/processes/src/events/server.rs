@@ -1,6 +1,6 @@
 //! A NATS server that is killed now and then. It stores every message before it acknowledges it.
 
-use crate::random::SeededRng;
+use sim_harness::random::SeededRng;
 use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -4,11 +4,11 @@
 //! offer needs to reach a phone and return is added unscaled. Trips are shorter by the speed, so
 //! drivers' phones may back them up more often by the same factor.
 
-use crate::checker::liveness::{Limits, OFFER_WITHIN_MS};
-use crate::city::travel::{Routes, StraightLineModel};
-use crate::clients::context::Habits;
-use crate::rounding::saturating_u32;
 use h3o::CellIndex;
+use sim_harness::checker::liveness::{Limits, OFFER_WITHIN_MS};
+use sim_harness::city::travel::{Routes, StraightLineModel};
+use sim_harness::clients::context::Habits;
+use sim_harness::rounding::saturating_u32;
 use std::collections::BTreeMap;
 
 /// How long a driver has to respond, in city milliseconds.

@@ -4,14 +4,14 @@
 
 pub(crate) mod crash;
 
-use crate::clients::addresses::NodeAddresses;
-use crate::clients::client::Client;
-use crate::nodes::metrics::Counters;
 use crate::nodes::partitions::{Partitions, UnderReplicated};
 use crate::nodes::process::{Cluster, ClusterError};
 use api::Addresses;
 use parking_lot::{Mutex, MutexGuard};
 use proto::units::Clock;
+use sim_harness::clients::addresses::NodeAddresses;
+use sim_harness::clients::client::Client;
+use sim_harness::node_metrics::Counters;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,7 +2,6 @@
 
 pub(crate) mod flags;
 pub(crate) mod injector;
-pub mod metrics;
 pub mod partitions;
 pub(crate) mod ports;
 pub mod process;

@@ -6,9 +6,9 @@ mod equal;
 
 pub(crate) use equal::ReplicaComparison;
 
-use crate::clients::client::Client;
 use futures_util::stream::{self, StreamExt};
 use serde::{Deserialize, Serialize};
+use sim_harness::clients::client::Client;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;

@@ -11,9 +11,9 @@ pub use node::Node;
 pub use sandbox::NodeResources;
 pub(crate) use sandbox::Sandbox;
 
-use crate::clients::addresses::NodeAddresses;
 use rustix::process::Signal;
 pub(crate) use sandbox::Loopback;
+use sim_harness::clients::addresses::NodeAddresses;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -2,16 +2,16 @@
 //! registered user. Requests for this user are repeated through the surviving nodes until one
 //! succeeds. Only a leader with a majority can respond to them.
 
-use crate::clients::addresses::OneAddress;
-use crate::clients::client::{Client, build_client};
-use crate::clients::context::WorkloadError;
-use crate::clients::register::{sedan, send_expecting_success};
-use crate::random::SeededRng;
 use api::client::{BuildError, RetryPolicy};
 use futures_util::stream::{self, StreamExt};
 use proto::slot::SlotMap;
 use proto::units::{Clock, MonoMs};
 use proto::{DriverId, RiderId};
+use sim_harness::clients::addresses::OneAddress;
+use sim_harness::clients::client::{Client, build_client};
+use sim_harness::clients::context::WorkloadError;
+use sim_harness::clients::register::{sedan, send_expecting_success};
+use sim_harness::random::SeededRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -248,11 +248,11 @@ async fn register(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clients::addresses::NodeAddresses;
-    use crate::clients::counters::ClientCounters;
     use axum::{Json, Router};
     use forwarding::clock::SystemClock;
     use serde_json::json;
+    use sim_harness::clients::addresses::NodeAddresses;
+    use sim_harness::clients::counters::ClientCounters;
     use std::net::Ipv4Addr;
     use tokio::net::TcpListener;
 

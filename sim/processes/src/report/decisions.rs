@@ -2,10 +2,10 @@
 //! city. This separates the time that a booking waits for its offers from the time that it waits
 //! for cars.
 
-use crate::history::{Observation, Operation, Step};
 use crate::stats::Distribution;
 use proto::{BookingId, DriverId};
 use serde::Serialize;
+use sim_harness::history::{Observation, Operation, Step};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 

@@ -1,10 +1,10 @@
 //! What a consumer of events has received, in figures.
 
-use crate::history::events::Received;
 use crate::stats::Distribution;
 use api::TripStepped;
 use proto::record::pricing::fare::{Currency, money};
 use serde::Serialize;
+use sim_harness::history::events::Received;
 use std::collections::BTreeMap;
 
 /// The events of a run.

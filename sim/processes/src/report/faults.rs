@@ -1,12 +1,12 @@
 //! What was done to the nodes, how long its effects lasted, and whether the cluster recovered.
 
-use crate::clients::client::Client;
 use crate::nodes::injector::FaultInjector;
 use crate::nodes::partitions::ReplicaComparison;
 use crate::nodes::takeover::FirstSuccess;
 use crate::scheduler_delay::STALL_MAX_MS;
 use crate::stats::Distribution;
 use serde::Serialize;
+use sim_harness::clients::client::Client;
 use std::time::Duration;
 
 /// How long partitions may lack a replica after the last ride.

@@ -1,10 +1,10 @@
 //! How emergencies got their responses and were reported.
 
-use crate::history::{IncidentObservation, Observation, Operation};
-use crate::sos::records::ReceivedAlarm;
 use crate::stats::Distribution;
 use proto::IncidentId;
 use serde::Serialize;
+use sim_harness::history::{IncidentObservation, Observation, Operation};
+use sim_harness::sos::records::ReceivedAlarm;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The emergencies of a run.

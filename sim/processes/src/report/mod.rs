@@ -12,7 +12,6 @@ pub(super) mod progress;
 mod regions;
 mod summary;
 mod table;
-mod waiting_bills;
 
 pub use decisions::DecisionLatencies;
 pub use events::EventStats;
@@ -21,20 +20,19 @@ pub use incidents::IncidentStats;
 pub use payments::PaymentStats;
 pub use phones::PhoneBackupStats;
 pub use regions::RegionLossStats;
-pub use waiting_bills::WaitingBillStats;
 
-use crate::checker::Violation;
-use crate::checker::liveness::Coverage;
-use crate::city::travel::StraightLineModel;
-use crate::clients::context::Habits;
-use crate::clients::counters::{ClientCounters, Counter, HOPS};
-use crate::clients::workload::WorkloadOutcome;
-use crate::history::{AtEnd, Observation, Operation, Read, Step};
-use crate::nodes::metrics::Counters;
 use crate::stats::Distribution;
 use proto::{BookingId, TripId};
 use roads::demand::PublishedResult;
 use serde::Serialize;
+use sim_harness::checker::Violation;
+use sim_harness::checker::liveness::Coverage;
+use sim_harness::city::travel::StraightLineModel;
+use sim_harness::clients::context::Habits;
+use sim_harness::clients::counters::{ClientCounters, Counter, HOPS};
+use sim_harness::clients::workload::WorkloadOutcome;
+use sim_harness::history::{AtEnd, Observation, Operation, Read, Step};
+use sim_harness::node_metrics::Counters;
 use std::collections::BTreeMap;
 
 /// A booking without any offer counts as decided after this time.

@@ -1,12 +1,12 @@
 //! How riders paid, and how long it took.
 
-use super::WaitingBillStats;
-use crate::history::{Observation, PaymentRequests};
-use crate::payments::records::PaymentsAtEnd;
 use crate::stats::Distribution;
 use api::PaymentStatus;
 use proto::PaymentId;
 use serde::Serialize;
+use sim_harness::history::{Observation, PaymentRequests};
+use sim_harness::payments::WaitingBillStats;
+use sim_harness::payments::records::PaymentsAtEnd;
 use std::collections::BTreeSet;
 
 /// The payments of a run.
@@ -105,11 +105,11 @@ impl PaymentStats {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Read;
-    use crate::money::Money;
-    use crate::payments::records::{ChargeLine, sample_payment};
     use api::Payment;
     use proto::{Slot, TripId, WallMs};
+    use sim_harness::history::Read;
+    use sim_harness::money::Money;
+    use sim_harness::payments::records::{ChargeLine, sample_payment};
 
     #[test]
     fn payments_with_and_without_faults_have_their_own_times() {

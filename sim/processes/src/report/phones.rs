@@ -1,9 +1,9 @@
 //! How well drivers' phones stored their trips.
 
-use crate::history::{Observation, Operation, PhoneObservation};
 use crate::stats::Distribution;
 use proto::TripId;
 use serde::Serialize;
+use sim_harness::history::{Observation, Operation, PhoneObservation};
 use std::collections::BTreeMap;
 
 /// The copies of trips on phones.
@@ -115,8 +115,8 @@ impl PhoneBackupStats {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Step;
     use proto::{BookingId, DriverId, OfferId, Slot, WallMs};
+    use sim_harness::history::Step;
 
     #[test]
     fn a_step_is_stored_with_the_first_copy_that_has_it() {

@@ -1,10 +1,10 @@
 //! Shows the progress of a run on stderr: a bar on a terminal, and otherwise (in a log, or a pipe)
 //! a line every few seconds. So a run of minutes is never silent.
 
-use crate::clients::client::Client;
-use crate::clients::counters::{ClientCounters, Counter};
 use api::Addresses;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use sim_harness::clients::client::Client;
+use sim_harness::clients::counters::{ClientCounters, Counter};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! What happened to the trips of a lost region.
 
-use crate::checker::Violation;
-use crate::checker::lost_region::LostRegion;
-use crate::history::{Observation, ObservedState, Operation, PhoneObservation};
 use crate::stats::Distribution;
 use api::Drill;
 use serde::Serialize;
+use sim_harness::checker::Violation;
+use sim_harness::checker::lost_region::LostRegion;
+use sim_harness::history::{Observation, ObservedState, Operation, PhoneObservation};
 use std::collections::BTreeMap;
 
 /// The loss of a region, and what the next one restored.

@@ -4,10 +4,10 @@ use super::{
     BillStats, CityRides, EventStats, IncidentStats, NodeStats, PaymentStats, PhoneBackupStats,
     RegionLossStats, Report, RunSettings, ServiceStats, TrafficStats,
 };
-use crate::checker::Violation;
 use crate::stats::Distribution;
 use comfy_table::{ContentArrangement, Table, presets};
 use proto::record::pricing::fare::{Currency, money};
+use sim_harness::checker::Violation;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 

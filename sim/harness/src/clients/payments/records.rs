@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const READ_CONCURRENCY: usize = 48;
 
 /// Reads everything about payments. Waits until nothing is under way, for half a minute at most.
-pub(crate) async fn read_payments(
+pub async fn read_payments(
     payments: &Payments,
     drivers: &[DriverId],
     clock: &dyn Clock,

@@ -4,13 +4,13 @@
 use super::phone::{Phone, text};
 use super::script::Occasion;
 use super::tally::POSITION_INTERVAL_MS;
-use crate::city::travel::Leg;
 use api::LatLng;
 use api::client::{Exchange, InMemory};
 use futures_util::{SinkExt as _, StreamExt as _};
 use parking_lot::Mutex;
 use proto::{DriverId, Point};
 use serde_json::{Value, json};
+use sim_harness::city::travel::Leg;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;

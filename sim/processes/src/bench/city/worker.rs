@@ -3,12 +3,12 @@
 use super::pool::ConnectionPool;
 use super::script::Script;
 use super::tally::{PositionDue, Tally};
-use crate::city::travel::Routes;
 use parking_lot::Mutex;
 use proto::Point;
 use proto::units::Clock;
 use roads::Places;
 use serde::{Deserialize, Serialize};
+use sim_harness::city::travel::Routes;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;

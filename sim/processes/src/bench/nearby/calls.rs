@@ -8,7 +8,7 @@ use super::super::series::Series;
 use super::super::traffic::Area;
 use super::{NearbyBench, PARKED_PING_INTERVAL_S, Row, WARM_UP, build_row};
 use crate::bench::raw_http::{self, RawConnection};
-use crate::random::SeededRng;
+use sim_harness::random::SeededRng;
 use std::time::Duration;
 
 /// The names of the rows.

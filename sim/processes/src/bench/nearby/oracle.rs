@@ -66,9 +66,9 @@ fn is_nearest(responded: &SearchResponse, cars: &[Car], radius_m: f64, nearest: 
 mod tests {
     use super::super::super::traffic::CarGroup;
     use super::*;
-    use crate::rounding::saturating_u32;
     use proto::record::rides::driver::DriverStatus;
     use proto::{DriverId, WallMs};
+    use sim_harness::rounding::saturating_u32;
 
     #[test]
     fn the_nearest_are_right_and_whatever_else_is_wrong() {

@@ -1,8 +1,8 @@
 //! The progress of each ride, computed from the clients' observations. It uses no clock.
 
-use crate::history::{Observation, Operation};
 use crate::stats::Distribution;
 use proto::BookingId;
+use sim_harness::history::{Observation, Operation};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -1,15 +1,15 @@
 //! Records figures of the nodes, the machine and the clients in each second.
 
 use crate::bench::machine::{CpuTicks, Usage, thread_switches};
-use crate::clients::arrivals::Rate;
-use crate::clients::client::Client;
-use crate::clients::counters::{ClientCounters, Samples};
-use crate::history::History;
 use crate::nodes::injector::FaultInjector;
-use crate::nodes::metrics::Counters;
 use crate::stats::Distribution;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use sim_harness::clients::arrivals::Rate;
+use sim_harness::clients::client::Client;
+use sim_harness::clients::counters::{ClientCounters, Samples};
+use sim_harness::history::History;
+use sim_harness::node_metrics::Counters;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use super::super::fault_record::FaultRecord;
 use super::FaultRunner;
 use crate::demo::Failure;
 use crate::nodes::partitions::Partitions;
-use crate::random::SeededRng;
+use sim_harness::random::SeededRng;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

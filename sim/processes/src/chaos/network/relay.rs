@@ -4,7 +4,7 @@
 
 use super::{Link, LinkState, LinkStates};
 use crate::chaos::network::addresses::{TUNNEL_PORT, node_at};
-use crate::random::SeededRng;
+use sim_harness::random::SeededRng;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;

@@ -1,7 +1,6 @@
 //! Forwards requests to a living node, and the responses as they arrive. If a node fails before it
 //! responds, the next one is tried.
 
-use crate::clients::addresses::NodeAddresses;
 use api::Problem;
 use axum::Json;
 use axum::body::{Body, Bytes, to_bytes};
@@ -11,6 +10,7 @@ use axum::http::{HeaderValue, StatusCode, header, response};
 use axum::response::{IntoResponse, Response};
 use proto::Code;
 use serde_json::{Map, Value};
+use sim_harness::clients::addresses::NodeAddresses;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -4,7 +4,6 @@
 //!
 //! Each event has `event: NAME` and a line of JSON. All times are in milliseconds since 1970.
 
-use crate::clients::counters::ClientCounters;
 use crate::nodes::takeover::FirstSuccess;
 use crate::report::Report;
 use axum::response::sse::{self, KeepAlive, Sse};
@@ -13,6 +12,7 @@ use futures_util::stream;
 use parking_lot::Mutex;
 use proto::units::Clock;
 use serde::Serialize;
+use sim_harness::clients::counters::ClientCounters;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;

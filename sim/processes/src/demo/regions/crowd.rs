@@ -1,10 +1,10 @@
 //! A town in which thousands of trips are under way at once. Each rider stands beside a car, so all
 //! of them find one without much work for the nodes.
 
-use crate::city::City;
-use crate::city::clock::CityMs;
-use crate::city::synthetic::{self, TownSpec};
-use crate::rounding::saturating_round;
+use sim_harness::city::City;
+use sim_harness::city::clock::CityMs;
+use sim_harness::city::synthetic::{self, TownSpec};
+use sim_harness::rounding::saturating_round;
 
 /// How many riders book in each second of wall time.
 const BOOKINGS_PER_S: f64 = 80.0;

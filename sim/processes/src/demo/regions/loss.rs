@@ -2,17 +2,17 @@
 
 use super::Regions;
 use super::operator::RegionOperator;
-use crate::clients::client::Client;
-use crate::clients::context::WorkloadError;
-use crate::clients::counters::ClientCounters;
-use crate::clients::region::{ActiveRegion, left_by_phone};
-use crate::clients::workload::People;
 use crate::demo::Failure;
 use crate::demo::page::timeline::{FaultKind, Timeline};
-use crate::history::History;
 use crate::report::progress::Printer;
 use api::Drill;
 use proto::units::MonoMs;
+use sim_harness::clients::client::Client;
+use sim_harness::clients::context::WorkloadError;
+use sim_harness::clients::counters::ClientCounters;
+use sim_harness::clients::region::{ActiveRegion, left_by_phone};
+use sim_harness::clients::workload::People;
+use sim_harness::history::History;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,13 +1,13 @@
 //! The operator of both regions.
 
-use crate::clients::addresses::NodeAddresses;
-use crate::clients::context::WorkloadError;
-use crate::clients::workload::People;
-use crate::random::SeededRng;
 use api::client::{BuildError, Reason, Refused, Seeds as _};
 use api::{RegionPlace, Regions, RegionsFile};
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
+use sim_harness::clients::addresses::NodeAddresses;
+use sim_harness::clients::context::WorkloadError;
+use sim_harness::clients::workload::People;
+use sim_harness::random::SeededRng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
 //! Kills nodes with SIGKILL, starts them again, and measures how long their partitions do not serve.
 
 use super::FaultInjector;
-use crate::clients::client::Client;
 use crate::nodes::process::ClusterError;
 use crate::nodes::takeover::{FirstSuccess, Probes};
-use crate::random::SeededRng;
 use proto::units::MonoMs;
+use sim_harness::clients::client::Client;
+use sim_harness::random::SeededRng;
 use std::time::Duration;
 
 /// Which nodes are killed, and how they come back.
