@@ -28,8 +28,8 @@
 //!   generation that it has seen die. For some 100 ms after a restart it shows both, and the higher
 //!   one counts.
 //! * **Members.** A process is a member if the [`Transport`] delivers its messages. In a node, that is
-//!   `node::peer::gossip`, whose connections need the cluster's key and id. So a node starts gossip
-//!   only once it knows its cluster and its id, which `node::peer::discovery` finds out. A node that
+//!   `forwarding::peer::gossip`, whose connections need the cluster's key and id. So a node starts gossip
+//!   only once it knows its cluster and its id, which `forwarding::peer::discovery` finds out. A node that
 //!   has just started owns no cells until it can serve them ([`Membership::set_weight`]).
 //! * **After a pause** (SIGSTOP, a stalled machine) a process sees all other members as silent,
 //!   although the silence was its own. It detects the pause from its clock and removes no member

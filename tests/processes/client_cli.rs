@@ -322,7 +322,7 @@ async fn a_rider_agrees_to_a_surge_with_the_quote() {
     let ride = format!("ride --name ada --from {PICKUP} --to {DROPOFF}");
     assert_in_order(&run_failing(&cluster, &ride, 1).await, &["PRICE_CHANGED", "--quote"]);
     let agreed = format!("--json {ride} --quote={}", text(&sedan["quote"]));
-    let mut waiting = BackgroundCommand::start(client(&cluster, &agreed));
+    let waiting = BackgroundCommand::start(client(&cluster, &agreed));
     let booked = waiting.wait_for_output(&["booked", "\n"]).await;
     let booked: Value = serde_json::from_str(booked.lines().next().unwrap()).unwrap();
     let booked = cluster

@@ -222,7 +222,7 @@ impl Cluster {
         origin.save(&mut log).await.unwrap();
     }
 
-    /// Lets a blank disk on the machine of `node` find its place, as `node::peer::discovery` does.
+    /// Lets a blank disk on the machine of `node` find its place, as `forwarding::peer::discovery` does.
     /// The seeds are the machines of the initial nodes, and all running nodes call it.
     pub(super) async fn admit(&mut self, node: NodeId, disk: DiskId) -> Result<NodeId, TooOld> {
         let address = |node: &NodeId| format!("{node}:7101").parse().unwrap();

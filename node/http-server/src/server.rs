@@ -7,7 +7,6 @@ use crate::tls::{self, Tls};
 use axum::Router;
 use connectors::stream::BoxStream;
 use forwarding::net;
-use forwarding::net::coalescing::ReadCoalescer;
 use forwarding::net::connections::{ConnectionPermit, Connections, EvictionSignal};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,7 +25,6 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 pub struct ClientListener {
     listener: Box<dyn net::Listener>,
     connections: Arc<Connections>,
-    coalescer: ReadCoalescer,
     tls: Option<Arc<Tls>>,
 }
 
@@ -36,12 +34,7 @@ impl ClientListener {
         connections_max: usize,
         tls: Option<Arc<Tls>>,
     ) -> Self {
-        Self {
-            listener,
-            connections: Connections::new(connections_max),
-            coalescer: ReadCoalescer::default(),
-            tls,
-        }
+        Self { listener, connections: Connections::new(connections_max), tls }
     }
 
     /// Serves clients until the future is dropped. Open connections then continue.
@@ -77,7 +70,7 @@ impl ClientListener {
             match self.listener.accept().await {
                 Ok((stream, from)) => {
                     let (permit, evicted) = self.connections.acquire(from.ip());
-                    return (self.coalescer.wrap(stream, &permit.coalescing), permit, evicted);
+                    return (stream, permit, evicted);
                 }
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept client connection; will retry");

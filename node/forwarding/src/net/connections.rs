@@ -7,7 +7,6 @@
 //!
 //! A token protects only its holder's share of the connections, so there is always one to evict.
 
-use super::coalescing::CoalescingSwitch;
 use domain::quota::{FairPool, Holder, Permit, Shares};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,7 +100,6 @@ pub struct ConnectionPermit {
     number: u64,
     /// The other end of the connection.
     pub peer: IpAddr,
-    pub coalescing: CoalescingSwitch,
 }
 
 impl Connections {
@@ -127,15 +125,7 @@ impl Connections {
         table.next += 1;
         let (ends, replaced) = oneshot::channel();
         table.update_unauthenticated(peer.into(), |own| own.insert(number, ends));
-        (
-            ConnectionPermit {
-                connections: Arc::clone(self),
-                number,
-                peer,
-                coalescing: CoalescingSwitch::default(),
-            },
-            replaced,
-        )
+        (ConnectionPermit { connections: Arc::clone(self), number, peer }, replaced)
     }
 }
 

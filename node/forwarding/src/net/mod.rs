@@ -1,7 +1,6 @@
 //! The network as a trait: connect and listen. A real node uses TCP, and a simulation uses its own
 //! streams. Nothing else in this crate names a socket type.
 
-pub mod coalescing;
 pub mod connections;
 
 use connectors::stream::BoxStream;

@@ -4,6 +4,9 @@
 //! its next request, or for the next server-sent event. So hyper gets the stream when a request arrives, and loses it
 //! when the response is flushed. For server-sent events it writes only the head, and this module writes the chunks.
 //!
+//! With `hansom bench city --drivers 6000`, this saves 11 % of the memory that the fleet adds to three nodes: 630 MiB
+//! against 711, in medians of four and three runs. It saves no CPU.
+//!
 //! Taking the stream in the middle of a message would let a body pass for a request. So in every unusual case, such as
 //! HTTP/1.0, an upgrade or a body that was not read to its end, hyper keeps the connection.
 

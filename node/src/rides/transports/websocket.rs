@@ -30,8 +30,6 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use binary::{FrameRejection, Response, await_response};
 use domain::positions::validate::correct_future_times;
-use forwarding::net::coalescing::CoalescingSwitch;
-use forwarding::net::connections::ConnectionPermit;
 use http_server::Principal;
 use http_server::access;
 use http_server::auth::Identity;
@@ -75,9 +73,6 @@ const LINGER: Duration = Duration::from_secs(2);
 const END_SESSION_TIMEOUT_MS: u32 = 500;
 /// After this many bad messages in a row, the socket is closed, because the client is broken.
 const INVALID_MESSAGES_MAX: u32 = 16;
-/// From this many sockets on, a node [coalesces](forwarding::net::coalescing) their reads. With fewer, the
-/// timer would save hardly more wake-ups than it causes.
-const COALESCING_SOCKETS_MIN: usize = 64;
 
 /// Why the node closes a socket.
 enum CloseReason {
@@ -180,7 +175,6 @@ pub(crate) async fn open(
     Id(driver): Id<DriverId>,
     QueryParams(since): QueryParams<CursorQuery>,
     headers: HeaderMap,
-    permit: Option<Extension<Arc<ConnectionPermit>>>,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Reply {
     let upgrade = upgrade.map_err(|error| Problem::bad_request("WebSocket", error.body_text()))?;
@@ -219,7 +213,6 @@ pub(crate) async fn open(
         connection,
         stream,
         caller,
-        coalescing: permit.map(|permit| permit.coalescing.clone()),
         sends_state,
         invalid_messages: 0,
         last_message_at,
@@ -244,8 +237,6 @@ struct OpenSocket {
     stream: DriverStreamHandle,
     /// The caller with the token that opened it.
     caller: Principal,
-    /// `None` once it is turned on, or if the app sends binary frames, whose replies it waits for.
-    coalescing: Option<CoalescingSwitch>,
     /// True if the app reads nothing besides this socket, and so must notice its loss soon.
     sends_state: bool,
     invalid_messages: u32,
@@ -342,11 +333,6 @@ impl OpenSocket {
         if let Err(refusal) = redirect::check_driver_region(app, *context, *driver, city).await {
             return Err(CloseReason::ClosedByServer(close_code::AGAIN, refusal.detail));
         }
-        let is_crowded =
-            |_: &mut CoalescingSwitch| self.app.sockets.count() >= COALESCING_SOCKETS_MIN;
-        if let Some(coalescing) = self.coalescing.take_if(is_crowded) {
-            coalescing.turn_on();
-        }
         // A message that never ends keeps the connection busy, so only this check closes it.
         let silence = Duration::from_millis(self.app.clock.mono().since(self.last_message_at));
         if silence >= IDLE_TIMEOUT {
@@ -419,10 +405,7 @@ impl OpenSocket {
                 Ok(None) => Ok(None),
                 Err(refusal) => Err((None, refusal)),
             },
-            Message::Binary(frame) => {
-                self.coalescing = None;
-                self.handle_frame(&frame, now).map(Some)
-            }
+            Message::Binary(frame) => self.handle_frame(&frame, now).map(Some),
             Message::Ping(_) | Message::Pong(_) => {
                 // The WebSocket library responds to pings, which costs as much as a position.
                 let admitted = self.app.http.rate_limits.admit_pings(self.driver, 1);
