@@ -16,7 +16,6 @@
 #![warn(missing_docs)]
 
 mod admin;
-mod backup;
 #[cfg(feature = "client")]
 pub mod client;
 mod delivery;
@@ -29,6 +28,7 @@ mod millis;
 mod notifications;
 mod payments;
 mod people;
+mod phone_backup;
 mod place;
 mod policy;
 mod positions;
@@ -46,7 +46,6 @@ pub use admin::cluster::*;
 pub use admin::desk::*;
 pub use admin::list::*;
 pub use admin::live::*;
-pub use backup::*;
 pub use delivery::*;
 pub use empty::*;
 pub use events::*;
@@ -65,6 +64,7 @@ pub use people::logins::*;
 pub use people::party::*;
 pub use people::rating::*;
 pub use people::vehicles::*;
+pub use phone_backup::*;
 pub use place::*;
 pub use policy::flag::*;
 pub use policy::*;

@@ -20,7 +20,7 @@
 //!   help.
 //! * [`notifications`]: how riders and drivers are reached, and which notifications they get.
 //!   [`events`]: how far other systems have received events.
-//! * [`backup`]: trips that phones store, and bring back after the loss of a region.
+//! * [`phone_backup`]: trips that phones store, and bring back after the loss of a region.
 //!   [`regions`]: how the copies of a person in several regions are merged.
 //! * [`admin`]: lists of records for operators, and what the live map shows.
 //! * [`policy`]: the settings of all of these, where each city is, and which rides it serves.
@@ -32,7 +32,6 @@
 //! receive a message, call a core, persist the result through the ledger, and only then act on it.
 
 pub mod admin;
-pub mod backup;
 pub mod events;
 pub mod geo;
 pub mod load_shedding;
@@ -42,6 +41,7 @@ pub mod matching;
 pub mod notifications;
 pub mod payments;
 pub mod people;
+pub mod phone_backup;
 pub mod policy;
 pub mod positions;
 pub mod pricing;

@@ -5,8 +5,8 @@
 //! stored. It is no JWT, so it opens no other endpoint. The key of a tracker app is a sealed [`TrackerGrant`], and a
 //! payment link is a sealed [`PaymentId`]. The link of a sign-up is a sealed [`SignUpLink`].
 
-use crate::backup::SealKeys;
 use crate::config::Config;
+use crate::phone_backup::SealKeys;
 use actors::deps::Vault as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;

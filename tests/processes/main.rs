@@ -30,8 +30,6 @@ mod takeover;
 
 // The second tier.
 #[cfg(feature = "slow-tests")]
-mod backup;
-#[cfg(feature = "slow-tests")]
 mod bad_wire;
 #[cfg(feature = "slow-tests")]
 mod bench;
@@ -97,6 +95,8 @@ mod next;
 mod notifications;
 #[cfg(feature = "slow-tests")]
 mod offers;
+#[cfg(feature = "slow-tests")]
+mod phone_backup;
 #[cfg(feature = "slow-tests")]
 mod phone_cli;
 #[cfg(feature = "slow-tests")]

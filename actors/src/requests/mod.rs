@@ -2,10 +2,10 @@
 //! the command.
 
 pub(crate) mod admission;
-pub(crate) mod backup;
 pub(crate) mod follow;
 mod people;
 mod people_search;
+pub(crate) mod phone_backup;
 pub(crate) mod reports;
 mod totals;
 
@@ -25,12 +25,12 @@ use crate::supply::Cells;
 use crate::supply::search::Searcher;
 use crate::trip::Trips;
 use crate::{driver, payments};
-use backup::PhoneBackups;
 use domain::matching::dispatch::WIDEST_RADIUS_M;
 use domain::rides::booking::transfer;
 use domain::rides::trip::StepInitiator;
 use follow::Followers;
 use people_search::Scans;
+use phone_backup::PhoneBackups;
 use proto::code::{Code, Refusal};
 use proto::record::admin::map::NodeStats;
 use proto::record::command::{CarLocation, Command, Entity};

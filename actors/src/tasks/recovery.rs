@@ -7,7 +7,7 @@ use crate::env::Env;
 use crate::outbox::Outbox;
 use crate::payments::Payments;
 use crate::queue::Queues;
-use crate::requests::backup::PhoneBackups;
+use crate::requests::phone_backup::PhoneBackups;
 use crate::store::Store;
 use crate::supervisor::Supervisor;
 use crate::trip::Trips;

@@ -11,9 +11,9 @@ use ledger::{
 use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::machine::{Level, StateMachine};
-use proto::record::backup::{Backup, BackupKey};
 use proto::record::matching::explain::Explanation;
 use proto::record::payments::{Card, RefundState, Returned};
+use proto::record::phone_backup::{Backup, BackupKey};
 use proto::rpc::{ActorRequest, Found, Push, Request, Session};
 use proto::slot::SlotMap;
 use proto::units::Clock;

@@ -89,7 +89,6 @@
 //! [`DriverMessage`]: crate::DriverMessage
 
 mod backoff;
-mod backup;
 mod call;
 pub mod edge;
 mod endpoints;
@@ -103,12 +102,12 @@ mod nearby_query;
 mod node_selector;
 mod observer;
 mod payments;
+mod phone_backup;
 mod regions;
 mod retry_budget;
 mod sos;
 
 pub use backoff::RetryPolicy;
-pub use backup::{BackedUp, BackupError, Exchange, Files, InMemory, Store, StoreError, store_copy};
 pub use call::{Call, Party};
 pub use error::{Failure, OutcomeUnknown, Reason, Refused, Unreadable};
 pub use follow::{Follow, RideEvent, RideEventData};
@@ -118,6 +117,9 @@ pub use key::Key;
 pub use nearby_query::NearbyQuery;
 pub use node_selector::{Routing, Seeds};
 pub use observer::{AttemptResult, CallAttempt, CallObserver, NoResponse};
+pub use phone_backup::{
+    BackedUp, BackupError, Exchange, Files, InMemory, Store, StoreError, store_copy,
+};
 pub use regions::RegionPolicy;
 pub use sos::support::IncidentWatch;
 pub use sos::{SosLog, SosRequest, SosSender};

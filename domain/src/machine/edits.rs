@@ -5,12 +5,12 @@
 //! outdated record of the trip, which would then outrank the other region's edits.
 
 use super::Machine;
-use crate::backup::ride_copy;
+use crate::phone_backup::ride_copy;
 use crate::rides::trip;
-use proto::record::backup::RideCopy;
 use proto::record::command::Command;
 use proto::record::logins::Person;
 use proto::record::people::party::Party;
+use proto::record::phone_backup::RideCopy;
 use proto::record::{Booking, BookingState, Key};
 use proto::{BookingId, WallMs};
 

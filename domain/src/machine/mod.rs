@@ -7,7 +7,6 @@
 //! A refused command changes nothing, and only its outcome shows the refusal. The one exception is
 //! a wrong start code, which uses up one try.
 
-mod backup;
 mod commands;
 mod correction;
 mod daybook;
@@ -20,6 +19,7 @@ mod logins;
 mod notifications;
 mod payments;
 mod people;
+mod phone_backup;
 mod pricing;
 mod regions;
 mod rides;

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
     use crate::machine::Effects;
     use proto::record::BookingState;
-    use proto::record::backup::RideCopy;
+    use proto::record::phone_backup::RideCopy;
     use proto::{DriverId, RegionId, Scope, Tenant, WallMs};
 
     #[test]

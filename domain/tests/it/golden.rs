@@ -2,7 +2,9 @@
 //! proves. Lines that begin with `> ` are input, lines that begin with `#` are comments, and all
 //! other lines are output. Run with `UPDATE_GOLDEN=1` to rewrite the files, then review the diff.
 
-use crate::script::{backup, dispatch, incident, machine, notification, payment, safety, table};
+use crate::script::{
+    dispatch, incident, machine, notification, payment, phone_backup, safety, table,
+};
 use std::fs;
 use std::path::Path;
 
@@ -62,7 +64,7 @@ fn payments_do_what_their_scripts_say() {
 
 #[test]
 fn phones_bring_back_trips_as_their_scripts_say() {
-    run("backup", backup::interpret);
+    run("backup", phone_backup::interpret);
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Golden scripts and property tests for the pure rules. They are one program, so that they are linked once.
 #![expect(clippy::unwrap_used, reason = "an unreadable record or script must fail its test")]
 
-mod backup;
 mod bills;
 mod daybook;
 mod debts;
@@ -12,6 +11,7 @@ mod lists;
 mod matching;
 mod offline_rides;
 mod payments;
+mod phone_backup;
 mod regions;
 mod schedule;
 mod script;

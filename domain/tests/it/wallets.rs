@@ -2,9 +2,9 @@
 //! accounts sum to 0, and that `wallets` equals the riders' balances.
 
 use crate::script::stored::apply_checked;
-use domain::backup::ride_copy;
 use domain::machine::{Machine, system};
 use domain::payments::{accounts, split, wallet};
+use domain::phone_backup::ride_copy;
 use proptest::prelude::*;
 use proto::machine::StateMachine;
 use proto::record::command::{Command, Outcome, RiderChanges};

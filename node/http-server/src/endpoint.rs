@@ -83,11 +83,13 @@ impl<S: Gate> Handler<(), S> for Gated<S> {
 /// inside is private, so that no handler gets in without a declaration.
 pub struct Routes<S>(OpenApiRouter<S>);
 
-impl<S: Gate> Routes<S> {
-    pub fn new() -> Self {
+impl<S: Gate> Default for Routes<S> {
+    fn default() -> Self {
         Self(OpenApiRouter::new())
     }
+}
 
+impl<S: Gate> Routes<S> {
     pub fn with(
         self,
         mut endpoint: Endpoint<S>,
@@ -128,7 +130,7 @@ impl<S: Gate> Routes<S> {
 #[macro_export]
 macro_rules! routes {
     ($($handler:path),+ $(,)?) => {{
-        let mut routes = $crate::endpoint::Routes::new();
+        let mut routes = $crate::endpoint::Routes::default();
         $(
             let mut schemas = Vec::new();
             let operation = utoipa_axum::routes!(@resolve_types $handler : schemas);

@@ -435,7 +435,7 @@ fn batches(trips: Vec<TripQuery>) -> Vec<Vec<TripQuery>> {
 mod tests {
     use super::*;
     use api::{RegionPlace, RegionsFile};
-    use proto::record::backup::BackupKey;
+    use proto::record::phone_backup::BackupKey;
 
     fn table(regions: u16) -> RegionTable {
         let place =

@@ -3,7 +3,7 @@
 //! An exchange after which a phone has nothing to do shows that its copy is current. Then the phone
 //! gets a request for the copy. So a drill needs no step of the exchange for itself.
 
-use proto::record::backup::BackupKey;
+use proto::record::phone_backup::BackupKey;
 use proto::{DriverId, TripId, WallMs};
 use std::collections::BTreeMap;
 

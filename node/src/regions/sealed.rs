@@ -1,11 +1,11 @@
 //! What regions send each other, sealed with the keys that they share for drivers' phones. So it
 //! needs neither tokens nor TLS.
 
-use crate::backup::SealKeys;
 use crate::documents::replication::VersionStamps;
+use crate::phone_backup::SealKeys;
 use ledger::replicated::Document;
 use proto::record::Booking;
-use proto::record::backup::BackupKey;
+use proto::record::phone_backup::BackupKey;
 use proto::record::pricing::fare::Currency;
 use proto::record::regions::PersonCopy;
 use proto::record::rides::trip::Ended;

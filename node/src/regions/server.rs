@@ -12,7 +12,7 @@ use forwarding::router::Service;
 use futures_util::future::BoxFuture;
 use proto::TripId;
 use proto::code::{Code, Refusal};
-use proto::record::backup::{Backup, BackupKey, BackupOrders, KEYS_MAX};
+use proto::record::phone_backup::{Backup, BackupKey, BackupOrders, KEYS_MAX};
 use proto::record::{CityId, Driver};
 use proto::rpc::{BackUp, ExchangeCopies, GetDriver, GetTrip, RegionRequest, Rpc};
 use std::sync::Arc;

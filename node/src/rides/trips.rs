@@ -1,7 +1,7 @@
 //! Replies of drivers to offers, and the steps of a trip.
 
-use crate::backup::step::orders_after_step;
 use crate::http::openapi;
+use crate::phone_backup::step::orders_after_step;
 use crate::rides::step_age::StepAge;
 use crate::rides::{desk, fares, itinerary, validate, views};
 use crate::{App, people};

@@ -3,7 +3,6 @@
 use crate::admin::cluster::ClusterInfo;
 use crate::admin::cluster::stats::node_stats;
 use crate::admin::live::LiveMap;
-use crate::backup::SealKeys;
 use crate::config::{AdaptiveSplitting, Config, Limits};
 use crate::documents::Documents;
 use crate::events::{EventServer, Feed, Outbox};
@@ -11,6 +10,7 @@ use crate::http::host::NodeHost;
 use crate::links::Links;
 use crate::matching::explanations::ExplanationStore;
 use crate::notifications::NotificationQueue;
+use crate::phone_backup::SealKeys;
 use crate::positions::splits::Balancer;
 use crate::pricing::seal::QuoteSeal;
 use crate::regions::{RegionServer, RegionService};

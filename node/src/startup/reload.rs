@@ -4,9 +4,9 @@
 //! returns the step that cannot fail. These steps run only after all parts have returned theirs.
 
 use super::StartError;
-use crate::backup::SealKeys;
 use crate::config::{Args, Config, ConfigError, Settings};
 use crate::events::Sinks;
+use crate::phone_backup::SealKeys;
 use crate::storage_keys;
 use crate::telemetry::metrics::Metrics;
 use connectors::events::ConfiguredSink;

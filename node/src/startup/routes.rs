@@ -8,8 +8,8 @@ use crate::http::Routes;
 use crate::http::openapi::{examples, formats};
 use crate::regions::redirect;
 use crate::{
-    App, admin, backup, documents, events, logins, map, matching, notifications, payments, people,
-    positions, pricing, regions, rides, tracking,
+    App, admin, documents, events, logins, map, matching, notifications, payments, people,
+    phone_backup, positions, pricing, regions, rides, tracking,
 };
 use axum::Router;
 use axum::body::Body;
@@ -36,7 +36,7 @@ const DOCS_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'sel
 fn routes() -> Routes {
     let features = [
         admin::routes(),
-        backup::routes(),
+        phone_backup::routes(),
         documents::routes(),
         events::routes(),
         logins::routes(),
@@ -54,7 +54,7 @@ fn routes() -> Routes {
         crate::hails::routes(),
         tracking::routes(),
     ];
-    features.into_iter().fold(Routes::new(), Routes::merge)
+    features.into_iter().fold(Routes::default(), Routes::merge)
 }
 
 /// Returns the router with all endpoints and their middleware.

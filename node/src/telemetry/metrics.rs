@@ -2,20 +2,20 @@
 //! `_total`. Labels come from closed sets (codes, request names, route templates), never from ids.
 //!
 //! `docs/monitoring/metrics.md` lists all of them, and a test compares it. `apps` counts requests
-//! by version of the app, and `process` has the metrics that every program has. `backup` has those of
+//! by version of the app, and `process` has the metrics that every program has. `phone_backup` has those of
 //! the copies of trips on phones. Forwarding and the emergency service declare their own.
 
 pub mod apps;
-pub mod backup;
+pub mod phone_backup;
 pub mod process;
 pub mod regions;
 pub mod storage;
 
 use actors::counters::{CounterRow, Counters};
 use apps::AppRequests;
-use backup::BackupMetrics;
 use emergency::metrics::SosMetrics;
 use forwarding::metrics::{ForwardingMetrics, LATENCY_BUCKETS_S, OutcomeLabels};
+use phone_backup::BackupMetrics;
 use process::ProcessMetrics;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;

@@ -1,7 +1,7 @@
 //! Counts the read barriers of the requests that phones repeat during a ride. Each barrier costs a round trip to a
 //! quorum, but a response that lacks one may be out of date.
 
-use crate::backup::{exchange, first_copy, region};
+use crate::phone_backup::{exchange, first_copy, region};
 use serde_json::json;
 use testkit::{Client, Keys, Response, booking_body, note_seen, until};
 

@@ -1,7 +1,7 @@
 //! Shared rides, stops, no-shows, bookings for later and deliveries, through the API. The node's wall clock is set
 //! forward, so that waiting takes no time.
 
-use crate::backup::exchange;
+use crate::phone_backup::exchange;
 use crate::support::{ClockAhead, Disks, TestNode, environment_with_clock, solo_in};
 use futures_util::future::join_all;
 use proto::units::Clock;

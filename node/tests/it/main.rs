@@ -4,7 +4,6 @@
 
 mod advice;
 mod apps;
-mod backup;
 mod bad_input;
 mod barriers;
 mod bills;
@@ -39,6 +38,7 @@ mod openapi;
 mod payment_link;
 mod payments;
 mod peers;
+mod phone_backup;
 mod prices;
 mod promises;
 mod quotas;

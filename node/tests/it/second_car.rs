@@ -1,7 +1,7 @@
 //! A dispatcher's booking runs beside the caller's other rides, with the default policy.
 
-use crate::backup::{exchange, first_copy, region};
 use crate::firm::Firm;
+use crate::phone_backup::{exchange, first_copy, region};
 use crate::support::{solo, solo_with_clock};
 use proto::units::Clock;
 use serde_json::{Value, json};

@@ -12,7 +12,6 @@ pub use idempotency::{DRIVER_KEY_BIT, Idempotency, StoredResponse, is_driver_key
 pub use outcome::{Entity, Outcome};
 pub use steps::{CarLocation, CodeRule, NewRoute, OfferEndCause, StepReport, TripRules, TripStep};
 
-use super::backup::RideCopy;
 use super::events::sink::CursorMove;
 use super::logins::{Generation, LoginsChange, Person};
 use super::matching::queue::QueueStep;
@@ -20,6 +19,7 @@ use super::matching::travel_times::{Sample, TravelTimesId};
 use super::notifications::ContactsChange;
 use super::payments::{BalanceChange, Card, Charge, Earning, Refunds, Returned, Signature};
 use super::people::party::{Party, Tombstone};
+use super::phone_backup::RideCopy;
 use super::pricing::fare::{Currency, Fare};
 use super::pricing::surge::SurgeTable;
 use super::regions::{CopyCursor, PersonCopy};

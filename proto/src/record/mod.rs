@@ -3,7 +3,6 @@
 //! [`crate::codec`] says how a record gains a field.
 
 pub mod admin;
-pub mod backup;
 pub mod command;
 pub mod daybook;
 pub mod events;
@@ -13,6 +12,7 @@ pub mod matching;
 pub mod notifications;
 pub mod payments;
 pub mod people;
+pub mod phone_backup;
 pub mod positions;
 pub mod pricing;
 pub mod reason;

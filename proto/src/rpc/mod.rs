@@ -23,7 +23,6 @@ use crate::record::Reason;
 use crate::record::admin::desk::{JobPage, JobQuery};
 use crate::record::admin::list::{ListPage, ListQuery};
 use crate::record::admin::map::{MapQuery, MapView};
-use crate::record::backup::{BackupKey, BackupOrders, PhoneState, RideCopy};
 use crate::record::command::{Command, Entity, Idempotency, StepReport, TripStep};
 use crate::record::daybook;
 use crate::record::logins::{Logins, Person};
@@ -33,6 +32,7 @@ use crate::record::notifications::RecipientDetails;
 use crate::record::payments::{Accounts, DayTotal, PastAdjustment, Refunds};
 use crate::record::people::party::Party;
 use crate::record::people::search::{FoundPeople, SearchText};
+use crate::record::phone_backup::{BackupKey, BackupOrders, PhoneState, RideCopy};
 use crate::record::positions::cell::{
     Candidate, Demand, PingResults, Sharing, SharingQuery, Sighting, StatusFilter,
 };
@@ -779,7 +779,7 @@ Regions(RegionRequest) {
         /// Name and version of the driver's app.
         app: String,
         /// The keys of trips under way on the phone, at most
-        /// [`KEYS_MAX`](crate::record::backup::KEYS_MAX).
+        /// [`KEYS_MAX`](crate::record::phone_backup::KEYS_MAX).
         keys: Vec<BackupKey>,
         /// All sealed values of the trips that the last response asked for. The list of a
         /// trip is empty if the phone has none.

@@ -7,7 +7,7 @@ use super::event_printer::{ClientEvent, EventPrinter};
 use api::client::{BackupError, Client, Failure, Files, RegionPolicy, store_copy};
 use api::{Regions, Trip};
 use node::print;
-use proto::record::backup::BackupKey;
+use proto::record::phone_backup::BackupKey;
 use proto::units::Clock as _;
 use proto::{Code, DriverId, MonoMs, RegionId};
 use serde_json::json;

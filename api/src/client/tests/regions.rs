@@ -3,7 +3,7 @@
 use super::*;
 use crate::{RegionPlace, Regions};
 use proto::ids::{RegionId, TripId};
-use proto::record::backup::BackupKey;
+use proto::record::phone_backup::BackupKey;
 use proto::slot::Slot;
 
 /// Returns the list of two regions, as the region `this` sends it.

@@ -9,7 +9,7 @@ use api::Trip;
 use api::client::{InMemory, Store, StoreError, store_copy};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use proto::record::backup::BackupKey;
+use proto::record::phone_backup::BackupKey;
 use proto::{DriverId, TripId};
 use std::collections::BTreeSet;
 use std::fmt;

@@ -16,12 +16,12 @@ mod exchange;
 mod join;
 mod region;
 
-use domain::backup::{driver_copy, ride_copy};
+use domain::phone_backup::{driver_copy, ride_copy};
 use domain::seeded_bugs::SeededBugs;
 use exchange::Phone;
-use proto::record::backup::{Backup, RideCopy};
 use proto::record::command::{Command, OfferEndCause, Outcome, TripStep};
 use proto::record::payments::{Method, Payment, PaymentState, Standing, Unpaid};
+use proto::record::phone_backup::{Backup, RideCopy};
 use proto::record::pricing::fare::Bill;
 use proto::record::rides::booking::BookingState;
 use proto::record::rides::trail::{LivePosition, TrailPoint};

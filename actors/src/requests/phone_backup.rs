@@ -25,7 +25,7 @@ use crate::trip::Trips;
 use exchange::{BackupExchange, PhoneCopy};
 use phones::PhoneRegistry;
 use proto::code::{Code, Refusal};
-use proto::record::backup::{BackupOrders, PhoneState};
+use proto::record::phone_backup::{BackupOrders, PhoneState};
 use proto::record::{Driver, Key};
 use proto::rpc::BackUp;
 use std::collections::BTreeSet;

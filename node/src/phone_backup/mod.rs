@@ -27,7 +27,7 @@ use http_server::auth::{KeySetError, read_keys};
 use http_server::routes;
 use membership::{ClusterKey, Purpose};
 use proto::cipher::{SALT_LEN, Secret};
-use proto::record::backup::{Backup, BackupKey, VALUE_LEN_MAX};
+use proto::record::phone_backup::{Backup, BackupKey, VALUE_LEN_MAX};
 use proto::slot::frozen_hash;
 use proto::units::Clock;
 use proto::{DriverId, codec};

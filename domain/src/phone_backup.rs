@@ -32,8 +32,8 @@
 //! have the same trip, and one takes a step while the other makes an edit, the edit is lost.
 
 use crate::rides::trip::ended;
-use proto::record::backup::{Backup, BackupKey, RideCopy, Version};
 use proto::record::payments::AllowanceUsed;
+use proto::record::phone_backup::{Backup, BackupKey, RideCopy, Version};
 use proto::record::rides::trail::Meter;
 use proto::record::wallet::Wallet;
 use proto::record::{Booking, BookingState, Driver, OfferState, Rider, Trip};

@@ -18,17 +18,17 @@
 //! command can't read.
 
 use super::{Effects, Machine};
-use crate::backup::{self, Winner};
 use crate::people::erasure;
+use crate::phone_backup::{self, Winner};
 use crate::rides::booking::{self, restore};
 use crate::rides::trip::{self, Stamp};
 use crate::rides::{driver, rider};
 use crate::seeded_bugs::SeededBug;
 use proto::record::Reason;
-use proto::record::backup::RideCopy;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::EventKind;
 use proto::record::people::party::Party;
+use proto::record::phone_backup::RideCopy;
 use proto::record::rides::trip::Ended;
 use proto::record::{Booking, Driver, Initiator, Key, Offer, Trip, TripState};
 use proto::{BookingId, Code, RegionId, TripId, WallMs};
@@ -52,7 +52,7 @@ impl Machine {
         }
         // Nothing below refuses a new driver, because they have no offers.
         if !self.drivers.contains_key(&id) {
-            self.drivers.insert(id, backup::driver_copy(copy));
+            self.drivers.insert(id, phone_backup::driver_copy(copy));
             effects.emit(Key::Driver(id), [EventKind::Registered]);
         }
         self.update_driver(at, id, effects, |driver, events| {
@@ -68,8 +68,8 @@ impl Machine {
         region: RegionId,
         effects: &mut Effects,
     ) -> Outcome {
-        let copy = backup::ride_copy(copy.rider, copy.booking, copy.trip);
-        if !backup::is_consistent(&copy) {
+        let copy = phone_backup::ride_copy(copy.rider, copy.booking, copy.trip);
+        if !phone_backup::is_consistent(&copy) {
             return Err(Code::BadRequest);
         }
         let RideCopy { rider, mut booking, mut trip } = copy;
@@ -113,12 +113,12 @@ impl Machine {
         let from = ours.state;
         let seeded = seeded_bugs.has(SeededBug::PhoneWins)
             || (seeded_bugs.has(SeededBug::RestoreRevives) && from.is_over());
-        if backup::join(ours, &theirs) == Winner::Ours && !seeded {
+        if phone_backup::join(ours, &theirs) == Winner::Ours && !seeded {
             return Ok(Entity::Trip(Box::new(ours.clone())));
         }
         let to = theirs.state;
         let by = theirs.transitions.last().map_or(Initiator::System, |last| last.by);
-        backup::adopt(ours, theirs);
+        phone_backup::adopt(ours, theirs);
         let trip = ours.clone();
         let moved = EventKind::TripMoved { from: Some(from), to, by };
         effects.emit(Key::Trip(trip.id), (from != to).then_some(moved));
@@ -148,7 +148,7 @@ impl Machine {
             false => [current, last],
         };
         known.is_some_and(|booking| booking.state.is_over())
-            || backup::is_outdated(trip.id, others.into_iter().flatten(), at)
+            || phone_backup::is_outdated(trip.id, others.into_iter().flatten(), at)
     }
 
     /// Stores a trip as cancelled that its rider can't go on with.

@@ -1,8 +1,8 @@
 //! Copies of trips on drivers' phones.
 
 use crate::App;
-use crate::backup::{validate, views};
 use crate::http::openapi;
+use crate::phone_backup::{validate, views};
 use api::{BackupOrders, NewBackup, PhoneBackup};
 use axum::extract::State;
 use axum::http::StatusCode;

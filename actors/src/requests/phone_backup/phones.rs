@@ -5,8 +5,8 @@ use crate::deps::BackupStatus;
 use domain::quota::{FairPool, Holder, Permit, Shares};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
-use proto::record::backup::{BackupKey, BackupOrders, PhoneState};
 use proto::record::people::party::Party;
+use proto::record::phone_backup::{BackupKey, BackupOrders, PhoneState};
 use proto::{DriverId, TripId};
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use http_server::problem::Problem;
-use proto::record::backup::{BackupKey, KEYS_MAX, VALUE_LEN_MAX};
+use proto::record::phone_backup::{BackupKey, KEYS_MAX, VALUE_LEN_MAX};
 use proto::rpc::BackUp;
 use proto::{DriverId, TripId};
 use std::collections::BTreeMap;

@@ -2,15 +2,15 @@
 //! copies between them.
 
 use crate::script::stored::apply_checked;
-use domain::backup::ride_copy;
 use domain::machine::{Machine, system};
+use domain::phone_backup::ride_copy;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proto::machine::StateMachine;
-use proto::record::backup::{BackupKey, RideCopy};
 use proto::record::command::{BookingChanges, CodeRule, Command, NewRoute, RiderChanges, TripStep};
 use proto::record::logins::{LoginsChange, Person};
 use proto::record::people::party::{Party, Pin};
+use proto::record::phone_backup::{BackupKey, RideCopy};
 use proto::record::rides::booking::Passenger;
 use proto::record::{Ban, BanReason, Initiator, Key, Phone};
 use proto::{RegionId, WallMs, codec};

@@ -1,13 +1,13 @@
 //! The copy in the response to a driver's step. With it, a step that a phone has seen confirmed is on that phone.
 
 use crate::App;
-use crate::backup::views;
+use crate::phone_backup::views;
 use actors::deps::{Context, Vault as _};
 use domain::rides::trip::ended;
 use http_server::extractors::RequestContext;
 use proto::Scope;
 use proto::record::Trip;
-use proto::record::backup::{Backup, BackupKey, BackupOrders};
+use proto::record::phone_backup::{Backup, BackupKey, BackupOrders};
 use proto::rpc::{GetDriver, GetRideCopy};
 
 /// How many earlier versions of its trip a phone is told to delete. An exchange removes any that are older.
@@ -38,7 +38,7 @@ async fn seal(app: &App, context: Context, trip: &Trip) -> Option<BackupOrders> 
         );
         let ride = ride.result.ok()?;
         let keys = BackupKey::latest_of(&ride.trip, REPLACED_MAX + 1);
-        (keys, domain::backup::value(ride, driver.result.ok())?)
+        (keys, domain::phone_backup::value(ride, driver.result.ok())?)
     };
     let (key, replaced) = keys.split_first()?;
     let set = vec![(key.clone(), app.seal_keys.seal(trip.driver, key, &value)?)];

@@ -2,14 +2,14 @@
 //! from one region to another: late, repeatedly, in any order, or never.
 
 use super::region::Region;
-use domain::backup::{Winner, join};
+use domain::phone_backup::{Winner, join};
 use domain::rides::trip::{self, Stamp, StepInitiator};
 use domain::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
 use proptest::sample::Index;
-use proto::record::backup::Version;
 use proto::record::command::CarLocation;
 use proto::record::command::TripStep;
+use proto::record::phone_backup::Version;
 use proto::record::{Initiator, Trip, TripState};
 use proto::{RegionId, WallMs};
 use samples::{ada, assign, create_booking, dee, nth_offer, register, start_offer, terms, trip_id};

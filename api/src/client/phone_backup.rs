@@ -16,7 +16,7 @@ use crate::url_path;
 use crate::{BackupOrders, NewBackup, Trip};
 use parking_lot::Mutex;
 use proto::ids::{DriverId, TripId};
-use proto::record::backup::{BackupKey, KEYS_MAX};
+use proto::record::phone_backup::{BackupKey, KEYS_MAX};
 use proto::units::WallMs;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,8 +5,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use http_server::reader::{DataKind, Reader};
 use proto::DriverId;
 use proto::code::Refusal;
-use proto::record::backup::{BackupKey, BackupOrders, PhoneState};
 use proto::record::people::party::Party;
+use proto::record::phone_backup::{BackupKey, BackupOrders, PhoneState};
 
 fn texts(keys: &[BackupKey]) -> Vec<String> {
     keys.iter().map(ToString::to_string).collect()

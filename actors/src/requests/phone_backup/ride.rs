@@ -3,12 +3,12 @@
 
 use super::PhoneBackups;
 use crate::{store, trip};
-use domain::backup;
+use domain::phone_backup;
 use domain::seeded_bugs::SeededBug;
 use proto::TripId;
 use proto::code::{Code, Refusal};
-use proto::record::backup::RideCopy;
 use proto::record::command::Command;
+use proto::record::phone_backup::RideCopy;
 use proto::record::{Booking, Key, Rider, Trip};
 use proto::rpc::SettleTrip;
 use std::sync::Arc;
@@ -19,7 +19,11 @@ const READ_ATTEMPTS_MAX: usize = 16;
 
 /// Returns the records of a ride as a phone stores them. The history of the search stays here.
 fn for_phone(rider: Rider, booking: Booking, trip: Trip) -> RideCopy {
-    backup::ride_copy(rider, Booking { attempts: Vec::new(), variants: [].into(), ..booking }, trip)
+    phone_backup::ride_copy(
+        rider,
+        Booking { attempts: Vec::new(), variants: [].into(), ..booking },
+        trip,
+    )
 }
 
 impl PhoneBackups {

@@ -5,10 +5,10 @@ use super::PhoneBackups;
 use crate::deps::{BackupStatus, Restoration};
 use crate::driver::Message;
 use crate::trip::release_request;
-use domain::backup::{OnPhone, RegionTrip, Step, decide};
+use domain::phone_backup::{OnPhone, RegionTrip, Step, decide};
 use domain::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
-use proto::record::backup::{Backup, BackupKey, BackupOrders, RideCopy, Version};
+use proto::record::phone_backup::{Backup, BackupKey, BackupOrders, RideCopy, Version};
 use proto::record::{Driver, Offer};
 use proto::rpc::{GetRideCopy, RestoreTrip, SettleTrip};
 use proto::{DriverId, TripId};
@@ -148,7 +148,7 @@ impl<'a> BackupExchange<'a> {
 
     fn seal(&self, copy: RideCopy) -> Option<(BackupKey, Vec<u8>)> {
         let key = BackupKey::of(&copy.trip);
-        let value = domain::backup::value(copy, self.record.clone())?;
+        let value = domain::phone_backup::value(copy, self.record.clone())?;
         let sealed = self.backups.vault.seal(self.driver, &key, &value)?;
         Some((key, sealed))
     }

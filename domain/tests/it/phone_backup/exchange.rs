@@ -1,9 +1,9 @@
 //! The phone, and the leader that responds to it.
 
 use super::Model;
-use domain::backup::{OnPhone, RegionTrip, Step, decide, driver_copy, ride_copy};
-use proto::record::backup::{Backup, BackupKey, BackupOrders, Version};
+use domain::phone_backup::{OnPhone, RegionTrip, Step, decide, driver_copy, ride_copy};
 use proto::record::command::{Command, Entity};
+use proto::record::phone_backup::{Backup, BackupKey, BackupOrders, Version};
 use proto::record::rides::trip::{Ended, Transition};
 use proto::record::{Driver, Key};
 use proto::{OfferId, TripId, codec};

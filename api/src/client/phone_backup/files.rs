@@ -1,7 +1,7 @@
 //! Stores copies of trips in a folder, one file per key.
 
 use super::{Store, StoreError};
-use proto::record::backup::BackupKey;
+use proto::record::phone_backup::BackupKey;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::PathBuf;

@@ -1,11 +1,11 @@
 //! One region: a machine that plays all partitions, its archive, and the invariants of its records.
 
-use domain::backup::RegionTrip;
 use domain::machine::{Machine, system};
+use domain::phone_backup::RegionTrip;
 use domain::seeded_bugs::SeededBugs;
 use proto::machine::{Level, StateMachine};
-use proto::record::backup::Version;
 use proto::record::command::{Command, Entity, Outcome};
+use proto::record::phone_backup::Version;
 use proto::record::{Key, Trip};
 use proto::{RegionId, TripId, WallMs, codec};
 use serde::de::DeserializeOwned;
