@@ -28,7 +28,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
     (
         "forwarding",
         &["actors", "connectors", "domain", "ledger", "membership", "proto"],
-        &["fuzz", "samples"],
+        &["api", "fuzz", "samples"],
     ),
     (
         "http-server",
