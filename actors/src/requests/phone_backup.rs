@@ -1,6 +1,6 @@
 //! Copies of trips on drivers' phones. The leader of a driver's partition compares what the phone
 //! has with the trips of this region, and takes back those that only the phone has. The core
-//! `domain::backup` decides, one trip after the other.
+//! `domain::phone_backup` decides, one trip after the other.
 //!
 //! One exchange of a driver runs at a time. A second phone of the driver, which has no copies,
 //! could otherwise free them between `Readmit` and `Restore`.

@@ -14,6 +14,7 @@ use domain::sos::incident::best_fix;
 use domain::sos::incident::contacts::InformedContacts;
 use domain::sos::incident::escalation::{Due, due, is_responsible, order};
 use domain::sos::incident::{self, State, is_anonymous, lacks_records, state};
+use forwarding::metrics::gauge;
 use proto::record::Phone;
 use proto::record::sos::incident::{
     Action, DETAIL_MAX, Delivery, DeliveryOutcome, DeliverySequence, EntryKind, Incident, cut,
@@ -103,8 +104,8 @@ fn start_due_actions(sos: &Arc<Sos>) {
             }
         }
     }
-    sos.metrics.open_incidents.set(forwarding::metrics::gauge(open.len()));
-    sos.metrics.anonymous_incidents.set(forwarding::metrics::gauge(table.count_anonymous()));
+    sos.metrics.open_incidents.set(gauge(open.len()));
+    sos.metrics.anonymous_incidents.set(gauge(table.count_anonymous()));
     let mut attempts = sos.attempts.lock();
     attempts.retain(|(id, ..), _| open.contains(id));
     let all = within_limits(all, &table, &attempts, sos.clock.wall());

@@ -429,7 +429,7 @@ impl Sos {
     ///
     /// Once a token has named the caller, the incident is theirs. Entries of other senders are kept
     /// apart and replace nothing, and these senders do not learn where the caller is.
-    pub async fn upload(
+    pub(crate) async fn upload(
         &self,
         id: IncidentId,
         body: &[u8],
@@ -606,14 +606,14 @@ impl Sos {
     }
 
     /// Returns the row of an incident that has changed. `None` if it is not known.
-    pub fn incident(&self, id: IncidentId) -> Option<api::Incident> {
+    pub(crate) fn incident(&self, id: IncidentId) -> Option<api::Incident> {
         self.visible_incident(id).ok().map(|incident| self.row(id, &incident))
     }
 
     /// Returns incidents, the newest first, and the place of the next page. Without `state`, they
     /// are those that are not closed. Until they are closed, those of callers with a valid token
     /// come before all others, because a stranger can fill a page with emergencies.
-    pub fn list(
+    pub(crate) fn list(
         &self,
         state: Option<State>,
         after: Option<ListCursor>,
@@ -666,14 +666,14 @@ impl Sos {
     }
 
     /// Returns all that support sees of an incident.
-    pub async fn details(&self, id: IncidentId) -> Result<api::IncidentDetails, Refusal> {
+    pub(crate) async fn details(&self, id: IncidentId) -> Result<api::IncidentDetails, Refusal> {
         let events = self.store.events(id).await?;
         let incident = self.visible_incident(id)?;
         Ok(self.details_view(id, &incident, events))
     }
 
     /// Returns positions of an incident from a number on, and the number of the next page.
-    pub async fn trail(
+    pub(crate) async fn trail(
         &self,
         id: IncidentId,
         first: u32,
@@ -685,7 +685,7 @@ impl Sos {
     }
 
     /// Returns the changes of all incidents from now on.
-    pub fn watch(&self) -> broadcast::Receiver<IncidentId> {
+    pub(crate) fn watch(&self) -> broadcast::Receiver<IncidentId> {
         self.changes.subscribe()
     }
 
@@ -700,7 +700,11 @@ impl Sos {
     }
 
     /// Takes over an incident.
-    pub async fn acknowledge(&self, id: IncidentId, agent: &str) -> Result<api::Incident, Refusal> {
+    pub(crate) async fn acknowledge(
+        &self,
+        id: IncidentId,
+        agent: &str,
+    ) -> Result<api::Incident, Refusal> {
         let agent = agent.to_owned();
         let decide = |incident: &Incident| {
             Ok(vec![EntryKind::Acknowledged { agent, taps: incident::taps(incident) }])
@@ -780,7 +784,7 @@ impl Sos {
     }
 
     /// Closes an incident if the agent has seen all of its taps.
-    pub async fn close(
+    pub(crate) async fn close(
         &self,
         id: IncidentId,
         agent: &str,

@@ -2,7 +2,7 @@
 //!
 //! The types of handlers are erased, so that axum's routing is compiled once instead of once per handler.
 //! axum wraps a handler in several generic layers. For each layer, rustc proves again that the handler's
-//! future is `Send`. With over 170 handlers, those proofs would take 40 % of this crate's build time.
+//! future is `Send`. With over 170 handlers, those proofs would take 40 % of the build time of `node`.
 
 use super::access::Access;
 use super::problem::Problem;

@@ -239,7 +239,7 @@ pub fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
     })
 }
 
-/// The JSON body; an empty body counts as `{}`. It has no [field](fields) that the caller may not write.
+/// The JSON body; an empty body counts as `{}`. It has no field that the caller may not write.
 #[derive(Debug)]
 pub struct JsonBody<T> {
     /// The parsed value.

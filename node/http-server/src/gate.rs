@@ -1,5 +1,5 @@
 //! The checks before every handler. The gate makes the request's [`Principal`], and enforces the endpoint's
-//! [`Access`]. Shared limits come last, so that a forbidden request uses up nothing of them.
+//! [`Access`](crate::access::Access). Shared limits come last, so that a forbidden request uses up nothing of them.
 
 use super::access::{Authentication, DRIVER, GATEWAY, RIDER, Roles, Tenancy};
 use super::audit::AuditTrail;

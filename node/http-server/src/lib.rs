@@ -46,8 +46,7 @@ pub use principal::{Principal, Proof};
 use problem::Problem;
 use proto::Code;
 use proto::code::Refusal;
-pub use rate_limits::PINGS_MAX;
-pub use rate_limits::RateLimits;
+pub use rate_limits::{PINGS_MAX, RateLimits};
 
 pub async fn no_such_path(uri: axum::http::Uri) -> Problem {
     Refusal::new(Code::NoSuchPath, format!("this API has no path {}", uri.path())).into()

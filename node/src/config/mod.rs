@@ -161,6 +161,11 @@ impl Config {
         self.public_url.iter().chain(&self.web_origins).cloned().collect()
     }
 
+    /// Returns true if the node trusts the identity headers because only programs on this machine may reach it.
+    pub(crate) const fn is_local_only(&self) -> bool {
+        self.auth_keys.is_none() && !self.insecure_dev_auth
+    }
+
     /// Returns the settings without which this node can't keep a promise, each with what follows.
     /// The log and `hansom ring` show them.
     pub(crate) fn missing_settings(&self) -> impl Iterator<Item = &'static str> {

@@ -1,6 +1,6 @@
 //! The OpenAPI document. `/v1/openapi.json` is generated from the handlers and their types, and
 //! `/docs` shows it in a browser. The table `endpoints!` below lists the error codes of each
-//! endpoint. A test reaches every row of it.
+//! endpoint, except those of the emergency service, which has its own. A test reaches every row of it.
 
 pub(crate) mod examples;
 pub(crate) mod formats;

@@ -13,13 +13,20 @@ mod connection;
 mod frames;
 mod limits;
 
-use crate::App;
+use crate::admin::cluster::ClusterInfo;
+use crate::documents::Documents;
+use crate::positions::pings::Ingest;
+use crate::telemetry::metrics::Metrics;
 use connectors::stream::BoxStream;
 use forwarding::metrics::OutcomeLabels;
 use forwarding::net::Listener;
 use forwarding::net::connections::{ConnectionPermit, Connections, EvictionSignal, HANDSHAKES_MAX};
+use forwarding::router::NodeRouter;
+use http_server::state::HttpState;
 use http_server::tls::{self, Tls};
 use limits::ConnectionLimits;
+use proto::NodeId;
+use proto::units::Clock;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,9 +37,27 @@ use tokio::time::sleep;
 /// handle was free.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
+/// What the connections of gateways use.
+pub(crate) struct EdgeDeps {
+    pub(crate) node: NodeId,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) cluster_info: ClusterInfo,
+    pub(crate) documents: Documents,
+    pub(crate) router: Arc<NodeRouter>,
+    pub(crate) pings: Arc<Ingest>,
+    pub(crate) metrics: Arc<Metrics>,
+    /// Tokens and rate limits are the same as over HTTP.
+    pub(crate) http: Arc<HttpState>,
+    pub(crate) idle_timeout_ms: u64,
+}
+
 /// Serves gateways until it is dropped. Dropping it also ends their connections.
-pub(crate) async fn listen(mut listener: Box<dyn Listener>, tls: Option<Arc<Tls>>, app: App) {
-    let limits = Arc::new(ConnectionLimits::new(app.metrics.edge_connections.clone()));
+pub(crate) async fn listen(
+    mut listener: Box<dyn Listener>,
+    tls: Option<Arc<Tls>>,
+    deps: Arc<EdgeDeps>,
+) {
+    let limits = Arc::new(ConnectionLimits::new(deps.metrics.edge_connections.clone()));
     let handshakes = Connections::new(HANDSHAKES_MAX);
     let mut connections = JoinSet::new();
     loop {
@@ -45,7 +70,7 @@ pub(crate) async fn listen(mut listener: Box<dyn Listener>, tls: Option<Arc<Tls>
                     stream,
                     from,
                     tls.clone(),
-                    app.clone(),
+                    Arc::clone(&deps),
                     Arc::clone(&limits),
                     permit,
                 ));
@@ -63,13 +88,13 @@ async fn serve(
     stream: BoxStream,
     from: SocketAddr,
     tls: Option<Arc<Tls>>,
-    app: App,
+    deps: Arc<EdgeDeps>,
     limits: Arc<ConnectionLimits>,
     (permit, replaced): (ConnectionPermit, EvictionSignal),
 ) {
     let entering = async {
         let stream = tls::accept(tls.as_deref(), stream).await.map_err(|_| "GONE")?;
-        connection::handshake(stream, from, &app, &limits).await
+        connection::handshake(stream, from, &deps, &limits).await
     };
     let entered = tokio::select! {
         entered = entering => entered,
@@ -77,8 +102,8 @@ async fn serve(
     };
     drop(permit);
     let outcome = *entered.as_ref().err().unwrap_or(&"OK");
-    app.metrics.edge_hellos.get_or_create(&OutcomeLabels { outcome }).inc();
+    deps.metrics.edge_hellos.get_or_create(&OutcomeLabels { outcome }).inc();
     if let Ok(client) = entered {
-        client.serve(&app).await;
+        client.serve(&deps).await;
     }
 }

@@ -1,6 +1,7 @@
 //! Positions of drivers, and the search for drivers near a point.
 
 use crate::App;
+use crate::documents::Documents;
 use crate::http::openapi;
 use crate::input::place::{CheckedPings, NearbyParams, ping, point};
 use crate::people::views::driver_status;
@@ -107,8 +108,8 @@ pub(crate) fn check_search_limits(radius_m: u32, max: u16) -> Result<(), Problem
 
 /// Restricts a search to the city that contains a point, because only its drivers serve the
 /// bookings there. Outside all cities, the need keeps its own.
-pub(crate) fn with_city_at(app: &App, scope: Scope, center: Point, need: Need) -> Need {
-    let city = app.documents.current().policy.load().cities().at(scope, center);
+pub(crate) fn with_city_at(documents: &Documents, scope: Scope, center: Point, need: Need) -> Need {
+    let city = documents.current().policy.load().cities().at(scope, center);
     Need { city: city.unwrap_or(need.city), ..need }
 }
 
@@ -135,7 +136,7 @@ pub(crate) async fn nearby(
     check_search_limits(radius_m, max)?;
     app.documents.current().vehicles().check_known("vehicle_type", around.vehicle_type)?;
     let scope = call.scope();
-    let need = around.need()?.map(|need| with_city_at(&app, scope, center, need));
+    let need = around.need()?.map(|need| with_city_at(&app.documents, scope, center, need));
     let seek = StatusFilter::free_only(around.free_only);
     let within_s = around.within_s.unwrap_or(0);
     if within_s > LOOKAHEAD_MAX_S {

@@ -1,12 +1,14 @@
 //! Requests that another region serves. They are refused with `WRONG_REGION` and that region.
 
 use crate::App;
+use crate::documents::Documents;
 use crate::documents::regions::wrong_region;
 use actors::deps::Context;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use domain::rides::booking::transfer;
+use forwarding::router::NodeRouter;
 use http_server::extractors::REQUEST_TIMEOUT_MS;
 use http_server::problem::Problem;
 use proto::code::{Code, Refusal};
@@ -14,16 +16,21 @@ use proto::record::Reason;
 use proto::record::{Booking, CityId, Trip};
 use proto::rpc::{GetBooking, GetDriver};
 use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
+use std::sync::Arc;
 
 /// Serves a request. If its booking, trip or payment is unknown here and another region made it, names
 /// that region. It does the same for a change of a booking that has moved.
-pub(crate) async fn serve(State(app): State<App>, request: Request, next: Next) -> Response {
-    let table = app.documents.current().regions();
+pub(crate) async fn serve(
+    State((documents, router)): State<(Documents, Arc<NodeRouter>)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let table = documents.current().regions();
     let made_in = if table.is_set() { origin_region(request.uri().path()) } else { None };
     let booking =
         made_in.and_then(|_| request.uri().path().split('/').find_map(|it| it.parse().ok()));
     let mut response = next.run(request).await;
-    let own = app.documents.current().region();
+    let own = documents.current().region();
     let maker = made_in.filter(|region| table.others(own).any(|(other, _)| other == *region));
     if let Some(region) = maker
         && let Some(problem) = response.extensions_mut().get_mut::<Problem>()
@@ -38,8 +45,8 @@ pub(crate) async fn serve(State(app): State<App>, request: Request, next: Next) 
     if let Some(booking) = booking
         && let Some(problem) = response.extensions_mut().get_mut::<Problem>()
         && problem.refusal.code == Code::BookingEnded
-        && let context = app.router.internal_context(REQUEST_TIMEOUT_MS)
-        && let Ok(booking) = Box::pin(app.router.send(GetBooking { booking }, context)).await.result
+        && let context = router.internal_context(REQUEST_TIMEOUT_MS)
+        && let Ok(booking) = Box::pin(router.send(GetBooking { booking }, context)).await.result
         && let Err(moved) = check_booking_region(&booking)
     {
         problem.refusal = moved;

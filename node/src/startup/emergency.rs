@@ -75,7 +75,7 @@ impl Emergency {
             rate_limits: SosRateLimits::new(&deps.clock),
             sos: Sos::start(deps, &threads.handle(), journal, incidents),
             verifier,
-            local_only: config.auth_keys.is_none() && !config.insecure_dev_auth,
+            local_only: config.is_local_only(),
             web_origins: config.permitted_origins(),
             proxies: config.trusted_proxies.clone(),
         };

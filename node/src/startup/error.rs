@@ -1,8 +1,7 @@
 //! Why a node cannot start or go on.
 
 use crate::config::ConfigError;
-use forwarding::peer::discovery::JoinError;
-use forwarding::peer::discovery::LayoutMismatch;
+use forwarding::peer::discovery::{JoinError, LayoutMismatch};
 use http_server::auth::KeySetError;
 use http_server::tls::BadCertificate;
 use ledger::replicated::{LedgerFailure, OpenReplicatedError};

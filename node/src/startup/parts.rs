@@ -223,7 +223,7 @@ impl NodeParts {
             rng: Arc::<SeededRandom>::clone(&self.rng),
             verifier,
             tenancy: config.tenancy,
-            local_only: self.emergencies.local_only,
+            local_only: config.is_local_only(),
             permitted_origins: config.permitted_origins(),
             proxies: config.trusted_proxies.clone(),
             body_max_bytes: config.limits.http_body_max_bytes,

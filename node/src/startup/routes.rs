@@ -64,13 +64,15 @@ pub(crate) fn endpoints(
     mut site: Site,
     web_origins: &[WebOrigin],
 ) -> Router {
-    let api = routes().into_router().layer(from_fn_with_state(app.clone(), redirect::serve));
+    let for_redirects = (app.documents.clone(), Arc::clone(&app.router));
+    let api = routes().into_router().layer(from_fn_with_state(for_redirects, redirect::serve));
     let emergencies = emergency::endpoints::routes().into_router().with_state(emergencies);
-    let (node, documents) = (app.clone(), app.documents.clone());
+    let documents = app.documents.clone();
     site.documents = Box::new(move || Some(documents.clone()));
+    let (documents, sos) = (app.documents.clone(), Arc::clone(&app.sos));
     site.fallbacks = Box::new(move || {
-        let regions = node.documents.current().regions().urls_for_phones();
-        [regions, node.sos.settings().listeners].concat()
+        let regions = documents.current().regions().urls_for_phones();
+        [regions, sos.settings().listeners].concat()
     });
     let router = api
         .merge(emergencies)

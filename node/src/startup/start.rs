@@ -437,6 +437,20 @@ impl NodeParts {
         }
     }
 
+    fn edge_deps(&self, app: &App) -> edge::EdgeDeps {
+        edge::EdgeDeps {
+            node: app.node,
+            clock: Arc::clone(&self.clock),
+            cluster_info: self.cluster_info(),
+            documents: self.documents.clone(),
+            router: Arc::clone(&self.router),
+            pings: Arc::clone(&app.pings),
+            metrics: Arc::clone(&self.metrics),
+            http: Arc::clone(&app.http),
+            idle_timeout_ms: self.config.limits.edge_idle_ms,
+        }
+    }
+
     /// Starts to accept clients, edge gateways and monitoring.
     pub(crate) fn open_listeners(
         self: &Arc<Self>,
@@ -506,7 +520,6 @@ impl NodeParts {
                 metrics::set_token_keys_age(&node_parts.metrics, keys.as_deref());
             }),
             tenancy: self.config.tenancy,
-            limits: self.config.limits,
             http: Arc::new(self.http_state(verifier)),
             seeded_bugs: self.config.seeded_bugs,
         });
@@ -516,7 +529,7 @@ impl NodeParts {
             tasks.spawn(self.monitor.must_run("listener for monitoring", serving));
         }
         if let Some(gateways) = gateways {
-            let serving = edge::listen(gateways, tls, app.clone());
+            let serving = edge::listen(gateways, tls, Arc::new(self.edge_deps(&app)));
             tasks.spawn(self.monitor.must_run("listener for gateways", serving));
         }
         let (emergencies, site) = (self.emergencies.clone(), Site::new(&self.config));

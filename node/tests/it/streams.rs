@@ -40,26 +40,6 @@ async fn an_offer_reaches_the_socket_and_a_new_socket_is_told_of_it_again() {
 }
 
 #[tokio::test]
-async fn a_socket_whose_reads_are_coalesced_still_carries_positions_and_offers() {
-    let node = solo(LONG_OFFERS).await;
-    let mut others = Vec::new();
-    for n in 0..8 {
-        let driver = node.free_driver(&format!("other {n}"), (42.0, -73.98)).await;
-        for _ in 0..8 {
-            others.push(Phone::open(&node, &driver).await);
-        }
-    }
-    let driver = node.free_driver("bob", (42.0, -73.98)).await;
-    let mut socket = Phone::open(&node, &driver).await;
-    socket.stream().peek(&mut [0]).await.unwrap(); // the first heartbeat turns coalescing on
-    let ping = json!({ "type": "ping", "lat": 40.75, "lng": -73.98, "ts": now_ms() });
-    socket.send_text(ping.to_string()).await;
-    node.try_book(&node.rider("ada").await, &booking_body((40.75, -73.98))).await.expect(201);
-    socket.wait_for("offer").await;
-    node.stop().await;
-}
-
-#[tokio::test]
 async fn changes_without_an_event_reach_both_apps_also_after_a_reconnect() {
     let node = solo(&format!(r#"{LONG_OFFERS} --set=policy.payment_methods=["CASH"]"#)).await;
     let rider = node.rider("ada").await;

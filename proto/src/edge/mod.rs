@@ -65,9 +65,7 @@
 //! Neither side repeats frames. After a broken connection, the client sends its newest positions on
 //! the next one. The newest ping of a driver wins, on whichever connection it arrives.
 //!
-//! # Not done
-//! * No TLS, as on the other ports: tokens are sent unencrypted. So the network must be private, or
-//!   a proxy must encrypt the connection.
+//! With `--tls-cert`, the port accepts only TLS. Without it, tokens are sent unencrypted, so the network must be private.
 
 mod bodies;
 mod fields;

@@ -4,7 +4,7 @@
 //! A peer has one connection per [`Lane`], so that large or frequent frames never delay urgent
 //! ones. A task of its own keeps each connection (`link`). During the first dial, callers wait for
 //! its result. After a failure, calls are refused at once until the task has a connection again; it
-//! retries with growing pauses. [`Pool::redial`] ends a pause when the peer is known to be back.
+//! retries with growing pauses. `Pool::redial` ends a pause when the peer is known to be back.
 
 mod lane;
 mod link;

@@ -109,7 +109,7 @@ impl Revoked {
     }
 }
 
-/// Returns [`Revoked::union`] of two bodies. Fails if one has another shape.
+/// Returns the union of two bodies. Fails if one has another shape.
 pub fn union(ours: Value, theirs: Value, now: WallMs) -> Result<Value, serde_json::Error> {
     let ours: Revoked = serde_json::from_value(ours)?;
     serde_json::to_value(ours.union(serde_json::from_value(theirs)?, now))

@@ -57,7 +57,7 @@ pub(super) fn entry_hash(id: &str, role: Role, tenant: Option<&str>) -> u64 {
 }
 
 impl Staff {
-    /// Returns the member with this [`entry_hash`].
+    /// Returns the member with this `entry_hash`.
     pub fn member_by_hash(&self, hash: u64) -> Option<&Member> {
         let hash_of = |it: &Member| entry_hash(&it.id, it.role, it.tenant.as_deref());
         let hashes = self.hashes.get_or_init(|| self.members.iter().map(hash_of).collect());

@@ -1,6 +1,6 @@
 //! The connection of one gateway, from HELLO to its end.
 
-use crate::App;
+use super::EdgeDeps;
 use crate::positions::edge::frames::FrameHandler;
 use crate::positions::edge::limits::{ConnectionLimits, EdgePermit};
 use crate::positions::frames::refusal;
@@ -74,11 +74,11 @@ pub(super) struct ClientConnection {
 pub(super) async fn handshake(
     stream: BoxStream,
     from: SocketAddr,
-    app: &App,
+    deps: &Arc<EdgeDeps>,
     limits: &Arc<ConnectionLimits>,
 ) -> Result<ClientConnection, &'static str> {
     let mut connection = Connection { stream, from, intake: FrameBuffer::up_to(HELLO_MAX) };
-    match connection.welcome(app, limits).await {
+    match connection.welcome(deps, limits).await {
         Ok((caller, permit)) => Ok(ClientConnection { connection, caller, _permit: permit }),
         Err(CloseReason::Disconnected) => Err("GONE"),
         Err(CloseReason::Refused(refusal)) => {
@@ -90,9 +90,9 @@ pub(super) async fn handshake(
 
 impl ClientConnection {
     /// Serves the client until the connection ends.
-    pub(super) async fn serve(mut self, app: &App) {
+    pub(super) async fn serve(mut self, deps: &Arc<EdgeDeps>) {
         self.connection.intake.raise_limit();
-        let mut handler = FrameHandler::new(app, self.caller);
+        let mut handler = FrameHandler::new(deps, self.caller);
         if let Err(CloseReason::Refused(refusal)) = self.connection.serve_frames(&mut handler).await
         {
             self.connection.reject(&refusal).await;
@@ -104,32 +104,32 @@ impl Connection {
     /// Waits for HELLO and responds to it.
     async fn welcome(
         &mut self,
-        app: &App,
+        deps: &Arc<EdgeDeps>,
         limits: &Arc<ConnectionLimits>,
     ) -> Result<(Principal, EdgePermit), CloseReason> {
         let late =
             || Refusal::new(Code::BadRequest, format!("no HELLO within {HELLO_TIMEOUT:?}")).into();
         let (number, caller) =
-            timeout(HELLO_TIMEOUT, self.hello(app)).await.unwrap_or_else(|_| Err(late()))?;
+            timeout(HELLO_TIMEOUT, self.hello(deps)).await.unwrap_or_else(|_| Err(late()))?;
         let permit = limits.try_acquire(caller.identity(), caller.holder())?;
         let mut response = Vec::new();
-        welcome(app.node, caller.identity()).put(number, &mut response);
+        welcome(deps.node, caller.identity()).put(number, &mut response);
         self.write(&mut response).await?;
         Ok((caller, permit))
     }
 
-    async fn hello(&mut self, app: &App) -> Result<(u32, Principal), CloseReason> {
+    async fn hello(&mut self, deps: &Arc<EdgeDeps>) -> Result<(u32, Principal), CloseReason> {
         loop {
             if let Some(frame) = self.intake.take()? {
-                return Ok((frame.number, admit(app, &frame).await?));
+                return Ok((frame.number, admit(deps, &frame).await?));
             }
             self.read().await?;
         }
     }
 
     async fn serve_frames(&mut self, handler: &mut FrameHandler) -> Result<(), CloseReason> {
-        let idle_ms = handler.app.limits.edge_idle_ms;
-        let mut now = handler.app.clock.mono();
+        let idle_ms = handler.deps.idle_timeout_ms;
+        let mut now = handler.deps.clock.mono();
         let mut heard = now;
         let mut checked = now;
         loop {
@@ -145,7 +145,7 @@ impl Connection {
             if let Ok(read) = reading {
                 read?;
             }
-            now = handler.app.clock.mono();
+            now = handler.deps.clock.mono();
             if now.since(checked) >= TOKEN_CHECK_INTERVAL_MS {
                 handler.check()?;
                 checked = now;
@@ -156,7 +156,7 @@ impl Connection {
     /// Responds to all complete frames. Returns true if at least one was accepted. A refused frame
     /// does not count as activity.
     async fn respond(&mut self, handler: &mut FrameHandler) -> Result<bool, CloseReason> {
-        let now = handler.app.clock.wall();
+        let now = handler.deps.clock.wall();
         let mut any = false;
         loop {
             let end = match self.intake.take() {
@@ -235,7 +235,7 @@ fn welcome(node: NodeId, identity: Identity) -> Welcome {
 }
 
 /// Authenticates the client that sent HELLO.
-async fn admit(app: &App, frame: &Frame<'_>) -> Result<Principal, Refusal> {
+async fn admit(deps: &Arc<EdgeDeps>, frame: &Frame<'_>) -> Result<Principal, Refusal> {
     if frame.kind().map_err(refusal)? != Kind::Hello {
         return Err(Refusal::new(Code::BadRequest, "the first frame must be HELLO"));
     }
@@ -243,7 +243,7 @@ async fn admit(app: &App, frame: &Frame<'_>) -> Result<Principal, Refusal> {
     if version == 0 {
         return Err(Refusal::new(Code::BadPeer, "there is no version 0"));
     }
-    app.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))?;
+    deps.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))?;
     let token = (!token.is_empty()).then_some(token);
-    gate::authenticate(&app.http, token).await.map_err(|problem| problem.refusal)
+    gate::authenticate(&deps.http, token).await.map_err(|problem| problem.refusal)
 }

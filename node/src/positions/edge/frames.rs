@@ -1,6 +1,6 @@
 //! Handles the frames of one gateway: pings in batchs, and searches one by one, in order.
 
-use crate::App;
+use super::EdgeDeps;
 pub(crate) use crate::positions::frames::{check_sender, decode, refusal};
 use crate::positions::nearby;
 use crate::positions::pings::BatchWriter;
@@ -15,6 +15,7 @@ use proto::edge::{BadBody, Found, FoundDriver, Frame, Kind, Near, Pinged, Refuse
 use proto::record::positions::cell::{Candidate, Ping, PingCounts, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::{Code, WallMs};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -35,7 +36,7 @@ struct QueuedFrame {
 
 /// The frames of one gateway, and the responses to them.
 pub(super) struct FrameHandler {
-    pub(super) app: App,
+    pub(super) deps: Arc<EdgeDeps>,
     caller: Principal,
     lane: BatchWriter,
     pings: Vec<Ping>,
@@ -46,13 +47,13 @@ pub(super) struct FrameHandler {
 }
 
 impl FrameHandler {
-    pub(super) fn new(app: &App, caller: Principal) -> Self {
+    pub(super) fn new(deps: &Arc<EdgeDeps>, caller: Principal) -> Self {
         let frame_counters = ["pings", "near", "refused"]
-            .map(|kind| app.metrics.edge_frames.get_or_create(&KindLabels { kind }).clone());
+            .map(|kind| deps.metrics.edge_frames.get_or_create(&KindLabels { kind }).clone());
         Self {
-            app: app.clone(),
+            deps: Arc::clone(deps),
             caller,
-            lane: app.pings.batch_writer(),
+            lane: deps.pings.batch_writer(),
             pings: Vec::new(),
             frames: Vec::new(),
             responses: Vec::new(),
@@ -62,8 +63,8 @@ impl FrameHandler {
 
     /// Checks that the gateway's token is still valid and that this node serves requests.
     pub(super) fn check(&self) -> Result<(), Refusal> {
-        self.caller.revalidate(self.app.http.verifier.as_deref())?;
-        self.app.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))
+        self.caller.revalidate(self.deps.http.verifier.as_deref())?;
+        self.deps.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))
     }
 
     /// Executes a frame, adds it to the batch that [`Self::flush_batch`] applies, or refuses it.
@@ -104,7 +105,7 @@ impl FrameHandler {
         let more = frame.pings().map_err(refusal)?.len();
         check_sender(self.caller.identity(), self.caller.scope(), frame)?;
         if let Identity::Driver(driver) = self.caller.identity() {
-            self.app.http.rate_limits.admit_pings(driver, more)?;
+            self.deps.http.rate_limits.admit_pings(driver, more)?;
         }
         if self.pings.len() + more > PINGS_PER_BATCH_MAX {
             self.flush_batch().await;
@@ -134,7 +135,7 @@ impl FrameHandler {
             (start, bad_in_all) = (end, bad_in_all + invalid_pings);
         }
         self.pings.clear();
-        self.app.metrics.ping("refused", bad_in_all.into());
+        self.deps.metrics.ping("refused", bad_in_all.into());
     }
 
     /// Serves a search for drivers.
@@ -143,15 +144,15 @@ impl FrameHandler {
         nearby::check_search_limits(radius_m, max).map_err(|problem| problem.refusal)?;
         let need = kind.map(|kind| Need { capabilities, seats, ..Need::seat(kind) });
         let scope = self.caller.scope();
-        let need = need.map(|need| nearby::with_city_at(&self.app, scope, center, need));
+        let need = need.map(|need| nearby::with_city_at(&self.deps.documents, scope, center, need));
         let fresh_ms = (fresh_ms > 0).then_some(fresh_ms);
         let seek = StatusFilter::free_only(free_only);
         let wanted =
             NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms: 0, scope };
-        let searched = timeout(SEARCH_TIMEOUT, self.app.router.nearby(wanted)).await;
+        let searched = timeout(SEARCH_TIMEOUT, self.deps.router.nearby(wanted)).await;
         let late = || Refusal::new(Code::Retry, "the search took too long");
         let NearbyResult { candidates, partial, .. } = searched.map_err(|_| late())??;
-        let partial = partial || self.app.cluster_info.ready().is_err();
+        let partial = partial || self.deps.cluster_info.ready().is_err();
         let drivers = candidates.into_iter().map(nearby_driver).collect();
         Found { partial, drivers }.put(number, &mut self.responses);
         self.frame_counters[1].inc();

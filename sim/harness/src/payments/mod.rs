@@ -10,7 +10,7 @@
 //!
 //! # Not done
 //! * A webhook is sent once. Real providers repeat it for days if the merchant does not respond.
-//! * Disputes, fees, partial captures and payment methods other than cards.
+//! * Fees, partial captures and payment methods other than cards.
 
 mod account;
 mod api;

@@ -61,7 +61,7 @@ fn documents(classes: &[&str]) -> Vec<(String, Value)> {
 }
 
 /// Returns a policy with these rules, under which riders pay by card, in cash or from a wallet.
-pub(crate) fn policy(rules: Vec<Value>) -> Value {
+fn policy(rules: Vec<Value>) -> Value {
     json!({ "base": { "payment_methods": ["CARD", "CASH", "WALLET"] }, "rules": rules })
 }
 
