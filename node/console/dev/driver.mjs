@@ -42,6 +42,9 @@ export class Driver {
     async offline() {
         clearInterval(this.#pings);
         this.#pings = undefined;
+        // A driver is released a moment after the end of their trip, and cannot go off duty before.
+        const isReleased = async () => !(await this.#api('GET', `/v1/drivers/${this.id}`)).current_trip_id;
+        await eventually('the driver is released', isReleased);
         await this.#api('POST', `/v1/drivers/${this.id}/offline`);
     }
 
