@@ -64,7 +64,7 @@ fn payments_do_what_their_scripts_say() {
 
 #[test]
 fn phones_bring_back_trips_as_their_scripts_say() {
-    run("backup", phone_backup::interpret);
+    run("phone_backup", phone_backup::interpret);
 }
 
 #[test]

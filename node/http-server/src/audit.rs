@@ -5,9 +5,9 @@
 //! request or its response. Only ids, amounts and constants are logged, and never a name, a number or an address.
 
 use super::access::Access;
-use super::extractors::Trace;
 use super::principal::Principal;
 use super::problem::{Problem, format_trace_id};
+use super::request_trace::Trace;
 use crate::auth::Identity;
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;

@@ -6,6 +6,7 @@ use super::fields;
 use super::principal::Principal;
 use super::problem::Problem;
 use super::reader::Reader;
+use super::request_trace::Trace;
 use super::state::HttpState;
 use crate::auth::Identity;
 use actors::deps::Context;
@@ -36,10 +37,6 @@ const IDEMPOTENCY_KEY_LEN_MAX: usize = 255;
 /// How many bytes beyond the size limit are read, only to be able to send the error. The connection
 /// of a larger body is closed.
 const DRAIN_BYTES_MAX: usize = 16 << 20;
-
-/// The trace id of a request. The guard sets it.
-#[derive(Debug, Clone, Copy)]
-pub struct Trace(pub u128);
 
 /// A request's principal, to which it dereferences, with its trace id and its idempotency key.
 #[derive(Debug)]

@@ -7,6 +7,10 @@ use actors::deps::RandomSource;
 use axum::http::HeaderMap;
 use proto::units::Clock;
 
+/// The trace id of a request. The guard sets it.
+#[derive(Debug, Clone, Copy)]
+pub struct Trace(pub u128);
+
 /// Marks the response of an endpoint whose requests get no span.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Untraced;

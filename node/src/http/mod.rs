@@ -4,7 +4,6 @@
 //! contains no rules of dispatch. Handlers are in the folders of their features.
 
 pub(crate) mod app_version;
-pub(crate) mod host;
 pub(crate) mod openapi;
 pub(crate) mod stale;
 

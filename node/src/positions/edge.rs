@@ -13,7 +13,6 @@ mod connection;
 mod frames;
 mod limits;
 
-use crate::admin::cluster::ClusterInfo;
 use crate::documents::Documents;
 use crate::positions::pings::Ingest;
 use crate::telemetry::metrics::Metrics;
@@ -41,7 +40,8 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 pub(crate) struct EdgeDeps {
     pub(crate) node: NodeId,
     pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) cluster_info: ClusterInfo,
+    /// False while this node may not see all cells, so that its searches are partial.
+    pub(crate) is_ready: Box<dyn Fn() -> bool + Send + Sync>,
     pub(crate) documents: Documents,
     pub(crate) router: Arc<NodeRouter>,
     pub(crate) pings: Arc<Ingest>,

@@ -6,7 +6,7 @@ use crate::admin::live::LiveMap;
 use crate::config::{AdaptiveSplitting, Config, Limits};
 use crate::documents::Documents;
 use crate::events::{EventServer, Feed, Outbox};
-use crate::http::host::NodeHost;
+use crate::host::NodeHost;
 use crate::links::Links;
 use crate::matching::explanations::ExplanationStore;
 use crate::notifications::NotificationQueue;

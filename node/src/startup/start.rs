@@ -438,10 +438,11 @@ impl NodeParts {
     }
 
     fn edge_deps(&self, app: &App) -> edge::EdgeDeps {
+        let cluster_info = self.cluster_info();
         edge::EdgeDeps {
             node: app.node,
             clock: Arc::clone(&self.clock),
-            cluster_info: self.cluster_info(),
+            is_ready: Box::new(move || cluster_info.ready().is_ok()),
             documents: self.documents.clone(),
             router: Arc::clone(&self.router),
             pings: Arc::clone(&app.pings),

@@ -243,7 +243,7 @@ async fn admit(deps: &Arc<EdgeDeps>, frame: &Frame<'_>) -> Result<Principal, Ref
     if version == 0 {
         return Err(Refusal::new(Code::BadPeer, "there is no version 0"));
     }
-    deps.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))?;
+    deps.http.host.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))?;
     let token = (!token.is_empty()).then_some(token);
     gate::authenticate(&deps.http, token).await.map_err(|problem| problem.refusal)
 }

@@ -64,7 +64,7 @@ impl FrameHandler {
     /// Checks that the gateway's token is still valid and that this node serves requests.
     pub(super) fn check(&self) -> Result<(), Refusal> {
         self.caller.revalidate(self.deps.http.verifier.as_deref())?;
-        self.deps.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))
+        self.deps.http.host.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))
     }
 
     /// Executes a frame, adds it to the batch that [`Self::flush_batch`] applies, or refuses it.
@@ -152,7 +152,7 @@ impl FrameHandler {
         let searched = timeout(SEARCH_TIMEOUT, self.deps.router.nearby(wanted)).await;
         let late = || Refusal::new(Code::Retry, "the search took too long");
         let NearbyResult { candidates, partial, .. } = searched.map_err(|_| late())??;
-        let partial = partial || self.deps.cluster_info.ready().is_err();
+        let partial = partial || !(self.deps.is_ready)();
         let drivers = candidates.into_iter().map(nearby_driver).collect();
         Found { partial, drivers }.put(number, &mut self.responses);
         self.frame_counters[1].inc();
