@@ -14,7 +14,6 @@ use proto::rpc::Challenge;
 use proto::{PaymentId, RiderId};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use testkit::{Client, Response, booking_body, text, until};
 
 const PICKUP: (f64, f64) = (40.7501, -73.98);
@@ -631,7 +630,7 @@ async fn a_driver_who_reports_no_cash_loses_number_and_address_of_the_rider_afte
         (trip["rider"]["phone"].clone(), trip["pickup"]["lat"].clone())
     };
     assert_eq!(shown().await, (json!("+49 30 555 0142"), json!(PICKUP.0)));
-    clock.wall_by_ms.store(24 * 60 * 60 * 1_000, Ordering::Relaxed);
+    clock.pass(24 * 3_600);
     assert_eq!(shown().await, (Value::Null, json!(40.75)));
     node.stop().await;
 }

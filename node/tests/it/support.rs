@@ -111,9 +111,13 @@ impl ClockAhead {
         *self.stopped_at.lock() = None;
     }
 
-    /// Sets the wall clock forward.
+    /// Sets the wall clock forward, so that at least `seconds` have passed since the last commit.
+    ///
+    /// Each entry of a log is at least a millisecond later than the entry before it. On a fast machine, a burst of
+    /// commits therefore has times that are slightly ahead of the clock, and the step must cover that lead too.
     pub(crate) fn pass(&self, seconds: u64) {
-        self.wall_by_ms.fetch_add(seconds * 1_000, Ordering::Relaxed);
+        const LOG_LEAD_MAX_MS: u64 = 25;
+        self.wall_by_ms.fetch_add(seconds * 1_000 + LOG_LEAD_MAX_MS, Ordering::Relaxed);
     }
 }
 
