@@ -506,7 +506,7 @@ function ended(job) {
     return [
         lead(t('Ride complete'), paid),
         share,
-        !trip.street_rider && stars(t('How was {name}?', { name }), job.stars ?? 0, rate),
+        !trip.street_rider && !trip.delivery && stars(t('How was {name}?', { name }), job.stars ?? 0, rate),
         done,
     ];
 }

@@ -302,7 +302,7 @@ function completed({ stars: given = 0, was_unpaid, payment }, trip) {
             (payment ?? fare)?.total_minor ?? 0,
         ),
         billNotes(trip_id),
-        stars(t('How was {name}?', { name: firstName(trip.driver.name) }), given, rate),
+        !delivery && stars(t('How was {name}?', { name: firstName(trip.driver.name) }), given, rate),
         lateTipButton(trip, trip.transitions.at(-1)?.at_ms ?? 0),
         actions(
             button([icon('receipt'), t('Receipt')], () => openReceipt(trip_id)),

@@ -97,8 +97,12 @@ await scenario({}, async (stage) => {
     await driver.fill("The recipient's code", await rider.text('.code strong'));
     await driver.click('Confirm');
     await driver.see('25.00', '.total');
-    await press(driver, 'Cash received', 'Done');
+    await driver.click('Cash received');
+    await driver.see('Ride complete');
     await rider.see('Your parcel is delivered');
+    // The cluster takes no rating for a delivery, so neither page asks for one.
+    for (const page of [driver, rider]) assert.doesNotMatch(await page.text('body'), /How was/);
+    await driver.click('Done');
     await rider.click('Done');
 
     // A second rider joins a shared ride, and does not come.
