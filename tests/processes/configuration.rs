@@ -127,6 +127,12 @@ async fn variables_take_what_operators_write() {
 }
 
 #[tokio::test]
+async fn the_check_of_a_configuration_reads_the_road_file() {
+    let (status, _, stderr) = run(node("--single --roads /nowhere.roads --print-config")).await;
+    assert!(status != 0 && stderr.contains("/nowhere.roads"), "{stderr}");
+}
+
+#[tokio::test]
 async fn secrets_are_read_from_files() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("key");

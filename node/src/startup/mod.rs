@@ -209,6 +209,7 @@ fn print_config(config: Config) -> Result<ExitCode, StartError> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let rng = Arc::new(SeededRandom::from_os().map_err(|_| StartError::NoEntropy)?);
     Reloadable::open(&config, &clock, &rng, &Arc::default(), Vec::new())?;
+    crate::matching::eta::open_roads(&config)?;
     Ok(print::finish("hansom node", Ok::<_, ConfigError>(config.to_string().trim_end())))
 }
 
