@@ -300,7 +300,7 @@ groups:
         annotations:
           summary: All partitions have changed their leader within an hour, and no node was restarted
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomnodepauses
-          action: The log of a node that pauses says `was paused`. Look for its virtual machine's neighbours.
+          action: The log of a node that pauses says `process pause detected`. Look for its virtual machine's neighbours.
 
       - alert: HansomRestarts
         expr: changes(process_start_time_seconds{job="hansom"}[1h]) > 2

@@ -248,7 +248,7 @@ access!(report_cash: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Reports whether the rider has paid in cash.
 ///
 /// After a ride with the `payment_method` `CASH`, the driver collects the fare and reports it.
-/// Before that, they get no other ride. If the rider did not pay, the driver's earnings are held,
+/// After a private ride, they get no other one before that. If the rider did not pay, the driver's earnings are held,
 /// and the rider can't book before they have paid, by card or at the office
 /// (`POST /v1/payments/{id}/cash`). A dispatcher or an operator can report it too.
 ///
