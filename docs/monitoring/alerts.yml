@@ -193,9 +193,9 @@ groups:
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "{{ $value }} partitions have fewer voters than --replicas"
+          summary: "{{ $value }} partitions have fewer in-sync voters than --replicas"
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomunderreplicated
-          action: The cluster survives fewer failures than it should. `hansom ring` says how many nodes to add.
+          action: The cluster survives fewer failures than it should. `hansom ring` names the nodes to start or repair.
 
       - alert: HansomForeignCluster
         expr: hansom_foreign_nodes > 0
@@ -517,7 +517,7 @@ groups:
           action: Stop no other node. Check the disk, and replace it if it does not recover.
 
       - alert: HansomDiskSlow
-        expr: hansom_journal_latency_seconds > 0.18 < 5
+        expr: hansom_journal_latency_seconds{store!="incidents"} > 0.18 < 5
         for: 5m
         labels: { severity: ticket }
         annotations:

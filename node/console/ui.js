@@ -39,6 +39,7 @@ export const isUrgent = (kind) =>
         'DISK_STALLED',
         'FOREIGN_CLUSTER',
         'UNDER_REPLICATED',
+        'CRITICAL_NODES',
         'DAMAGE',
         'LOSSY',
     ].includes(kind);

@@ -45,7 +45,7 @@ pub(crate) async fn hail(
     Id(id): Id<DriverId>,
     sent: JsonBody<NewHail>,
 ) -> Reply {
-    app.cluster_info.check_disk_space()?;
+    app.disk_reserve.check()?;
     app.documents.ready()?;
     let idempotency = call.idempotency(&sent);
     let destination =

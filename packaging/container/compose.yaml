@@ -8,6 +8,10 @@ x-container: &container
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
+# Links are opened on the host, which does not know the names of the containers.
+x-links: &links
+  HANSOM_PUBLIC_URL: "http://127.0.0.1:8001"
+
 x-node: &node
   <<: *container
   # A node repairs some damage by exiting.
@@ -17,17 +21,17 @@ x-node: &node
 services:
   a:
     <<: *node
-    environment: { HANSOM_PEER: "a:7101", HANSOM_HTTP_ADVERTISED: "a:8001" }
+    environment: { <<: *links, HANSOM_PEER: "a:7101", HANSOM_HTTP_ADVERTISED: "a:8001" }
     ports: ["127.0.0.1:8001:8001"]
     volumes: ["config:/etc/hansom:ro", "data-a:/var/lib/hansom"]
   b:
     <<: *node
-    environment: { HANSOM_PEER: "b:7101", HANSOM_HTTP_ADVERTISED: "b:8001" }
+    environment: { <<: *links, HANSOM_PEER: "b:7101", HANSOM_HTTP_ADVERTISED: "b:8001" }
     ports: ["127.0.0.1:8002:8001"]
     volumes: ["config:/etc/hansom:ro", "data-b:/var/lib/hansom"]
   c:
     <<: *node
-    environment: { HANSOM_PEER: "c:7101", HANSOM_HTTP_ADVERTISED: "c:8001" }
+    environment: { <<: *links, HANSOM_PEER: "c:7101", HANSOM_HTTP_ADVERTISED: "c:8001" }
     ports: ["127.0.0.1:8003:8001"]
     volumes: ["config:/etc/hansom:ro", "data-c:/var/lib/hansom"]
 

@@ -20,8 +20,10 @@ pub struct Level(pub u16);
 impl Level {
     /// The level that every build supports, and that every cluster starts with.
     pub const FIRST: Self = Self(1);
+    /// The level of release 0.2.0.
+    pub const SECOND: Self = Self(2);
     /// The highest level that this build supports.
-    pub const KNOWN: Self = Self(1);
+    pub const KNOWN: Self = Self::SECOND;
 }
 
 impl Default for Level {

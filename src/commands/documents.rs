@@ -186,7 +186,7 @@ pub(crate) async fn switch(args: SwitchArgs, off: bool) -> ExitCode {
     let set = put(&options, &format!("off.{name}"), change, false).await;
     let word = if off { "off" } else { "on" };
     finish(&format!("hansom {word}"), &options, set, |view| {
-        format!("{name} is {word}, on all nodes within two seconds (version {})", view.version)
+        format!("{name} is {word} (version {})", view.version)
     })
 }
 
@@ -347,7 +347,7 @@ fn content(view: &DocumentView) -> String {
 }
 
 fn stored_message(view: &DocumentView) -> String {
-    format!("{} has version {}, on all nodes within two seconds", view.name, view.version)
+    format!("{} has version {}", view.name, view.version)
 }
 
 #[cfg(test)]

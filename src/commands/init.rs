@@ -15,6 +15,12 @@ const PUSH_KEY: &str = "web-push.key";
 const KEY_SETS: [&str; 4] =
     ["token-keys.json", "seal-keys.json", "storage-keys.json", "cluster-keys.json"];
 
+/// The first setting of a cluster without seeds.
+const SINGLE: &str = r#"# A cluster of one node. A copy of this file would start a second cluster. So before you add a node,
+# replace `single` with `seeds = ["HOST:7101"]`, where HOST is this machine, set `no_bootstrap`, and
+# restart this node. That also opens its peer port, which is on loopback until then.
+single = true"#;
+
 /// The file, without its first setting and the keys for pushes.
 const SETTINGS: &str = r#"
 # Turn this on after the first start. An empty node then only ever joins this cluster.
@@ -53,8 +59,11 @@ contact = "mailto:ops@example.com"
 #[command(after_long_help = "\
 It writes hansom.toml, and four JWK sets with one random key each: for tokens, for copies of rides
 on phones, for stored data, and for the nodes among themselves. It also writes a VAPID key for
-pushes to browsers. Only their owner can read the files. Run it once, and copy them to all
-machines. It never replaces a file.
+pushes to browsers. Only their owner can read the files. It never replaces a file.
+
+With --seeds, run it once, and copy the files to all machines. Without --seeds, it sets `single`,
+and a copy would start a second cluster. To grow later, first replace `single` with `seeds`, set
+`no_bootstrap`, and restart the node.
 
 Examples:
   hansom init && hansom node --config hansom.toml
@@ -99,7 +108,7 @@ fn write(InitArgs { directory, seeds }: &InitArgs) -> Result<String, InitError> 
     }
     let seeds: Vec<String> = seeds.iter().map(|seed| format!("\"{seed}\"")).collect();
     let first = match seeds.is_empty() {
-        true => "single = true".to_owned(),
+        true => SINGLE.to_owned(),
         false => format!("seeds = [{}]", seeds.join(", ")),
     };
     let text = format!(
@@ -111,9 +120,15 @@ fn write(InitArgs { directory, seeds }: &InitArgs) -> Result<String, InitError> 
     write_private(&push_key, &private_key).map_err(failed)?;
     write_private(&file, &text).map_err(failed)?;
     let (file, tokens) = (file.display(), sets[0].display());
+    let growth = if seeds.is_empty() {
+        "This is a cluster of one node. Before you copy these files to a second node, replace \
+         `single` with `seeds`,\nset `no_bootstrap`, and restart the first node.\n"
+    } else {
+        ""
+    };
     Ok(format!(
         "wrote {file}, and beside it {}, {PUSH_KEY}\n\
-         Keep a copy of the keys elsewhere: without the storage keys, no backup can be read.\n\n\
+         Keep a copy of the keys elsewhere: without the storage keys, no backup can be read.\n{growth}\n\
          Start a node:   hansom node --config {file}\n\
          Sign in:        hansom invite admin --role operator --keys {tokens}\n\
          Get a token:    export HANSOM_TOKEN=$(hansom token mint --keys {tokens} --role operator)\n\

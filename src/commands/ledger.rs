@@ -1,18 +1,17 @@
 //! `hansom ledger`: reads or repairs the data directory of a node that is not running.
 
-use actors::deps::RandomSource as _;
+mod recover;
+
 use domain::machine::Machine;
 use domain::seeded_bugs::SeededBugs;
-use forwarding::clock::SystemClock;
-use forwarding::random::SeededRandom;
-use ledger::StorageKeys;
 use ledger::replicated::CLUSTER_GROUP;
-use ledger::replicated::bootstrap::{ClusterId, MemberRecord};
-use ledger::replicated::offline::{self, GroupOnDisk, OfflineError, OnDisk};
+use ledger::replicated::bootstrap::MemberRecord;
+use ledger::replicated::offline::{GroupOnDisk, OnDisk, StoppedNode};
+use ledger::{Encrypted, LogStore, StorageKeys};
 use node::print;
+use proto::Tenancy;
 use proto::machine::StateMachine;
 use proto::record::Key;
-use proto::units::Clock as _;
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -28,8 +27,8 @@ pub(crate) enum LedgerCommand {
     Verify(DirectoryArgs),
     /// Make this node the only voter after a majority of disks was lost for good. Changes that the
     /// lost nodes had committed and this node had not received are lost. The cluster warns of the
-    /// loss until `hansom node acknowledge-loss`. Do this on one node only: the one whose `inspect`
-    /// shows the highest indexes. It is refused if the node has no replica of some partition.
+    /// loss until `hansom node acknowledge-loss`. Stop all surviving nodes, run this on one of
+    /// them, and pass the data directories of the others with --from.
     UnsafeRecover(RecoveryArgs),
 }
 
@@ -59,9 +58,17 @@ impl StorageKeysFile {
 
 /// The options of `unsafe-recover`.
 #[derive(Debug, Clone, clap::Args)]
+#[command(after_long_help = "\
+Example: two of four disks are lost, and the other survivor's directory was copied to /mnt/b
+  hansom ledger unsafe-recover /var/lib/hansom --from /mnt/b
+  hansom ledger unsafe-recover /var/lib/hansom --from /mnt/b --i-accept-losses")]
 pub(crate) struct RecoveryArgs {
     #[command(flatten)]
     pub(crate) directory: DirectoryArgs,
+    /// Data directory of another surviving node, which keeps its data. Repeat it for each survivor.
+    /// Each partition continues from its newest replica, so DIR needs room for all partitions.
+    #[arg(long, value_name = "OTHER_DIR")]
+    from: Vec<PathBuf>,
     /// Make the change. Without this flag, the command only prints what would happen.
     #[arg(long)]
     pub(crate) i_accept_losses: bool,
@@ -69,42 +76,10 @@ pub(crate) struct RecoveryArgs {
 
 /// Runs a command and prints its result.
 pub(crate) fn run(command: LedgerCommand) -> ExitCode {
-    let (LedgerCommand::Inspect(directory)
-    | LedgerCommand::Verify(directory)
-    | LedgerCommand::UnsafeRecover(RecoveryArgs { directory, .. })) = &command;
-    let DirectoryArgs { dir, keys } = directory;
-    if let Err(refused) = check_user(dir, rustix::process::geteuid().as_raw()) {
-        return print::finish("hansom ledger", Err::<String, _>(refused));
-    }
-    let keys = match keys.open() {
-        Ok(keys) => keys,
-        Err(error) => return print::finish("hansom ledger", Err::<String, _>(error)),
-    };
-    let done = match command {
-        LedgerCommand::Inspect(_) => inspect(dir, &keys).map(|found| table(&found)),
-        LedgerCommand::Verify(_) => inspect(dir, &keys).map(|found| verdict(&found)),
-        LedgerCommand::UnsafeRecover(RecoveryArgs { i_accept_losses: false, .. }) => {
-            inspect(dir, &keys).map(|found| warning(&found))
-        }
-        LedgerCommand::UnsafeRecover(RecoveryArgs { i_accept_losses: true, .. }) => {
-            let Ok(rng) = SeededRandom::from_os() else {
-                let error = "the operating system returns no random bytes; nothing was changed";
-                return print::finish("hansom ledger", Err::<String, _>(error));
-            };
-            offline::force_single_voter(
-                dir,
-                &keys,
-                ClusterId(rng.random()),
-                SystemClock::new().wall(),
-            )
-            .map(|groups| {
-                format!(
-                    "this node is now the only voter of {groups} partitions; start it as before; \
-                     the other old nodes now belong to another cluster, so empty their data \
-                     directories before you start them"
-                )
-            })
-        }
+    let done = match &command {
+        LedgerCommand::Inspect(directory) => inspect(directory).map(|found| table(&found)),
+        LedgerCommand::Verify(directory) => inspect(directory).map(|found| verdict(&found)),
+        LedgerCommand::UnsafeRecover(args) => recover::run(args),
     };
     print::finish("hansom ledger", done)
 }
@@ -123,12 +98,17 @@ fn check_user(dir: &Path, me: u32) -> Result<(), String> {
     }
 }
 
-fn inspect(dir: &Path, keys: &StorageKeys) -> Result<OnDisk, OfflineError> {
-    let machine = |tenancy| {
-        Box::new(Machine::with_seeded_bugs(SeededBugs::default()).with_tenancy(tenancy))
-            as Box<dyn StateMachine>
-    };
-    offline::inspect(dir, keys, machine)
+fn open(dir: &Path, keys: &StorageKeys) -> Result<StoppedNode<Encrypted<LogStore>>, String> {
+    check_user(dir, rustix::process::geteuid().as_raw())?;
+    StoppedNode::open(dir, keys).map_err(|error| error.to_string())
+}
+
+fn new_machine(tenancy: Tenancy) -> Box<dyn StateMachine> {
+    Box::new(Machine::with_seeded_bugs(SeededBugs::default()).with_tenancy(tenancy))
+}
+
+fn inspect(args: &DirectoryArgs) -> Result<OnDisk, String> {
+    open(&args.dir, &args.keys.open()?)?.inspect(new_machine).map_err(|error| error.to_string())
 }
 
 /// Returns the kind of entity that a key names.
@@ -231,18 +211,6 @@ fn verdict(found: &OnDisk) -> String {
         owner(found),
         found.groups.len(),
         counts(found.groups.iter())
-    )
-}
-
-fn warning(found: &OnDisk) -> String {
-    format!(
-        "{}\n\nNothing was changed. With --i-accept-losses this node becomes the only voter of its \
-         {} partitions. Use it only if a majority of the disks of a partition is lost for good:\n\
-         * changes that the other nodes committed and this disk did not receive are lost;\n\
-         * if another old node still runs, or is recovered as well, the two become two clusters;\n\
-         * /healthz of this cluster reports `lossy` until `hansom node acknowledge-loss`.",
-        table(found),
-        found.groups.len()
     )
 }
 

@@ -2,23 +2,26 @@
 
 use super::{NodeOption, QueryOptions, ToolError, exchange, post, request, status_name};
 use api::url_path;
-use api::{Cluster, NodeStatus, Partition, Partitions};
+use api::{NodeStatus, Partition, Partitions, UrlPath};
 use node::print;
 use proto::NodeId;
+use reqwest::{Method, StatusCode};
 use std::process::ExitCode;
 use std::time::Duration;
 
 /// The interval between polls of a drain's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum number of polls in a row that the leaving node may fail to respond to. Its address may not be
-/// reachable from here at all. They take up to two minutes.
-const FAILED_POLLS_MAX: u32 = 20;
+/// How often a request is repeated while the node or a leader does not respond.
+const RETRIES_MAX: u32 = 20;
+/// A drain says why it waits after this many polls with the same result.
+const POLLS_BEFORE_NOTICE: u32 = 6;
 
 /// The changes to a node of a running cluster.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub(crate) enum Action {
     /// Move the replicas of a node to other nodes, so that it can be stopped for good. It serves
-    /// requests until it has none left. Refused if too few other nodes would remain.
+    /// requests until it has none left. Refused if too few other nodes would remain. If another
+    /// node dies meanwhile, the drain waits until the cluster has enough nodes again.
     Drain(DrainArgs),
     /// Delete a node from the list of nodes, after it was drained and stopped, or replaced. Refused
     /// while it runs, or while some partition needs its vote. Its data directory can never be used
@@ -74,46 +77,61 @@ pub(crate) struct DrainArgs {
 enum DrainError {
     #[error(transparent)]
     Tool(#[from] ToolError),
-    #[error(
-        "{0} is draining but not running, so it cannot say whether its replicas have moved; \
-         `hansom ring --partitions` at each other node shows the voters"
-    )]
-    Down(NodeId),
+    #[error("the drain of {0} was cancelled")]
+    Cancelled(NodeId),
 }
 
-/// What the leaving node says about its drain.
-#[derive(Debug, PartialEq, Eq)]
+/// How far a drain has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum DrainProgress {
-    /// It has just started, and does not know the drain or all partitions yet.
-    Unknown,
-    Cancelled,
-    /// The number of partitions in which it votes.
+    /// The responding node lists the leaving node as active.
+    NotDraining,
+    /// The placement still includes the leaving node, because too few others are left.
+    NeedsAnotherNode,
+    /// The leader of this partition has not reported its voters.
+    Unreported(u16),
+    /// The number of partitions in which the leaving node votes.
     Left(usize),
 }
 
-/// A drain, as far as its responses have shown.
-#[derive(Debug)]
-struct Drain {
-    name: NodeId,
-    /// The newest version of the cluster's configuration in a response.
-    version: u64,
-    /// True if the leaving node has received the change.
-    is_received: bool,
+impl DrainProgress {
+    fn of(leaver: NodeId, view: &Partitions) -> Self {
+        let unreported = view.partitions.iter().find(|it| confirmed_voters(it).is_none());
+        let voters = view.partitions.iter().filter_map(confirmed_voters);
+        let left = voters.filter(|voters| voters.contains(&leaver)).count();
+        if view.nodes.iter().any(|it| it.node == leaver && it.standing == NodeStatus::Active) {
+            // A node whose disk hangs never learns of the drain, but it passes the reports on.
+            return if unreported.is_none() && left == 0 {
+                Self::Left(0)
+            } else {
+                Self::NotDraining
+            };
+        }
+        if view.partitions.iter().any(|it| it.wanted.contains(&leaver)) {
+            return Self::NeedsAnotherNode;
+        }
+        unreported.map_or(Self::Left(left), |partition| Self::Unreported(partition.group))
+    }
+
+    fn notice(self, leaver: NodeId) -> String {
+        match self {
+            Self::NotDraining => "the node in --node has not received the drain yet".to_owned(),
+            Self::NeedsAnotherNode => format!(
+                "the drain waits for another node, because too few are left without {leaver}; \
+                 add a node, or start one that is down"
+            ),
+            Self::Unreported(group) => {
+                format!("waiting for a leader of g{group} to report; see `hansom ring`")
+            }
+            Self::Left(left) => format!(
+                "{leaver} still votes in {left} partitions; if that lasts, see `hansom ring`"
+            ),
+        }
+    }
 }
 
-impl Drain {
-    fn progress(&mut self, view: &Partitions) -> DrainProgress {
-        if view.version < self.version {
-            return DrainProgress::Unknown;
-        }
-        self.version = view.version;
-        let is_draining = is_draining(view, self.name);
-        if self.is_received && !is_draining {
-            return DrainProgress::Cancelled;
-        }
-        self.is_received = is_draining;
-        DrainProgress::Left(voter_count(view, self.name))
-    }
+fn confirmed_voters(partition: &Partition) -> Option<&[NodeId]> {
+    partition.voters.as_deref().filter(|_| !partition.unconfirmed)
 }
 
 /// Runs a subcommand of `hansom node`.
@@ -122,8 +140,8 @@ pub(crate) async fn change_nodes(action: Action) -> ExitCode {
         Action::Drain(args) => print::finish("hansom node drain", run_drain(args).await),
         Action::Remove(RemoveArgs { id, target }) => {
             let path = url_path!("/v1/cluster/nodes/{}", id);
-            let removed = exchange(&target, reqwest::Method::DELETE, &path, &[], None).await;
-            let removed = removed.map(|_: Partitions| format!("{id} is removed"));
+            let removed = with_retries(&target, Method::DELETE, &path).await;
+            let removed = removed.map(|_| format!("{id} is removed"));
             print::finish("hansom node remove", removed)
         }
         Action::AcknowledgeLoss(target) => {
@@ -137,95 +155,65 @@ pub(crate) async fn change_nodes(action: Action) -> ExitCode {
 async fn run_drain(args: DrainArgs) -> Result<String, DrainError> {
     let verb = if args.undo { "activate" } else { "drain" };
     let path = url_path!("/v1/cluster/nodes/{}/{}", args.id, verb);
-    let told: Partitions = post(&args.target, &path).await?;
+    let mut view = with_retries(&args.target, Method::POST, &path).await?;
     let name = args.id;
     if args.undo || args.no_wait {
         return Ok(format!("{name} is {}", if args.undo { "active" } else { "draining" }));
     }
-    let mut all = 0;
-    let mut silent = 0;
-    let mut drain = Drain { name, version: told.version, is_received: false };
-    let bar = indicatif::ProgressBar::new(1);
+    let bar = indicatif::ProgressBar::new(0);
+    // Behind a load balancer, a response can come from a node that does not know of the drain yet.
+    let mut draining_since = u64::MAX;
+    let mut last = DrainProgress::NotDraining;
+    let mut unchanged_polls = 0;
     loop {
-        let target = listener_of(&args.target, name).await?;
-        match request::<Partitions>(&target, "/v1/cluster/partitions", &[]).await {
-            Ok(view) if view.node != name => {
-                let problem =
-                    format!("{} responds there, not {name}; {}", view.node, query_hint(name));
-                return Err(ToolError::Refused { node: target.node, status: None, problem }.into());
+        let progress = DrainProgress::of(name, &view);
+        match progress {
+            DrainProgress::Left(0) => break,
+            DrainProgress::NotDraining if view.version > draining_since => {
+                return Err(DrainError::Cancelled(name));
             }
-            Ok(view) => {
-                silent = 0;
-                match drain.progress(&view) {
-                    DrainProgress::Unknown => {}
-                    DrainProgress::Cancelled => {
-                        let problem = format!("the drain of {name} was cancelled");
-                        return Err(ToolError::Refused {
-                            node: target.node,
-                            status: None,
-                            problem,
-                        }
-                        .into());
-                    }
-                    DrainProgress::Left(0) => {
-                        bar.finish_and_clear();
-                        return Ok(format!(
-                            "{name} holds no replica any more; stop it, and then run `hansom node remove {name}`"
-                        ));
-                    }
-                    DrainProgress::Left(left) => {
-                        all = all.max(left);
-                        bar.set_length(all as u64);
-                        bar.set_position((all - left) as u64);
-                    }
-                }
+            DrainProgress::Left(left) => {
+                let total = bar.length().unwrap_or(0).max(left as u64);
+                bar.set_length(total);
+                bar.set_position(total - left as u64);
             }
-            Err(error @ ToolError::Unreachable { .. }) if silent < FAILED_POLLS_MAX => {
-                silent += 1;
-                bar.suspend(|| print::print_message(error));
-            }
-            Err(error) => return Err(error.into()),
+            DrainProgress::NotDraining
+            | DrainProgress::NeedsAnotherNode
+            | DrainProgress::Unreported(_) => {}
+        }
+        if progress != DrainProgress::NotDraining {
+            draining_since = draining_since.min(view.version);
+        }
+        unchanged_polls = if progress == last { unchanged_polls + 1 } else { 0 };
+        if unchanged_polls == POLLS_BEFORE_NOTICE {
+            bar.suspend(|| print::print_message(progress.notice(name)));
+        }
+        last = progress;
+        tokio::time::sleep(POLL_INTERVAL).await;
+        view = with_retries(&args.target, Method::GET, "/v1/cluster/partitions").await?;
+    }
+    bar.finish_and_clear();
+    Ok(format!(
+        "{name} holds no replica any more; stop it, and then run `hansom node remove {name}`"
+    ))
+}
+
+/// Sends a request, and repeats it while a leader is late. A poll is also repeated while the node
+/// does not respond, whereas a first request should fail at once if `--node` is wrong.
+async fn with_retries(
+    target: &NodeOption,
+    method: Method,
+    path: impl Into<UrlPath> + Copy,
+) -> Result<Partitions, ToolError> {
+    for _ in 0..RETRIES_MAX {
+        match exchange(target, method.clone(), path, &[], None).await {
+            Err(ToolError::Refused { status: Some(StatusCode::SERVICE_UNAVAILABLE), .. }) => {}
+            Err(ToolError::Unreachable { .. }) if method == Method::GET => {}
+            result => return result,
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-}
-
-/// Returns the address of the node that is draining. Other nodes know the voters only of partitions
-/// of which they have a replica.
-async fn listener_of(requested: &NodeOption, name: NodeId) -> Result<NodeOption, DrainError> {
-    let cluster: Cluster = request(requested, "/v1/cluster", &[]).await?;
-    if cluster.node == name {
-        return Ok(requested.clone());
-    }
-    let Some(leaver) = cluster.members.into_iter().find(|member| member.node == name) else {
-        return Err(DrainError::Down(name));
-    };
-    let has_tls = requested.node.starts_with("https:");
-    let node = format!("{}://{}", if has_tls { "https" } else { "http" }, leaver.http);
-    let direct = NodeOption { node, bearer: requested.bearer.clone() };
-    // The TLS may be that of a proxy, which hides the nodes.
-    if has_tls && request::<Cluster>(&direct, "/v1/cluster", &[]).await.is_err() {
-        let problem =
-            format!("behind TLS only {} can be reached; {}", cluster.node, query_hint(name));
-        return Err(
-            ToolError::Refused { node: requested.node.clone(), status: None, problem }.into()
-        );
-    }
-    Ok(direct)
-}
-
-fn query_hint(name: NodeId) -> String {
-    format!("the drain continues: run this again with --node set to {name}, or with --no-wait")
-}
-
-fn is_draining(view: &Partitions, name: NodeId) -> bool {
-    view.nodes.iter().any(|node| node.node == name && node.standing == NodeStatus::Draining)
-}
-
-/// Returns the number of partitions in which a node votes.
-fn voter_count(view: &Partitions, name: NodeId) -> usize {
-    let held = |p: &&Partition| p.voters.as_ref().is_some_and(|voters| voters.contains(&name));
-    view.partitions.iter().filter(held).count()
+    exchange(target, method, path, &[], None).await
 }
 
 /// `hansom ring --partitions`.
@@ -234,8 +222,8 @@ pub(super) async fn print_partitions(options: &QueryOptions) -> ExitCode {
     super::finish("hansom ring", options, found, table)
 }
 
-fn names(nodes: &[NodeId]) -> String {
-    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
+pub(super) fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
+    nodes.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
 }
 
 fn table(view: &Partitions) -> String {
@@ -255,11 +243,11 @@ fn table(view: &Partitions) -> String {
         let mut should = partition.wanted.clone();
         is.sort();
         should.sort();
-        short += usize::from(voters.is_some() && is != should);
+        short += usize::from(partition.unconfirmed || is != should);
         [
             format!("g{}", partition.group),
             partition.leader.map_or("none known".to_owned(), |leader| leader.to_string()),
-            voters.map_or("not here".to_owned(), names),
+            voters.map_or("unknown".to_owned(), names),
             names(&partition.wanted),
             number(partition.term),
             size(partition.entries),
@@ -269,8 +257,8 @@ fn table(view: &Partitions) -> String {
     let header = ["partition", "leader", "voters", "should be", "term", "entries", "values"];
     let partitions = print::list(header, partitions);
     let moving = match short {
-        0 => "every replica seen here is where it should be".to_owned(),
-        n => format!("{n} partitions are not yet where they should be"),
+        0 => "every replica is where it should be".to_owned(),
+        n => format!("partitions that are not yet where they should be, or have not reported: {n}"),
     };
     let Partitions { node, version, level, .. } = view;
     format!(
@@ -283,40 +271,35 @@ mod tests {
     use super::*;
     use api::ListedNode;
 
-    /// Returns what node 4 says if it votes in so many partitions.
-    fn view(version: u64, status: Option<NodeStatus>, votes: u16) -> Partitions {
-        let node = NodeId(4);
-        let listed =
-            |status| ListedNode { node, standing: status, alive: true, votes_in: 0, level: 1 };
-        let partition = |group| Partition {
-            group,
-            leader: None,
-            wanted: Vec::new(),
-            term: None,
-            voters: Some(vec![node]),
-            learners: None,
-            applied: None,
-            digest: None,
-            values: None,
-            entries: None,
-        };
-        let nodes = status.map(listed).into_iter().collect();
-        let partitions = (0..votes).map(partition).collect();
-        Partitions { node, version, level: 1, nodes, partitions }
+    const LEAVER: NodeId = NodeId(4);
+
+    /// Returns the progress after a change to a response in which the drain is finished.
+    fn progress(change: fn(&mut ListedNode, &mut Partition)) -> DrainProgress {
+        let standing = NodeStatus::Draining;
+        let mut listed = ListedNode { node: LEAVER, standing, alive: true, votes_in: 0, level: 1 };
+        let partition = serde_json::json!({ "group": 7, "wanted": ["n1"], "voters": ["n1"] });
+        let mut partition = serde_json::from_value(partition).unwrap();
+        change(&mut listed, &mut partition);
+        let partitions = vec![partition];
+        let view =
+            Partitions { node: NodeId(1), version: 1, level: 1, nodes: vec![listed], partitions };
+        DrainProgress::of(LEAVER, &view)
     }
 
     #[test]
-    fn a_leaving_node_that_has_just_started_is_neither_empty_nor_back_in_service() {
-        let active = Some(NodeStatus::Active);
-        let draining = Some(NodeStatus::Draining);
-        let mut drain = Drain { name: NodeId(4), version: 7, is_received: false };
-        // It has joined a running cluster, and knows none of its partitions yet.
-        assert_eq!(drain.progress(&view(0, None, 0)), DrainProgress::Unknown);
-        assert_eq!(drain.progress(&view(7, active, 3)), DrainProgress::Left(3));
-        assert_eq!(drain.progress(&view(8, draining, 2)), DrainProgress::Left(2));
-        // It knows the cluster only as it was bootstrapped.
-        assert_eq!(drain.progress(&view(1, active, 2)), DrainProgress::Unknown);
-        assert_eq!(drain.progress(&view(8, draining, 0)), DrainProgress::Left(0));
-        assert_eq!(drain.progress(&view(9, active, 0)), DrainProgress::Cancelled);
+    fn a_drain_ends_once_every_leader_has_reported_and_none_lists_the_node() {
+        use DrainProgress::{Left, NeedsAnotherNode, NotDraining, Unreported};
+        assert_eq!(progress(|_, _| {}), Left(0));
+        assert_eq!(progress(|node, _| node.standing = NodeStatus::Dead), Left(0));
+        assert_eq!(progress(|node, _| node.standing = NodeStatus::Active), Left(0));
+        let unchanged = progress(|node, it| {
+            node.standing = NodeStatus::Active;
+            it.voters = Some(vec![LEAVER]);
+        });
+        assert_eq!(unchanged, NotDraining);
+        assert_eq!(progress(|_, it| it.voters = Some(vec![LEAVER])), Left(1));
+        assert_eq!(progress(|_, it| it.wanted.push(LEAVER)), NeedsAnotherNode);
+        assert_eq!(progress(|_, it| it.unconfirmed = true), Unreported(7));
+        assert_eq!(progress(|_, it| it.voters = None), Unreported(7), "as from release 0.1.0");
     }
 }

@@ -108,7 +108,7 @@ fn table(view: &Policy) -> String {
     let rows = view.policy.iter().map(|(name, value)| [name.clone(), cell(value)]);
     let whose = match view.version {
         0 => "as configured on that node".to_owned(),
-        version => format!("version {version}, on all nodes"),
+        version => format!("version {version}"),
     };
     format!("{}\n{whose}", print::list(["policy", "value"], rows))
 }

@@ -120,7 +120,7 @@ async fn three_empty_nodes_start_from_one_list_and_a_ride_survives_the_loss_of_e
 #[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
     let partitions = format!("--partitions={}", count_for_tier(8, 64));
-    let mut cluster = Cluster::unstarted(1, &[&partitions, BOOTSTRAP_WAIT_FLAG]);
+    let mut cluster = Cluster::unstarted(1, &[&partitions, BOOTSTRAP_WAIT_FLAG, FAST_REPLACE_FLAG]);
     cluster.set_own_flags(1, &["--single"]);
     cluster.restart(1).await;
     let trip = cluster.finished_ride().await;

@@ -96,10 +96,12 @@ async fn query_count(cluster: &Cluster) -> u64 {
 #[tokio::test]
 async fn the_map_shows_what_cars_do_and_costs_nothing_while_it_is_closed() {
     let cluster = Cluster::start(3, &[LONG_OFFERS]).await;
+    // The harness polls the partitions until the cluster is up, which sends the same query.
+    let at_start = query_count(&cluster).await;
     let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
     let ada = cluster.rider_at(2, "ada").await;
     let bea = cluster.rider_at(3, "bea").await;
-    assert_eq!(query_count(&cluster).await, 0, "no tab is open");
+    assert_eq!(query_count(&cluster).await, at_start, "no tab is open");
 
     let mut tab = Tab::open(&cluster, 3, CITY).await.unwrap();
     assert_eq!(tab.wait_for_car(&cluster, &dee, 'F').await, Value::Null);

@@ -15,7 +15,7 @@ const REQUESTS_MAX: usize = 8;
 
 /// The copies on a phone, by key.
 #[derive(Debug, Clone, Default)]
-struct Copies(BTreeMap<String, String>);
+pub(crate) struct Copies(BTreeMap<String, String>);
 
 impl Copies {
     fn keys(&self) -> Vec<&str> {
@@ -29,7 +29,7 @@ impl Copies {
     }
 
     /// Repeats the exchange until the response is empty.
-    async fn back_up(&mut self, cluster: &Cluster, driver: &str) {
+    pub(crate) async fn back_up(&mut self, cluster: &Cluster, driver: &str) {
         let path = format!("/v1/drivers/{driver}/backup");
         let mut values = json!({});
         for _ in 0..REQUESTS_MAX {

@@ -11,7 +11,7 @@
 //! years, and [`write`] leaves out of the responses what depends on the date. To check new fixtures for
 //! that, run this test under `faketime -m -f +5y` with `FAKETIME_DONT_FAKE_MONOTONIC=1`.
 //!
-//! This writes the folder of the current version, unless git has its tag:
+//! This writes the folder of the current version, unless the changelog gives it a date:
 //! `HANSOM_WRITE_RELEASE=1 cargo t --features slow-tests --test processes stored_data`
 //!
 //! # Not done

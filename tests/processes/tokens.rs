@@ -220,9 +220,18 @@ async fn a_revoked_token_fails_on_all_nodes_and_its_socket_closes() {
     let why = "the token was revoked; sign in again".to_owned();
     assert_eq!(phone.closed_with().await, Some((1008, why)));
 
+    // Without a quorum, a node restarts with what it knew.
+    (1..=3).for_each(|node| cluster.kill(node));
+    cluster.spawn(3);
+    for (token, status) in [(&new, 200), (&stolen, 401)] {
+        eventually("the restarted node tells the tokens apart", async || {
+            let response = cluster.request(3, "GET /v1/cluster").token(token).try_send().await?;
+            (response.status == status).then_some(())
+        })
+        .await;
+    }
+
     // The token's owner may be the one who is locked out. They can call for help, even without a quorum.
-    cluster.kill(1);
-    cluster.kill(2);
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
     cluster.request_sos(3, "POST /v1/sos/help").token(&stolen).json(&tap).send().await.expect(201);
     let agent = issuer.token("support", Some("sam"));

@@ -182,8 +182,7 @@ pub struct ListedNode {
     pub standing: NodeStatus,
     /// True if gossip considers the node live.
     pub alive: bool,
-    /// The number of partitions in which the node votes, among those with a replica on the
-    /// responding node.
+    /// The number of partitions in which the node votes.
     pub votes_in: usize,
     /// The highest feature level that its build supports, as last reported.
     pub level: u16,
@@ -213,11 +212,16 @@ pub struct Partition {
     /// The nodes that should have replicas, the preferred leader first.
     #[serde(with = "text::list")]
     pub wanted: Vec<NodeId>,
-    /// The current term. This and the following fields are missing if the node has no replica.
+    /// The current term. This field, `learners` and the fields after it are missing if the node has no
+    /// replica.
     pub term: Option<u64>,
-    /// The nodes that vote.
+    /// The nodes that vote, as the leader reports them. Missing if they are unknown.
     #[serde(default, with = "text::maybe_list")]
     pub voters: Option<Vec<NodeId>>,
+    /// True if no leader has reported in time. `voters` is then from this node's own replica, if it
+    /// has one, and may be stale.
+    #[serde(default)]
+    pub unconfirmed: bool,
     /// The nodes that only receive entries.
     #[serde(default, with = "text::maybe_list")]
     pub learners: Option<Vec<NodeId>>,

@@ -152,6 +152,9 @@ pub struct LiveReplica {
     pub node: NodeId,
     /// How many entries it is behind the most advanced replica.
     pub late: u64,
+    /// True if it does not respond to its leader, or lacks what the leader had 5 s ago.
+    #[serde(default)]
+    pub out_of_sync: bool,
 }
 
 /// A condition that an operator should look at.
@@ -180,14 +183,18 @@ api_enum! {
         NodeMissing,
         /// A node is alive, but too slow or unreachable for a majority. The others do its work.
         NodeDegraded,
-        /// Writes to a node's disk have hung for 5 s. The others do its work.
+        /// Writes to a node's disk have hung for 5 s, in its log or in its store of emergencies.
         DiskStalled,
         /// The link between two live nodes is down, or too slow for Raft.
         LinkBroken,
         /// A node of another cluster calls a member, or is among its seeds.
         ForeignCluster,
-        /// A partition has fewer voters than `--replicas`, in a cluster of several nodes.
+        /// A partition has fewer in-sync voters than `--replicas`, in a cluster of several nodes.
         UnderReplicated,
+        /// The loss of one node would leave a partition without a majority of in-sync voters.
+        CriticalNodes,
+        /// A partition's leader has not reported, so nobody knows which failures it would survive.
+        HealthUnknown,
         /// History on a node is damaged, or a replica has another state than its leader.
         Damage,
         /// The cluster continued after a restore or `unsafe-recover`, and confirmed data may be lost.
@@ -200,8 +207,10 @@ api_enum! {
         DiskSlow,
         /// Events cannot be delivered to a sink.
         SinkFailing,
-        /// A partition has fewer replicas than planned, or one is over 128 entries behind.
+        /// A replica is out of sync: it does not respond, or lacks what its leader had 5 s ago.
         ReplicaLate,
+        /// The loss of one zone would leave a partition without a majority of in-sync voters.
+        CriticalZone,
         /// Work waits in a node for more than 40 ms.
         Overloaded,
         /// The nodes support different feature levels.

@@ -133,13 +133,11 @@ pub fn assign(
     events: &mut Vec<EventKind>,
 ) -> Result<Decision, Code> {
     // The decision stays after the trip has ended, because the same accept may arrive again.
-    let won = accepted_offer(booking).map(|offer| offer.id).zip(booking.trip);
-    let before = reassign::former(booking).chain(won).find(|(known, _)| *known == offer);
-    if let Some((_, created)) = before {
+    if let Some(created) = trip_of_offer(booking, offer) {
         return Ok(Decision::AlreadyAssigned(created));
     }
     let searches = booking.state.is_searching();
-    let has = won.map(|(_, trip)| trip);
+    let has = accepted_offer(booking).and(booking.trip);
     let live = |(known, state): &&(Offer, OfferState)| {
         known.id == offer && known.driver == driver && *state == OfferState::Pending
     };
@@ -168,6 +166,13 @@ pub fn assign(
     booking.state = BookingState::Assigned { offer, driver, trip };
     booking.trip = Some(trip);
     Ok(Decision::Created(trip, has))
+}
+
+/// Returns the trip that an offer has become, also if the booking has changed its driver since.
+pub fn trip_of_offer(booking: &Booking, offer: OfferId) -> Option<TripId> {
+    let current = accepted_offer(booking).map(|offer| offer.id).zip(booking.trip);
+    let mut trips = reassign::former(booking).chain(current);
+    trips.find(|(known, _)| *known == offer).map(|(_, trip)| trip)
 }
 
 /// Cancels a booking before it has a driver. A second call changes nothing.

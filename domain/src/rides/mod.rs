@@ -5,6 +5,7 @@ pub mod booking;
 pub mod driver;
 pub mod history;
 pub mod itinerary;
+pub mod recovery;
 pub mod rider;
 pub mod street;
 pub mod terms;

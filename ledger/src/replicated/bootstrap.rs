@@ -32,7 +32,7 @@
 
 pub use super::cluster::ClusterId;
 
-use super::cluster::{Cluster, NodeEntry, NodeStatus};
+use super::cluster::{Cluster, NodeEntry};
 use super::seeded_bugs::{SeededBug, SeededBugs};
 use crate::store::DiskId;
 use membership::Address;
@@ -75,12 +75,7 @@ impl InitialSet {
     pub(crate) fn cluster(&self) -> Cluster {
         // All initial nodes must calculate the same value. Each reports its zone and the level of
         // its build afterwards.
-        let entry = |disk: &DiskId| NodeEntry {
-            disk: *disk,
-            zone: String::new(),
-            status: NodeStatus::Active,
-            level: Level::FIRST,
-        };
+        let entry = |disk: &DiskId| NodeEntry::new(*disk, String::new(), Level::FIRST);
         let mut cluster = Cluster {
             version: 1,
             partitions: self.layout.partitions,
@@ -110,8 +105,8 @@ pub struct MemberRecord {
     pub cluster_id: ClusterId,
     pub node: NodeId,
     pub initial: InitialSet,
-    /// The cluster when this node became a member. After a restart the node works with it until
-    /// group 0 has a leader.
+    /// The cluster when this node became a member. The node works with it until its replica of
+    /// group 0 has come as far.
     pub cluster: Cluster,
 }
 

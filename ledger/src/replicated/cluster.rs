@@ -3,9 +3,12 @@
 //! should be.
 
 pub(super) mod documents;
+mod node_entry;
 pub(super) mod placement;
 pub(super) mod rejected;
 pub(super) mod splits;
+
+pub use node_entry::{NodeEntry, NodeStatus};
 
 use crate::replicated::cluster::documents::{Documents, NewDocument};
 use crate::replicated::cluster::placement::ReplicaPlacement;
@@ -18,7 +21,7 @@ use proto::machine::{Applied, Level, StateMachine};
 use proto::slot::SlotMap;
 use proto::{GroupId, NodeId, WallMs};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The group that stores the cluster.
@@ -30,28 +33,6 @@ pub(crate) const SPLITS_KEY: &[u8] = b"splits";
 /// Maximum number of nodes that a cluster lists, with the dead ones that nobody has removed. A
 /// machine that loses its disk at every start would otherwise add nodes for ever.
 const NODES_MAX: usize = 256;
-
-/// The status of a node in the cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NodeStatus {
-    /// The node should hold replicas.
-    Active,
-    /// The node should move its replicas to others. It serves requests until it has.
-    Draining,
-    /// The node was unreachable for longer than the grace period, and was replaced.
-    Dead,
-}
-
-/// A node as stored in group 0.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeEntry {
-    pub disk: DiskId,
-    /// Its failure domain, such as its rack. Empty if unknown.
-    pub zone: String,
-    pub status: NodeStatus,
-    /// The highest feature level that its build supports, as the node last reported it.
-    pub level: Level,
-}
 
 /// The nodes and settings of the cluster, as stored in group 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,7 +100,8 @@ pub(crate) enum Change {
     Bootstrap(Cluster),
     /// Add a node under a new id. Has no effect if its disk is listed already.
     Join(Join),
-    /// Set the status of a known node.
+    /// Set the status of a known node. From feature level 2, `SetDraining` and `SetDead` replace
+    /// it.
     Stand(NodeId, NodeStatus),
     /// An operator made this node continue alone, on this disk. Entries that it does not have are lost.
     Recover(NodeId, DiskId, Recovery),
@@ -139,21 +121,72 @@ pub(crate) enum Change {
     AcknowledgeLoss,
     /// A backup of the state at this time is complete.
     BackedUp(WallMs),
+    /// An operator begins or cancels the drain of a node.
+    SetDraining(NodeId, bool),
+    /// The leader of group 0 gives a node up, or sees it again.
+    SetDead(NodeId, bool),
+}
+
+impl Change {
+    /// Returns the command that begins or cancels a drain at a feature level.
+    pub(crate) fn set_draining(node: NodeId, is_draining: bool, level: Level) -> Self {
+        if level >= Level::SECOND {
+            return Self::SetDraining(node, is_draining);
+        }
+        Self::Stand(node, if is_draining { NodeStatus::Draining } else { NodeStatus::Active })
+    }
+
+    /// Returns the command that marks a node as dead or alive at a feature level.
+    pub(crate) fn set_dead(node: NodeId, is_dead: bool, level: Level) -> Self {
+        if level >= Level::SECOND {
+            return Self::SetDead(node, is_dead);
+        }
+        Self::Stand(node, if is_dead { NodeStatus::Dead } else { NodeStatus::Active })
+    }
 }
 
 impl Cluster {
-    /// Adjusts the placement to the active nodes.
+    /// Adjusts the placement to the nodes.
     pub(crate) fn rebalance(&mut self) {
-        for group in std::iter::once(CLUSTER_GROUP).chain(self.slots().groups()) {
+        for group in self.groups() {
             self.placement.entry(group).or_default();
         }
-        let active = self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Active);
-        let zones = active.map(|(id, node)| (*id, node.zone.as_str())).collect();
+        let holders = self.replica_holders().into_iter();
+        let zones = holders.map(|node| (node, self.nodes[&node].zone.as_str())).collect();
         let before = self.placement.clone();
         placement::rebalance(&mut self.placement, &zones, self.replicas.into());
         if self.placement != before {
             self.previous_placement = before;
         }
+    }
+
+    /// Returns the nodes that should hold replicas: the active ones, and draining ones while there
+    /// are too few of those. So if one of four nodes dies during the drain of another, each group
+    /// keeps three voters, and the drain waits for a further node.
+    pub fn replica_holders(&self) -> BTreeSet<NodeId> {
+        let mut holders: BTreeSet<NodeId> = self.active_node_ids().collect();
+        let missing = usize::from(self.replicas).saturating_sub(holders.len());
+        let mut reserves: Vec<NodeId> = self.reserve_node_ids().collect();
+        reserves.sort_by_key(|node| !self.placement.values().any(|nodes| nodes.contains(node)));
+        holders.extend(reserves.into_iter().take(missing));
+        holders
+    }
+
+    /// Returns the draining nodes that may keep or get replicas if too few active nodes are left.
+    pub(crate) fn reserve_node_ids(&self) -> impl Iterator<Item = NodeId> {
+        let has_reserves = self.level >= Level::SECOND && self.is_fully_replicated();
+        self.node_ids_with(NodeStatus::Draining).filter(move |_| has_reserves)
+    }
+
+    /// Returns true once the placement has reached `replicas`. Until then the cluster may shrink,
+    /// or it could never undo a join, or give up a node that has lost its disk.
+    fn is_fully_replicated(&self) -> bool {
+        self.placement.values().all(|nodes| nodes.len() >= usize::from(self.replicas))
+    }
+
+    /// Returns group 0 and all partitions.
+    pub(crate) fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
+        (0..=self.partitions.max(1)).map(GroupId)
     }
 
     /// Returns which partition holds which slot.
@@ -173,14 +206,17 @@ impl Cluster {
     }
 
     pub(crate) fn active_node_ids(&self) -> impl Iterator<Item = NodeId> {
-        let active = self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Active);
-        active.map(|(id, _)| *id)
+        self.node_ids_with(NodeStatus::Active)
+    }
+
+    fn node_ids_with(&self, status: NodeStatus) -> impl Iterator<Item = NodeId> {
+        self.nodes.iter().filter(move |(_, node)| node.status() == status).map(|(id, _)| *id)
     }
 
     /// Returns the highest level that every node that is not dead supports. `None` if the cluster
     /// already has it.
     pub(in crate::replicated) fn highest_common_level(&self) -> Option<Level> {
-        let there = self.nodes.values().filter(|node| node.status != NodeStatus::Dead);
+        let there = self.nodes.values().filter(|node| !node.is_dead);
         there.map(|node| node.level).min().filter(|level| *level > self.level)
     }
 
@@ -209,11 +245,13 @@ impl Cluster {
                 self.nodes.entry(survivor).and_modify(|node| node.disk = disk);
                 // The other nodes are given up, so that no group waits for them.
                 for (_, node) in self.nodes.iter_mut().filter(|(id, _)| **id != survivor) {
-                    node.status = NodeStatus::Dead;
+                    *node = node.clone().with_status(NodeStatus::Dead);
                 }
             }
             Change::Join(_)
             | Change::Stand(..)
+            | Change::SetDraining(..)
+            | Change::SetDead(..)
             | Change::Know(..)
             | Change::Raise(_)
             | Change::SetSplits(..)
@@ -236,7 +274,7 @@ impl Cluster {
                     return Err(ChangeRejected::TooManyNodes);
                 }
                 self.last_id += 1;
-                let entry = NodeEntry { disk, zone, status: NodeStatus::Active, level };
+                let entry = NodeEntry::new(disk, zone, level);
                 self.nodes.insert(NodeId(self.last_id), entry);
             }
             Change::SetZone(node, zone) => {
@@ -244,7 +282,7 @@ impl Cluster {
             }
             Change::Remove(node) => {
                 let mut others = self.nodes.iter().filter(|(id, _)| **id != node);
-                if !others.any(|(_, other)| other.status == NodeStatus::Active) {
+                if !others.any(|(_, other)| other.status() == NodeStatus::Active) {
                     return Err(ChangeRejected::TooFew);
                 }
                 self.nodes.remove(&node).ok_or(ChangeRejected::Unknown)?;
@@ -252,27 +290,18 @@ impl Cluster {
             Change::AcknowledgeLoss => self.lossy = 0,
             Change::BackedUp(at) => self.backed_up_at = Some(at),
             Change::Stand(node, status) => {
-                let active = self.active_node_ids().count();
-                let agreed = self.level;
-                let known = self.nodes.get_mut(&node).ok_or(ChangeRejected::Unknown)?;
-                let leaves = known.status == NodeStatus::Active && status != NodeStatus::Active;
-                // A cluster that has not grown into its replicas may shrink. Else it could never
-                // undo a join, or give up a node that has lost its disk.
-                if leaves && (active == 1 || active == usize::from(self.replicas)) {
-                    return Err(ChangeRejected::TooFew);
-                }
-                if known.status == status {
-                    return Ok(());
-                }
-                if known.status == NodeStatus::Dead && known.level < agreed {
-                    return Err(ChangeRejected::TooOld { agreed });
-                }
-                known.status = status;
-                if status == NodeStatus::Active
-                    && self.previous_placement.values().any(|nodes| nodes.contains(&node))
-                {
-                    self.placement = std::mem::take(&mut self.previous_placement);
-                }
+                let may_leave = self.active_node_ids().count() != usize::from(self.replicas);
+                return self.update_node(node, may_leave, |entry| entry.with_status(status));
+            }
+            Change::SetDraining(node, is_draining) => {
+                let has_spare = self.active_node_ids().count() > usize::from(self.replicas);
+                let may_leave = has_spare || !self.is_fully_replicated();
+                return self.update_node(node, may_leave, |it| NodeEntry { is_draining, ..it });
+            }
+            Change::SetDead(node, is_dead) => {
+                let usable = self.active_node_ids().chain(self.reserve_node_ids()).count();
+                let may_leave = usable > usize::from(self.replicas);
+                return self.update_node(node, may_leave, |it| NodeEntry { is_dead, ..it });
             }
             Change::Know(node, level) => {
                 let known = self.nodes.get(&node).ok_or(ChangeRejected::Unknown)?.level;
@@ -292,12 +321,46 @@ impl Cluster {
                 self.level = level;
             }
         }
+        self.finish_change();
+        Ok(())
+    }
+
+    /// Changes the status of a node. An active node stays so unless it `may_leave`, and so does the
+    /// last one.
+    fn update_node(
+        &mut self,
+        node: NodeId,
+        may_leave: bool,
+        update: impl FnOnce(NodeEntry) -> NodeEntry,
+    ) -> Result<(), ChangeRejected> {
+        let old = self.nodes.get(&node).ok_or(ChangeRejected::Unknown)?;
+        let new = update(old.clone());
+        if new == *old {
+            return Ok(());
+        }
+        if old.status() == NodeStatus::Active && (!may_leave || self.active_node_ids().count() == 1)
+        {
+            return Err(ChangeRejected::TooFew);
+        }
+        if old.is_dead && !new.is_dead {
+            self.check_level_supported(new.level)?;
+        }
+        if new.status() == NodeStatus::Active
+            && self.previous_placement.values().any(|nodes| nodes.contains(&node))
+        {
+            self.placement = std::mem::take(&mut self.previous_placement);
+        }
+        self.nodes.insert(node, new);
+        self.finish_change();
+        Ok(())
+    }
+
+    fn finish_change(&mut self) {
         // Version 0 means that the cluster is not bootstrapped yet.
         if self.version > 0 {
             self.version += 1;
             self.rebalance();
         }
-        Ok(())
     }
 }
 

@@ -76,8 +76,6 @@ impl Replicated {
         expected: u64,
         cells: Vec<SplitCell>,
     ) -> Result<Result<(), ChangeRejected>, Refused> {
-        let response = self.change(Change::SetSplits(expected, cells)).await?;
-        self.0.read_cluster();
-        Ok(response.map(drop))
+        Ok(self.change(Change::SetSplits(expected, cells)).await?.map(drop))
     }
 }

@@ -4,9 +4,10 @@
 //! committed. An idle node would not even notice, because it writes nothing. So each node sends a small *probe* through
 //! its write-ahead log, and times it. The probe waits behind all earlier writes, so it also shows the age of the oldest.
 //!
-//! While its disk is *stalled*, a node neither sends nor accepts Raft messages. The other replicas then elect new leaders, as
-//! they do when its links are cut. The node does not exit: a stall of shared storage would otherwise close every port for
-//! emergencies. It takes part again after one probe has finished in time.
+//! While the disk of its log is *stalled*, a node neither sends nor accepts Raft messages. The
+//! other replicas then elect new leaders, as they do when its links are cut. The node does not
+//! exit: a stall of shared storage would otherwise close every port for emergencies. It takes part
+//! again after one probe has finished in time.
 
 use super::journal::Journal;
 use parking_lot::Mutex;
@@ -16,7 +17,6 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const PROBE_KEY: &[u8] = b"iprobe";
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// A disk is stalled when a probe has waited this long, in milliseconds.
 const STALL_THRESHOLD_MS: u64 = 5_000;
@@ -25,9 +25,9 @@ const TICK_MS: u64 = 100;
 /// A disk is slow when this many probes in a row were.
 const SLOW_PROBES: usize = 3;
 
-/// The results of a node's probes.
+/// The results of the probes through one journal.
 #[derive(Debug, Default)]
-pub(crate) struct DiskMonitor(Mutex<Probes>);
+pub struct DiskMonitor(Mutex<Probes>);
 
 #[derive(Debug, Default, Clone, Copy)]
 struct Probes {
@@ -44,8 +44,11 @@ impl Probes {
 }
 
 impl DiskMonitor {
+    /// The row that probes write in the journal's store.
+    pub const PROBE_KEY: &[u8] = b"iprobe";
+
     /// Returns how long a write takes to become durable, in milliseconds. It keeps growing while the disk hangs.
-    pub(crate) fn latency_ms(&self) -> u64 {
+    pub fn latency_ms(&self) -> u64 {
         self.0.lock().latency_ms()
     }
 
@@ -54,7 +57,7 @@ impl DiskMonitor {
     }
 
     /// Returns what is wrong with the disk. Writes count as slow from `slow_ms` on.
-    pub(crate) fn fault(&self, slow_ms: u64) -> Option<DiskFault> {
+    pub fn fault(&self, slow_ms: u64) -> Option<DiskFault> {
         let probes = *self.0.lock();
         let latency_ms = probes.latency_ms();
         if latency_ms >= STALL_THRESHOLD_MS {
@@ -63,20 +66,23 @@ impl DiskMonitor {
         probes.finished_ms.iter().all(|ms| *ms >= slow_ms).then_some(DiskFault::Slow { latency_ms })
     }
 
-    /// Sends probes until the journal has failed or stopped.
-    pub(crate) async fn run(&self, journal: &Journal, clock: &dyn Clock) {
+    /// Sends probes until the journal has failed or stopped. `store` names it in log messages.
+    pub async fn run(&self, store: &str, journal: &Journal, clock: &dyn Clock) {
         loop {
             let was_stalled = self.is_stalled();
             if !was_stalled {
                 sleep(PROBE_INTERVAL).await;
             }
-            let mut probe = pin!(journal.put(PROBE_KEY.to_vec(), Vec::new()));
+            let mut probe = pin!(journal.put(Self::PROBE_KEY.to_vec(), Vec::new()));
             let written = loop {
                 let (began, is_logged) = (clock.mono(), self.is_stalled());
                 let finished = timeout(Duration::from_millis(TICK_MS), &mut probe).await;
                 self.0.lock().pending_ms += clock.mono().since(began).min(TICK_MS);
                 if self.is_stalled() && !is_logged {
-                    tracing::warn!("disk is stalled; leaving all Raft groups until it recovers");
+                    tracing::warn!(
+                        store,
+                        "disk is stalled; writes to this store wait until it recovers"
+                    );
                 }
                 if let Ok(written) = finished {
                     break written;
@@ -87,7 +93,7 @@ impl DiskMonitor {
             }
             self.finish_probe();
             if was_stalled && !self.is_stalled() {
-                tracing::info!("disk has recovered");
+                tracing::info!(store, "disk has recovered");
             }
         }
     }

@@ -43,7 +43,7 @@ const STAMP: Stamp =
     Stamp { sender: SYNCED, sender_began: 450, receiver: SyncCount { run: 9, writes: 20 } };
 
 fn cluster() -> Cluster {
-    let entry = NodeEntry { disk: DISK, zone: "a".into(), status: NodeStatus::Dead, level: LEVEL };
+    let entry = NodeEntry::new(DISK, "a".into(), LEVEL).with_status(NodeStatus::Dead);
     Cluster {
         version: 12,
         partitions: 64,
@@ -119,6 +119,8 @@ fn object_id() -> ObjectId {
 #[test]
 fn the_state_of_group_0_keeps_its_bytes() {
     check_one("ledger/cluster.hex", cluster());
+    let dead = cluster().nodes[&NODE].clone();
+    check_one("ledger/dead_draining_node.hex", NodeEntry { is_draining: true, ..dead });
     check_one("ledger/splits.hex", Splits { version: 4, cells: vec![CELL] });
     let NewDocument { by, why, body, .. } = new_document();
     check_one("ledger/document.hex", Document { version: 4, at: AT, stamp: AT, by, why, body });
@@ -138,6 +140,8 @@ fn the_state_of_group_0_keeps_its_bytes() {
         Change::Remove(NODE),
         Change::AcknowledgeLoss,
         Change::BackedUp(AT),
+        Change::SetDraining(NODE, true),
+        Change::SetDead(NODE, true),
     ];
     check("ledger/change.hex", each_variant(changes));
     let rejections = vec![

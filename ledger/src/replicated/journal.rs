@@ -32,6 +32,16 @@ pub(crate) type WriteCallback = Box<dyn FnOnce(Result<(), JournalFailed>) + Send
 #[error("the write-ahead log has failed and accepts no more writes")]
 pub struct JournalFailed;
 
+/// A write that is in the journal's queue.
+pub(crate) struct PendingWrite(oneshot::Receiver<Result<(), JournalFailed>>);
+
+impl PendingWrite {
+    /// Returns once the write is durable.
+    pub(crate) async fn durable(self) -> Result<(), JournalFailed> {
+        self.0.await.unwrap_or(Err(JournalFailed))
+    }
+}
+
 enum WriterJob {
     /// Without `done` the write is lazy: it causes no sync, and reaches the disk with the next one.
     Write {
@@ -151,12 +161,17 @@ impl Journal {
 
     /// Writes a batch and returns once it is durable.
     pub async fn write_through(&self, batch: Batch) -> Result<(), JournalFailed> {
+        self.start_write(batch).await.durable().await
+    }
+
+    /// Queues a write, and returns without waiting for its sync.
+    pub(crate) async fn start_write(&self, batch: Batch) -> PendingWrite {
         let (told, written) = oneshot::channel();
         let done = move |result| {
             let _ = told.send(result); // the caller may be gone
         };
         self.write(batch, Box::new(done)).await;
-        written.await.unwrap_or(Err(JournalFailed))
+        PendingWrite(written)
     }
 
     /// Writes one value and returns once it is durable.

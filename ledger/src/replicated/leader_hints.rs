@@ -18,10 +18,7 @@ impl Replicated {
             return Some(me);
         }
         let heard = self.0.leader_hints().get(&group).copied().filter(|leader| *leader != me);
-        let gossiped = self.0.gossiped_leaders.lock().get(&group).copied();
-        if let Some((term, leader)) = gossiped
-            && leader != me
-            && (self.0.live_nodes)().contains(&leader)
+        if let Some((term, leader)) = self.gossiped_leader(group)
             && (heard.is_none()
                 || self.find_replica(group).is_none_or(|here| here.replica.role().term <= term))
         {
@@ -39,6 +36,12 @@ impl Replicated {
         let living = (self.0.live_nodes)();
         let planned = known.cluster.placement.get(&group).into_iter().flatten().copied();
         heard.into_iter().chain(planned).find(|node| *node != me && living.contains(node))
+    }
+
+    /// Returns the other live node that gossips that it leads a group, with its term.
+    pub(super) fn gossiped_leader(&self, group: GroupId) -> Option<(Term, NodeId)> {
+        let gossiped = self.0.gossiped_leaders.lock().get(&group).copied();
+        gossiped.filter(|(_, node)| *node != self.0.me() && (self.0.live_nodes)().contains(node))
     }
 
     /// Replaces the leaders that are known from gossip. Of two for one group, the higher term counts.

@@ -4,7 +4,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `offline` | inspects, verifies and recovers the data directory of a stopped node |
+//! | `offline` | inspects and verifies the data directory of a stopped node |
+//! | `recovery` | merges the directories of stopped nodes after a majority was lost |
 //! | `backup` | cuts all groups at one moment, hands their state out, and restores it |
 //! | `rollback` | detects a disk that went back in time |
 //! | `disk_monitor` | detects a disk that is slow or hangs |
@@ -14,6 +15,8 @@
 //! | `ledger_impl` | the `Ledger` trait, for the actors |
 //! | `cluster_changes` | requests to group 0: documents, split cells |
 //! | `leader_hints` | the probable leader of a group |
+//! | `lag`, `in_sync` | how far a replica is behind, and whether it counts as healthy |
+//! | `readiness` | whether this node's replicas are current enough for new clients |
 //! | `redundancy` | whether each group has a quorum, or all its voters |
 //! | `shared` | what the modules above share |
 //! | `raft` | all code that names openraft |
@@ -40,7 +43,9 @@ mod fixtures;
 mod fuzz;
 mod handover;
 mod images;
+mod in_sync;
 mod journal;
+mod lag;
 mod leader_hints;
 mod ledger_impl;
 pub(crate) mod messages;
@@ -49,6 +54,8 @@ mod open;
 mod origin;
 mod peer_requests;
 mod raft;
+mod readiness;
+pub mod recovery;
 mod redundancy;
 pub(crate) mod rollback;
 mod seeded_bugs;
@@ -65,8 +72,10 @@ pub use cluster::rejected::{ChangeRejected, DOCUMENT_BYTES_MAX};
 pub use cluster::{
     CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Recovery, placement::ReplicaPlacement,
 };
+pub use disk_monitor::DiskMonitor;
 pub use journal::{Journal, JournalFailed};
 pub use origin::{LastAddresses, Origin, last_addresses};
+pub use readiness::NotCaughtUp;
 pub use redundancy::Redundancy;
 pub use seeded_bugs::{SeededBug, SeededBugs};
 pub use settings::{
@@ -90,7 +99,6 @@ use messages::{Body, Reply};
 use proto::{GroupId, NodeId, codec};
 use settings::PROPOSE_TIMEOUT;
 use state::{StampedCommand, Upkeep};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -120,19 +128,13 @@ impl Replicated {
         &self.0.member
     }
 
+    pub fn timers(&self) -> Timers {
+        self.0.settings.timers
+    }
+
     /// Returns the partitions of the cluster.
     pub fn partitions(&self) -> Partitions {
         Partitions::new(self.0.member.cluster.slots(), Arc::new(self.clone()))
-    }
-
-    /// Returns the nodes of which a majority must be live: the active ones. After a restart, until
-    /// group 0 has a leader, these are the voters of group 0 in this node's log.
-    pub fn active_nodes(&self) -> BTreeSet<NodeId> {
-        let known = self.0.cluster_info();
-        let logged = self.find_replica(CLUSTER_GROUP).map(|here| here.replica.members().voters);
-        logged
-            .filter(|voters| !known.agreed && !voters.is_empty())
-            .unwrap_or_else(|| known.cluster.active_node_ids().collect())
     }
 
     /// Returns the live node that has this disk.
@@ -165,23 +167,28 @@ impl Replicated {
         self.submit_change(Change::AcknowledgeLoss).await
     }
 
-    /// Changes the status of a node in group 0. Works on every node: the change is forwarded to the
-    /// leader.
-    pub async fn set_node_status(
+    /// Begins or cancels the drain of a node. Works on every node.
+    pub async fn set_draining(
         &self,
         node: NodeId,
-        status: NodeStatus,
+        is_draining: bool,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
-        self.submit_change(Change::Stand(node, status)).await
+        self.submit_change(Change::set_draining(node, is_draining, self.0.level())).await
     }
 
-    /// Has the leader of group 0 apply a change, and learns the result.
+    /// Has the leader of group 0 apply a change. Then waits briefly for this node's replica, so
+    /// that the caller usually reads their own write.
     async fn submit_change(
         &self,
         change: Change,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
         let changed = self.change_at_leader(change).await?;
-        Ok(changed.inspect(|cluster| self.0.update_cluster(cluster.clone(), true)))
+        if let Ok(cluster) = &changed {
+            let mut known = self.watch_cluster_info();
+            let applied = known.wait_for(|known| known.cluster.version >= cluster.version);
+            let _is_late = tokio::time::timeout(PROPOSE_TIMEOUT / 2, applied).await.is_err();
+        }
+        Ok(changed)
     }
 
     async fn change_at_leader(
@@ -202,6 +209,7 @@ impl Replicated {
 
     async fn change(&self, change: Change) -> Result<Result<Cluster, ChangeRejected>, Refused> {
         let committed = self.propose_to(CLUSTER_GROUP, codec::encode(&change)).await?;
+        self.0.read_cluster();
         codec::decode(&committed.outcome).map_err(|_| Refused::Unknown)
     }
 
@@ -276,11 +284,14 @@ impl Replicated {
     pub async fn take_snapshot(&self, group: GroupId) -> Result<u64, Refused> {
         let here = self.local_replica(group)?;
         let (applied, _) = here.replica.store().applied_index_and_len();
-        here.replica.take_snapshot().await;
+        // openraft ignores the request while it builds an earlier snapshot, so it is repeated.
         loop {
-            match self.0.deps.snapshots.newest(group) {
-                Some(covered) if covered >= applied => return Ok(covered),
-                Some(_) | None => tokio::time::sleep(Duration::from_millis(1)).await,
+            here.replica.take_snapshot().await;
+            for _ in 0..1_000 {
+                match self.0.deps.snapshots.newest(group) {
+                    Some(covered) if covered >= applied => return Ok(covered),
+                    Some(_) | None => tokio::time::sleep(Duration::from_millis(1)).await,
+                }
             }
         }
     }

@@ -1,18 +1,23 @@
-//! Operator commands on the data directory of a stopped node. They show what is in it, check that
-//! it is undamaged, and let it continue alone after most disks were lost for good.
+//! Reads the data directory of a stopped node, to show what is in it and check that it is
+//! undamaged.
 
-use super::bootstrap::{ClusterId, MemberRecord};
-use super::cluster::{CLUSTER_GROUP, Change, ClusterMachine, Recovery};
-use super::origin::{Origin, ROLLED_BACK_KEY};
+use super::bootstrap::MemberRecord;
+use super::cluster::{CLUSTER_GROUP, ClusterMachine};
+use super::origin::Origin;
 use super::settings::Retention;
 use super::state::State;
-use crate::replicated::raft::log::{self, LogSummary};
+use crate::replicated::raft::log::{self, LogSummary, StoredLog};
 use crate::replicated::settings::TooOld;
-use crate::replicated::state::{StampedCommand, Upkeep, segment_files, snapshot_files};
-use crate::store::{Batch, DirectoryError, DiskId, Encrypted, LogStore, StorageKeys, Store};
+use crate::replicated::state::segment_files;
+use crate::replicated::state::snapshot_files::{self, LoadedSnapshot, SnapshotIndex};
+use crate::store::{DirectoryError, DiskId, Encrypted, LogStore, StorageKeys, Store};
 use proto::machine::{Level, StateMachine};
-use proto::{GroupId, NodeId, Tenancy, WallMs, codec};
+use proto::{GroupId, NodeId, Tenancy};
+use std::collections::BTreeMap;
 use std::path::Path;
+
+/// Creates the empty state machine of a partition.
+pub type NewMachine = fn(Tenancy) -> Box<dyn StateMachine>;
 
 /// Why a directory cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -32,21 +37,6 @@ pub enum OfflineError {
     /// A newer build wrote it.
     #[error(transparent)]
     TooOld(#[from] TooOld),
-    /// The node has no replica of some partitions, so it cannot continue alone.
-    #[error(
-        "this node has no replica of {missing} of the {partitions} partitions, which would be lost \
-         for ever; nothing was changed; start all nodes that are left: they serve the partitions \
-         of which they have a majority"
-    )]
-    Incomplete {
-        /// The number of partitions without a replica here.
-        missing: usize,
-        /// The number of partitions of the cluster.
-        partitions: u16,
-    },
-    /// The node stopped before it had bootstrapped or joined a cluster.
-    #[error("this node has never been a member of a cluster; nothing was changed")]
-    NotJoined,
 }
 
 /// A group's replica in a directory.
@@ -98,149 +88,116 @@ fn describe_store_error<E: Into<DirectoryError>>(
     }
 }
 
-struct OpenStores {
-    disk: DiskId,
-    log: Encrypted<LogStore>,
-    snapshots: Encrypted<LogStore>,
+fn damaged_snapshot(why: impl std::fmt::Display) -> OfflineError {
+    OfflineError::Damaged { store: SNAPSHOTS_DIR, why: why.to_string() }
 }
 
-fn open(data_dir: &Path, keys: &StorageKeys) -> Result<OpenStores, OfflineError> {
-    let empty = || OfflineError::Empty(data_dir.display().to_string());
-    let disk = DiskId::read_from_directory(&data_dir.join(LOG_DIR))
-        .map_err(describe_store_error(LOG_DIR))?
-        .ok_or_else(empty)?;
-    let open = |name| {
-        Encrypted::open_directory(&data_dir.join(name), disk, keys)
-            .map_err(describe_store_error(name))
-    };
-    Ok(OpenStores { log: open(LOG_DIR)?, snapshots: open(SNAPSHOTS_DIR)?, disk })
+/// The stores of a stopped node, with their logs and newest snapshots.
+pub struct StoppedNode<S> {
+    pub(super) log_store: S,
+    pub(super) snapshot_store: S,
+    pub(super) origin: Origin,
+    /// Also has an empty log for each group that has only a snapshot.
+    pub(super) logs: BTreeMap<GroupId, StoredLog>,
+    pub(super) snapshots: BTreeMap<GroupId, LoadedSnapshot>,
+    pub(super) snapshot_index: SnapshotIndex,
 }
 
-/// Reads a directory, checks all checksums, sequence numbers and digests, and replays the logs.
-pub fn inspect(
-    data_dir: &Path,
-    keys: &StorageKeys,
-    new_machine: impl Fn(Tenancy) -> Box<dyn StateMachine>,
-) -> Result<OnDisk, OfflineError> {
-    let OpenStores { disk, log, snapshots: shelf } = open(data_dir, keys)?;
-    let member =
-        Origin::load(&log).map_err(describe_store_error(LOG_DIR))?.and_then(|origin| origin.member);
-    let tenancy = member.as_ref().map_or(Tenancy::Single, |(_, member)| member.cluster.tenancy);
-    let machine = |group: GroupId| -> Box<dyn StateMachine> {
-        if group == CLUSTER_GROUP {
-            Box::new(ClusterMachine::default())
-        } else {
-            new_machine(tenancy)
-        }
-    };
-    let damaged = |why: String| OfflineError::Damaged { store: SNAPSHOTS_DIR, why };
-    let (mut kept, _) = snapshot_files::load(&shelf).map_err(|error| damaged(error.to_string()))?;
-    let mut tails = log::load(&log).map_err(describe_store_error(LOG_DIR))?;
-    log::check_levels_supported(&tails, &kept, Level::KNOWN)?;
-    for group in kept.keys() {
-        tails.entry(*group).or_default();
+impl StoppedNode<Encrypted<LogStore>> {
+    /// Opens and reads a data directory. No node can start on it until the result is dropped.
+    pub fn open(data_dir: &Path, keys: &StorageKeys) -> Result<Self, OfflineError> {
+        let disk = DiskId::read_from_directory(&data_dir.join(LOG_DIR))
+            .map_err(describe_store_error(LOG_DIR))?
+            .ok_or_else(|| OfflineError::Empty(data_dir.display().to_string()))?;
+        let open = |name| {
+            Encrypted::open_directory(&data_dir.join(name), disk, keys)
+                .map_err(describe_store_error(name))
+        };
+        Self::load(disk, open(LOG_DIR)?, open(SNAPSHOTS_DIR)?)
     }
-    let mut groups = Vec::new();
-    for (group, tail) in tails {
-        let kept = kept.remove(&group);
-        let mut state = State::new(machine(group), Retention::default());
-        if let Some(kept) = &kept {
-            for (id, segment) in kept.snapshot.archive().segments() {
-                let read = segment_files::read(&shelf.reader(), (group, *id), segment);
-                read.map_err(|error| damaged(error.to_string()))?;
+}
+
+impl<S: Store> StoppedNode<S> {
+    pub(crate) fn load(
+        disk: DiskId,
+        log_store: S,
+        snapshot_store: S,
+    ) -> Result<Self, OfflineError> {
+        let origin = Origin::load(&log_store).map_err(describe_store_error(LOG_DIR))?;
+        let origin = origin.unwrap_or(Origin { disk, stored: None, member: None });
+        let (snapshots, snapshot_index) =
+            snapshot_files::load(&snapshot_store).map_err(damaged_snapshot)?;
+        let mut logs = log::load(&log_store).map_err(describe_store_error(LOG_DIR))?;
+        log::check_levels_supported(&logs, &snapshots, Level::KNOWN)?;
+        for group in snapshots.keys() {
+            logs.entry(*group).or_default();
+        }
+        for (group, log) in &logs {
+            if log.summary().purged > snapshots.get(group).map(|snapshot| snapshot.index) {
+                let why = format!("{group} lacks the snapshot that its log continues");
+                return Err(damaged_snapshot(why));
             }
-            let installed = state.install(machine(group), &kept.snapshot);
-            installed.map_err(|error| damaged(format!("{group}: {error}")))?;
         }
-        tail.replay(kept.as_ref(), &mut state);
-        let LogSummary { vote, purged, entries, last, voters } = tail.summary();
-        let voters = voters.or_else(|| log::voters_in(kept.as_ref()?));
-        let snapshot = kept.as_ref().map(|kept| kept.index);
-        if purged > snapshot {
-            return Err(damaged(format!("{group} lacks the snapshot that its log continues")));
+        Ok(Self { log_store, snapshot_store, origin, logs, snapshots, snapshot_index })
+    }
+
+    pub(super) fn member(&self) -> Option<&MemberRecord> {
+        self.origin.member.as_ref().map(|(_, member)| member)
+    }
+
+    /// Returns the voters in a replica's last list of members, from its log or else its snapshot.
+    pub(super) fn voters(&self, group: GroupId) -> Option<Vec<NodeId>> {
+        self.logs[&group].summary().voters.or_else(|| log::voters_in(self.snapshots.get(&group)?))
+    }
+
+    /// Returns the state of a replica as if all its log entries were committed.
+    pub(super) fn replay(
+        &self,
+        group: GroupId,
+        new_machine: NewMachine,
+    ) -> Result<State, OfflineError> {
+        let tenancy = self.member().map_or(Tenancy::Single, |member| member.cluster.tenancy);
+        let machine = || -> Box<dyn StateMachine> {
+            match group {
+                CLUSTER_GROUP => Box::new(ClusterMachine::default()),
+                _ => new_machine(tenancy),
+            }
+        };
+        let mut state = State::new(machine(), Retention::default());
+        let snapshot = self.snapshots.get(&group);
+        if let Some(LoadedSnapshot { snapshot, .. }) = snapshot {
+            let installed = state.install(machine(), snapshot);
+            installed.map_err(|error| damaged_snapshot(format!("{group}: {error}")))?;
         }
-        let contents = state.snapshot();
-        let segments = kept.as_ref().map_or(0, |kept| kept.snapshot.archive().len());
-        let fingerprint = contents.fingerprint();
-        let keys = contents.keys().map(<[u8]>::to_vec).collect();
-        groups.push(GroupOnDisk {
-            group,
-            vote,
-            purged,
-            entries,
-            last,
-            voters,
-            snapshot,
-            segments,
-            fingerprint,
-            keys,
-        });
+        self.logs[&group].replay(snapshot, &mut state);
+        Ok(state)
     }
-    Ok(OnDisk { disk, member, groups })
-}
 
-/// Makes this directory's node the only voter of each of its groups, and records that in group 0.
-/// Entries that a majority had committed and this node had not received are lost. Refused if the
-/// node has no replica of some partition. The cluster gets the id `new_id`, which must be random,
-/// so that an old node that returns is a stranger to it. Returns the number of groups.
-pub fn force_single_voter(
-    data_dir: &Path,
-    keys: &StorageKeys,
-    new_id: ClusterId,
-    now: WallMs,
-) -> Result<usize, OfflineError> {
-    let OpenStores { mut log, snapshots: _held, .. } = open(data_dir, keys)?;
-    let (batch, groups) = single_voter_writes(&log, new_id, now)?;
-    log.write(batch).and_then(|()| log.sync()).map_err(describe_store_error(LOG_DIR))?;
-    Ok(groups)
-}
-
-/// Returns the entry with which a group continues after a recovery. `change` is for group 0.
-pub(super) fn recovery_entry(group: GroupId, change: &Change, at: WallMs) -> StampedCommand {
-    let command = if group == CLUSTER_GROUP { codec::encode(change) } else { Vec::new() };
-    StampedCommand {
-        at,
-        step: None,
-        is_in_doubt: false,
-        level: Level::FIRST,
-        command: command.into(),
-        upkeep: Some(Upkeep::Recovery),
+    /// Checks all segments of history, and replays the logs.
+    pub fn inspect(&self, new_machine: NewMachine) -> Result<OnDisk, OfflineError> {
+        let reader = self.snapshot_store.reader();
+        let mut groups = Vec::new();
+        for (&group, log) in &self.logs {
+            let snapshot = self.snapshots.get(&group);
+            let archive = snapshot.map(|loaded| loaded.snapshot.archive());
+            for (id, segment) in archive.into_iter().flat_map(|archive| archive.segments()) {
+                segment_files::read(&reader, (group, *id), segment).map_err(damaged_snapshot)?;
+            }
+            let LogSummary { vote, purged, entries, last, .. } = log.summary();
+            let contents = self.replay(group, new_machine)?.snapshot();
+            groups.push(GroupOnDisk {
+                group,
+                vote,
+                purged,
+                entries,
+                last,
+                voters: self.voters(group),
+                snapshot: snapshot.map(|snapshot| snapshot.index),
+                segments: archive.map_or(0, |archive| archive.len()),
+                fingerprint: contents.fingerprint(),
+                keys: contents.keys().map(<[u8]>::to_vec).collect(),
+            });
+        }
+        Ok(OnDisk { disk: self.origin.disk, member: self.origin.member.clone(), groups })
     }
-}
-
-/// Returns the writes that make this node the only voter, and the number of groups.
-pub(crate) fn single_voter_writes<S: Store>(
-    log: &S,
-    new_id: ClusterId,
-    now: WallMs,
-) -> Result<(Batch, usize), OfflineError> {
-    let mut tails = log::load(log).map_err(describe_store_error(LOG_DIR))?;
-    let mut origin =
-        Origin::load(log).map_err(describe_store_error(LOG_DIR))?.ok_or(OfflineError::NotJoined)?;
-    let (_, member) = origin.member.as_mut().ok_or(OfflineError::NotJoined)?;
-    let replaces = std::mem::replace(&mut member.cluster_id, new_id);
-    let change = Change::Recover(
-        member.node,
-        origin.disk,
-        Recovery { at: now, replaces, restored_at: None },
-    );
-    let me = member.node;
-    let partitions = member.cluster.partitions;
-    let mut batch = origin.to_batch();
-    batch.delete(ROLLED_BACK_KEY.to_vec());
-    // What remains of a removed replica is only its vote. Other nodes have the group.
-    tails.retain(|_, tail| !tail.is_tombstone());
-    // The other nodes must start with empty disks, also those with the only replica of a partition.
-    let missing = (1..=partitions).filter(|group| !tails.contains_key(&GroupId(*group))).count();
-    if missing > 0 {
-        return Err(OfflineError::Incomplete { missing, partitions });
-    }
-    for (group, tail) in &tails {
-        batch.append(tail.single_voter_writes(
-            *group,
-            me,
-            vec![recovery_entry(*group, &change, now)],
-        ));
-    }
-    Ok((batch, tails.len()))
 }

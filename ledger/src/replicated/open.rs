@@ -19,17 +19,17 @@ use crate::replicated::raft::reads::ReadIndexQueue;
 use crate::replicated::raft::receive::IncomingSnapshots;
 use crate::replicated::raft::replica::Replica;
 use crate::replicated::raft::state_machine_store::{StateMachineStore, StoreDeps};
-use crate::replicated::shared::{LocalReplica, Shared};
+use crate::replicated::shared::{ClusterInfo, LocalReplica, Shared};
 use crate::replicated::state::segment_files::{SegmentFiles, Segments};
 use crate::replicated::state::snapshot_files::{self, LoadedSnapshot, SnapshotIndex, Snapshots};
 use crate::store::{Batch, Pages, Store};
 use crate::task_monitor::TaskMonitor;
 use parking_lot::{Mutex, RwLock};
-use proto::GroupId;
 use proto::machine::StateMachine;
+use proto::{GroupId, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
@@ -48,6 +48,7 @@ const PROPOSALS_IN_FLIGHT_MAX: usize = 4_096;
 struct StoredState {
     origin: Option<Origin>,
     has_begun: bool,
+    is_joining: bool,
     logs: BTreeMap<GroupId, StoredLog>,
     loaded_snapshots: BTreeMap<GroupId, LoadedSnapshot>,
     snapshot_index: SnapshotIndex,
@@ -76,6 +77,7 @@ fn load_stored_state<S: Store>(
         files: files.map_err(|error| OpenReplicatedError::Index(error.to_string()))?,
         origin: Origin::load(log)?,
         has_begun: origin::has_started_groups(log)?,
+        is_joining: origin::is_joining(log)?,
         logs: log::load(log)?,
         loaded_snapshots: kept,
         snapshot_index: on_shelf,
@@ -137,6 +139,17 @@ async fn store_first_entries(
     Ok(plan)
 }
 
+/// Returns the newest time on disk that was not in doubt.
+fn last_trusted_time(
+    logs: &BTreeMap<GroupId, StoredLog>,
+    snapshots: &BTreeMap<GroupId, LoadedSnapshot>,
+) -> Option<WallMs> {
+    let in_snapshot = |group| Some(snapshots.get(group)?.snapshot.progress.timeline.trusted);
+    let in_log = |group| logs.get(group).and_then(StoredLog::trusted_time);
+    let last = |group| in_log(group).or(in_snapshot(group));
+    logs.keys().chain(snapshots.keys()).filter_map(last).max().filter(|at| at.0 > 0)
+}
+
 impl Replicated {
     /// Reads the stores and starts their replicas. Returns before any of them has a leader.
     /// [`crate::contract::Ledger::leadership`] then shows the groups that it leads, and
@@ -153,6 +166,7 @@ impl Replicated {
         let StoredState {
             origin,
             has_begun,
+            mut is_joining,
             logs: mut tails,
             loaded_snapshots: kept,
             snapshot_index: shelf,
@@ -165,16 +179,18 @@ impl Replicated {
         };
         log::check_levels_supported(&tails, &kept, settings.level)?;
         if let Some(clock) = clock.agreement() {
-            let in_snapshot = |group| Some(kept.get(group)?.snapshot.progress.timeline.trusted);
-            let in_log = |group| tails.get(group).and_then(StoredLog::trusted_time);
-            let last = |group| in_log(group).or(in_snapshot(group));
-            let newest = tails.keys().chain(kept.keys()).filter_map(last).max();
-            clock.resume(newest.filter(|at| at.0 > 0));
+            clock.resume(last_trusted_time(&tails, &kept));
         }
         let new_groups = match !has_begun && member.cluster.version == 1 {
             true => store_first_entries(&member, &mut tails, &journal).await?,
             false => ReplicaPlacement::new(),
         };
+        if member.cluster.version > 1 && tails.is_empty() {
+            is_joining = true;
+            origin::set_joining(&journal, true).await.map_err(|_| OpenReplicatedError::Journal)?;
+        }
+        let awaited_groups = if is_joining { member.cluster.groups().count() } else { 0 };
+        let known = ClusterInfo { cluster: member.cluster.clone(), ..ClusterInfo::default() };
         let node = member.node;
         let machines = move |group: GroupId| -> Box<dyn StateMachine> {
             match group {
@@ -215,7 +231,8 @@ impl Replicated {
             leadership: Arc::new(watch::Sender::new(Leadership::new())),
             leader_hints: Mutex::default(),
             gossiped_leaders: Mutex::default(),
-            cluster: watch::Sender::new(Arc::default()),
+            cluster: watch::Sender::new(Arc::new(known)),
+            awaited_groups: AtomicUsize::new(awaited_groups),
             resigned: AtomicBool::new(false),
             broken: watch::Sender::new(None),
             keep: Mutex::default(),
@@ -230,9 +247,6 @@ impl Replicated {
         });
         let ledger = Self(core);
         ledger.start_stored_replicas(tails, kept).await?;
-        // Group 0 may have no leader yet, but the other groups must be served. Until then this node
-        // uses the cluster as it was when it became a member.
-        ledger.0.update_cluster(ledger.0.member.cluster.clone(), false);
         ledger.0.read_cluster();
         ledger.begin_first_elections(&new_groups).await;
         ledger.spawn_tasks();
@@ -261,10 +275,14 @@ impl Replicated {
         tasks.spawn(monitor.must_run("healing", self.clone().heal()));
         tasks.spawn(monitor.must_run("sweeps", self.clone().sweep()));
         let core = Arc::clone(&self.0);
-        let probes = async move { core.sender.disk_monitor.run(&core.journal, &*core.clock).await };
+        let probes =
+            async move { core.sender.disk_monitor.run("log", &core.journal, &*core.clock).await };
         tasks.spawn(monitor.must_not_panic("disk monitor", probes));
         tasks.spawn(self.clone().watch_failures());
         tasks.spawn(self.clone().finish_removals());
+        if self.0.awaited_groups.load(Ordering::Relaxed) > 0 {
+            tasks.spawn(monitor.must_not_panic("join", self.clone().finish_joining()));
+        }
     }
 
     /// Starts a replica for each group that has a log or a snapshot on this disk.
@@ -307,8 +325,9 @@ impl Replicated {
         let core = &self.0;
         let Settings { timers, seed, seeded_bugs, .. } = core.settings;
         let log = GroupLog::new(group, core.journal.clone(), tail, seeded_bugs);
-        let began_at = log.last();
-        let store = StateMachineStore::new(group, kept, core.deps.clone())?;
+        let was_stored = log.last() > 0;
+        let store =
+            StateMachineStore::new(group, kept, log.commit_barrier.clone(), core.deps.clone())?;
         let sender = Arc::clone(&core.sender);
         let segments = core.deps.segments.clone();
         let network = RaftClientFactory { group, sender, segments, seeded_bugs };
@@ -320,13 +339,13 @@ impl Replicated {
             reader: ReadIndexQueue::start(replica.clone(), &core.monitor),
             replica,
             log,
-            began_at,
+            was_stored,
             role_check: Notify::new(),
             heard_at: AtomicU64::new(now),
             led_at: AtomicU64::new(now),
             old_leader: OldLeader::default(),
             received_count: AtomicU64::new(0),
-            first_commit: OnceLock::new(),
+            lags: Mutex::default(),
             held_until: AtomicU64::new(0),
         });
         core.replicas.write().insert(group, Arc::clone(&here));

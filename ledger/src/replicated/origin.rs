@@ -19,6 +19,8 @@ const ADDRESSES_KEY: &[u8] = b"iaddresses";
 /// Present once an initial node has stored the first entries of its groups. They may have moved to other nodes since,
 /// so a blank replica here must never get that entry again.
 const GROUPS_STARTED_KEY: &[u8] = b"ibegun";
+/// Present while a node that has joined with an empty disk waits for its votes; see `readiness`.
+const JOINING_KEY: &[u8] = b"ijoining";
 const WITNESSED_KEY: &[u8] = b"iwitnessed";
 /// Present once this disk has turned out to have gone back in time, with the node that knew.
 pub(super) const ROLLED_BACK_KEY: &[u8] = b"irolledback";
@@ -96,6 +98,20 @@ pub(crate) fn has_started_groups(log: &dyn Store) -> Result<bool, StoreError> {
 
 pub(crate) fn mark_groups_started(batch: &mut Batch) {
     batch.put(GROUPS_STARTED_KEY.to_vec(), codec::encode(&()));
+}
+
+pub(crate) fn is_joining(log: &dyn Store) -> Result<bool, StoreError> {
+    Ok(log.get(JOINING_KEY)?.is_some())
+}
+
+pub(crate) async fn set_joining(journal: &Journal, is_joining: bool) -> Result<(), JournalFailed> {
+    let mut batch = Batch::default();
+    if is_joining {
+        batch.put(JOINING_KEY.to_vec(), codec::encode(&()));
+    } else {
+        batch.delete(JOINING_KEY.to_vec());
+    }
+    journal.write_through(batch).await
 }
 
 impl Replicated {

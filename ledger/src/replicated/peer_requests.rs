@@ -74,8 +74,7 @@ impl Replicated {
                         here.old_leader.record_handover(core.clock.mono());
                     }
                     let (response, heard) =
-                        receive::respond(&here.replica, &here.log, &here.first_commit, request)
-                            .await?;
+                        receive::respond(&here.replica, &here.log, &here.lags, request).await?;
                     match (heard, request.kind) {
                         (false, _) => {}
                         (true, Kind::Append) => here.record_leader_contact(core.clock.mono()),

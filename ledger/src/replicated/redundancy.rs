@@ -1,8 +1,8 @@
 //! Asks the leaders how many voters their groups have now. Unlike gossip and hints, a quorum confirms each
 //! reply, so a node may act on it, for example by giving up its disk.
 
+use super::Replicated;
 use super::messages::{Body, Reply};
-use super::{CLUSTER_GROUP, Replicated};
 use crate::contract::{Ledger, Refused};
 use crate::peers::Lane;
 use futures_util::future::join_all;
@@ -13,17 +13,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Redundancy {
     NoQuorum,
-    /// A quorum has confirmed the leader, but a voter is down or missing.
+    /// A quorum has confirmed the leader, but a voter is missing or out of sync.
     Quorum,
-    /// It has all its voters, and they are alive.
+    /// It has all its voters, and they are in sync.
     Whole,
 }
 
 impl Replicated {
     /// Returns the redundancy of the weakest group after this call. Works on every node.
     pub async fn redundancy(&self) -> Redundancy {
-        let slots = self.0.member.cluster.slots();
-        let groups = std::iter::once(CLUSTER_GROUP).chain(slots.groups());
+        let groups = self.0.member.cluster.groups();
         let leaders = join_all(groups.map(|group| self.find_leader(group))).await.into_iter();
         let weakest = leaders.map(|found| found.map(|(_, strength)| strength)).min().flatten();
         weakest.unwrap_or(Redundancy::NoQuorum)
@@ -47,9 +46,8 @@ impl Replicated {
     /// Returns the redundancy of a group that this node leads.
     pub(super) async fn redundancy_of(&self, group: GroupId) -> Result<Redundancy, Refused> {
         let here = self.confirmed_leader_replica(group).await?;
-        let voters = here.replica.members().voters;
-        let is_whole = voters.len() >= self.0.cluster_info().cluster.voters_expected()
-            && voters.is_subset(&self.responsive(&here, &(self.0.live_nodes)()));
+        let in_sync = self.group_health(&here).in_sync_voters();
+        let is_whole = in_sync >= self.0.cluster_info().cluster.voters_expected();
         Ok(if is_whole { Redundancy::Whole } else { Redundancy::Quorum })
     }
 }

@@ -30,6 +30,10 @@ pub enum SeededBug {
     ReadWithoutBarrier,
     /// A backup takes the images of its first round, without holding proposals or checking them again.
     CutInOneRound,
+    /// Group 0 does not store its commit index, so a node restarts with the state of its snapshot.
+    CommitNotStored,
+    /// A replica counts as in sync while it exchanges heartbeats, even if it gets no entries.
+    LagIgnored,
 }
 
 /// The seeded bug of a ledger, if any.

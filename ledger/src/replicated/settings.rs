@@ -291,6 +291,11 @@ impl Timers {
         2 * self.election_ms.1
     }
 
+    /// A replica that is further behind its leader is out of sync.
+    pub(crate) fn lag_max_ms(self) -> u64 {
+        self.quorum_timeout_ms().max(5_000)
+    }
+
     /// Returns the time limit for the response to an append or a heartbeat: 180 ms by default. A link with a longer
     /// round trip cannot carry consensus.
     pub fn response_timeout_ms(self) -> u32 {

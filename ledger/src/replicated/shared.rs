@@ -4,6 +4,7 @@ use super::bootstrap::MemberRecord;
 use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Cluster, SPLITS_KEY};
 use super::handover::HandOvers;
 use super::journal::Journal;
+use super::lag::Lags;
 use super::seeded_bugs::SeededBug;
 use super::settings::{HistoryRetention, LedgerFailure, Settings};
 use super::stats::{OldLeader, Takeovers};
@@ -22,9 +23,10 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use proto::machine::Level;
 use proto::units::{Clock, MonoMs};
 use proto::{GroupId, NodeId, codec};
+use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 
@@ -33,8 +35,8 @@ pub(super) struct LocalReplica {
     pub(super) replica: Replica,
     pub(super) log: GroupLog,
     pub(super) reader: ReadIndexQueue,
-    /// The last index in its log when it was started.
-    pub(super) began_at: u64,
+    /// False if the replica was started blank.
+    pub(super) was_stored: bool,
     /// Wakes the task that watches the role of this replica.
     pub(super) role_check: Notify,
     /// When this replica last had contact with a leader, or last granted a vote, in milliseconds.
@@ -46,13 +48,16 @@ pub(super) struct LocalReplica {
     pub(super) old_leader: OldLeader,
     /// Counts the appends and the parts of snapshots that this replica was sent.
     pub(super) received_count: AtomicU64,
-    /// The commit index in the first append since its start.
-    pub(super) first_commit: OnceLock<u64>,
+    pub(super) lags: Mutex<Lags>,
     /// New proposals wait until this time, in milliseconds, while a backup is cut.
     pub(super) held_until: AtomicU64,
 }
 
 impl LocalReplica {
+    fn read<T: DeserializeOwned>(&self, key: &[u8]) -> Option<T> {
+        codec::decode(&self.replica.store().read(key).ok()??).ok()
+    }
+
     /// Records contact with a leader.
     pub(super) fn record_leader_contact(&self, now: MonoMs) {
         self.heard_at.store(now.0, Ordering::Relaxed);
@@ -101,6 +106,8 @@ pub(super) struct Shared {
     pub(super) gossiped_leaders: Mutex<BTreeMap<GroupId, (Term, NodeId)>>,
     /// The cluster, as this node last received it.
     pub(super) cluster: watch::Sender<Arc<ClusterInfo>>,
+    /// The number of groups for which this node still waits after it has joined.
+    pub(super) awaited_groups: AtomicUsize,
     /// True once the node is about to stop, and wants to lead nothing.
     pub(super) resigned: AtomicBool,
     pub(super) broken: watch::Sender<Option<LedgerFailure>>,
@@ -117,21 +124,28 @@ pub(super) struct Shared {
     pub(super) monitor: TaskMonitor,
 }
 
-/// What this node knows of the state of group 0.
+/// The state of group 0, from this node's replica. No version in it ever falls, not even across a
+/// restart, because the replica applies only what is durable on this node.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterInfo {
-    /// The nodes as stored in group 0. Until this node has received them, the nodes at the time
-    /// when it became a member.
+    /// The nodes and their replicas. At least as new as when this node became a member.
     pub cluster: Cluster,
-    /// True if `cluster` comes from group 0, directly or in a reply of its leader.
-    pub agreed: bool,
-    /// The split cells, as this node's replica of group 0 last had them.
     pub splits: Arc<Splits>,
-    /// The current version of each document, as this node's replica of group 0 last had it.
+    /// The current version of each document.
     pub documents: Arc<DocumentVersions>,
-    /// False until the replica has caught up after the start of the node. Newer versions may exist
-    /// until then.
+    /// False until a new node has received the log up to its own join. `documents` is empty then.
+    pub has_documents: bool,
+    /// False until the replica has caught up with a leader after the start. The state may be a week
+    /// old until then, so the node must neither move replicas nor delete history by it.
     pub caught_up: bool,
+}
+
+impl ClusterInfo {
+    /// Returns a value that rises with every change.
+    fn progress(&self) -> impl Ord + use<> {
+        let documents: u64 = self.documents.values().sum();
+        (self.has_documents, self.cluster.version, self.splits.version, documents, self.caught_up)
+    }
 }
 
 impl Shared {
@@ -155,76 +169,31 @@ impl Shared {
         Arc::clone(&self.cluster.borrow())
     }
 
-    /// Stores a newer description of the cluster. Ignores an older one.
-    pub(super) fn update_cluster(&self, cluster: Cluster, agreed: bool) {
-        self.cluster.send_if_modified(|known| {
-            let news = (cluster.version, agreed) > (known.cluster.version, known.agreed);
-            if news {
-                let known = Arc::make_mut(known);
-                known.cluster = cluster;
-                known.agreed = agreed;
-            }
-            news
-        });
-    }
-
-    fn update_splits(&self, splits: Splits) {
-        self.cluster.send_if_modified(|known| {
-            let news = splits.version > known.splits.version;
-            if news {
-                Arc::make_mut(known).splits = Arc::new(splits);
-            }
-            news
-        });
-    }
-
-    fn update_documents(&self, documents: DocumentVersions, caught_up: bool) {
-        // Versions only rise, so their sum rises with each change.
-        let changes = |documents: &DocumentVersions| documents.values().sum::<u64>();
-        self.cluster.send_if_modified(|known| {
-            let is_newer = changes(&documents) > changes(&known.documents);
-            let news = is_newer || caught_up && !known.caught_up;
-            if news {
-                let known = Arc::make_mut(known);
-                known.caught_up |= caught_up;
-                if is_newer {
-                    known.documents = Arc::new(documents);
-                }
-            }
-            news
-        });
-    }
-
-    /// Updates the cluster, split cells and versions of documents from this node's replica of group
-    /// 0.
+    /// Publishes the state of this node's replica of group 0.
     pub(super) fn read_cluster(&self) {
         let here = self.replicas.read().get(&CLUSTER_GROUP).cloned();
         let Some(here) = here else { return };
-        let read = |key| here.replica.store().read(key).ok().flatten();
-        // After a start the replica is as old as its snapshot. The cluster and the split cells are
-        // used only once a leader is known and all of the log at the start is applied.
-        let fresh = here.replica.role().leader.is_some()
-            && here.replica.store().applied_index_and_len().0 >= here.began_at;
-        let cluster: Option<Result<Cluster, _>> =
-            read(CLUSTER_KEY).filter(|_| fresh).map(|value| codec::decode(&value));
-        // A new node begins with an empty log, and applies the whole history of the cluster. The
-        // leader that let it join has told it the version of that time.
-        let known = self.cluster_info();
-        let told = known.cluster.version;
-        let caught_up = matches!(&cluster, Some(Ok(cluster)) if cluster.version >= told);
-        // Old documents are better than none: without them, the flags of the node would apply. But
-        // in the middle of the history, some documents may be missing.
-        let is_usable = caught_up || known.caught_up || here.began_at > 0;
-        let documents = read(VERSIONS_KEY).filter(|_| is_usable);
-        let documents = documents.and_then(|value| codec::decode(&value).ok());
-        self.update_documents(documents.unwrap_or_default(), caught_up);
-        if let Some(Ok(cluster)) = cluster {
-            self.update_cluster(cluster, true);
-        }
-        let splits = read(SPLITS_KEY).filter(|_| fresh).map(|value| codec::decode(&value));
-        if let Some(Ok(splits)) = splits {
-            self.update_splits(splits);
-        }
+        // The channel's lock keeps concurrent callers from publishing in the wrong order.
+        self.cluster.send_if_modified(|known| {
+            let caught_up = here.lags.lock().own.has_caught_up;
+            // A new node applies the whole log. In the middle of it, documents may be missing.
+            let cluster = here.read::<Cluster>(CLUSTER_KEY);
+            let Some(cluster) = cluster.filter(|it| it.version >= known.cluster.version) else {
+                return false;
+            };
+            let current = ClusterInfo {
+                cluster,
+                splits: Arc::new(here.read(SPLITS_KEY).unwrap_or_default()),
+                documents: Arc::new(here.read(VERSIONS_KEY).unwrap_or_default()),
+                has_documents: true,
+                caught_up,
+            };
+            let is_newer = current.progress() > known.progress();
+            if is_newer {
+                *known = Arc::new(current);
+            }
+            is_newer
+        });
     }
 
     pub(super) fn set_leader_term(&self, group: GroupId, term: Option<Term>) {

@@ -7,6 +7,7 @@ use crate::replicated::state::archive::Extent;
 use crate::replicated::state::values::Track;
 use parking_lot::Mutex;
 use proto::machine::Class;
+use proto::record::admin::health::GroupHealth;
 use proto::record::admin::map::DiskFault;
 use proto::{GroupId, MonoMs, NodeId, WallMs};
 use std::collections::{BTreeMap, VecDeque};
@@ -29,8 +30,8 @@ pub struct ReplicaProgress {
     pub leader_term: Option<Term>,
     /// The time since the last contact with a leader, in milliseconds.
     pub leaderless_ms: u64,
-    /// The voters of the group if this node leads it, else empty.
-    pub voters: Vec<NodeId>,
+    /// `None` if this node does not lead the group.
+    pub health: Option<GroupHealth>,
 }
 
 /// The state of the history on this node.
@@ -179,17 +180,6 @@ impl Replicated {
         health
     }
 
-    /// Returns the number of replicas that were on the disk at the start, and have not yet applied what
-    /// their groups had committed by then.
-    pub fn catching_up(&self) -> usize {
-        let replicas = self.0.replicas.read();
-        let behind = replicas.values().filter(|here| {
-            let applied = here.replica.store().applied_index_and_len().0;
-            here.began_at > 0 && here.first_commit.get().is_some_and(|commit| applied < *commit)
-        });
-        behind.count()
-    }
-
     /// Returns the progress of each replica on this node, by group. Costs less than
     /// [`Self::replicas`].
     pub fn progress(&self) -> Vec<ReplicaProgress> {
@@ -200,9 +190,9 @@ impl Replicated {
             let group = here.replica.group;
             let led_in = leads.get(&group).copied();
             let unled_ms = now.since(MonoMs(here.led_at.load(Ordering::Relaxed)));
-            let voters = led_in.into_iter().flat_map(|_| here.replica.members().voters).collect();
+            let health = led_in.map(|_| self.group_health(&here));
             let applied = here.replica.store().applied_index_and_len().0;
-            ReplicaProgress { group, applied, leader_term: led_in, leaderless_ms: unled_ms, voters }
+            ReplicaProgress { group, applied, leader_term: led_in, leaderless_ms: unled_ms, health }
         });
         progress.collect()
     }

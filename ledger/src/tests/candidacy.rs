@@ -3,6 +3,7 @@
 use super::cluster::Cluster;
 use crate::replicated::{NodeEntry, NodeStatus};
 use proto::NodeId;
+use proto::machine::Level;
 
 const LEAVES: NodeId = NodeId(2);
 const STAYS: NodeId = NodeId(1);
@@ -21,7 +22,7 @@ async fn a_node_says_in_which_zone_it_runs_whenever_group_0_has_another() {
     cluster.zones.insert(LEAVES, "b".into());
     cluster.start(LEAVES).await.unwrap();
     cluster.until("group 0 has the new zone", |c| listed(c).zone == "b").await;
-    assert_eq!(listed(&cluster).status, NodeStatus::Active);
+    assert_eq!(listed(&cluster).status(), NodeStatus::Active);
 }
 
 /// The node has no replicas to move, but while it did not count as dead, it held the feature level
@@ -30,14 +31,12 @@ async fn a_node_says_in_which_zone_it_runs_whenever_group_0_has_another() {
 async fn a_node_that_was_drained_and_stopped_is_dead_like_any_other() {
     let mut cluster = Cluster::of(4).await;
     cluster.until_whole().await;
-    cluster
-        .until("group 0 is bootstrapped", |c| c.up[&STAYS].watch_cluster_info().borrow().agreed)
-        .await;
-    cluster.up[&STAYS].set_node_status(LEAVES, NodeStatus::Draining).await.unwrap().unwrap();
+    cluster.until_level(Level::KNOWN).await;
+    cluster.up[&STAYS].set_draining(LEAVES, true).await.unwrap().unwrap();
     cluster.until_whole().await;
     cluster.crash(LEAVES, 0).await;
-    cluster.until("the node counts as dead", |c| listed(c).status == NodeStatus::Dead).await;
+    cluster.until("the node counts as dead", |c| listed(c).status() == NodeStatus::Dead).await;
     cluster.start(LEAVES).await.unwrap();
-    cluster.until("the node is active again", |c| listed(c).status == NodeStatus::Active).await;
+    cluster.until("the node still drains", |c| listed(c).status() == NodeStatus::Draining).await;
     cluster.until_whole().await;
 }

@@ -5,13 +5,13 @@ use super::toy::Toy;
 use crate::peers::{FRAME_BYTES_MAX, Lane, Peers, Receive, Unreachable};
 use crate::replicated::AgreedClock;
 use crate::replicated::bootstrap::{
-    self, ClusterId, EmptyNode, InitialSet, Layout, MemberRecord, SeedStatus, Step,
+    self, EmptyNode, InitialSet, Layout, MemberRecord, SeedStatus, Step,
 };
 use crate::replicated::{
     CLUSTER_GROUP, ChangeRejected, Join, OpenReplicatedError, Origin, Parts, Retention, SeededBugs,
-    Settings, TooOld, offline,
+    Settings, TooOld,
 };
-use crate::store::{DiskId, Pair, Store};
+use crate::store::{DiskId, Pair};
 use crate::{BoxFuture, Committed, Ledger, MemoryDisk, MemoryPages, Refused, Replicated};
 use parking_lot::Mutex;
 use proto::machine::{Level, StateMachine};
@@ -23,6 +23,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub(super) const GROUPS: u16 = 4;
+pub(super) const MTU_BYTES: usize = 1_400;
 const LAYOUT: Layout = Layout { partitions: GROUPS, replicas: 3, tenancy: proto::Tenancy::Single };
 
 /// The time of the paused runtime, and how many milliseconds the wall clock is ahead of it.
@@ -55,6 +56,8 @@ struct Board {
     delays: BTreeMap<(NodeId, NodeId), Duration>,
     /// Nodes that all others consider dead.
     unseen: BTreeSet<NodeId>,
+    /// The node whose links lose requests above [`MTU_BYTES`].
+    behind_small_mtu: Option<NodeId>,
 }
 
 /// The network between all nodes.
@@ -80,6 +83,9 @@ impl Switchboard {
     }
     pub(super) fn delay(&self, from: NodeId, to: NodeId, by: Duration) {
         self.0.lock().delays.insert((from, to), by);
+    }
+    pub(super) fn drop_large_frames_of(&self, node: Option<NodeId>) {
+        self.0.lock().behind_small_mtu = node;
     }
     pub(super) fn heal(&self) {
         self.0.lock().cut.clear();
@@ -115,7 +121,9 @@ impl Peers for Line {
             tokio::time::sleep(delay.unwrap_or(Duration::from_micros(300))).await;
             let there = {
                 let board = self.board.0.lock();
-                let cut = board.cut.contains(&(self.me, to));
+                let is_narrow = board.behind_small_mtu.is_some_and(|it| it == self.me || it == to);
+                let cut =
+                    board.cut.contains(&(self.me, to)) || is_narrow && frame.len() > MTU_BYTES;
                 board.up.get(&to).filter(|_| !cut).cloned()
             };
             let unreachable = || Unreachable { to, why: "cut off".into() };
@@ -150,7 +158,7 @@ pub(super) struct Cluster {
     starts: u64,
     seeded_bugs: SeededBugs,
     retention: Retention,
-    machine: fn(GroupId) -> Box<dyn StateMachine>,
+    build: Build,
     /// The feature level and state machine of nodes that run another build.
     pub(super) builds: BTreeMap<NodeId, Build>,
     /// The indexes of nodes that keep theirs when they restart.
@@ -172,6 +180,10 @@ impl Cluster {
         seeded_bugs: SeededBugs,
         machine: fn(GroupId) -> Box<dyn StateMachine>,
     ) -> Self {
+        Self::with_build(nodes, seeded_bugs, (Level::KNOWN, machine)).await
+    }
+
+    pub(super) async fn with_build(nodes: u64, seeded_bugs: SeededBugs, build: Build) -> Self {
         let initial: BTreeSet<NodeId> = (1..=nodes).map(NodeId).collect();
         let mut cluster = Self {
             board: Switchboard::default(),
@@ -182,7 +194,7 @@ impl Cluster {
             starts: 0,
             seeded_bugs,
             retention: Retention::default(),
-            machine,
+            build,
             builds: BTreeMap::new(),
             pages: BTreeMap::new(),
             zones: BTreeMap::new(),
@@ -240,7 +252,7 @@ impl Cluster {
         let record = match bootstrap::next_step(&me, &seeds, &callers, self.seeded_bugs) {
             Step::Start(record) => record,
             Step::Join(..) => {
-                let knows = self.builds.get(&node).map_or(Level::KNOWN, |(level, _)| *level);
+                let (knows, _) = *self.builds.get(&node).unwrap_or(&self.build);
                 let join = Join { disk, zone: String::new(), level: knows };
                 let admit = async |at: &Replicated| match at.admit(join.clone()).await? {
                     Ok(record) => Ok(Ok(record)),
@@ -268,7 +280,7 @@ impl Cluster {
         settings.seeded_bugs = self.seeded_bugs;
         settings.retention = self.retention;
         let build = self.builds.get(&node).copied();
-        let (level, machine) = build.unwrap_or((Level::KNOWN, self.machine));
+        let (level, machine) = build.unwrap_or(self.build);
         settings.level = level;
         settings.seed = self.starts;
         let board = self.board.clone();
@@ -335,7 +347,7 @@ impl Cluster {
     }
 
     /// Calls one node after another until one does not refuse.
-    async fn request<T>(
+    pub(super) async fn request<T>(
         &self,
         what: &str,
         request: impl AsyncFn(&Replicated) -> Result<T, Refused>,
@@ -395,7 +407,7 @@ impl Cluster {
                 self.up[&leader].watch_cluster_info().borrow().cluster.placement[&group].clone();
             let voters = &replicas[&leader].voters;
             let of_leader = self.up[&leader].watch_cluster_info().borrow().clone();
-            of_leader.agreed
+            of_leader.caught_up
                 && of_leader.cluster.version == known.unwrap()
                 // In the middle of a change of voters, the old ones are needed too.
                 && replicas[&leader].quorums.len() == 1
@@ -562,78 +574,6 @@ async fn a_node_without_its_disk_is_replaced_under_a_new_id() {
         }
     }
     cluster.check_equal();
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_survivor_of_a_lost_majority_goes_on_alone_and_says_so() {
-    let mut cluster = Cluster::of(3).await;
-    cluster.until_whole().await;
-    for group in groups() {
-        cluster.set(group, "a=1").await;
-    }
-    cluster.until_whole().await;
-    for node in [1, 2, 3] {
-        cluster.crash(NodeId(node), 0).await;
-    }
-    cluster.wipe(NodeId(1));
-    cluster.wipe(NodeId(2));
-    let survivor = NodeId(3);
-    let mut disk = cluster.disks[&survivor].log.open();
-    let (batch, count) =
-        offline::single_voter_writes(&disk, ClusterId(7), WallMs(1_000_000)).unwrap();
-    assert_eq!(count, usize::from(GROUPS) + 1);
-    disk.write(batch).unwrap();
-    disk.sync().unwrap();
-
-    cluster.start(survivor).await.unwrap();
-    cluster.until_led().await;
-    for group in groups() {
-        assert_eq!(cluster.get(group, "a").await.as_deref(), Some("1"));
-    }
-    // Group 0 records what was done, and the groups are complete once other nodes have joined.
-    for node in [4, 5] {
-        cluster.start(NodeId(node)).await.unwrap();
-    }
-    cluster.until_whole().await;
-    cluster.check_equal();
-    let lossy =
-        |cluster: &Cluster| cluster.up[&NodeId(5)].watch_cluster_info().borrow().cluster.lossy == 1;
-    cluster.until("the node that joined last has the record too", lossy).await;
-    assert_eq!(cluster.up[&NodeId(5)].member().cluster_id, ClusterId(7));
-    cluster.request("to acknowledge", Replicated::acknowledge_loss).await.unwrap();
-    cluster.until("the warning has ended", |cluster| !lossy(cluster)).await;
-}
-
-/// Of four nodes, each has some of the partitions. If one continued alone, the others would be
-/// emptied, with partitions that only they have.
-#[tokio::test(start_paused = true)]
-async fn a_node_without_some_partition_does_not_go_on_alone() {
-    let mut cluster = Cluster::of(4).await;
-    cluster.until_whole().await;
-    let plan = cluster.up[&NodeId(1)].watch_cluster_info().borrow().cluster.placement.clone();
-    let lacks = |node: NodeId| groups().filter(|group| !plan[group].contains(&node)).count();
-    let node = (1..=4).map(NodeId).find(|node| lacks(*node) > 0).unwrap();
-    cluster.crash(node, 0).await;
-    let refused = offline::single_voter_writes(
-        &cluster.disks[&node].log.open(),
-        ClusterId(7),
-        WallMs(1_000_000),
-    )
-    .unwrap_err();
-    let missing = lacks(node);
-    let expected = offline::OfflineError::Incomplete { missing, partitions: GROUPS };
-    assert_eq!(refused.to_string(), expected.to_string());
-}
-
-#[test]
-fn a_disk_that_is_no_member_does_not_go_on_alone() {
-    let refused = offline::single_voter_writes(
-        &MemoryDisk::default().open(),
-        ClusterId(7),
-        WallMs(1_000_000),
-    )
-    .unwrap_err();
-    assert!(matches!(refused, offline::OfflineError::NotJoined), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,20 +8,20 @@ use crate::replicated::{CLUSTER_GROUP, ChangeRejected, NewDocument, SeededBugs};
 use proto::NodeId;
 use std::time::Duration;
 
-const NAME: &str = "policy";
+pub(super) const NAME: &str = "policy";
 /// A page of the history.
 const PAGE: usize = 3;
 /// More changes than a leader sends at once.
 const SENT_IN_PARTS: u64 = 300;
 
-fn new(expected: u64, by: &str) -> NewDocument {
+pub(super) fn new(expected: u64, by: &str) -> NewDocument {
     let [name, by, why] = [NAME, by, "because"].map(str::to_owned);
     let body = format!("after {expected}, some content that fills segments").into_bytes();
     NewDocument { name, expected: Some(expected), most: 1, by, why, body, at: None }
 }
 
 impl Cluster {
-    async fn until_version(&self, version: u64) {
+    pub(super) async fn until_version(&self, version: u64) {
         self.until("every node has the document", |cluster| {
             cluster.up.values().all(|ledger| {
                 let known = ledger.watch_cluster_info();
@@ -83,7 +83,7 @@ async fn a_document_and_its_history_are_on_every_node_and_survive_snapshots_and_
             cluster.start(node).await.expect("starts");
             let old = cluster.up[&node].watch_cluster_info().borrow().clone();
             assert!(!old.caught_up, "there is no leader yet");
-            assert_eq!(old.documents.get(NAME), Some(&9), "the snapshot's version is known");
+            assert_eq!(old.documents.get(NAME), Some(&12), "the log is applied again");
         }
         cluster.until_version(12).await;
     }

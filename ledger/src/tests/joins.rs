@@ -5,7 +5,7 @@ use super::cluster::Cluster;
 use crate::peers::Receive;
 use crate::replicated::messages::{Body, Frame, Kind, RaftRequest, Reply};
 use crate::replicated::rollback::Stamp;
-use crate::replicated::{CLUSTER_GROUP, LedgerFailure, NodeStatus};
+use crate::replicated::{CLUSTER_GROUP, LedgerFailure};
 use crate::{DiskId, Replicated};
 use bytes::Bytes;
 use proto::{GroupId, NodeId, codec};
@@ -46,7 +46,7 @@ async fn a_removed_node_that_starts_again_is_told_so() {
     let leaves = NodeId(4);
     cluster.start(leaves).await.unwrap();
     cluster.until_whole().await;
-    cluster.up[&NodeId(1)].set_node_status(leaves, NodeStatus::Draining).await.unwrap().unwrap();
+    cluster.up[&NodeId(1)].set_draining(leaves, true).await.unwrap().unwrap();
     cluster.until_whole().await;
     cluster.crash(leaves, 0).await;
     cluster.until_led().await;

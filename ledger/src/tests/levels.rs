@@ -82,7 +82,7 @@ impl Cluster {
         self.up.values().map(|ledger| ledger.watch_cluster_info().borrow().cluster.level).collect()
     }
 
-    async fn until_level(&self, level: Level) {
+    pub(super) async fn until_level(&self, level: Level) {
         let all_know = |cluster: &Self| cluster.agreed().iter().all(|agreed| *agreed == level);
         self.until("every node has the level", all_know).await;
     }
@@ -91,7 +91,7 @@ impl Cluster {
 /// Replaces the build of three nodes one after another while commands continue. Returns the stored
 /// value of each round, with zero to three new builds, or the failure.
 async fn rolling_upgrade(seeded_bugs: SeededBugs) -> Result<Vec<Option<String>>, LedgerFailure> {
-    let mut cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
+    let mut cluster = Cluster::with_build(3, seeded_bugs, (ONE, Toy::boxed)).await;
     cluster.until_whole().await;
     for round in 0..=3u64 {
         if round > 0 {
@@ -150,7 +150,7 @@ fn a_leader_that_stamps_its_own_builds_level_is_caught() {
 /// acknowledged value that is missing, if there is one.
 async fn builds_come_and_go(seed: u64) -> Result<(), String> {
     let mut rng = TestRng { seed, thrown: 0 };
-    let mut cluster = Cluster::of(3).await;
+    let mut cluster = Cluster::with_build(3, SeededBugs::default(), (ONE, Toy::boxed)).await;
     cluster.until_led().await;
     for step in 0..16u64 {
         let node = 1 + rng.below(3);
@@ -195,7 +195,7 @@ fn builds_that_come_and_go_in_any_order_never_make_replicas_differ() {
 
 /// Returns three nodes of the next build at level 2, with some values stored.
 async fn at_level_two() -> Cluster {
-    let mut cluster = Cluster::of(3).await;
+    let mut cluster = Cluster::with_build(3, SeededBugs::default(), (ONE, Toy::boxed)).await;
     cluster.until_whole().await;
     for node in 1..=3 {
         cluster.replace(node, TWO).await;
@@ -232,7 +232,7 @@ async fn an_older_build_is_refused_by_its_disk_and_by_the_others() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_was_away_while_the_level_rose_comes_back_with_a_newer_build_only() {
-    let mut cluster = Cluster::of(4).await;
+    let mut cluster = Cluster::with_build(4, SeededBugs::default(), (ONE, Toy::boxed)).await;
     cluster.until_whole().await;
     cluster.crash(NodeId(4), 0).await;
     for node in 1..=3 {
@@ -260,7 +260,7 @@ async fn a_node_that_was_away_while_the_level_rose_comes_back_with_a_newer_build
 
 #[tokio::test(start_paused = true)]
 async fn a_build_may_be_put_back_until_the_level_has_risen() {
-    let mut cluster = Cluster::of(3).await;
+    let mut cluster = Cluster::with_build(3, SeededBugs::default(), (ONE, Toy::boxed)).await;
     cluster.until_whole().await;
     for node in [1, 2] {
         cluster.replace(node, TWO).await;

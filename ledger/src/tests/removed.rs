@@ -82,10 +82,7 @@ async fn a_replica_that_never_heard_that_it_votes_no_more_is_removed_all_the_sam
     cluster.board.isolate(&[node], &all);
     let requested = *all.iter().find(|other| **other != node).unwrap();
     let mut tries = 0..100;
-    while !matches!(
-        cluster.up[&requested].set_node_status(node, NodeStatus::Draining).await,
-        Ok(Ok(_))
-    ) {
+    while !matches!(cluster.up[&requested].set_draining(node, true).await, Ok(Ok(_))) {
         tries.next().expect("group 0 accepts the change");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -116,7 +113,9 @@ async fn a_leader_that_was_replaced_while_it_handed_over_is_removed() {
     let cluster = Cluster::of(4).await;
     cluster.until_whole().await;
     cluster
-        .until("group 0 is bootstrapped", |c| c.up[&NodeId(1)].watch_cluster_info().borrow().agreed)
+        .until("group 0 is bootstrapped", |c| {
+            c.up[&NodeId(1)].watch_cluster_info().borrow().caught_up
+        })
         .await;
     let group = GroupId(1);
     let all = (1..=4).map(NodeId).collect::<Vec<_>>();
@@ -124,7 +123,7 @@ async fn a_leader_that_was_replaced_while_it_handed_over_is_removed() {
     let led = |c: &Cluster, at: NodeId| {
         c.up[&at].replicas().into_iter().find(|own| own.group == group && own.leads)
     };
-    cluster.up[&node].set_node_status(node, NodeStatus::Draining).await.unwrap().unwrap();
+    cluster.up[&node].set_draining(node, true).await.unwrap().unwrap();
     let voted_out = |c: &Cluster| led(c, node).is_some_and(|own| !own.voters.contains(&node));
     cluster.until("the node leads without a vote", voted_out).await;
     // Lets all messages arrive first.
@@ -135,7 +134,7 @@ async fn a_leader_that_was_replaced_while_it_handed_over_is_removed() {
     let other = others.next().unwrap();
     cluster
         .until("the node is dead and replaced", |c| {
-            let dead = c.up[&other].watch_cluster_info().borrow().cluster.nodes[&node].status
+            let dead = c.up[&other].watch_cluster_info().borrow().cluster.nodes[&node].status()
                 == NodeStatus::Dead;
             let now = [other].into_iter().chain(others.clone()).find_map(|at| led(c, at));
             dead && now.is_some_and(|now| !now.learners.contains(&node))
@@ -168,7 +167,7 @@ async fn a_lost_node_is_replaced_before_any_that_works() {
                 assert!(led.voters.is_superset(&working), "{led:?}");
             }
             let known = c.up[&NodeId(1)].watch_cluster_info();
-            let status = known.borrow().cluster.nodes[&lost].status;
+            let status = known.borrow().cluster.nodes[&lost].status();
             status == NodeStatus::Dead
         })
         .await;
@@ -188,23 +187,20 @@ async fn a_learner_that_died_gets_no_vote() {
         c.up.values().flat_map(Replicated::replicas).filter(|own| own.leads).collect()
     };
     let learns = |own: &ReplicaStatus| own.learners.contains(&new) && own.group != GroupId(0);
-    cluster
-        .until("its three partitions have the new node", |c| {
-            led(c).iter().filter(|it| learns(it)).count() == 3
-        })
-        .await;
+    cluster.until("a partition has the new node", |c| led(c).iter().any(learns)).await;
     // It catches up before the next pass, which would give it votes.
     tokio::time::sleep(Duration::from_millis(100)).await;
     cluster.crash(new, 0).await;
     // Changes that had begun may end.
     tokio::time::sleep(Duration::from_millis(100)).await;
     let votes = |c: &Cluster| led(c).iter().filter(|own| own.voters.contains(&new)).count();
+    assert!(led(&cluster).iter().any(learns), "it died as a learner");
     let before = votes(&cluster);
     cluster
         .until("the new node is dead", |c| {
             assert!(votes(c) <= before, "a node that is down got a vote");
             let known = c.up[&NodeId(1)].watch_cluster_info();
-            let status = known.borrow().cluster.nodes[&new].status;
+            let status = known.borrow().cluster.nodes[&new].status();
             status == NodeStatus::Dead
         })
         .await;

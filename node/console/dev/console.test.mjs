@@ -18,7 +18,7 @@ const { byUrgency, delivered, placeOf } = await import('../incidents.js');
 const { Live, next, readWarnings, warningCount } = await import('../live.js');
 const { loadNames } = await import('../names.js');
 const { actions, anotherDriver, endOf } = await import('../pages/booking-actions.js');
-const { attention, members, together } = await import('../pages/cluster.js');
+const { members, together } = await import('../pages/cluster.js');
 const { advance, lengthM } = await import('../route.js');
 const { losses, nodesOf, regionOf, spans } = await import('../run.js');
 const { Tracks } = await import('../tracks.js');
@@ -196,17 +196,6 @@ test('a node that was replaced does not count as missing for ever', () => {
         ['n4', 'dead'],
     ];
     assert.deepEqual(named(statuses), ['n1', 'n2', 'n4']);
-});
-
-test('the cluster page is not calm while a partition has no leader', () => {
-    const kinds = (leaders, ...known) =>
-        attention({
-            partitions: leaders.map((leader, partition) => ({ partition, leader, replicas: [] })),
-            warnings: known.map((kind) => ({ kind, text: '' })),
-        }).map(({ kind }) => kind);
-    assert.deepEqual(kinds(['n1', 'n2']), []);
-    assert.deepEqual(kinds(['n1', null], 'DISK'), ['DISK', 'TAKEOVER']);
-    assert.deepEqual(kinds(['n1', null], 'NO_LEADER'), ['NO_LEADER']);
 });
 
 test('a node that takes over many partitions is one line', () => {

@@ -177,7 +177,7 @@ export interface LiveNode {
 export interface LivePartition {
     partition: number;
     leader?: string | null;
-    replicas: { node: string; late: number }[];
+    replicas: { node: string; late: number; out_of_sync?: boolean }[];
 }
 export interface Warning {
     kind: string;

@@ -2,7 +2,7 @@
 
 /** @import { Visit } from '../ui.js' */
 /** @import { Child } from '../dom.js' */
-/** @import { LiveNode, LiveNodes, LivePartition, Partitions, Takeover, Warning } from '../dev/types' */
+/** @import { LiveNode, LiveNodes, LivePartition, Partitions, Takeover } from '../dev/types' */
 
 import { get, request } from '../api.js';
 import { h, icon, s, show } from '../dom.js';
@@ -12,8 +12,6 @@ import { Live } from '../live.js';
 import { asCurl, change, head, isUrgent, table } from '../ui.js';
 import { url } from '../url.js';
 
-/** A replica that is this far behind has a warning colour. The node warns at the same number. */
-const LATE = 128;
 const LAG_MS = 40;
 const DISK_PCT = 20;
 /** Requests are counted over this time, in milliseconds. */
@@ -128,23 +126,8 @@ export function open({ main, signal, query }) {
     signal.addEventListener('abort', () => clearInterval(timer));
 }
 
-/**
- * Returns the warnings. The nodes warn of partitions without a leader only after 2 s, but until then
- * not all is well.
- * @param {Pick<LiveNodes, 'warnings' | 'partitions'>} event
- * @returns {Pick<Warning, 'kind' | 'text'>[]}
- */
-export function attention({ warnings: list, partitions }) {
-    const without = partitions.filter(({ leader }) => !leader).length;
-    if (!without || list.some(({ kind }) => kind === 'NO_LEADER' || kind === 'CUT_OFF')) return list;
-    const which = without === 1 ? '1 partition has' : `${number(without)} partitions have`;
-    const text = `${which} no leader. Some requests wait until other nodes take over, usually for a second.`;
-    return [...list, { kind: 'TAKEOVER', text }];
-}
-
 /** @param {LiveNodes} event */
-function warnings(event) {
-    const list = attention(event);
+function warnings({ warnings: list }) {
     if (!list.length)
         return h('p', { class: 'calm', key: 'warnings' }, icon('check'), 'Nothing needs your attention.');
     return h(
@@ -338,7 +321,7 @@ function matrix({ nodes, partitions }) {
             leader === node
                 ? 'leader'
                 : replica
-                  ? replica.late > LATE
+                  ? replica.out_of_sync
                       ? 'late'
                       : 'replica'
                   : leader
@@ -346,7 +329,7 @@ function matrix({ nodes, partitions }) {
                     : 'lost';
         const text = {
             leader: 'leads',
-            late: `is ${number(replica?.late ?? 0)} entries behind`,
+            late: 'has an out-of-sync replica',
             replica: 'has a replica',
             lost: 'has no leader',
             '': 'has no replica',
@@ -361,7 +344,7 @@ function matrix({ nodes, partitions }) {
     };
     const without = partitions.filter(({ leader }) => !leader).map(({ partition }) => partition);
     const behind = partitions.flatMap(({ partition, replicas }) =>
-        replicas.filter(({ late }) => late > LATE).map(({ node }) => `${partition} on ${node}`),
+        replicas.filter(({ out_of_sync }) => out_of_sync).map(({ node }) => `${partition} on ${node}`),
     );
     return h(
         'div',
@@ -369,7 +352,7 @@ function matrix({ nodes, partitions }) {
             'p',
             { class: without.length ? 'bad' : 'faint' },
             without.length ? `Without a leader: ${named(without)}.` : 'Every partition has a leader.',
-            behind.length ? ` Behind: ${behind.join(', ')}.` : '',
+            behind.length ? ` Out of sync: ${behind.join(', ')}.` : '',
         ),
         h(
             'div',
@@ -410,7 +393,7 @@ function matrix({ nodes, partitions }) {
             h('i', { class: 'replica' }),
             'replica',
             h('i', { class: 'late' }),
-            `over ${LATE} entries behind`,
+            'out of sync',
             h('i', { class: 'lost' }),
             'no leader',
         ),

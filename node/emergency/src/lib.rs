@@ -50,7 +50,7 @@ use forwarding::peer::pool::Pool;
 use forwarding::random::SeededRandom;
 use futures_util::stream::{self, StreamExt as _};
 use ledger::Pair;
-use ledger::replicated::{Journal, JournalFailed};
+use ledger::replicated::{DiskMonitor, Journal, JournalFailed};
 use ledger::{Store, StoreError, TaskMonitor, restart_on_panic};
 use membership::Membership;
 use metrics::SosMetrics;
@@ -324,6 +324,11 @@ impl Sos {
     /// Returns at most `max` rows of the store after a key, for a backup.
     pub async fn rows_after(&self, after: Vec<u8>, max: usize) -> Result<Vec<Pair>, JournalFailed> {
         self.store.rows_after(after, max).await
+    }
+
+    /// Returns the monitor of the disk that stores incidents.
+    pub fn disk_monitor(&self) -> &DiskMonitor {
+        &self.store.disk_monitor
     }
 
     /// Returns once the disk of the incidents has failed.

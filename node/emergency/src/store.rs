@@ -18,7 +18,7 @@ use super::table::{StoredIncident, Table};
 use super::{Origin, Sender, SosCaller, is_different_caller};
 use domain::seeded_bugs::{SeededBug, SeededBugs};
 use domain::sos::incident::{self, retention};
-use ledger::replicated::{Journal, JournalFailed};
+use ledger::replicated::{DiskMonitor, Journal, JournalFailed};
 use ledger::{Batch, Pair, Store, StoreError, TaskMonitor};
 use parking_lot::{Mutex, MutexGuard};
 use proto::IncidentId;
@@ -69,6 +69,7 @@ pub(crate) struct IncidentStore {
     table: Mutex<Table>,
     queue: mpsc::Sender<Write>,
     journal: Journal,
+    pub(crate) disk_monitor: Arc<DiskMonitor>,
     /// The source of the entries of this node, drawn at each start.
     source: u64,
     clock: Arc<dyn Clock>,
@@ -199,9 +200,17 @@ impl IncidentStore {
         let (queue, writes) = mpsc::channel(QUEUE_MAX);
         let writing = write_in_order(journal.clone(), writes);
         tokio::spawn(monitor.must_not_panic("store of emergencies", writing));
+        let disk_monitor = Arc::new(DiskMonitor::default());
+        tokio::spawn(monitor.must_not_panic("disk monitor for emergencies", {
+            let disk_monitor = Arc::clone(&disk_monitor);
+            let journal = journal.clone();
+            let clock = Arc::clone(&clock);
+            async move { disk_monitor.run("incidents", &journal, &*clock).await }
+        }));
         let table = Mutex::new(Table::new(stored, clock.mono()));
         // The sources up to that one are those of phones.
-        Self { table, queue, journal, source: source.max(UNVERIFIED + 1), clock, seeded_bugs }
+        let source = source.max(UNVERIFIED + 1);
+        Self { table, queue, journal, disk_monitor, source, clock, seeded_bugs }
     }
 
     pub(crate) fn table(&self) -> MutexGuard<'_, Table> {
@@ -481,7 +490,9 @@ impl IncidentStore {
         after: Vec<u8>,
         max: usize,
     ) -> Result<Vec<Pair>, JournalFailed> {
-        self.journal.scan(Vec::new(), after, max).await
+        // A short page ends the backup, so the probe's row must not take a place in it.
+        let rows = self.journal.scan(Vec::new(), after, max.saturating_add(1)).await?;
+        Ok(rows.into_iter().filter(|(key, _)| key != DiskMonitor::PROBE_KEY).take(max).collect())
     }
 
     /// Returns once the disk has failed.

@@ -1,5 +1,6 @@
 //! The members of the cluster and what each of them owns, for operators.
 
+pub(crate) mod disk_reserve;
 pub mod partitions;
 pub mod state;
 pub mod stats;
@@ -19,7 +20,6 @@ use proto::ids::IdError;
 use proto::machine::Level;
 use proto::record::admin::map::DiskFault;
 use proto::{BookingId, Code, DriverId, NodeId, OfferId, Point, RiderId, Slot, TripId, ZoneId};
-use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -37,13 +37,18 @@ pub struct ClusterInfo {
     /// The partitions and their replicas.
     pub ledger: Replicated,
     pub(crate) discovery: Arc<Discovery>,
-    /// The data directory. `None` on a simulated disk.
-    pub(crate) data_dir: Option<PathBuf>,
 }
 
 impl ClusterInfo {
     /// Returns `Ok` if new clients should use this node, or else the reason.
     pub fn ready(&self) -> Result<(), String> {
+        self.check_connected()?;
+        self.ledger.check_caught_up().map_err(|reason| reason.to_string())
+    }
+
+    /// Returns `Ok` if this node serves and works with a majority of its cluster, or else the
+    /// reason.
+    pub(crate) fn check_connected(&self) -> Result<(), String> {
         if self.ledger.has_resigned() {
             return Err("is stopping".to_owned());
         }
@@ -65,11 +70,7 @@ impl ClusterInfo {
             self.check_majority_live()?;
             self.check_leader_known()?;
         }
-        self.check_serving()?;
-        if let behind @ 1.. = self.ledger.catching_up() {
-            return Err(format!("is catching up with {behind} partitions"));
-        }
-        Ok(())
+        self.check_serving()
     }
 
     /// Returns `Ok` if this node serves clients, or else the reason. On the minority side of a
@@ -81,17 +82,6 @@ impl ClusterInfo {
     pub fn check_serving(&self) -> Result<(), String> {
         self.membership.view().ready().map_err(|why| why.to_string())?;
         if self.router.is_serving() { Ok(()) } else { Err("is starting or stopping".to_owned()) }
-    }
-
-    /// Refuses new bookings and people while the disk is nearly full. A full disk stops the node, and the
-    /// disks of all nodes fill alike. So the last space is kept for the rides under way, and for emergencies.
-    pub(crate) fn check_disk_space(&self) -> Result<(), Refusal> {
-        let disk = self.data_dir.as_ref().and_then(|dir| rustix::fs::statvfs(dir).ok());
-        let is_full = disk.is_some_and(|disk| {
-            is_nearly_full(disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize)
-        });
-        let detail = "the disk of this node is nearly full; nothing was changed";
-        if is_full { Err(Refusal::new(Code::NotReady, detail)) } else { Ok(()) }
     }
 
     /// Returns true if a quorum of some partition confirms this node as its leader.
@@ -112,12 +102,13 @@ impl ClusterInfo {
         }
     }
 
-    /// Checks that a majority of the active nodes is live. The error names the missing ones, and
-    /// what is wrong with the seeds.
+    /// Checks that a majority of the nodes with replicas is live. The error names the missing ones,
+    /// and what is wrong with the seeds.
     fn check_majority_live(&self) -> Result<(), String> {
         let view = self.membership.view();
+        let holders = self.ledger.watch_cluster_info().borrow().cluster.replica_holders();
         let (seen, missing): (Vec<NodeId>, Vec<NodeId>) =
-            self.ledger.active_nodes().into_iter().partition(|id| view.member(*id).is_some());
+            holders.into_iter().partition(|id| view.member(*id).is_some());
         let expected = (seen.len() + missing.len()) / 2 + 1;
         if seen.len() >= expected {
             return Ok(());
@@ -210,11 +201,6 @@ impl ClusterInfo {
             alive: at.is_some(),
         }
     }
-}
-
-/// Returns true if less than 5 % of a disk is free. On a large disk, 2 GiB are reserve enough.
-fn is_nearly_full(free_bytes: u64, size_bytes: u64) -> bool {
-    free_bytes < (size_bytes / 20).min(2 << 30)
 }
 
 fn split_cells(view: &View, agreed: &Splits) -> Vec<SplitCell> {

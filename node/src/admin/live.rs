@@ -273,7 +273,7 @@ impl LiveMap {
             return extent;
         }
         let query = MapQuery { extent: true, ..MapQuery::default() };
-        let views = self.query_members(scope, &query).await.views;
+        let views = self.query_members(scope, &query, RESPONSE_TIMEOUT_MS).await.views;
         let places: Vec<MapPlace> = views.into_values().flat_map(|view| view.places).collect();
         let extent = extent::extent(&places);
         // The first cars of a new cluster must appear at once.
@@ -286,7 +286,10 @@ impl LiveMap {
     /// Returns the state of the cluster, with the figures of the members that respond in time.
     pub(crate) async fn cluster_state(&self) -> ClusterState {
         let query = MapQuery { figures: true, ..MapQuery::default() };
-        let views = self.query_members(Scope::All, &query).await.views.into_iter();
+        // A drain needs the report of every leader, also over the slowest link that Raft accepts.
+        let timeout_ms =
+            self.cluster_info.ledger.timers().response_timeout_ms().max(RESPONSE_TIMEOUT_MS);
+        let views = self.query_members(Scope::All, &query, timeout_ms).await.views.into_iter();
         self.cluster_info
             .state(views.filter_map(|(node, view)| Some((node, view.figures?))).collect())
     }
@@ -309,14 +312,19 @@ impl LiveMap {
         jobs::jobs(pages, &self.policy.load(), self.clock.wall())
     }
 
-    /// Queries all members, and waits for [`RESPONSE_TIMEOUT_MS`] at most.
-    async fn query_members(&self, scope: Scope, query: &MapQuery) -> MemberResponses {
+    /// Queries all members, and waits for `timeout_ms` at most.
+    async fn query_members(
+        &self,
+        scope: Scope,
+        query: &MapQuery,
+        timeout_ms: u32,
+    ) -> MemberResponses {
         let view = self.cluster_info.membership.view();
-        let context = self.cluster_info.router.internal_context(RESPONSE_TIMEOUT_MS);
+        let context = self.cluster_info.router.internal_context(timeout_ms);
         let requests = view.members().iter().map(|member| {
             let request = GetMapView { node: member.id, scope, query: query.clone() };
             let served = self.cluster_info.router.send(request, context);
-            timeout(Duration::from_millis(RESPONSE_TIMEOUT_MS.into()), served)
+            timeout(Duration::from_millis(timeout_ms.into()), served)
         });
         let responses = join_all(requests).await;
         let mut views = BTreeMap::new();
@@ -387,7 +395,8 @@ impl LiveMap {
         let Some(area) = viewport.due(feed, &view, lag_ms).await else { return };
         let due = area.clone();
         let query = MapQuery { area: Some(area), ..MapQuery::default() };
-        let MemberResponses { views, unresponsive } = self.query_members(scope, &query).await;
+        let MemberResponses { views, unresponsive } =
+            self.query_members(scope, &query, RESPONSE_TIMEOUT_MS).await;
         viewport.record_unresponsive(&unresponsive, due.cells.is_some());
         let views: Vec<MapView> = views.into_values().collect();
         let now = self.clock.wall();

@@ -140,7 +140,11 @@ access!(partitions: GATEWAY, Platform, before_ready);
     ),
 )]
 pub(crate) async fn partitions(State(app): State<App>) -> Reply {
-    Ok(Json(app.cluster_info.partitions()).into_response())
+    Ok(partitions_response(&app).await)
+}
+
+async fn partitions_response(app: &App) -> Response {
+    Json(app.cluster_info.partitions(&app.live.cluster_state().await)).into_response()
 }
 
 /// A node id, with or without the leading `n`.
@@ -167,8 +171,8 @@ access!(drain: OPERATOR, Platform, before_ready);
     responses((status = 200, description = "The partitions", body = Partitions), openapi::Drain),
 )]
 pub(crate) async fn drain(State(app): State<App>, Id(node): Id<NodeNumber>) -> Reply {
-    app.cluster_info.set_node_status(node.0, true).await?;
-    Ok(Json(app.cluster_info.partitions()).into_response())
+    app.cluster_info.set_draining(node.0, true).await?;
+    Ok(partitions_response(&app).await)
 }
 
 access!(activate: OPERATOR, Platform, before_ready);
@@ -183,8 +187,8 @@ access!(activate: OPERATOR, Platform, before_ready);
     responses((status = 200, description = "The partitions", body = Partitions), openapi::Activate),
 )]
 pub(crate) async fn activate(State(app): State<App>, Id(node): Id<NodeNumber>) -> Reply {
-    app.cluster_info.set_node_status(node.0, false).await?;
-    Ok(Json(app.cluster_info.partitions()).into_response())
+    app.cluster_info.set_draining(node.0, false).await?;
+    Ok(partitions_response(&app).await)
 }
 
 access!(remove_node: OPERATOR, Platform, before_ready);
@@ -201,7 +205,7 @@ access!(remove_node: OPERATOR, Platform, before_ready);
 )]
 pub(crate) async fn remove_node(State(app): State<App>, Id(node): Id<NodeNumber>) -> Reply {
     app.cluster_info.remove(node.0, &app.live.cluster_state().await).await?;
-    Ok(Json(app.cluster_info.partitions()).into_response())
+    Ok(partitions_response(&app).await)
 }
 
 access!(acknowledge_loss: OPERATOR, Platform, before_ready);
@@ -216,7 +220,7 @@ access!(acknowledge_loss: OPERATOR, Platform, before_ready);
 )]
 pub(crate) async fn acknowledge_loss(State(app): State<App>) -> Reply {
     app.cluster_info.acknowledge_loss().await?;
-    Ok(Json(app.cluster_info.partitions()).into_response())
+    Ok(partitions_response(&app).await)
 }
 
 #[derive(Debug, Deserialize, IntoParams)]

@@ -205,7 +205,7 @@ pub(super) async fn redeem(
     let new = RiderId::from_raw(firm.scope.place(link.nonce));
     let rider = choose_rider(&known, link.at, now)?.unwrap_or(new);
     if rider == new && known.riders.iter().all(|(it, _)| it.id != new) {
-        app.cluster_info.check_disk_space()?;
+        app.disk_reserve.check()?;
         let profile = Profile { phone: Some(link.phone), ..Profile::default() };
         let command = Box::new(Command::RegisterRider { rider, external_id: None, name, profile });
         app.router

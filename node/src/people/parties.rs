@@ -48,7 +48,7 @@ pub(crate) async fn register_rider(
     mut sent: JsonBody<NewRider>,
 ) -> Reply {
     sent.exclude_from_digest("pin");
-    app.cluster_info.check_disk_space()?;
+    app.disk_reserve.check()?;
     let idempotency = call.idempotency(&sent);
     let NewPerson { external_id, name, profile } = validate::rider(sent.value)?;
     let home = registration_scope(&app, &call)?;
@@ -291,7 +291,7 @@ pub(crate) async fn register_driver(
     call: RequestContext,
     sent: JsonBody<NewDriver>,
 ) -> Reply {
-    app.cluster_info.check_disk_space()?;
+    app.disk_reserve.check()?;
     let idempotency = call.idempotency(&sent);
     let city = CityId(sent.value.city_id);
     let kyc_verified = sent.value.kyc_verified;

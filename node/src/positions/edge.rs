@@ -41,7 +41,7 @@ pub(crate) struct EdgeDeps {
     pub(crate) node: NodeId,
     pub(crate) clock: Arc<dyn Clock>,
     /// False while this node may not see all cells, so that its searches are partial.
-    pub(crate) is_ready: Box<dyn Fn() -> bool + Send + Sync>,
+    pub(crate) is_connected: Box<dyn Fn() -> bool + Send + Sync>,
     pub(crate) documents: Documents,
     pub(crate) router: Arc<NodeRouter>,
     pub(crate) pings: Arc<Ingest>,

@@ -146,7 +146,7 @@ pub(crate) async fn nearby(
     let within_ms = within_s * 1_000;
     let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope };
     let mut nearby = app.router.nearby(wanted).await?;
-    nearby.partial |= app.cluster_info.ready().is_err();
+    nearby.partial |= app.cluster_info.check_connected().is_err();
     Ok(Json(call.reader().view(|reader| view(reader, nearby))?).into_response())
 }
 

@@ -73,7 +73,7 @@ pub(crate) async fn supply(
         app.router.send(request, call.context().unscoped().within_ms(COUNT_TIMEOUT_MS))
     });
     let mut sums: BTreeMap<(u64, VehicleType), AreaCount> = BTreeMap::new();
-    let mut partial = app.cluster_info.ready().is_err();
+    let mut partial = app.cluster_info.check_connected().is_err();
     for response in join_all(requests).await {
         let Ok(counts) = response.result else {
             partial = true;

@@ -43,7 +43,7 @@ impl FromRequestParts<App> for AdmittedRequest {
 
 impl AdmittedRequest {
     pub(crate) fn new(app: &App, call: RequestContext) -> Result<Self, Problem> {
-        app.cluster_info.check_disk_space()?;
+        app.disk_reserve.check()?;
         if let Some(rider) = call.only_rider() {
             app.router.admit_booking(rider, call.stored_key())?;
         }

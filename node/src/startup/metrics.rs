@@ -2,7 +2,7 @@
 
 use crate::startup::parts::NodeParts;
 use crate::startup::set_aside;
-use crate::telemetry::metrics::{KindLabels, Metrics};
+use crate::telemetry::metrics::{KindLabels, Metrics, StoreLabels};
 use actors::{ActorStats, Gauges, Runtime};
 use forwarding::metrics::gauge;
 use http_server::auth::Verifier;
@@ -32,12 +32,19 @@ pub(super) fn refresh(parts: &NodeParts) {
         update_actor_metrics(metrics, runtime);
     }
     update_ledger_metrics(metrics, &parts.ledger);
+    set_journal_latency(metrics, "log", parts.ledger.write_latency_ms());
+    set_journal_latency(metrics, "incidents", parts.emergencies.sos.disk_monitor().latency_ms());
     let set_aside = parts.data_dir.as_deref().map_or(0, |dir| set_aside::all(dir).count());
     metrics.storage.read(&parts.ledger, &parts.storage_keys, set_aside);
     parts.outbox.update_lag_metrics();
     metrics.process.read(&*parts.clock);
     set_disk_space(metrics, &parts.config.data_dir);
     parts.emergencies.sos.update_storage_metrics(&parts.config.data_dir.join("incidents"));
+}
+
+fn set_journal_latency(metrics: &Metrics, store: &'static str, latency_ms: u64) {
+    let seconds = Duration::from_millis(latency_ms).as_secs_f64();
+    metrics.journal_latency_seconds.get_or_create(&StoreLabels { store }).set(seconds);
 }
 
 /// Sets the space of the disk on which a directory is.
@@ -66,8 +73,6 @@ fn update_ledger_metrics(metrics: &Metrics, ledger: &Replicated) {
     let counts = ledger.counts();
     metrics.journal_writes.inner().store(counts.writes, Ordering::Relaxed);
     metrics.journal_syncs.inner().store(counts.syncs, Ordering::Relaxed);
-    let latency = Duration::from_millis(ledger.write_latency_ms());
-    metrics.journal_latency_seconds.set(latency.as_secs_f64());
     metrics.ledger_commands.inner().store(counts.commands, Ordering::Relaxed);
     metrics.ledger_reads.inner().store(counts.reads, Ordering::Relaxed);
     metrics.partitions_led.set(gauge(ledger.leadership().borrow().len()));
@@ -78,9 +83,7 @@ fn update_ledger_metrics(metrics: &Metrics, ledger: &Replicated) {
     metrics.clock_offset_seconds.set(if ahead_ms < 0 { -offset_s } else { offset_s });
     let known = ledger.watch_cluster_info().borrow().clone();
     metrics.partitions.set(i64::from(known.cluster.partitions) + 1);
-    let led = ledger.progress().into_iter().filter(|replica| replica.leader_term.is_some());
-    let short = led.filter(|replica| replica.voters.len() < known.cluster.voters_expected());
-    metrics.partitions_under_replicated.set(gauge(short.count()));
+    metrics.replication.read(ledger);
     for gap_ms in ledger.take_gaps() {
         metrics.leadership_return_seconds.observe(Duration::from_millis(gap_ms).as_secs_f64());
     }

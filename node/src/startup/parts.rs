@@ -155,7 +155,8 @@ impl NodeParts {
             }),
             figures: Arc::new({
                 let outbox = Arc::clone(&self.outbox);
-                move || node_stats(&ledger, &discovery, &metrics, &config, &outbox)
+                let sos = Arc::clone(&self.emergencies.sos);
+                move || node_stats(&ledger, &discovery, &metrics, &config, &outbox, &sos)
             }),
             seeded_bugs: self.config.seeded_bugs,
             panic_injector: self.panic_injector.clone(),
@@ -252,7 +253,6 @@ impl NodeParts {
             router: Arc::clone(&self.router),
             ledger: self.ledger.clone(),
             discovery: Arc::clone(&self.discovery),
-            data_dir: self.data_dir.clone(),
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::{Node, NodeDeps, PriorityThreads, Storage, join, last_members, set_aside};
 use crate::App;
 use crate::admin::cluster::ClusterInfo;
+use crate::admin::cluster::disk_reserve::DiskReserve;
 use crate::admin::console::Site;
 use crate::config::Config;
 use crate::documents::Documents;
@@ -442,7 +443,7 @@ impl NodeParts {
         edge::EdgeDeps {
             node: app.node,
             clock: Arc::clone(&self.clock),
-            is_ready: Box::new(move || cluster_info.ready().is_ok()),
+            is_connected: Box::new(move || cluster_info.check_connected().is_ok()),
             documents: self.documents.clone(),
             router: Arc::clone(&self.router),
             pings: Arc::clone(&app.pings),
@@ -490,6 +491,7 @@ impl NodeParts {
         let app = App::new(crate::AppState {
             node: self.ledger.member().node,
             cluster_info: self.cluster_info(),
+            disk_reserve: DiskReserve::new(self.data_dir.clone()),
             documents: self.documents.clone(),
             eta: Arc::clone(&self.eta),
             roads: self.roads.clone(),
@@ -523,6 +525,9 @@ impl NodeParts {
             tenancy: self.config.tenancy,
             http: Arc::new(self.http_state(verifier)),
             seeded_bugs: self.config.seeded_bugs,
+        });
+        spawn_restarting(tasks, "disk reserve", &app, |app| async move {
+            app.disk_reserve.run(|| app.live.cluster_state()).await;
         });
         if let Some(scrapers) = scrapers {
             let listener = ClientListener::new(scrapers, METRICS_CONNECTIONS_MAX, None);

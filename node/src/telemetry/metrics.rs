@@ -9,6 +9,7 @@ pub mod apps;
 pub mod phone_backup;
 pub mod process;
 pub mod regions;
+pub mod replication;
 pub mod storage;
 
 use actors::counters::{CounterRow, Counters};
@@ -25,6 +26,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Metric, Registry};
 use proto::record::positions::cell::PingCounts;
 use regions::RegionMetrics;
+use replication::ReplicationMetrics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -69,6 +71,13 @@ pub struct PingResultLabels {
 pub struct KindLabels {
     /// The kind.
     pub kind: &'static str,
+}
+
+/// The label of a store in the data directory.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct StoreLabels {
+    /// `log` for the write-ahead log, or `incidents` for emergencies.
+    pub store: &'static str,
 }
 
 /// The labels of a notification to a rider or driver.
@@ -119,6 +128,7 @@ pub struct Metrics {
     pub backup: BackupMetrics,
     /// History, damage, encryption and backups.
     pub storage: StorageMetrics,
+    pub replication: ReplicationMetrics,
     /// The durations of the stages of dispatches.
     pub stage_seconds: Family<StageLabels, Histogram>,
     /// From when the cluster has a booking and a free driver, until the first offer was written to
@@ -164,7 +174,7 @@ pub struct Metrics {
     pub journal_writes: Counter,
     /// See `journal_writes`.
     pub journal_syncs: Counter,
-    pub journal_latency_seconds: Gauge<f64, AtomicU64>,
+    pub journal_latency_seconds: Family<StoreLabels, Gauge<f64, AtomicU64>>,
     /// Commands committed by the partitions that this node leads.
     pub ledger_commands: Counter,
     /// Linearizable reads of those partitions.
@@ -184,7 +194,6 @@ pub struct Metrics {
     /// Live members, including this one.
     pub members_live: Gauge,
     pub foreign_nodes: Gauge,
-    pub partitions_under_replicated: Gauge,
     /// 1 if new clients should use this node, as `/readyz` reports.
     pub ready: Gauge,
     /// How far the wall clock is ahead of the other nodes, in seconds; negative if it is behind.
@@ -264,6 +273,7 @@ impl Default for Metrics {
             sos,
             backup,
             storage: StorageMetrics::register(r),
+            replication: ReplicationMetrics::register(r),
             trips_open_seconds: new(r, "trips_open_seconds", "Age of the oldest trip under way"),
             stage_seconds: add(
                 r,
@@ -309,7 +319,7 @@ impl Default for Metrics {
             journal_latency_seconds: new(
                 r,
                 "journal_latency_seconds",
-                "Time until a write to the write-ahead log is durable; it keeps growing while the disk hangs",
+                "Time until a write to the store `log` or `incidents` is durable; it keeps growing while the disk hangs",
             ),
             ledger_commands: new(r, "ledger_commands", "Commands committed by partitions led here"),
             ledger_reads: new(r, "ledger_reads", "Linearizable reads of partitions led here"),
@@ -338,11 +348,6 @@ impl Default for Metrics {
                 r,
                 "foreign_nodes",
                 "Nodes of other clusters that call this node, or are among its seeds",
-            ),
-            partitions_under_replicated: new(
-                r,
-                "partitions_under_replicated",
-                "Partitions led here with fewer voters than --replicas; 0 in a cluster of one node",
             ),
             ready: new(
                 r,

@@ -1,5 +1,6 @@
-//! What operators see: lists of records, the jobs of the desk, and the live map.
+//! What operators see: lists of records, the jobs of the desk, the live map, and cluster health.
 
 pub mod desk;
+pub mod health;
 pub mod list;
 pub mod map;

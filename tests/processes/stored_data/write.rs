@@ -9,7 +9,6 @@ use domain::rides::history::ENDED_BOOKINGS_MAX;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use std::fs;
-use std::process::Command;
 use testkit::{LatLng, SQUARE, booking_body, eventually, merged, north_of, now_ms};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -339,12 +338,22 @@ impl Writer {
     }
 }
 
+/// Returns true if the changelog gives this version a date. A clone may lack git's tags.
+fn is_released(version: &str) -> bool {
+    let heading = format!("## {version} (");
+    let changelog = include_str!("../../../CHANGELOG.md");
+    let mut dates = changelog.lines().filter_map(|line| line.strip_prefix(&heading));
+    dates.any(|date| date != "unreleased)")
+}
+
+#[test]
+fn the_data_of_a_release_is_protected_without_its_tag() {
+    assert!(is_released("0.1.0") && !is_released("99.0.0"));
+}
+
 /// Replaces the fixtures of the current version.
 pub(super) async fn write(release: &Release) {
-    let tags =
-        Command::new("git").args(["tag", "--list", &format!("v{VERSION}")]).output().unwrap();
-    assert!(tags.status.success(), "git cannot tell whether {VERSION} is released");
-    assert!(tags.stdout.is_empty(), "{VERSION} is released; raise the version in Cargo.toml first");
+    assert!(!is_released(VERSION), "{VERSION} is released; raise the version in Cargo.toml first");
     if release.0.exists() {
         fs::remove_dir_all(&release.0).unwrap();
     }

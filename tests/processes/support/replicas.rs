@@ -19,9 +19,9 @@ pub(crate) struct Partition {
     pub(crate) group: u64,
     pub(crate) leader: Option<u64>,
     pub(crate) wanted: Vec<u64>,
-    /// `None` from a node without a replica. This also holds for `state`.
     voters: Option<Vec<u64>>,
-    /// Index of the last applied command, and the digest of the state there.
+    /// Index of the last applied command, and the digest of the state there. `None` from a node
+    /// without a replica.
     state: Option<(u64, String)>,
 }
 
@@ -174,10 +174,10 @@ fn parse(view: &Value) -> Option<Vec<Partition>> {
         |list: &Value| -> Option<Vec<u64>> { list.as_array()?.iter().map(number).collect() };
     let partition = |partition: &Value| {
         let voters = nodes(&partition["voters"]);
-        // A replica without members was created by a late message, and holds nothing. A replica of
+        // A replica without entries was created by a late message, and holds nothing. A replica of
         // group 0 holds nothing before it receives how the cluster was bootstrapped.
         let bootstrapped = partition["group"] != 0 || partition["values"] != 0;
-        let holds = bootstrapped && voters.as_ref().is_some_and(|voters| !voters.is_empty());
+        let holds = bootstrapped && partition["applied"] != 0;
         let digest = partition["digest"].as_str().map(ToOwned::to_owned);
         Some(Partition {
             group: partition["group"].as_u64()?,

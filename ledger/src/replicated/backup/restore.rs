@@ -7,13 +7,13 @@ use crate::replicated::Origin;
 use crate::replicated::bootstrap::{ClusterId, InitialSet, Layout, MemberRecord};
 use crate::replicated::cluster::documents::NewDocument;
 use crate::replicated::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster, Recovery};
-use crate::replicated::offline::recovery_entry;
 use crate::replicated::raft::log::StoredLog;
+use crate::replicated::recovery::recovery_entries;
 use crate::replicated::settings::{TooOld, check_level};
 use crate::replicated::state::segment_files::{SegmentAddress, segment_key};
 use crate::replicated::state::snapshot::{SnapshotAssembler, SnapshotError, StateSnapshot};
+use crate::replicated::state::snapshot_files;
 use crate::replicated::state::values::Segment;
-use crate::replicated::state::{StampedCommand, snapshot_files};
 use crate::store::{Batch, DiskId, Store, StoreError};
 use proto::GroupId;
 use proto::codec::{self, CodecError};
@@ -153,23 +153,16 @@ impl<S: Store> Restore<S> {
     /// Writes the image of a partition. The node applies the `commands` to it before any other.
     pub fn add_image(&mut self, image: &Image, commands: Vec<Vec<u8>>) -> Result<(), RestoreError> {
         let Image { group, ref snapshot } = *image;
-        let (node, at, level) = (self.member.node, self.recovery.at, self.member.cluster.level);
+        let node = self.member.node;
         let index = snapshot.progress.index.max(1);
         let (log, meta) = StoredLog::of_snapshot(index, node);
         for (key, value) in snapshot_files::snapshot_rows((group, 1), index, meta, snapshot) {
             self.put(key, value)?;
         }
-        let first = recovery_entry(group, &Change::Recover(node, self.disk, self.recovery), at);
-        let stamped = |command: Vec<u8>| StampedCommand {
-            at,
-            step: None,
-            is_in_doubt: false,
-            level,
-            command: command.into(),
-            upkeep: None,
-        };
-        let entries = std::iter::once(first).chain(commands.into_iter().map(stamped));
-        self.log.append(log.single_voter_writes(group, node, entries.collect()));
+        let change = Change::Recover(node, self.disk, self.recovery);
+        let level = self.member.cluster.level;
+        let entries = recovery_entries(group, &change, commands, self.recovery.at, level);
+        self.log.append(log.single_voter_writes(group, node, entries));
         self.missing_groups.remove(&group);
         let segments = snapshot.archive().segments().iter();
         self.missing_segments.extend(segments.map(|(id, segment)| ((group, *id), *segment)));

@@ -1,13 +1,8 @@
 use super::*;
 
 fn cluster(nodes: u64) -> Cluster {
-    let listed = |id: u64| {
-        let zone = String::new();
-        let disk = DiskId(id.into());
-        let status = NodeStatus::Active;
-        let level = Level::FIRST;
-        (NodeId(id), NodeEntry { disk, zone, status, level })
-    };
+    let listed =
+        |id: u64| (NodeId(id), NodeEntry::new(DiskId(id.into()), String::new(), Level::FIRST));
     Cluster {
         version: 1,
         partitions: 64,
@@ -71,7 +66,7 @@ fn the_level_rises_once_everybody_who_is_not_dead_knows_it_and_nobody_older_come
 #[test]
 fn a_node_that_reports_its_zone_keeps_its_status() {
     let mut machine = machine_of(5);
-    let mut tell = |change| tell(&mut machine, change).unwrap().nodes[&NodeId(4)].status;
+    let mut tell = |change| tell(&mut machine, change).unwrap().nodes[&NodeId(4)].status();
     for status in [NodeStatus::Draining, NodeStatus::Active, NodeStatus::Dead] {
         tell(Change::Stand(NodeId(4), status));
         assert_eq!(tell(Change::SetZone(NodeId(4), "b".into())), status);
@@ -121,6 +116,43 @@ fn a_cluster_with_fewer_nodes_than_replicas_can_shrink_to_one() {
     let mut drain = |node| tell(&mut machine, Change::Stand(NodeId(node), NodeStatus::Draining));
     assert!(drain(1).unwrap().placement.values().all(|nodes| *nodes == [NodeId(2)]));
     assert_eq!(drain(2), Err(ChangeRejected::TooFew));
+}
+
+fn at_level_2(nodes: u64) -> Cluster {
+    let mut cluster = Cluster { level: Level::SECOND, ..cluster(nodes) };
+    cluster.nodes.values_mut().for_each(|node| node.level = Level::SECOND);
+    cluster.rebalance();
+    cluster
+}
+
+/// Applies a change, and returns the nodes in the placement.
+fn holders_after(cluster: &mut Cluster, change: Change) -> Result<Vec<u64>, ChangeRejected> {
+    cluster.change(change)?;
+    let holders: BTreeSet<u64> = cluster.placement.values().flatten().map(|node| node.0).collect();
+    Ok(holders.into_iter().collect())
+}
+
+#[test]
+fn a_draining_node_holds_replicas_while_the_placement_would_otherwise_shrink() {
+    for drain_level in [Level::FIRST, Level::SECOND] {
+        let mut cluster = at_level_2(4);
+        let mut apply = |change| holders_after(&mut cluster, change);
+        assert_eq!(apply(Change::set_draining(NodeId(1), true, drain_level)), Ok(vec![2, 3, 4]));
+        assert_eq!(apply(Change::SetDead(NodeId(2), true)), Ok(vec![1, 3, 4]));
+        assert_eq!(apply(Change::SetDead(NodeId(3), true)), Err(ChangeRejected::TooFew));
+        assert_eq!(apply(Change::SetDraining(NodeId(3), true)), Err(ChangeRejected::TooFew));
+        assert_eq!(apply(Change::SetDraining(NodeId(2), true)), Ok(vec![1, 3, 4]));
+        assert_eq!(apply(join(5, 2)), Ok(vec![3, 4, 5]));
+        assert_eq!(apply(Change::SetDead(NodeId(2), false)), Ok(vec![3, 4, 5]), "it still drains");
+    }
+}
+
+#[test]
+fn a_drain_shrinks_two_nodes_to_one_but_not_three_to_two() {
+    let drain = |nodes| holders_after(&mut at_level_2(nodes), Change::SetDraining(NodeId(1), true));
+    assert_eq!(drain(1), Err(ChangeRejected::TooFew));
+    assert_eq!(drain(2), Ok(vec![2]));
+    assert_eq!(drain(3), Err(ChangeRejected::TooFew));
 }
 
 #[test]

@@ -58,6 +58,7 @@ impl RaftStateMachine<Types> for StateMachineStore {
     where
         S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
+        self.commit_barrier.wait().await?;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let response = Self::apply(self, &entry, responder.is_some()).map_err(failed)?;
@@ -85,8 +86,7 @@ impl RaftStateMachine<Types> for StateMachineStore {
     }
 
     /// A follower that needs a snapshot gets the current state, which is committed and at least as new as the
-    /// snapshot on disk. To keep that one in memory would soon double the state. The library also calls this
-    /// at its start, when both are equal.
+    /// snapshot on disk. To keep that one in memory would soon double the state.
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         if self.lock().snapshot_at.is_none() {
             return Ok(None);

@@ -9,9 +9,15 @@
 //! | `v` group u16 | the vote |
 //! | `p` group u16 | the last purged entry's id |
 //! | `g` group u16 | the last entry's id when the replica was removed |
+//! | `c` group u16 | the last committed entry's id, for group 0 only |
+//!
+//! A node checks tokens and computes prices from its own replica of group 0, so that replica must
+//! restart where it stopped, even without a leader. Partitions need no stored commit index, because
+//! a quorum confirms their reads.
 
 use crate::contract::Term;
-use crate::replicated::journal::Journal;
+use crate::replicated::cluster::CLUSTER_GROUP;
+use crate::replicated::journal::{Journal, PendingWrite};
 use crate::replicated::raft::format;
 use crate::replicated::raft::types::{
     Entry, LogId, Members, Membership, SnapshotMeta, Types, Vote,
@@ -38,6 +44,7 @@ const ENTRY_PREFIX: &[u8] = b"l";
 const VOTE_PREFIX: &[u8] = b"v";
 const PURGED_PREFIX: &[u8] = b"p";
 const REMOVED_PREFIX: &[u8] = b"g";
+const COMMITTED_PREFIX: &[u8] = b"c";
 
 fn key(kind: &[u8], group: GroupId) -> Vec<u8> {
     [kind, &group.0.to_be_bytes()].concat()
@@ -58,12 +65,14 @@ pub(crate) struct StoredLog {
     /// The last entry of a replica that was removed from this node. The group may have been added
     /// again since, with a log that starts from the beginning.
     last_before_removal: Option<LogId>,
+    /// A lower bound: release 0.1.0 neither writes nor updates it.
+    committed: Option<LogId>,
 }
 
 /// Reads the logs of all groups. A gap means damage, and is an error.
 pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, StoreError> {
     let mut tails: BTreeMap<GroupId, StoredLog> = BTreeMap::new();
-    for kind in [ENTRY_PREFIX, VOTE_PREFIX, PURGED_PREFIX, REMOVED_PREFIX] {
+    for kind in [ENTRY_PREFIX, VOTE_PREFIX, PURGED_PREFIX, REMOVED_PREFIX, COMMITTED_PREFIX] {
         let mut after = kind.to_vec();
         loop {
             let page = store.scan(kind, &after, 1_024)?;
@@ -86,6 +95,9 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, 
                     VOTE_PREFIX => tail.vote = Some(format::decode(&value).map_err(undecoded)?),
                     REMOVED_PREFIX => {
                         tail.last_before_removal = Some(format::decode(&value).map_err(undecoded)?)
+                    }
+                    COMMITTED_PREFIX => {
+                        tail.committed = Some(format::decode(&value).map_err(undecoded)?)
                     }
                     _ => tail.purged = Some(format::decode(&value).map_err(undecoded)?),
                 }
@@ -130,7 +142,7 @@ impl StoredLog {
     }
 
     /// Returns the id of the last entry in this log.
-    fn last(&self) -> Option<LogId> {
+    pub(crate) fn last(&self) -> Option<LogId> {
         self.entries.last_key_value().map(|(_, entry)| entry.log_id()).or(self.purged)
     }
 
@@ -208,6 +220,39 @@ impl StoredLog {
         batch
     }
 
+    /// Discards the entries if a snapshot is newer than all of them. A crash leaves such a log
+    /// between the installation of a snapshot and the purge that follows.
+    pub(crate) fn skip_to(&mut self, snapshot: &LoadedSnapshot) {
+        let meta = format::decode::<SnapshotMeta>(&snapshot.meta).ok();
+        let covered = meta.and_then(|meta| meta.last_log_id);
+        if covered > self.last() && !self.is_orphaned_snapshot(snapshot.index) {
+            self.entries.clear();
+            self.purged = covered;
+        }
+    }
+
+    /// Returns the writes that put this log in the place of `old`, including its removal mark.
+    pub(crate) fn replacement_writes(&self, group: GroupId, old: &Self) -> Batch {
+        let mut batch = Batch::default();
+        old.entries.keys().for_each(|index| batch.delete(entry_key(group, *index)));
+        batch.delete(key(PURGED_PREFIX, group));
+        batch.delete(key(REMOVED_PREFIX, group));
+        for (index, entry) in &self.entries {
+            batch.put(entry_key(group, *index), format::encode(entry));
+        }
+        if let Some(purged) = &self.purged {
+            batch.put(key(PURGED_PREFIX, group), format::encode(purged));
+        }
+        if let Some(vote) = self.vote.filter(|_| self.vote_term() > old.vote_term()) {
+            batch.put(key(VOTE_PREFIX, group), format::encode(&vote));
+        }
+        batch
+    }
+
+    fn vote_term(&self) -> u64 {
+        self.vote.map_or(0, |vote| vote.leader_id.term)
+    }
+
     /// Returns the writes that make `me` the only voter of the group, in a higher term than any in
     /// this log. The `commands` follow. Entries that only other nodes have are lost.
     pub(crate) fn single_voter_writes(
@@ -217,7 +262,7 @@ impl StoredLog {
         commands: Vec<StampedCommand>,
     ) -> Batch {
         let term = self.last().map_or(0, |id| id.committed_leader_id().term);
-        let term = 1 + term.max(self.vote.map_or(0, |vote| vote.leader_id.term));
+        let term = 1 + term.max(self.vote_term());
         let index = self.last().map_or(0, |id| id.index + 1);
         let id = |index| LogId::new_term_index(term, index);
         let alone = Membership::new_with_defaults(vec![[me.0].into()], []);
@@ -229,8 +274,25 @@ impl StoredLog {
             batch.put(entry_key(group, entry.log_id().index), format::encode(&entry));
         }
         batch.put(key(VOTE_PREFIX, group), format::encode(&Vote::new(term, me.0)));
+        // The log may be another survivor's. The node must not first show its own older documents.
+        if let Some(last) = self.last().filter(|_| group == CLUSTER_GROUP) {
+            batch.put(key(COMMITTED_PREFIX, group), format::encode(&last));
+        }
         self.purged.iter().for_each(|id| batch.put(key(PURGED_PREFIX, group), format::encode(id)));
         batch
+    }
+}
+
+/// Holds the state machine back until the commit index is durable, so that a power cut cannot undo
+/// what a node has shown. Waiting in `save_committed` instead would delay heartbeats.
+#[derive(Clone, Default)]
+pub(crate) struct CommitBarrier(Arc<Mutex<Option<PendingWrite>>>);
+
+impl CommitBarrier {
+    /// Waits for the newest write of the commit index. Only the state machine's task may call this.
+    pub(crate) async fn wait(&self) -> io::Result<()> {
+        let Some(write) = self.0.lock().take() else { return Ok(()) };
+        write.durable().await.map_err(failed)
     }
 }
 
@@ -240,6 +302,7 @@ pub(crate) struct GroupLog {
     group: GroupId,
     journal: Journal,
     tail: Arc<Mutex<StoredLog>>,
+    pub(crate) commit_barrier: CommitBarrier,
     /// What this clone has last read from disk. The reader for a follower that is down asks for the same
     /// entries five times a second. They are committed, so they never change.
     last_read: (Range<u64>, Vec<Entry>),
@@ -266,6 +329,7 @@ impl GroupLog {
             group,
             journal,
             tail,
+            commit_barrier: CommitBarrier::default(),
             last_read: Default::default(),
             seeded_bugs,
             allows_gaps: false,
@@ -428,6 +492,25 @@ impl RaftLogStorage<Types> for GroupLog {
             return Ok(());
         }
         self.journal.put(key(VOTE_PREFIX, self.group), format::encode(vote)).await.map_err(failed)
+    }
+
+    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+        if let Some(committed) = committed
+            && self.group == CLUSTER_GROUP
+            && !self.seeded_bugs.has(SeededBug::CommitNotStored)
+        {
+            self.tail.lock().committed = Some(committed);
+            let mut batch = Batch::default();
+            batch.put(key(COMMITTED_PREFIX, self.group), format::encode(&committed));
+            // The journal keeps the order, so the entries are durable no later than this row.
+            let write = self.journal.start_write(batch).await;
+            *self.commit_barrier.0.lock() = Some(write);
+        }
+        Ok(())
+    }
+
+    async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
+        Ok(self.tail.lock().committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>

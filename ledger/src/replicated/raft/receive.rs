@@ -1,5 +1,6 @@
 //! Responds to messages of other replicas, and collects the snapshots that they send.
 
+use crate::replicated::lag::Lags;
 use crate::replicated::messages::{Kind, Part, RaftRequest};
 use crate::replicated::raft::format::{self, Format};
 use crate::replicated::raft::log::GroupLog;
@@ -12,17 +13,16 @@ use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, V
 use parking_lot::Mutex;
 use proto::{GroupId, NodeId, codec};
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub(crate) const INCOMING_SNAPSHOTS_MAX: usize = 8;
 
 /// Passes a Raft message to a replica. Returns the encoded reply, and true if the replica accepted
-/// its leader or granted a vote. `first_commit` gets the commit index of the first append.
+/// its leader or granted a vote. `lags` gets the leader's commit index.
 pub(crate) async fn respond(
     replica: &Replica,
     log: &GroupLog,
-    first_commit: &OnceLock<u64>,
+    lags: &Mutex<Lags>,
     request: &RaftRequest,
 ) -> Result<(Bytes, bool), String> {
     fn encode_response<T: Format, E: std::fmt::Display>(
@@ -51,11 +51,15 @@ pub(crate) async fn respond(
     match request.kind {
         Kind::Append => {
             let append: AppendEntriesRequest<Types> = decode_request(request)?;
-            if let Some(commit) = append.leader_commit {
-                first_commit.get_or_init(|| commit.index);
-            }
+            // A new leader knows its group's commit index only once an entry of its term is
+            // committed.
+            let term = append.vote.leader_id.term;
+            let commit = append.leader_commit.filter(|id| id.committed_leader_id().term == term);
             let response = raft.append_entries(append).await;
             let heard = !matches!(response, Ok(Err(AppendError::HigherVote(_))) | Err(_));
+            if let Some(commit) = commit.filter(|_| heard) {
+                lags.lock().record_leader_commit(commit.index);
+            }
             Ok((encode_response(response)?, heard))
         }
         Kind::Vote => {

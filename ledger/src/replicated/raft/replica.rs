@@ -157,6 +157,14 @@ impl Replica {
         }
     }
 
+    /// Returns the match index of each other member, or nothing if this replica does not lead.
+    pub(crate) fn match_indexes(&self) -> Vec<(NodeId, u64)> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let others = metrics.replication.iter().flatten().filter(|(node, _)| **node != metrics.id);
+        others.map(|(node, matched)| (NodeId(*node), matched.map_or(0, |id| id.index))).collect()
+    }
+
     /// Returns how many entries each follower lacks, by its last reply to this leader. `None` for a
     /// follower that has not replied yet.
     pub(crate) fn follower_lags(&self) -> BTreeMap<NodeId, Option<u64>> {

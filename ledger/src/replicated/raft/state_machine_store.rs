@@ -4,6 +4,7 @@
 use crate::contract::{Cursor, LiveRecords, LoggedPage};
 use crate::replicated::images::Images;
 use crate::replicated::raft::format;
+use crate::replicated::raft::log::CommitBarrier;
 use crate::replicated::raft::types::{LogId, Members, SnapshotMeta};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
 use crate::replicated::settings::{Retention, TooOld, check_level};
@@ -55,6 +56,7 @@ pub(crate) struct StateMachineStore {
     /// Held while a snapshot is written, because a snapshot of another replica may arrive
     /// meanwhile. True once no more snapshots may be written.
     snapshot_lock: Arc<tokio::sync::Mutex<bool>>,
+    pub(super) commit_barrier: CommitBarrier,
     deps: StoreDeps,
 }
 
@@ -63,6 +65,7 @@ impl StateMachineStore {
     pub(crate) fn new(
         group: GroupId,
         kept: Option<LoadedSnapshot>,
+        commit_barrier: CommitBarrier,
         deps: StoreDeps,
     ) -> Result<Self, String> {
         let mut held = AppliedState {
@@ -80,7 +83,13 @@ impl StateMachineStore {
             held.members = meta.last_membership.clone();
             held.snapshot_at = Some(contents.progress.at);
         }
-        Ok(Self { group, inner: Arc::new(Mutex::new(held)), snapshot_lock: Arc::default(), deps })
+        Ok(Self {
+            group,
+            inner: Arc::new(Mutex::new(held)),
+            snapshot_lock: Arc::default(),
+            commit_barrier,
+            deps,
+        })
     }
 
     pub(in crate::replicated) fn lock(&self) -> MutexGuard<'_, AppliedState> {
@@ -274,16 +283,16 @@ impl StateMachineStore {
         if !missing.is_empty() {
             return Err(io::Error::other(format!("segments are missing: {missing:?}")));
         }
-        {
-            let new_machine = &self.deps.new_machine;
-            let mut state = State::new(new_machine(self.group), self.deps.retention);
-            state.install(new_machine(self.group), &snapshot).map_err(io::Error::other)?;
-            let mut held = self.lock();
-            held.applied = meta.last_log_id;
-            held.members = meta.last_membership.clone();
-            held.state = state;
-        }
-        self.save_snapshot(meta.clone(), snapshot).await
+        let new_machine = &self.deps.new_machine;
+        let mut state = State::new(new_machine(self.group), self.deps.retention);
+        state.install(new_machine(self.group), &snapshot).map_err(io::Error::other)?;
+        // Readers must not see a state that a power cut could undo.
+        self.save_snapshot(meta.clone(), snapshot).await?;
+        let mut held = self.lock();
+        held.applied = meta.last_log_id;
+        held.members = meta.last_membership.clone();
+        held.state = state;
+        Ok(())
     }
 
     /// Stops all further snapshots. The Raft library may still be taking one when it ends, and that

@@ -53,7 +53,7 @@ pub(crate) type SnapshotIndex = BTreeMap<GroupId, Vec<SnapshotEntry>>;
 /// A snapshot on disk: its number, the log index it covers, and the segments it refers to.
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotEntry {
-    number: u64,
+    pub(crate) number: u64,
     index: u64,
     chunks: u32,
     pub(crate) segments: SegmentList,

@@ -2,7 +2,6 @@
 
 use crate::peers::Lane;
 use crate::replicated::Replicated;
-use crate::replicated::cluster::NodeStatus;
 use crate::replicated::messages::{Body, Reply};
 use crate::replicated::settings::RETRY_DELAY;
 use proto::time::CLOCK_SKEW_TOLERANCE_MS;
@@ -54,11 +53,11 @@ impl Replicated {
         let me = self.0.me();
         let known = self.0.cluster_info();
         let nodes = known.cluster.nodes.iter();
-        let counts = nodes.filter(|(_, node)| node.status != NodeStatus::Dead);
+        let counts = nodes.filter(|(_, node)| !node.is_dead);
         let mut members: BTreeSet<NodeId> = counts.map(|(id, _)| *id).chain([me]).collect();
         let living = (self.0.live_nodes)();
-        if !known.agreed {
-            // The list is from the time when this node joined, and lacks those that came later.
+        if !known.caught_up {
+            // The list lacks the nodes that have joined while this one was down.
             members.extend(&living);
         }
         let others = members.intersection(&living).copied().filter(|node| *node != me);

@@ -39,16 +39,26 @@ impl Replicated {
         let knows = self.0.settings.level;
         let mut news = self.watch_cluster_info();
         let mut may_be_removed = false;
+        // The cluster in the leader's last response. If this node's replica lags, it would
+        // otherwise repeat its reports for as long.
+        let mut confirmed: Option<Cluster> = None;
         loop {
             let now = news.borrow_and_update().clone();
-            let told = now.agreed && now.cluster.nodes.get(&me).is_some_and(|n| n.level == knows);
-            let kept = match check_level(now.cluster.level, knows) {
+            let local = now.caught_up.then_some(&now.cluster);
+            let newest = confirmed.iter().chain(local).max_by_key(|cluster| cluster.version);
+            let listed = newest.and_then(|cluster| cluster.nodes.get(&me));
+            let told = listed.is_some_and(|listed| listed.level == knows);
+            // Initial nodes are stored without a zone, and a node may restart in another one.
+            let placed = listed.is_some_and(|listed| listed.zone == self.0.settings.zone);
+            let reported = match check_level(now.cluster.level, knows) {
+                Err(too_old) => Err(too_old.into()),
                 Ok(()) if !told || may_be_removed => self.report_level(knows).await,
-                kept => kept.map_err(LedgerFailure::from),
+                Ok(()) if !placed => Ok(self.report_zone().await),
+                Ok(()) => Ok(None),
             };
-            if let Err(failure) = kept {
-                self.report_failure(failure);
-                return;
+            match reported {
+                Ok(response) => confirmed = response.or(confirmed),
+                Err(failure) => return self.report_failure(failure),
             }
             let raise = now.cluster.highest_common_level().filter(|_| told);
             if let Some(level) = raise
@@ -56,10 +66,6 @@ impl Replicated {
             {
                 tracing::info!(%level, "raising the cluster's feature level: all nodes support it");
                 self.request_change(Change::Raise(level)).await;
-            }
-            let placed = self.is_zone_stored(&now.cluster);
-            if told && !placed {
-                self.report_zone().await;
             }
             let pause =
                 if told && placed && raise.is_none() { LEADERLESS_TIMEOUT } else { RETRY_DELAY };
@@ -76,24 +82,17 @@ impl Replicated {
         })
     }
 
-    /// Returns true if group 0 has the zone in which this node runs. Initial nodes are stored
-    /// before they can report a zone, and a node may restart in another one.
-    fn is_zone_stored(&self, cluster: &Cluster) -> bool {
-        cluster.nodes.get(&self.0.me()).is_none_or(|listed| listed.zone == self.0.settings.zone)
-    }
-
-    /// Reports this node's zone once.
-    async fn report_zone(&self) {
+    /// Reports this node's zone once. Returns the cluster if group 0 has stored the zone.
+    async fn report_zone(&self) -> Option<Cluster> {
         let change = Change::SetZone(self.0.me(), self.0.settings.zone.clone());
-        // The result shows in the next state of group 0. Until then the report is repeated.
-        let _seen = self.submit_change(change).await;
+        self.submit_change(change).await.ok()?.ok()
     }
 
-    /// Reports this build's level once, to the leader of group 0.
-    async fn report_level(&self, knows: Level) -> Result<(), LedgerFailure> {
+    /// Reports this build's level once. Returns the cluster if group 0 has stored the level.
+    async fn report_level(&self, knows: Level) -> Result<Option<Cluster>, LedgerFailure> {
         let me = self.0.me();
         let leader = match self.change(Change::Know(me, knows)).await {
-            Ok(response) => return self.handle_level_reply(response, knows).map(drop),
+            Ok(response) => return self.handle_level_reply(response, knows),
             Err(Refused::NotLeader { hint }) => hint,
             Err(Refused::Overloaded | Refused::TooLarge | Refused::Unknown) => None,
         };
@@ -104,30 +103,26 @@ impl Replicated {
             let body = Body::Change(Change::Know(me, knows));
             let reply = self.0.sender.call(node, Lane::Consensus, PROPOSE_TIMEOUT, body).await;
             if let Ok(Reply::Changed(response)) = reply
-                && self.handle_level_reply(response, knows)?
+                && let Some(cluster) = self.handle_level_reply(response, knows)?
             {
-                return Ok(());
+                return Ok(Some(cluster));
             }
         }
-        Ok(())
+        Ok(None)
     }
 
-    /// Returns true if the reply is a final decision of group 0.
     fn handle_level_reply(
         &self,
         response: Result<Cluster, ChangeRejected>,
         knows: Level,
-    ) -> Result<bool, LedgerFailure> {
+    ) -> Result<Option<Cluster>, LedgerFailure> {
         match response {
-            Ok(cluster) => {
-                self.0.update_cluster(cluster, true);
-                Ok(true)
-            }
+            Ok(cluster) => Ok(Some(cluster)),
             Err(ChangeRejected::TooOld { agreed }) => Err(TooOld { agreed, knows }.into()),
             // Group 0 had listed this node before the node got its id.
             Err(ChangeRejected::Unknown) => Err(LedgerFailure::Removed(self.0.me())),
             // Group 0 has not stored the initial nodes yet.
-            Err(_) => Ok(false),
+            Err(_) => Ok(None),
         }
     }
 }

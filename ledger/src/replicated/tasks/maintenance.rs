@@ -5,7 +5,7 @@
 
 use crate::contract::{Ledger, Refused};
 use crate::replicated::Replicated;
-use crate::replicated::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster, NodeStatus};
+use crate::replicated::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster};
 use crate::replicated::raft::replica::Membership;
 use crate::replicated::settings::Settings;
 use crate::replicated::shared::{ClusterInfo, LocalReplica};
@@ -22,6 +22,9 @@ use tokio::time::timeout;
 const HEARTBEATS_PER_PASS: u64 = 4;
 /// Number of heartbeats after which the leaders that other nodes have named are forgotten: about 10 s.
 const HEARTBEATS_PER_HINT_EXPIRY: u64 = 32 * HEARTBEATS_PER_PASS;
+/// One heartbeat adds at most this much to a lag, so that a pause of this machine does not make its
+/// peers look late.
+const LAG_TICK_MAX_MS: u64 = 500;
 /// A group with more history segments than this in memory gets a snapshot: 8 MiB.
 const UNSAVED_SEGMENTS_MAX: usize = 32;
 /// A quiet group takes a snapshot after this many sweeps. What was erased or has expired leaves the
@@ -78,6 +81,11 @@ struct MaintenanceState {
     purged: BTreeMap<GroupId, u64>,
     /// The applied index of each group at the last beat for which this node led it.
     announced: BTreeMap<GroupId, u64>,
+    /// For each led group with uncommitted entries, its applied index and when it reached that
+    /// index.
+    last_progress: BTreeMap<GroupId, (u64, MonoMs)>,
+    /// The applied index of group 0 at the last heartbeat.
+    cluster_applied: u64,
     /// When the applied entries of all replicas were last counted, and their number.
     counted: Option<(MonoMs, u64)>,
 }
@@ -116,26 +124,32 @@ impl Replicated {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let moves = Arc::new(tokio::sync::Semaphore::new(CONCURRENT_MOVES_MAX));
         let leaving = Arc::default();
+        let mut last_beat_at = self.0.clock.mono();
         for beat in 0u64.. {
             ticks.tick().await;
             let all = self.local_replicas();
             self.set_pace(&all, &mut memory);
+            let now = self.0.clock.mono();
+            let elapsed_ms = now.since(std::mem::replace(&mut last_beat_at, now));
+            all.iter().for_each(|here| self.track_lags(here, elapsed_ms.min(LAG_TICK_MAX_MS)));
+            self.publish_cluster(&mut memory);
             let leading: Vec<&Arc<LocalReplica>> =
                 all.iter().filter(|here| here.replica.role().leads).collect();
             let mut without_quorum = BTreeSet::new();
             for here in &leading {
-                let has_lost_quorum = self.has_lost_quorum(here, &mut memory);
+                let is_stuck = self.is_stuck(here, &mut memory);
+                let has_lost_quorum = is_stuck || self.has_lost_quorum(here, &mut memory);
                 if has_lost_quorum {
                     without_quorum.insert(here.replica.group);
                 }
                 here.record_leading(self.0.clock.mono(), has_lost_quorum);
-                if self.needs_heartbeat(here, beat, &mut memory) {
+                if !is_stuck && self.needs_heartbeat(here, beat, &mut memory) {
                     here.replica.send_heartbeat().await;
                 }
             }
-            memory
-                .leads_since
-                .retain(|group, _| leading.iter().any(|here| here.replica.group == *group));
+            let leads = |group: &GroupId| leading.iter().any(|here| here.replica.group == *group);
+            memory.leads_since.retain(|group, _| leads(group));
+            memory.last_progress.retain(|group, _| leads(group));
             for here in all.iter().filter(|here| !here.replica.role().leads) {
                 self.campaign_if_leaderless(here, &mut memory).await;
             }
@@ -145,7 +159,6 @@ impl Replicated {
             if beat % HEARTBEATS_PER_HINT_EXPIRY == 0 {
                 self.expire_leader_hints();
             }
-            self.0.read_cluster();
             for here in &all {
                 self.compact_log(here, &mut memory).await;
             }
@@ -194,23 +207,36 @@ impl Replicated {
             || !here.replica.silent_members(last_beat).is_empty()
     }
 
-    /// Returns the live nodes, without those that do not respond to this group's leader. A node with a stalled disk
-    /// is live, and in a quiet group it does not even lag.
-    pub(in crate::replicated) fn responsive(
-        &self,
-        here: &LocalReplica,
-        living: &BTreeSet<NodeId>,
-    ) -> BTreeSet<NodeId> {
-        let timeout = Duration::from_millis(self.0.settings.timers.quorum_timeout_ms());
-        living - &here.replica.silent_members(timeout)
+    /// Publishes the state of group 0 if it may have changed.
+    fn publish_cluster(&self, memory: &mut MaintenanceState) {
+        let Some(here) = self.find_replica(CLUSTER_GROUP) else { return };
+        let (applied, _) = here.replica.store().applied_index_and_len();
+        let has_advanced = std::mem::replace(&mut memory.cluster_applied, applied) != applied;
+        if has_advanced || self.agreed().is_none() {
+            self.0.read_cluster();
+        }
     }
 
-    /// Returns true if a live member does not respond in a group that this node leads. That member does not know
-    /// the group's leader, so it cannot pass requests on.
-    pub fn has_silent_member(&self) -> bool {
-        let living = (self.0.live_nodes)();
-        let mut led = self.local_replicas().into_iter().filter(|here| here.replica.role().leads);
-        led.any(|here| self.responsive(&here, &living) != living)
+    /// Returns true while a leader should be silent, because it has committed nothing for too long
+    /// although a quorum responds. If its links carry heartbeats but no entries, the heartbeats
+    /// keep the others from electing a leader that works. The silence lasts long enough for an
+    /// election.
+    fn is_stuck(&self, here: &LocalReplica, memory: &mut MaintenanceState) -> bool {
+        let group = here.replica.group;
+        let timers = self.0.settings.timers;
+        let now = self.0.clock.mono();
+        let (applied, _) = here.replica.store().applied_index_and_len();
+        let last = memory.last_progress.remove(&group).filter(|(index, _)| *index == applied);
+        let since = last.map_or(now, |(_, since)| since);
+        let silent_ms = now.since(since).checked_sub(timers.lag_max_ms());
+        let keeps_waiting = match silent_ms {
+            Some(silent_ms) => silent_ms < 2 * timers.quorum_timeout_ms(),
+            None => applied < here.log.last() && !self.has_lost_quorum(here, memory),
+        };
+        if keeps_waiting {
+            memory.last_progress.insert(group, (applied, since));
+        }
+        silent_ms.is_some() && !self.is_sole_voter(here)
     }
 
     /// Adapts the node's pace to the entries since the last heartbeat.
@@ -329,9 +355,13 @@ impl Replicated {
     fn has_lost_quorum(&self, here: &LocalReplica, memory: &mut MaintenanceState) -> bool {
         let now = self.0.clock.mono();
         let since = *memory.leads_since.entry(here.replica.group).or_insert(now);
-        let is_alone = || here.replica.members().voters.iter().all(|voter| *voter == self.0.me());
         let unconfirmed = here.replica.unconfirmed_ms().unwrap_or_else(|| now.since(since));
-        unconfirmed > self.0.settings.timers.quorum_timeout_ms() && !is_alone()
+        unconfirmed > self.0.settings.timers.quorum_timeout_ms() && !self.is_sole_voter(here)
+    }
+
+    /// A sole voter never yields its leadership, because no other node could take over.
+    fn is_sole_voter(&self, here: &LocalReplica) -> bool {
+        here.replica.members().voters.iter().all(|voter| *voter == self.0.me())
     }
 
     /// Publishes whether this node leads the group. A leader without quorum stops to act as one
@@ -346,11 +376,11 @@ impl Replicated {
         }
     }
 
-    /// Returns the cluster as agreed in group 0, or `None` before this node has received it. The
-    /// plan from the time of its join is no reason to move replicas, because it may be long out of
+    /// Returns the cluster as agreed in group 0, or `None` until this node has caught up after its
+    /// start. The plan on its disk is no reason to move replicas, because it may be long out of
     /// date.
     pub(in crate::replicated) fn agreed(&self) -> Option<Arc<ClusterInfo>> {
-        Some(self.0.cluster_info()).filter(|known| known.agreed)
+        Some(self.0.cluster_info()).filter(|known| known.caught_up)
     }
 
     /// Returns the next change from the current members of a group to the planned ones.
@@ -367,14 +397,14 @@ impl Replicated {
             return None;
         }
         let known = self.agreed()?;
-        let living = &self.responsive(here, living);
+        let living = &self.in_sync_nodes(here, living);
         let wanted: BTreeSet<NodeId> =
             known.cluster.placement.get(&here.replica.group)?.iter().copied().collect();
         let listen = match here.replica.group {
             // All nodes that are not dead receive the log of group 0.
             CLUSTER_GROUP => {
                 let nodes = known.cluster.nodes.iter();
-                nodes.filter(|(_, node)| node.status != NodeStatus::Dead).map(|n| *n.0).collect()
+                nodes.filter(|(_, node)| !node.is_dead).map(|n| *n.0).collect()
             }
             _ => BTreeSet::new(),
         };
@@ -383,7 +413,7 @@ impl Replicated {
         lags.retain(|node, _| living.contains(node) || !wanted.contains(node));
         // Dead and removed nodes need not catch up. Dead ones get the change when they return.
         let is_gone = |node: &&NodeId| match known.cluster.nodes.get(node) {
-            Some(listed) => listed.status == NodeStatus::Dead,
+            Some(listed) => listed.is_dead,
             None => node.0 <= known.cluster.last_id,
         };
         lags.extend(members.learners.iter().filter(is_gone).map(|node| (*node, Some(0))));
@@ -458,7 +488,7 @@ impl Replicated {
         let mut rivals = members.voters.clone();
         rivals.retain(|voter| !is_leaving || *voter != me);
         let lags = here.replica.follower_lags();
-        let living = self.responsive(here, &memory.living);
+        let living = self.in_sync_nodes(here, &memory.living);
         let fit = |node: &NodeId| {
             *node != me
                 && members.voters.contains(node)
@@ -502,36 +532,37 @@ impl Replicated {
             self.request_change(Change::Bootstrap(self.0.member.initial.cluster())).await;
             return;
         }
+        let level = known.cluster.level;
         for (node, listed) in &known.cluster.nodes {
             let Some(since) = memory.unreachable_since.get(node) else {
-                if listed.status == NodeStatus::Dead && *node != self.0.me() {
+                if listed.is_dead && *node != self.0.me() {
                     // The node has returned with its disk.
-                    self.request_change(Change::Stand(*node, NodeStatus::Active)).await;
+                    self.request_change(Change::set_dead(*node, false, level)).await;
                 }
                 continue;
             };
             let gone = now.since(*since) >= self.0.settings.grace_ms;
             if gone
                 && now.since(leads_since) >= NEW_LEADER_GRACE_MS
-                && listed.status != NodeStatus::Dead
+                && !listed.is_dead
                 && has_enough_live_nodes(&known.cluster, living)
             {
                 tracing::info!(
                     %node,
                     "node unreachable past the grace period, moving its replicas"
                 );
-                self.request_change(Change::Stand(*node, NodeStatus::Dead)).await;
+                self.request_change(Change::set_dead(*node, true, level)).await;
             }
         }
     }
 
     pub(in crate::replicated) async fn request_change(&self, change: Change) {
         match self.change(change.clone()).await {
-            Ok(Ok(cluster)) => self.0.update_cluster(cluster, true),
             Ok(Err(objection)) => {
                 tracing::debug!(?change, error = %objection, "cluster metadata change rejected")
             }
-            Err(Refused::NotLeader { .. } | Refused::Overloaded | Refused::Unknown) => {}
+            Ok(Ok(_)) | Err(Refused::NotLeader { .. } | Refused::Overloaded | Refused::Unknown) => {
+            }
             Err(Refused::TooLarge) => {
                 tracing::error!("failed to store cluster metadata: too large")
             }
@@ -539,10 +570,20 @@ impl Replicated {
     }
 }
 
-/// Returns true if enough active nodes are alive to hold every replica.
+/// Returns the live nodes that are active. If those are too few to hold every replica, it adds the
+/// live nodes that are draining.
+fn usable_nodes(cluster: &Cluster, living: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    let mut usable: BTreeSet<NodeId> =
+        cluster.active_node_ids().filter(|node| living.contains(node)).collect();
+    if usable.len() < usize::from(cluster.replicas) {
+        usable.extend(cluster.reserve_node_ids().filter(|node| living.contains(node)));
+    }
+    usable
+}
+
+/// Returns true if enough nodes are alive to hold every replica.
 fn has_enough_live_nodes(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
-    cluster.active_node_ids().filter(|node| living.contains(node)).count()
-        >= usize::from(cluster.replicas)
+    usable_nodes(cluster, living).len() >= usize::from(cluster.replicas)
 }
 
 /// Returns true if the plan is about to change. An active node is unreachable, and the others
@@ -552,7 +593,7 @@ fn plan_changes_soon(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
         && has_enough_live_nodes(cluster, living)
 }
 
-/// Returns the nodes whose vote a group needs: all that are active and alive, while one of its
+/// Returns the nodes whose vote a group needs: all the usable ones, while one of its
 /// voters is unreachable. The plan contains a lost node until the grace period ends. Without this
 /// rule, a new node would first replace a voter that works.
 fn required_voters(
@@ -563,7 +604,7 @@ fn required_voters(
     if voters.is_subset(living) {
         return BTreeSet::new();
     }
-    cluster.active_node_ids().filter(|node| living.contains(node)).collect()
+    usable_nodes(cluster, living)
 }
 
 /// Carries out one change of members, then frees its permit.
@@ -653,7 +694,7 @@ fn next_step(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replicated::cluster::NodeEntry;
+    use crate::replicated::cluster::{NodeEntry, NodeStatus};
     use crate::store::DiskId;
     use proto::machine::Level;
 
@@ -725,7 +766,7 @@ mod tests {
         let entry = |(id, status): (u64, NodeStatus)| {
             let disk = DiskId(id.into());
             let zone = String::new();
-            (NodeId(id), NodeEntry { disk, zone, status, level: Level::FIRST })
+            (NodeId(id), NodeEntry::new(disk, zone, Level::FIRST).with_status(status))
         };
         let nodes = listed.map(entry).into();
         Cluster {

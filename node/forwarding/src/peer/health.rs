@@ -53,10 +53,11 @@ impl HealthChecker {
 
     /// Gossips which groups this node leads, and tells the ledger what the others lead. A detour needs that: its
     /// sender may be cut off from a group, and its relay may have no replica. So does a node with a stalled
-    /// disk, which has left its groups. Otherwise Raft suffices.
+    /// disk, which has left its groups, and a follower that must tell whether it misses entries.
+    /// Otherwise Raft suffices.
     fn exchange_leaders(&self, view: &View) {
         let is_needed = view.members().iter().any(|member| !member.unreachable.is_empty())
-            || self.ledger.has_silent_member();
+            || self.ledger.has_out_of_sync_member();
         let led = self.ledger.leadership().borrow().clone().into_iter().filter(|_| is_needed);
         self.membership.set_leads(led.map(|(group, term)| (group, term.0)).collect());
         self.ledger.set_gossiped_leaders(view.members().iter().flat_map(|member| {

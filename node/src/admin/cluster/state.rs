@@ -3,7 +3,8 @@
 use super::ClusterInfo;
 use ledger::replicated::{NodeStatus, ReplicaPlacement};
 use membership::links::BrokenLinks;
-use proto::record::admin::map::NodeStats;
+use proto::record::admin::health::GroupHealth;
+use proto::record::admin::map::{NodeStats, ReplicaStats};
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ pub struct ClusterState {
     pub plan: ReplicaPlacement,
     /// How often the cluster continued although confirmed data may have been lost.
     pub lossy_recoveries: u32,
-    /// A partition with fewer voters is under-replicated.
+    /// A partition with fewer in-sync voters is under-replicated.
     pub voters_expected: usize,
     pub broken_links: BrokenLinks,
     /// This node, if it reaches no majority. Then the rest of the state may be far from the truth.
@@ -24,14 +25,37 @@ pub struct ClusterState {
 }
 
 impl ClusterState {
-    /// Returns the voters of each partition whose leader has responded.
-    pub fn voters(&self) -> BTreeMap<GroupId, &[NodeId]> {
+    /// Returns the health of each group whose leader has responded.
+    pub fn health(&self) -> BTreeMap<GroupId, GroupHealth> {
         let figures = self.nodes.values().filter_map(|node| node.figures.as_ref());
         let mut led: Vec<_> = figures.flat_map(|figures| &figures.replicas).collect();
         led.retain(|replica| replica.leader_term.is_some());
         // For a moment the old leader may report too. The higher term comes last, and counts.
         led.sort_by_key(|replica| replica.leader_term);
-        led.into_iter().map(|replica| (replica.group, replica.voters.as_slice())).collect()
+        led.into_iter().map(|replica| (replica.group, self.reported_health(replica))).collect()
+    }
+
+    /// Before feature level 2, a leader reports only its voters. The live ones then count as in
+    /// sync.
+    fn reported_health(&self, leader: &ReplicaStats) -> GroupHealth {
+        leader.health.clone().unwrap_or_else(|| {
+            let voters = leader.voters.iter().copied();
+            let is_down = |id: &NodeId| !self.nodes.get(id).is_some_and(|node| node.alive);
+            let out_of_sync = voters.clone().filter(is_down).collect();
+            GroupHealth { voter_sets: vec![voters.collect()], out_of_sync }
+        })
+    }
+
+    /// Returns the groups whose health is unknown, because no leader has responded.
+    pub fn unreported_groups(&self) -> Vec<GroupId> {
+        let health = self.health();
+        self.plan.keys().copied().filter(|group| !health.contains_key(group)).collect()
+    }
+
+    /// Returns the groups for which these nodes together are known to be critical.
+    pub fn groups_needing(&self, nodes: &BTreeSet<NodeId>) -> Vec<GroupId> {
+        let needing = self.health().into_iter().filter(|(_, health)| health.is_critical(nodes));
+        needing.map(|(group, _)| group).collect()
     }
 }
 
@@ -66,7 +90,7 @@ impl ClusterInfo {
             let member = view.member(id);
             let zone = member.map(|it| it.zone.clone()).or(entry.map(|it| it.zone.clone()));
             let state = NodeState {
-                status: entry.map(|entry| entry.status),
+                status: entry.map(|entry| entry.status()),
                 alive: member.is_some(),
                 zone: zone.unwrap_or_default(),
                 share_of_ring: shares.get(&id).copied().unwrap_or(0.0),
@@ -85,5 +109,55 @@ impl ClusterInfo {
             lossy_recoveries: known.cluster.lossy,
             voters_expected: known.cluster.voters_expected(),
         }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod samples {
+    use super::*;
+
+    const GROUP: GroupId = GroupId(1);
+    pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+    fn figures(applied: u64, led_in: Option<u64>) -> NodeStats {
+        let voters = NODES.to_vec();
+        let replica = ReplicaStats {
+            group: GROUP,
+            applied,
+            leader_term: led_in,
+            leaderless_ms: 50,
+            voters,
+            health: None,
+        };
+        NodeStats { disk_free_pct: Some(50), replicas: vec![replica], ..NodeStats::default() }
+    }
+
+    /// Returns a cluster without problems. The first node leads its only partition.
+    pub(crate) fn healthy() -> ClusterState {
+        let node = |id: NodeId| {
+            let state = NodeState {
+                status: Some(NodeStatus::Active),
+                alive: true,
+                level: Some(3),
+                figures: Some(figures(1_000, (id == NODES[0]).then_some(7))),
+                ..NodeState::default()
+            };
+            (id, state)
+        };
+        let plan = BTreeMap::from([(GROUP, NODES.to_vec())]);
+        ClusterState {
+            nodes: NODES.map(node).into(),
+            plan,
+            voters_expected: 3,
+            ..ClusterState::default()
+        }
+    }
+
+    pub(crate) fn node(state: &mut ClusterState, at: usize) -> &mut NodeState {
+        state.nodes.get_mut(&NODES[at]).unwrap()
+    }
+
+    pub(crate) fn stats_mut(state: &mut ClusterState, at: usize) -> &mut NodeStats {
+        node(state, at).figures.as_mut().unwrap()
     }
 }

@@ -1,11 +1,15 @@
 //! Node statistics that do not come from the actors.
 
+use super::disk_reserve::is_nearly_full;
 use crate::config::Config;
 use crate::events::Outbox;
 use crate::telemetry::metrics::Metrics;
+use emergency::Sos;
 use forwarding::peer::discovery::Discovery;
 use ledger::Replicated;
 use ledger::replicated::{Health, ReplicaProgress, Takeover};
+use proto::machine::Level;
+use proto::record::admin::health::GroupHealth;
 use proto::record::admin::map::{Damage, NewLeader, NodeStats, ReplicaStats};
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -20,14 +24,19 @@ pub(crate) fn node_stats(
     metrics: &Metrics,
     config: &Config,
     outbox: &Outbox,
+    sos: &Sos,
 ) -> NodeStats {
+    // Release 0.1.0 refuses a response with fields that it does not know.
+    let has_level_2 = ledger.watch_cluster_info().borrow().cluster.level >= Level::SECOND;
+    let slow_ms = config.timers.response_timeout_ms().into();
     let short = |long: u64| u32::try_from(long).unwrap_or(u32::MAX);
     let replica = |it: ReplicaProgress| ReplicaStats {
         group: it.group,
         applied: it.applied,
         leader_term: it.leader_term.map(|term| term.0),
         leaderless_ms: short(it.leaderless_ms),
-        voters: it.voters,
+        voters: it.health.iter().flat_map(GroupHealth::voters).collect(),
+        health: it.health.filter(|_| has_level_2),
     };
     let takeover = |it: Takeover| {
         let Takeover { group, at, gap_ms } = it;
@@ -42,6 +51,8 @@ pub(crate) fn node_stats(
         requests: metrics.requests.load(Ordering::Relaxed),
         disk_free_pct: disk_free_pct(&config.data_dir),
         disk_fault: ledger.disk_fault(),
+        incident_disk_fault: sos.disk_monitor().fault(slow_ms).filter(|_| has_level_2),
+        is_disk_nearly_full: has_level_2.then(|| is_nearly_full(&config.data_dir)),
         failing_sinks: outbox.failing_sinks().into_iter().collect(),
         lacks: config.missing_settings().map(str::to_owned).collect(),
         replicas: ledger.progress().into_iter().map(replica).collect(),

@@ -3,6 +3,7 @@
 use super::state::{ClusterState, NodeState};
 use api::{Warning, WarningKind};
 use ledger::replicated::NodeStatus;
+use proto::record::admin::health::nodes_by_zone;
 use proto::record::admin::map::{Damage, DiskFault, NodeStats, ReplicaStats};
 use proto::time::CLOCK_SKEW_TOLERANCE_MS;
 use proto::{GroupId, NodeId};
@@ -13,8 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 const LEADERLESS_WARNING_MS: u32 = 2_000;
 /// A disk with a smaller free share is a warning, in percent.
 const DISK_FREE_MIN_PCT: u8 = 20;
-/// A replica that is more entries behind the most advanced one is a warning.
-const REPLICA_LAG_MAX_ENTRIES: u64 = 128;
 /// Work that waits for longer is a warning, in milliseconds.
 pub const LAG_MAX_MS: u32 = 40;
 /// How many partitions a warning names.
@@ -24,7 +23,13 @@ const LISTED_PARTITIONS_MAX: usize = 8;
 pub fn warnings(state: &ClusterState) -> Vec<Warning> {
     let mut warnings = Vec::new();
     warnings.extend(isolated_node(state).or_else(|| leaderless_partitions(state)));
-    warnings.extend(under_replicated(state));
+    if state.isolated_node.is_none() {
+        warnings.extend(unknown_health(state));
+        warnings.extend(under_replicated(state));
+        warnings.extend(out_of_sync_replicas(state));
+        warnings.extend(critical_nodes(state));
+        warnings.extend(critical_zones(state));
+    }
     for (node, it) in &state.nodes {
         if state.isolated_node.is_none() {
             warnings.extend(missing_node(*node, it));
@@ -36,7 +41,7 @@ pub fn warnings(state: &ClusterState) -> Vec<Warning> {
             warnings.extend(clock_skew(*node, figures));
             warnings.extend(disk_fault(*node, figures));
             warnings.extend(low_disk_space(*node, figures));
-            warnings.extend(lagging_replicas(*node, figures, state));
+            warnings.extend(stalled_incident_disk(*node, figures));
             warnings.extend(overload_warning(*node, figures));
         }
     }
@@ -50,6 +55,16 @@ pub fn warnings(state: &ClusterState) -> Vec<Warning> {
 
 fn node_warning(kind: WarningKind, node: NodeId, text: String) -> Warning {
     Warning { kind, node: Some(node), partition: None, text }
+}
+
+/// Returns a warning about some partitions, or `None` if there are none.
+fn partition_warning(kind: WarningKind, groups: &[GroupId], text: String) -> Option<Warning> {
+    let partition = match groups {
+        [] => return None,
+        [alone] => Some(alone.0),
+        _ => None,
+    };
+    Some(Warning { kind, node: None, partition, text })
 }
 
 /// A node in a minority cannot know whether the others are down. So it must not advise to replace them.
@@ -112,27 +127,36 @@ fn is_leaderless(state: &ClusterState, group: GroupId, nodes: &[NodeId]) -> bool
 fn leaderless_partitions(state: &ClusterState) -> Option<Warning> {
     let unled = state.plan.iter().filter(|(group, nodes)| is_leaderless(state, **group, nodes));
     let unled: Vec<GroupId> = unled.map(|(group, _)| *group).collect();
-    let partition = match unled.as_slice() {
-        [] => return None,
-        [alone] => Some(alone.0),
-        _ => None,
-    };
     let names = partition_list(&unled);
     let text = format!(
         "No node has led {names} for 2 s, and requests about their riders and drivers wait. Start \
-         the nodes that are down, and repair broken links."
+         the nodes that are down, and repair broken links. If most disks of a partition are lost for \
+         good, empty nodes cannot replace them: see `hansom ledger unsafe-recover --help`."
     );
-    Some(Warning { kind: WarningKind::NoLeader, node: None, partition, text })
+    partition_warning(WarningKind::NoLeader, &unled, text)
+}
+
+fn unknown_health(state: &ClusterState) -> Option<Warning> {
+    let mut groups = state.unreported_groups();
+    groups.retain(|group| !is_leaderless(state, *group, &state.plan[group]));
+    let text = format!(
+        "No leader of {} has reported in time, so it is unknown whether the cluster survives another \
+         failure. This is usual for a second after a leader has changed. Stop no node while it lasts.",
+        partition_list(&groups)
+    );
+    partition_warning(WarningKind::HealthUnknown, &groups, text)
 }
 
 fn under_replicated(state: &ClusterState) -> Option<Warning> {
     let goal = state.voters_expected;
-    let mut short = state.voters();
-    short.retain(|_, voters| voters.len() < goal);
-    let least = short.values().map(|voters| voters.len()).min()?;
+    let mut short = state.health();
+    short.retain(|_, health| health.in_sync_voters() < goal);
+    let least = short.values().map(|health| health.in_sync_voters()).min()?;
+    let lacks_voters = short.values().any(|health| health.voters().len() < goal);
     let short: Vec<GroupId> = short.into_keys().collect();
     let active = state.nodes.values().filter(|node| node.status == Some(NodeStatus::Active));
     let advice = match goal.saturating_sub(active.count()) {
+        _ if !lacks_voters => "Start or repair the nodes that are down or out of sync.".into(),
         0 => "The cluster is adding voters; if this takes over a minute, look at the logs.".into(),
         1 => "Add one more node.".into(),
         missing => format!("Add {missing} more nodes."),
@@ -142,8 +166,50 @@ fn under_replicated(state: &ClusterState) -> Option<Warning> {
          --replicas promises. {advice}",
         partition_list(&short)
     );
-    let partition = if let [alone] = short.as_slice() { Some(alone.0) } else { None };
-    Some(Warning { kind: WarningKind::UnderReplicated, node: None, partition, text })
+    partition_warning(WarningKind::UnderReplicated, &short, text)
+}
+
+/// Names the live nodes whose replicas are out of sync. A node that is down has its own warning.
+fn out_of_sync_replicas(state: &ClusterState) -> impl Iterator<Item = Warning> {
+    let health = state.health();
+    state.nodes.iter().filter(|(_, node)| node.alive).filter_map(move |(id, _)| {
+        let late = health.iter().filter(|(_, health)| health.out_of_sync.contains(id));
+        let late: Vec<GroupId> = late.map(|(group, _)| *group).collect();
+        let text = format!(
+            "{id} is out of sync in {}. That is usual while it copies data after a start. Otherwise \
+             check its disk, its load, and that its links carry large packets.",
+            partition_list(&late)
+        );
+        Some(Warning { node: Some(*id), ..partition_warning(WarningKind::ReplicaLate, &late, text)? })
+    })
+}
+
+fn critical_nodes(state: &ClusterState) -> Option<Warning> {
+    let health = state.health();
+    let is_critical = |node: &NodeId| health.values().any(|it| it.is_critical(&[*node].into()));
+    let critical: Vec<NodeId> = state.nodes.keys().copied().filter(is_critical).collect();
+    // The operator of a single node has chosen that risk.
+    if critical.is_empty() || state.nodes.len() == 1 {
+        return None;
+    }
+    let text = format!(
+        "Critical nodes: {}. Do not stop any of them, or a partition loses its majority.",
+        node_list(critical)
+    );
+    Some(Warning { kind: WarningKind::CriticalNodes, node: None, partition: None, text })
+}
+
+fn critical_zones(state: &ClusterState) -> impl Iterator<Item = Warning> {
+    let zones = nodes_by_zone(state.nodes.iter().map(|(id, node)| (*id, node.zone.as_str())));
+    zones.into_iter().filter_map(|(zone, nodes)| {
+        let groups = state.groups_needing(&nodes);
+        let text = format!(
+            "The zone {zone} is critical: without it, {} would have no majority. To survive the loss \
+             of any zone, the cluster needs healthy nodes in three zones.",
+            partition_list(&groups)
+        );
+        partition_warning(WarningKind::CriticalZone, &groups, text)
+    })
 }
 
 fn foreign_nodes(id: NodeId, figures: &NodeStats) -> Option<Warning> {
@@ -249,6 +315,17 @@ fn disk_fault(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     })
 }
 
+fn stalled_incident_disk(id: NodeId, figures: &NodeStats) -> Option<Warning> {
+    let DiskFault::Stalled { latency_ms } = figures.incident_disk_fault? else { return None };
+    let text = format!(
+        "The disk on which {id} stores emergencies is stalled: a write has waited for {} s. Calls for \
+         help are stored only if they reach another node. Check the folder `incidents` in its data \
+         directory.",
+        latency_ms / 1_000
+    );
+    Some(node_warning(WarningKind::DiskStalled, id, text))
+}
+
 /// Names each sink once, with the reason that one of the nodes has.
 fn failing_sinks(state: &ClusterState) -> impl Iterator<Item = Warning> {
     let figures = state.nodes.values().filter_map(|node| node.figures.as_ref());
@@ -265,25 +342,6 @@ fn low_disk_space(id: NodeId, figures: &NodeStats) -> Option<Warning> {
         "The disk of {id} is {free_pct} % free. Delete other files, or give the node a larger disk."
     );
     Some(node_warning(WarningKind::Disk, id, text))
-}
-
-fn lagging_replicas(id: NodeId, figures: &NodeStats, state: &ClusterState) -> Option<Warning> {
-    let is_late = |group: GroupId| {
-        let most = replica_reports(state, group).map(|it| it.applied).max().unwrap_or(0);
-        let here = figures.replicas.iter().find(|it| it.group == group);
-        here.is_none_or(|here| most - here.applied > REPLICA_LAG_MAX_ENTRIES)
-    };
-    let planned = state.plan.iter().filter(|(_, nodes)| nodes.contains(&id));
-    let late: Vec<GroupId> =
-        planned.map(|(group, _)| *group).filter(|group| is_late(*group)).collect();
-    let partition = if let [alone] = late.as_slice() { Some(alone.0) } else { None };
-    let text = format!(
-        "{id} lacks the last changes of {}. It gets them from the other nodes; if this takes over a \
-         minute, look at its log.",
-        partition_list(&late)
-    );
-    let kind = WarningKind::ReplicaLate;
-    (!late.is_empty()).then_some(Warning { kind, node: Some(id), partition, text })
 }
 
 fn overload_warning(id: NodeId, figures: &NodeStats) -> Option<Warning> {
@@ -322,61 +380,32 @@ fn partition_list(groups: &[GroupId]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::super::state::samples::{NODES, healthy, node, stats_mut};
     use super::*;
-    use std::collections::BTreeMap;
-
-    const GROUP: GroupId = GroupId(1);
-    const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-
-    fn figures(applied: u64, led_in: Option<u64>) -> NodeStats {
-        let voters = NODES.to_vec();
-        let replica =
-            ReplicaStats { group: GROUP, applied, leader_term: led_in, leaderless_ms: 50, voters };
-        NodeStats { disk_free_pct: Some(50), replicas: vec![replica], ..NodeStats::default() }
-    }
-
-    /// Returns a cluster without problems. The first node leads its only partition.
-    fn healthy() -> ClusterState {
-        let node = |id: NodeId| {
-            let state = NodeState {
-                status: Some(NodeStatus::Active),
-                alive: true,
-                level: Some(3),
-                figures: Some(figures(1_000, (id == NODES[0]).then_some(7))),
-                ..NodeState::default()
-            };
-            (id, state)
-        };
-        let plan = BTreeMap::from([(GROUP, NODES.to_vec())]);
-        ClusterState {
-            nodes: NODES.map(node).into(),
-            plan,
-            voters_expected: 3,
-            ..ClusterState::default()
-        }
-    }
+    use proto::record::admin::health::GroupHealth;
 
     type Change = fn(&mut ClusterState);
-
-    fn node(state: &mut ClusterState, at: usize) -> &mut NodeState {
-        state.nodes.get_mut(&NODES[at]).unwrap()
-    }
-
-    fn stats_mut(state: &mut ClusterState, at: usize) -> &mut NodeStats {
-        node(state, at).figures.as_mut().unwrap()
-    }
 
     #[test]
     fn each_condition_has_its_warning_and_a_healthy_cluster_has_none() {
         use WarningKind::{
-            BuildsDiffer, Disk, DiskSlow, DiskStalled, ForeignCluster, Lossy, NoLeader,
-            NodeMissing, Overloaded, ReplicaLate, SinkFailing, UnderReplicated,
+            BuildsDiffer, CriticalNodes, Disk, DiskSlow, DiskStalled, ForeignCluster,
+            HealthUnknown, Lossy, NoLeader, NodeMissing, Overloaded, ReplicaLate, SinkFailing,
+            UnderReplicated,
         };
         let cases: [(&str, Change, &[WarningKind]); 18] = [
             ("healthy", |_| {}, &[]),
-            ("a node is gone", |it| *node(it, 2) = dead_node(), &[NodeMissing]),
-            ("a leader did not respond", |it| node(it, 0).figures = None, &[]),
-            ("a leader has just failed", |it| stats_mut(it, 0).replicas[0].leader_term = None, &[]),
+            (
+                "a node is gone",
+                |it| *node(it, 2) = dead_node(),
+                &[NodeMissing, UnderReplicated, CriticalNodes],
+            ),
+            ("a leader did not respond", |it| node(it, 0).figures = None, &[HealthUnknown]),
+            (
+                "a leader has just failed",
+                |it| stats_mut(it, 0).replicas[0].leader_term = None,
+                &[HealthUnknown],
+            ),
             ("no node leads", make_leaderless, &[NoLeader]),
             (
                 "all are gone",
@@ -386,7 +415,7 @@ mod tests {
             (
                 "a voter is missing",
                 |it| stats_mut(it, 0).replicas[0].voters.truncate(2),
-                &[UnderReplicated],
+                &[UnderReplicated, CriticalNodes],
             ),
             (
                 "a seed is foreign",
@@ -414,9 +443,20 @@ mod tests {
                 },
                 &[SinkFailing],
             ),
-            ("a replica is late", |it| stats_mut(it, 1).replicas[0].applied = 871, &[ReplicaLate]),
-            ("a replica is in time", |it| stats_mut(it, 1).replicas[0].applied = 872, &[]),
-            ("a replica is missing", |it| stats_mut(it, 2).replicas.clear(), &[ReplicaLate]),
+            (
+                "a replica is out of sync",
+                make_out_of_sync,
+                &[UnderReplicated, CriticalNodes, ReplicaLate],
+            ),
+            ("entries are on their way", |it| stats_mut(it, 1).replicas[0].applied = 1, &[]),
+            (
+                "the disk for emergencies hangs",
+                |it| {
+                    stats_mut(it, 1).incident_disk_fault =
+                        Some(DiskFault::Stalled { latency_ms: 6_000 })
+                },
+                &[DiskStalled],
+            ),
             ("work waits", |it| stats_mut(it, 1).lag_ms = 41, &[Overloaded]),
             ("an upgrade goes on", |it| node(it, 1).level = Some(4), &[BuildsDiffer]),
         ];
@@ -463,6 +503,26 @@ mod tests {
                 ]
             );
         }
+    }
+
+    #[test]
+    fn a_zone_with_most_in_sync_voters_is_critical_unless_it_is_the_only_zone() {
+        let critical = |zones: [&str; 3], change: Change| -> Vec<String> {
+            let mut state = healthy();
+            (0..3).for_each(|at| node(&mut state, at).zone = zones[at].to_owned());
+            change(&mut state);
+            critical_zones(&state).map(|it| it.text.split(' ').nth(2).unwrap().into()).collect()
+        };
+        assert_eq!(critical(["east", "east", "west"], |_| {}), ["east"]);
+        assert_eq!(critical(["east", "north", "west"], make_out_of_sync), ["east", "north"]);
+        for zones in [["east", "north", "west"], ["east"; 3], ["", "", "west"]] {
+            assert!(critical(zones, |_| {}).is_empty(), "{zones:?}");
+        }
+    }
+
+    fn make_out_of_sync(state: &mut ClusterState) {
+        let health = GroupHealth { voter_sets: vec![NODES.into()], out_of_sync: [NODES[2]].into() };
+        stats_mut(state, 0).replicas[0].health = Some(health);
     }
 
     fn dead_node() -> NodeState {

@@ -42,6 +42,7 @@ fn partitions(state: &ClusterState) -> Vec<LivePartition> {
             replicas.entry(replica.group).or_default().push((*id, replica));
         }
     }
+    let health = state.health();
     let partition = |(group, replicas): (GroupId, Vec<(NodeId, &ReplicaStats)>)| {
         let most = replicas.iter().map(|(_, it)| it.applied).max().unwrap_or(0);
         // For a moment the old leader may report too. The higher term is newer.
@@ -49,6 +50,7 @@ fn partitions(state: &ClusterState) -> Vec<LivePartition> {
         let late = |(node, it): &(NodeId, &ReplicaStats)| LiveReplica {
             node: *node,
             late: most - it.applied,
+            out_of_sync: health.get(&group).is_some_and(|it| it.out_of_sync.contains(node)),
         };
         LivePartition {
             partition: group.0,
@@ -91,6 +93,7 @@ mod tests {
             leader_term: led_in,
             leaderless_ms: 0,
             voters: Vec::new(),
+            health: None,
         };
         let takeover = |at: &u64| NewLeader { group: GROUP, at: WallMs(*at), gap_ms: 800 };
         let takeovers = takeovers.iter().map(takeover).collect();

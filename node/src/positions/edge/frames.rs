@@ -152,7 +152,7 @@ impl FrameHandler {
         let searched = timeout(SEARCH_TIMEOUT, self.deps.router.nearby(wanted)).await;
         let late = || Refusal::new(Code::Retry, "the search took too long");
         let NearbyResult { candidates, partial, .. } = searched.map_err(|_| late())??;
-        let partial = partial || !(self.deps.is_ready)();
+        let partial = partial || !(self.deps.is_connected)();
         let drivers = candidates.into_iter().map(nearby_driver).collect();
         Found { partial, drivers }.put(number, &mut self.responses);
         self.frame_counters[1].inc();

@@ -10,6 +10,7 @@
 //! | 22 | 0 free, 1 has an offer, 2 on the way to a pickup, 3 with a rider |
 //! | 23..31 | where the car is going, like the position; zeros if nowhere |
 
+use super::health::GroupHealth;
 use crate::ids::{BookingId, DriverId, NodeId};
 use crate::record::positions::pings::TIMESTAMP_MAX_MS;
 use crate::slot::GroupId;
@@ -292,6 +293,10 @@ pub struct NodeStats {
     pub disk_fault: Option<DiskFault>,
     /// The sinks to which the node cannot deliver events, each with the reason.
     pub failing_sinks: Vec<(String, String)>,
+    /// What is wrong with the disk that stores emergencies. Always `None` before feature level 2.
+    pub incident_disk_fault: Option<DiskFault>,
+    /// Whether only the reserve of the disk is left. `None` before feature level 2.
+    pub is_disk_nearly_full: Option<bool>,
 }
 
 /// What is wrong with a node's disk. `latency_ms` is how long a write takes to become durable, or has waited so far.
@@ -299,7 +304,7 @@ pub struct NodeStats {
 pub enum DiskFault {
     /// Writes take longer than Raft waits for a response.
     Slow { latency_ms: u64 },
-    /// Writes hang, and the node has left its Raft groups.
+    /// Writes hang.
     Stalled { latency_ms: u64 },
 }
 
@@ -325,6 +330,8 @@ pub struct ReplicaStats {
     pub leaderless_ms: u32,
     /// The voters of the partition if the node leads it, else empty.
     pub voters: Vec<NodeId>,
+    /// `None` if the node does not lead the partition, and before feature level 2.
+    pub health: Option<GroupHealth>,
 }
 
 /// A partition that got a new leader after a failure.

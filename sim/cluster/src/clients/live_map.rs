@@ -8,7 +8,6 @@ use crate::world::hosts::http;
 use crate::world::libc_overrides;
 use proto::DriverId;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::rc::Rc;
@@ -39,11 +38,10 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// Opens and closes the map until all faults have ended.
 pub async fn run(city: Rc<City>) {
-    // Nobody has opened a map since the nodes were started.
-    city.report_violations(check_idle_without_viewers(
-        &BTreeMap::new(),
-        &city.cluster.map_requests(),
-    ));
+    // Nobody has opened a map yet. The earlier requests were for the list of partitions.
+    let before = city.cluster.map_requests();
+    sleep(PERIOD).await;
+    city.report_violations(check_idle_without_viewers(&before, &city.cluster.map_requests()));
     let mut phone = city.phone("wanderer");
     let body = json!({
         "name": "wanderer", "external_id": "wanderer", "vehicle": { "type": "SEDAN" },

@@ -9,6 +9,7 @@ use crate::clients::{City, DrainCommand};
 use crate::invariants::Violation;
 use crate::invariants::covered::FaultRecord;
 use crate::invariants::equal::ReplicaComparer;
+use crate::invariants::monotonic::VersionWatcher;
 use crate::plan::fault::{CutShape, Fault, Kind, NodeSelector};
 use crate::plan::schedule::{PARTITIONS, Schedule, ScheduledFault};
 use crate::world::hosts::{name, names};
@@ -58,6 +59,7 @@ pub struct FaultInjector {
     last_change: Duration,
     healed: bool,
     equality: ReplicaComparer,
+    versions: VersionWatcher,
     periods: Vec<FaultPeriod>,
     restarts: usize,
     forgotten: usize,
@@ -104,6 +106,7 @@ impl FaultInjector {
             last_change: Duration::ZERO,
             healed: false,
             equality: ReplicaComparer::default(),
+            versions: VersionWatcher::default(),
             periods: Vec::new(),
             restarts: 0,
             forgotten: 0,

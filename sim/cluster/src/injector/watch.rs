@@ -73,6 +73,7 @@ impl FaultInjector {
     pub(in crate::injector) fn look(&mut self, targets: &FaultTargets<'_, '_>) {
         let replicas = targets.cluster.replicas();
         self.equality.compare_replicas(&replicas);
+        targets.city.report_violations(self.versions.check(targets.cluster));
         if !targets.city.opened.get() || targets.city.is_closed() {
             return;
         }

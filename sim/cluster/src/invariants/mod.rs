@@ -9,6 +9,7 @@ pub mod daybook;
 pub mod equal;
 pub mod live_map;
 pub mod located;
+pub mod monotonic;
 pub mod no_panic;
 pub mod recovered;
 pub mod regions;

@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 
 /// The most machines of a run, with those that join.
 pub const MACHINES_MAX: usize = 24;
+/// The port on which nodes call each other.
+pub const PEER_PORT: u16 = 7101;
 
 /// The address that turmoil gives a host. Hosts get addresses in order of lookup.
 pub(crate) fn ip(index: usize) -> String {

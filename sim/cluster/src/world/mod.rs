@@ -6,6 +6,7 @@ pub mod clock;
 pub mod hosts;
 pub mod libc_overrides;
 pub mod links;
+pub mod mtu;
 pub mod net;
 pub mod nodes;
 pub mod provider;

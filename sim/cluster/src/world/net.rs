@@ -1,5 +1,6 @@
 //! Implements the node's network with turmoil's sockets.
 
+use super::mtu::MtuBlackHoles;
 use super::{hosts, libc_overrides};
 use connectors::stream::BoxStream;
 use forwarding::net::{Listener, Net};
@@ -26,6 +27,7 @@ pub struct SimulatedNetwork {
     pub machine: usize,
     /// How long a client request keeps the node busy. Zero means no time.
     pub request_takes: Duration,
+    pub black_holes: MtuBlackHoles,
 }
 
 /// turmoil only binds unspecified addresses, because a host has one interface.
@@ -35,7 +37,7 @@ fn here(at: SocketAddr) -> SocketAddr {
 
 impl Net for SimulatedNetwork {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>> {
-        Box::pin(async move { Ok(Box::new(TcpStream::connect(to).await?) as BoxStream) })
+        Box::pin(async move { self.black_holes.wrap(TcpStream::connect(to).await?) })
     }
     fn bind(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
@@ -48,7 +50,8 @@ impl Net for SimulatedNetwork {
                 };
                 return Ok(Box::new(node) as Box<dyn Listener>);
             }
-            Ok(Box::new(SimListener(listener)) as Box<dyn Listener>)
+            let black_holes = (at.port() == hosts::PEER_PORT).then(|| self.black_holes.clone());
+            Ok(Box::new(SimListener { listener, black_holes }) as Box<dyn Listener>)
         })
     }
     fn resolve<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
@@ -61,17 +64,25 @@ impl Net for SimulatedNetwork {
     }
 }
 
-struct SimListener(TcpListener);
+struct SimListener {
+    listener: TcpListener,
+    /// `None` on the ports for clients.
+    black_holes: Option<MtuBlackHoles>,
+}
 
 impl Listener for SimListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>> {
         Box::pin(async move {
-            let (stream, from) = self.0.accept().await?;
-            Ok((Box::new(stream) as BoxStream, from))
+            let (stream, from) = self.listener.accept().await?;
+            let stream = match &self.black_holes {
+                Some(black_holes) => black_holes.wrap(stream)?,
+                None => Box::new(stream),
+            };
+            Ok((stream, from))
         })
     }
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.0.local_addr()
+        self.listener.local_addr()
     }
 }
 

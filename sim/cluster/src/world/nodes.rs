@@ -6,9 +6,10 @@ use crate::random::SeededRng;
 use crate::world::actor_panics::ActorPanics;
 use crate::world::centre::SimulatedCentre;
 use crate::world::clock::{ClockOffset, WrongClock};
-use crate::world::hosts::{MACHINES_MAX, ip};
+use crate::world::hosts::{MACHINES_MAX, PEER_PORT, ip};
 pub use crate::world::hosts::{http, name};
 use crate::world::libc_overrides::{self, EPOCH};
+use crate::world::mtu::MtuBlackHoles;
 use crate::world::net::SimulatedNetwork;
 use crate::world::provider::SimulatedProvider;
 use crate::world::replicas::{Machines, Replicas};
@@ -19,7 +20,7 @@ use domain::payments::provider::Provider;
 use forwarding::metrics::RequestLabels;
 use forwarding::random::SeededRandom;
 use ledger::replicated::AgreedClock;
-use ledger::replicated::{Origin, Retention};
+use ledger::replicated::{ClusterInfo, Origin, Retention};
 use ledger::{MemoryDisk, Replicated, TaskMonitor};
 use node::startup::{PriorityThreads, Storage};
 use node::telemetry::metrics::Metrics;
@@ -82,8 +83,9 @@ pub struct ClusterSpec {
 
 fn config(index: usize, region: usize, plan: &ClusterSpec, seeds: &[usize]) -> Config {
     let http = http(index).to_string();
-    let peer = format!("{}:7101", ip(index));
-    let seeds: Vec<String> = seeds.iter().map(|seed| format!("{}:7101", name(*seed))).collect();
+    let peer = format!("{}:{PEER_PORT}", ip(index));
+    let seeds: Vec<String> =
+        seeds.iter().map(|seed| format!("{}:{PEER_PORT}", name(*seed))).collect();
     let mut words: Vec<String> =
         ["node", "--seeds", &seeds.join(","), "--peer", &peer, "--http", &http]
             .map(Into::into)
@@ -128,6 +130,7 @@ pub struct Machine {
     seeds: Vec<usize>,
     disks: RefCell<Disks>,
     off: ClockOffset,
+    black_holes: MtuBlackHoles,
     starts: Cell<u64>,
     /// When it was last started.
     began: Cell<Duration>,
@@ -159,7 +162,11 @@ impl Machine {
         };
         let retention = RETENTION;
         let environment = NodeDeps {
-            net: Arc::new(SimulatedNetwork { machine: self.index, request_takes }),
+            net: Arc::new(SimulatedNetwork {
+                machine: self.index,
+                request_takes,
+                black_holes: self.black_holes.clone(),
+            }),
             clock: Arc::new(AgreedClock::new(Arc::new(WrongClock::starting_at(
                 wall,
                 Arc::clone(&self.off),
@@ -211,6 +218,7 @@ pub struct Cluster {
     machines: RefCell<Vec<Rc<Machine>>>,
     /// The region that clients use, from 0.
     region: Cell<usize>,
+    pub black_holes: MtuBlackHoles,
 }
 
 impl Cluster {
@@ -220,8 +228,12 @@ impl Cluster {
         for index in 0..MACHINES_MAX {
             assert_eq!(sim.lookup(name(index)).to_string(), ip(index));
         }
-        let cluster =
-            Self { plan: Rc::new(plan), machines: RefCell::default(), region: Cell::default() };
+        let cluster = Self {
+            plan: Rc::new(plan),
+            machines: RefCell::default(),
+            region: Cell::default(),
+            black_holes: MtuBlackHoles::default(),
+        };
         for region in 0..cluster.plan.regions {
             for _ in 0..cluster.plan.initial_nodes {
                 cluster.add_to(region, cluster.first_of(region), sim);
@@ -255,6 +267,7 @@ impl Cluster {
             seeds,
             disks: RefCell::default(),
             off: ClockOffset::default(),
+            black_holes: self.black_holes.clone(),
             starts: Cell::new(0),
             began: Cell::default(),
             ledger: RefCell::default(),
@@ -422,6 +435,10 @@ impl Cluster {
         self.machine(index).on.get() && !sim.is_host_running(name(index))
     }
 
+    pub fn disks(&self, index: usize) -> Disks {
+        self.machine(index).disks.borrow().clone()
+    }
+
     /// Applies a function to all disks of a machine.
     pub fn with_disks(&self, index: usize, what: impl Fn(&MemoryDisk)) {
         self.machine(index).disks.borrow().all().into_iter().for_each(what);
@@ -485,22 +502,22 @@ impl Cluster {
         self.running().into_iter().filter_map(served).collect()
     }
 
+    /// The state of group 0 that each running node shows, by its machine and its id.
+    pub fn cluster_infos(&self) -> BTreeMap<(usize, NodeId), Arc<ClusterInfo>> {
+        let shown = |index| {
+            let ledger = self.machine(index).ledger.borrow().clone()?;
+            let known = ledger.watch_cluster_info().borrow().clone();
+            Some(((index, ledger.member().node), known))
+        };
+        self.running().into_iter().filter_map(shown).collect()
+    }
+
     /// The wanted replicas of each partition, from the node with the newest version of the cluster
     /// state.
     pub fn wanted(&self) -> BTreeMap<GroupId, BTreeSet<usize>> {
-        let machines = self.machines.borrow();
-        let known = machines.iter().filter_map(|machine| {
-            let ledger = machine.ledger.borrow();
-            Some(
-                ledger
-                    .as_ref()
-                    .filter(|_| self.is_observed(machine))?
-                    .watch_cluster_info()
-                    .borrow()
-                    .clone(),
-            )
-        });
-        let newest = known.filter(|known| known.agreed).max_by_key(|known| known.cluster.version);
+        let known = self.cluster_infos().into_values();
+        let newest =
+            known.filter(|known| known.caught_up).max_by_key(|known| known.cluster.version);
         let plan = newest.map(|known| known.cluster.placement.clone()).unwrap_or_default();
         let machines = self.machines_of_nodes();
         plan.into_iter()

@@ -50,7 +50,7 @@ fn all_towns_ride(healthy: &'static [usize], named: &'static [&str], fault: fn(&
 }
 
 /// Fails unless one warning of `n3` contains all of `named`.
-async fn expect_warning(named: &[&str]) -> turmoil::Result {
+pub(crate) async fn expect_warning(named: &[&str]) -> turmoil::Result {
     let mut stream = live_map::open(2, "nodes").await?;
     let mut warnings = Value::Null;
     // The first event may come before the other nodes have reported.
@@ -190,7 +190,7 @@ fn all_towns_ride_while_two_pairs_reach_each_other_only_through_the_fifth_node()
     );
 }
 
-async fn is_ready(node: usize) -> bool {
+pub(crate) async fn is_ready(node: usize) -> bool {
     matches!(get_once(node, "/readyz").await, Ok((200, _)))
 }
 

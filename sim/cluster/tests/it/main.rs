@@ -15,6 +15,7 @@ mod clocks;
 mod defaults;
 mod expiry;
 mod gray;
+mod health;
 mod live_map;
 mod outside;
 mod races;
@@ -33,6 +34,7 @@ use sim_cluster::plan::schedule::{Scenario, Schedule, usual};
 use sim_cluster::plan::variant::Variant;
 use sim_cluster::run::{Job, Outcome, Run, replay, run};
 use sim_cluster::world::trace::{Detail, Trace};
+use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -157,12 +159,25 @@ fn a_machine_that_loses_power_while_it_syncs_costs_nothing_that_was_acked() {
     }
 }
 
+/// Returns the periods in which a working leader handed a partition over.
+fn leadership_transfers(run: &Run) -> Vec<Range<Duration>> {
+    let ms = |text: &str| text.parse().ok().map(Duration::from_millis);
+    let period = |line: &String| {
+        let end = ms(line.split_whitespace().next()?)?;
+        Some(end - ms(line.rsplit_once("gap_ms=")?.1)?..end)
+    };
+    run.trace.grep(&["transferred Raft leadership"]).iter().filter_map(period).collect()
+}
+
 /// Fails with the seed if a client was told to retry after the takeover must have been complete,
-/// and before the machine was back.
+/// and before the machine was back. Planned transfers do not count: the node that has won an
+/// election hands the partition to the second choice three seconds later.
 fn check_takeover(seed: u64, run: &Run, down: Duration) {
     let began = run.outcome.faults[0].at_ms.map_or(Duration::MAX, Duration::from_millis);
     let late = began + TAKEOVER_TIMEOUT..began.saturating_add(down);
-    let late: Vec<_> = run.retry_responses.iter().filter(|(at, _)| late.contains(at)).collect();
+    let transfers = leadership_transfers(run);
+    let is_late = |at| late.contains(at) && !transfers.iter().any(|gap| gap.contains(at));
+    let late: Vec<_> = run.retry_responses.iter().filter(|(at, _)| is_late(at)).collect();
     assert!(
         late.is_empty(),
         "seed {seed}: not taken over within {TAKEOVER_TIMEOUT:?}: {late:#?}\n{}\n{}",

@@ -205,7 +205,7 @@ async fn share_of(node: usize) -> Option<(usize, usize)> {
     let (_, view) = get_once(node, "/v1/cluster/partitions").await.ok()?;
     let me = &view["node"];
     let partitions = &view["partitions"].as_array()?[1..]; // group 0 has no rides
-    let held = partitions.iter().filter(|it| it["voters"].is_array()).count();
+    let held = partitions.iter().filter(|it| it["applied"].is_u64()).count();
     let led: Vec<_> = partitions.iter().filter(|it| it["wanted"][0] == *me).collect();
     led.iter().all(|it| it["leader"] == *me).then_some((held, led.len()))
 }

@@ -19,6 +19,8 @@ use tokio::time::timeout;
 
 /// How long a node may take to become ready, in wall time.
 pub(crate) const READY_TIMEOUT_S: u64 = 30;
+/// A node with an empty disk is ready only after the grace period and the rebuild of its replicas.
+const JOIN_TIMEOUT_S: u64 = 180;
 /// How often nodes are checked for readiness, and for having ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often all nodes are queried for their replicas.
@@ -114,18 +116,21 @@ impl FaultInjector {
         }
     }
 
-    /// Waits until a node is ready, for at most [`READY_TIMEOUT_S`].
+    /// Waits until a node is ready, for at most [`READY_TIMEOUT_S`] unless it has just joined.
     pub(crate) async fn ready(
         &self,
         node_index: usize,
         client: &Client,
     ) -> Result<(), ClusterError> {
         let began = self.clock.mono();
+        let mut within_s = READY_TIMEOUT_S;
         loop {
             let Err(says) = self.check_ready(node_index, client).await else { return Ok(()) };
-            if self.clock.mono().since(began) > READY_TIMEOUT_S * 1000 {
+            if says.contains("has just joined") {
+                within_s = JOIN_TIMEOUT_S;
+            }
+            if self.clock.mono().since(began) > within_s * 1000 {
                 let node = self.cluster().name(node_index);
-                let within_s = READY_TIMEOUT_S;
                 return Err(ClusterError::NotReady { node, within_s, says });
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -21,7 +21,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// reports are not made at the same time, and the load continues.
 const LAG_MAX: u64 = 128;
 
-/// One node's report of one partition. Only nodes with a replica of it know the last four fields.
+/// One node's report of one partition. Only nodes with a replica of it know its term and state.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Partition {
     pub(crate) group: u16,
@@ -195,7 +195,7 @@ impl Partitions {
         }
         voters.into_iter().find_map(|voter| {
             let own = self.reports.get(voter).and_then(|partitions| partitions.get(&group));
-            let Some(own) = own.filter(|own| own.voters.is_some()) else {
+            let Some(own) = own.filter(|own| own.applied.is_some()) else {
                 return Some(ReplicationProblem::Silent(voter.clone()));
             };
             let behind = word.applied.unwrap_or(0).saturating_sub(own.applied.unwrap_or(0));

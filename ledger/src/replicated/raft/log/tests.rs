@@ -30,10 +30,10 @@ impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
             snapshots: Snapshots::new(shelf, BTreeMap::new()),
             new_machine: Arc::new(Toy::boxed),
             retention: Retention::default(),
-            supported_level: Level::KNOWN,
+            supported_level: Level::FIRST,
             seeded_bugs: SeededBugs::default(),
         };
-        let store = StateMachineStore::new(group, None, deps);
+        let store = StateMachineStore::new(group, None, CommitBarrier::default(), deps);
         let log = GroupLog::new(group, journal, StoredLog::default(), SeededBugs::default());
         Ok((
             (),

@@ -23,7 +23,7 @@ impl ReplicaComparison {
         for (node, reports) in &partitions.reports {
             for (group, partition) in reports {
                 // A late message can create a replica that has no members and no data.
-                let holds = partition.voters.as_ref().is_some_and(|voters| !voters.is_empty());
+                let holds = partition.applied != Some(0);
                 let state = partition.applied.zip(partition.digest.as_ref());
                 let Some((applied, digest)) = state.filter(|_| holds) else { continue };
                 at.entry(*group).or_default().insert(applied);
