@@ -258,6 +258,8 @@ fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value)
         "POST /v1/bookings" | "POST /v1/quotes" => booking_body(SQUARE),
         "POST /v1/trips/accept" => json!({ "offer_id": offer }),
         "POST /v1/bookings/{id}/offers" => json!({ "driver_id": dee }),
+        // The check must outlast the test: once it has expired, a hail gets 403 for every role.
+        "PUT /v1/drivers/{id}/kyc" => json!({ "for_s": 3_600 }),
         "POST /v1/drivers/{id}/location" => here,
         "PUT /v1/drivers/location" => {
             json!({ "driver_id": dee, "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms() })
