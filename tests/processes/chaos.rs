@@ -13,7 +13,8 @@ use std::process::Command;
 fn chaos(flags: &[&str], report: &Path) -> (Value, String) {
     let mut command = hansom();
     command.arg("chaos");
-    command.args("--nodes 3 --partitions 8 --rate 60 --riders 20 --cars 20".split(' '));
+    command
+        .args("--nodes 3 --partitions 8 --rate 60 --arrivals 2 --riders 20 --cars 20".split(' '));
     command.args(flags);
     run_green(command, report)
 }
@@ -69,9 +70,12 @@ fn nodes_are_killed_at_random_and_no_invariant_is_violated() {
     let mut command = hansom();
     command.env("HANSOM_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS);
     command.args("chaos --net direct --faults kill --minutes 0.3 --speed 60".split(' '));
-    command.args("--nodes 3 --partitions 4 --rate 20 --riders 8 --cars 8".split(' '));
+    command.args("--nodes 3 --partitions 4 --rate 20 --arrivals 2 --riders 8 --cars 8".split(' '));
     let (report, _) = run_green(command, directory.path());
     assert_survived(&report, &["kill"]);
+    let arrivals = &report["figures"]["arrivals"];
+    assert_eq!(arrivals["total"], report["city"]["ended"]["rides"], "every arrival counts");
+    assert!(arrivals["offered"].as_u64() > Some(0), "{arrivals}");
     let history = std::fs::read_to_string(directory.path().join("history.jsonl")).unwrap();
     assert!(history.contains("accept_acked"), "no booking got a car");
 }

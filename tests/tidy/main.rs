@@ -69,7 +69,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
         &["fuzz", "samples", "testkit"],
     ),
     ("roads", &["proto"], &["fuzz"]),
-    ("sim-harness", &["api", "proto", "roads"], &["forwarding"]),
+    ("sim-harness", &["api", "domain", "proto", "roads"], &["forwarding"]),
     (
         "sim-processes",
         &["api", "proto", "roads", "sim-harness"],

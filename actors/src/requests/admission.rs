@@ -125,6 +125,7 @@ const fn runs_inline(request: &ActorRequest) -> bool {
             | ActorRequest::GetChanges(_)
             | ActorRequest::Search(_)
             | ActorRequest::Pings(_)
+            | ActorRequest::CopyPositions(_)
             | ActorRequest::GetAvailability(_)
             | ActorRequest::UpdateAvailability(_)
             | ActorRequest::UpdateCopy(_)

@@ -87,6 +87,7 @@ impl Handlers {
         respond! { request;
             // Supply
             Pings(rpc) => self.cells.apply_pings(&rpc.pings),
+            CopyPositions(rpc) => self.cells.apply_copies(&rpc.pings, &rpc.silent_ms),
             Search(rpc) => {
                 let began_us = self.env.stage_begins();
                 let post = rpc.post;

@@ -1,5 +1,5 @@
 //! Hands a cell over when the ring or the split table assigns its key to another node. The drivers'
-//! last positions go to the new replicas as pings, so that searches find them before their next ping.
+//! last positions go to the new replicas, so that searches find them before their next ping.
 
 use super::SupplyActor;
 use super::cell::Cell;
@@ -7,10 +7,10 @@ use super::ownership::Actions;
 use super::replicas::Topology;
 use crate::supervisor::Context;
 use futures_util::future::join_all;
-use proto::NodeId;
 use proto::record::positions::cell::Ping;
 use proto::record::positions::pings::PingBatch;
-use proto::rpc::Pings;
+use proto::rpc::{CopyPositions, Pings};
+use proto::{Code, MonoMs, NodeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tracing::debug;
@@ -59,18 +59,26 @@ async fn send_positions(topology: &Topology, cell: &Cell, is_receiver: impl Fn(&
     let Topology { env, peers, replica_count, .. } = topology;
     let fresh =
         cell.state.lock().supply.positions(env.clock.mono(), env.policy.load().fresh_ms.into());
-    let mut by_node: BTreeMap<NodeId, Vec<Ping>> = BTreeMap::new();
+    let mut by_node: BTreeMap<NodeId, Vec<(Ping, MonoMs)>> = BTreeMap::new();
     let view = peers.membership.view();
-    for ping in fresh {
+    for (ping, heard_at) in fresh {
         let replicas = view.cell_owners(topology.ring_key(&view, ping.point), *replica_count);
         for node in replicas.into_iter().filter(&is_receiver) {
-            by_node.entry(node).or_default().push(ping);
+            by_node.entry(node).or_default().push((ping, heard_at));
         }
     }
     let sends = by_node.into_iter().map(|(node, pings)| async move {
         for batch in pings.chunks(PINGS_PER_MESSAGE_MAX) {
-            let request = Pings { node, pings: PingBatch::from_pings(batch) };
-            let _lost = peers.request(request).await;
+            let now = env.clock.mono();
+            let (pings, silent_ms): (Vec<Ping>, _) =
+                batch.iter().map(|(ping, heard_at)| (*ping, now.since(*heard_at))).unzip();
+            let pings = PingBatch::from_pings(&pings);
+            let copied =
+                peers.request(CopyPositions { node, pings: pings.clone(), silent_ms }).await;
+            if copied.is_err_and(|refusal| refusal.code == Code::BadPeer) {
+                // The node runs 0.1.0.
+                let _lost = peers.request(Pings { node, pings }).await;
+            }
         }
     });
     join_all(sends).await;

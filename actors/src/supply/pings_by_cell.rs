@@ -5,10 +5,10 @@ use super::Cells;
 use super::cell::{Cell, CellClosed};
 use crate::ITEMS_PER_REQUEST_MAX;
 use membership::View;
-use proto::NodeId;
 use proto::code::{Code, Refusal};
 use proto::record::positions::cell::{Ping, PingCounts, PingResult, PingResults};
 use proto::record::positions::pings::{BadPing, PingBatch};
+use proto::{MonoMs, NodeId};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
@@ -126,11 +126,7 @@ impl CellPings {
 impl Cells {
     /// Applies pings of cells of which this node is a replica in the sender's ring.
     pub(crate) fn apply_pings(&self, batch: &PingBatch) -> Result<PingResults, Refusal> {
-        if batch.len() > ITEMS_PER_REQUEST_MAX {
-            return Err(Code::TooLarge.into());
-        }
-        let read = batch.iter().collect::<Result<Vec<Ping>, BadPing>>();
-        let pings = read.map_err(|error| Refusal::new(Code::BadPeer, error.to_string()))?;
+        let pings = decode(batch)?;
         let mut results = vec![PingResult::Refused; pings.len()];
         let mut groups = PingsByCell::default();
         groups.sort(self, &pings);
@@ -139,4 +135,31 @@ impl Cells {
         }
         Ok(PingResults::of(&results))
     }
+
+    /// Applies the positions of a hand-over, each as if it had arrived `silent_ms` ago. Otherwise
+    /// each change of the ring would make a dead phone look alive again.
+    pub(crate) fn apply_copies(&self, batch: &PingBatch, silent_ms: &[u64]) -> Result<(), Refusal> {
+        let view = self.peers.membership.view();
+        let now = self.env.clock.mono();
+        for (ping, silent_ms) in decode(batch)?.into_iter().zip(silent_ms) {
+            // On a node that has just started, no position can be older than the process.
+            let heard_at = MonoMs(now.0.saturating_sub(*silent_ms));
+            let ring_key = self.topology.ring_key(&view, ping.point);
+            if let Some(cell) = self.get_or_create(ring_key) {
+                // If the cell has just closed, the second round of the hand-over repeats the
+                // position.
+                let _closed =
+                    cell.apply(&self.lookup, heard_at, &[ping], &[0], &mut [PingResult::Refused]);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn decode(batch: &PingBatch) -> Result<Vec<Ping>, Refusal> {
+    if batch.len() > ITEMS_PER_REQUEST_MAX {
+        return Err(Code::TooLarge.into());
+    }
+    let read = batch.iter().collect::<Result<Vec<Ping>, BadPing>>();
+    read.map_err(|error| Refusal::new(Code::BadPeer, error.to_string()))
 }

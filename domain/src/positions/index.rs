@@ -313,13 +313,13 @@ impl Supply {
     }
 
     /// Returns the newest positions of drivers with a ping within `fresh_ms`, as pings for another
-    /// owner.
-    pub fn positions(&self, now: MonoMs, fresh_ms: u64) -> Vec<Ping> {
+    /// owner. Each comes with the time at which its phone was last heard.
+    pub fn positions(&self, now: MonoMs, fresh_ms: u64) -> Vec<(Ping, MonoMs)> {
         let here = self.buckets.iter().flat_map(|bucket| &bucket.slots);
         let fresh = here
             .map(|slot| &self.entries[*slot as usize])
             .filter(|entry| entry.is_fresh(now, fresh_ms));
-        fresh.flat_map(Entry::as_pings).collect()
+        fresh.flat_map(|entry| entry.as_pings().map(|ping| (ping, entry.seen))).collect()
     }
 
     /// Returns the number of drivers.

@@ -27,8 +27,13 @@ impl Replicated {
         let (applied, _) = here.replica.store().applied_index_and_len();
         let leads = self.0.leadership.borrow().contains_key(&group);
         let hears_leader = self.hears_leader(here);
-        let is_cut_off = !hears_leader && self.gossiped_leader(group).is_some();
+        // An isolated node cannot tell whether the others go on, so it assumes that they do.
+        let is_isolated = !hears_leader && self.is_in_minority();
+        let is_cut_off = is_isolated || !hears_leader && self.expects_leader(here);
         let mut lags = here.lags.lock();
+        if is_isolated {
+            lags.isolated_at = Some(self.0.clock.mono());
+        }
         // Nobody falls behind in a group without a leader.
         if hears_leader || is_cut_off {
             lags.own.tick(elapsed_ms);
@@ -66,6 +71,23 @@ impl Replicated {
     pub(super) fn hears_leader(&self, here: &LocalReplica) -> bool {
         let led_at = MonoMs(here.led_at.load(Ordering::Relaxed));
         self.0.clock.mono().since(led_at) <= self.0.settings.timers.quorum_timeout_ms()
+    }
+
+    /// Returns true if a replica's group has a leader, as far as this node can tell. After its
+    /// return from isolation, a node assumes so for a few seconds, because gossip names the live
+    /// nodes before it names the leaders.
+    pub(super) fn expects_leader(&self, here: &LocalReplica) -> bool {
+        let isolated_at = here.lags.lock().isolated_at;
+        let is_recent = |at| self.0.clock.mono().since(at) <= self.0.settings.timers.lag_max_ms();
+        self.hears_leader(here)
+            || self.gossiped_leader(here.replica.group).is_some()
+            || isolated_at.is_some_and(is_recent) && !self.is_in_minority()
+    }
+
+    pub(super) fn is_in_minority(&self) -> bool {
+        let living = (self.0.live_nodes)();
+        let holders = self.0.cluster_info().cluster.replica_holders();
+        2 * holders.iter().filter(|node| living.contains(node)).count() <= holders.len()
     }
 
     pub(super) fn is_lagging(&self, tracker: &LagTracker) -> bool {

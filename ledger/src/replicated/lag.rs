@@ -3,7 +3,7 @@
 //! Counting entries would not do: a busy group is always some entries ahead of its followers, while
 //! the one entry that an idle follower lacks can be the revocation of a token.
 
-use proto::NodeId;
+use proto::{MonoMs, NodeId};
 use std::collections::BTreeMap;
 
 /// The lag of one replica. The tracker remembers an index of the leader as a target, and takes the
@@ -53,6 +53,8 @@ pub(crate) struct Lags {
     /// The highest commit index that a leader has sent since this replica started.
     pub(super) leader_commit: Option<u64>,
     pub(super) own: LagTracker,
+    /// When this replica last had no leader while its node saw only a minority of the cluster.
+    pub(super) isolated_at: Option<MonoMs>,
     /// The other members, while this replica leads.
     pub(super) members: BTreeMap<NodeId, LagTracker>,
 }

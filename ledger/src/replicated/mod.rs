@@ -104,6 +104,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 
+/// A callback that receives an encoded command and its result.
+pub type CommitObserver = Box<dyn Fn(&[u8], &Committed) + Send + Sync>;
+
 /// A ledger that replicates each group on several nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct Replicated(Arc<Shared>);
@@ -121,6 +124,12 @@ impl Replicated {
     /// node last received them.
     pub fn watch_cluster_info(&self) -> watch::Receiver<Arc<ClusterInfo>> {
         self.0.cluster.subscribe()
+    }
+
+    /// Calls `observer` whenever a partition has committed a command that this node proposed. The
+    /// simulation measures its coverage with it. Only the first observer is kept.
+    pub fn observe_commits(&self, observer: CommitObserver) {
+        self.0.commit_observer.get_or_init(|| observer);
     }
 
     /// Returns this node's id, and that of its cluster.
@@ -218,7 +227,11 @@ impl Replicated {
             return Err(Refused::TooLarge);
         }
         // The log keeps the command, and the buffer is larger than its content.
-        self.append(group, Bytes::copy_from_slice(&command), None).await
+        let committed = self.append(group, Bytes::copy_from_slice(&command), None).await?;
+        if let Some(observer) = self.0.commit_observer.get().filter(|_| group != CLUSTER_GROUP) {
+            observer(&command, &committed);
+        }
+        Ok(committed)
     }
 
     async fn append(

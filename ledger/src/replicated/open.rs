@@ -28,8 +28,8 @@ use parking_lot::{Mutex, RwLock};
 use proto::machine::StateMachine;
 use proto::{GroupId, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
@@ -238,6 +238,7 @@ impl Replicated {
             keep: Mutex::default(),
             proposals: Semaphore::new(PROPOSALS_IN_FLIGHT_MAX),
             commands: AtomicU64::default(),
+            commit_observer: OnceLock::new(),
             reads: AtomicU64::default(),
             hand_overs: HandOvers::default(),
             takeovers: Takeovers::default(),

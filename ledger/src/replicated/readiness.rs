@@ -63,13 +63,14 @@ impl Replicated {
         let known = self.0.cluster_info();
         let here = self.find_replica(CLUSTER_GROUP).filter(|_| known.has_documents);
         let here = here.ok_or(NotCaughtUp::AwaitingDocuments)?;
+        let has_leader = self.expects_leader(&here);
         if !known.caught_up {
-            let has_leader =
-                self.hears_leader(&here) || self.gossiped_leader(CLUSTER_GROUP).is_some();
             return if has_leader { Err(NotCaughtUp::AwaitingDocuments) } else { Ok(()) };
         }
         let own = here.lags.lock().own;
-        if self.is_lagging(&own) {
+        // A minority may be all that is left, so its assumed lag counts only once the others
+        // return.
+        if self.is_lagging(&own) && (has_leader || !self.is_in_minority()) {
             return Err(NotCaughtUp::StaleDocuments { lag_ms: own.lag_ms });
         }
         Ok(())

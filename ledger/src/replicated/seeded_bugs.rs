@@ -53,6 +53,8 @@ impl SeededBugs {
         ("read-without-barrier", SeededBug::ReadWithoutBarrier),
         ("time-never-returns", SeededBug::TimeNeverReturns),
         ("cut-in-one-round", SeededBug::CutInOneRound),
+        ("commit-not-stored", SeededBug::CommitNotStored),
+        ("lag-ignored", SeededBug::LagIgnored),
     ];
 
     /// Returns the bug with that name. `None` if the name is unknown or this build contains no

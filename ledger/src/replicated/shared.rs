@@ -25,8 +25,8 @@ use proto::units::{Clock, MonoMs};
 use proto::{GroupId, NodeId, codec};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 
@@ -115,6 +115,7 @@ pub(super) struct Shared {
     pub(super) keep: Mutex<Option<HistoryRetention>>,
     pub(super) proposals: Semaphore,
     pub(super) commands: AtomicU64,
+    pub(super) commit_observer: OnceLock<super::CommitObserver>,
     pub(super) reads: AtomicU64,
     pub(super) hand_overs: HandOvers,
     pub(super) takeovers: Takeovers,

@@ -74,6 +74,9 @@ macro_rules! commands {
         }
 
         impl Command {
+            /// The [name](Self::name) of each command.
+            pub const NAMES: &[&str] = &[$(stringify!($name),)*];
+
             /// Returns the command's name, for logs and metrics.
             pub const fn name(&self) -> &'static str {
                 match self { $(Self::$name { .. } => stringify!($name),)* }

@@ -701,6 +701,14 @@ Actors(ActorRequest) {
         driver: DriverId,
         session: Session,
     } -> (), |request| Route::Slot(request.driver.slot());
+    /// Copies the last positions of drivers to a new replica of their cells. Unlike [`Pings`], it is
+    /// no sign that their phones are alive. Release 0.1.0 does not know it.
+    CopyPositions {
+        node: NodeId,
+        pings: PingBatch,
+        /// For each ping, how long ago the sender last heard from its phone, in milliseconds.
+        silent_ms: Vec<u64>,
+    } -> (), |request| Route::Node(request.node);
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

@@ -5,7 +5,7 @@
 //! * [`run`]: one simulation, from a seed to its outcome. [`search`]: many seeds, in child
 //!   processes, with their report.
 //! * [`run::bootstrap`]: runs without riders, whose faults hit the bootstrap of a cluster.
-//! * [`plan`]: the faults of one run, as values. [`injector`] executes them.
+//! * [`plan`]: the features and faults of one run, as values. [`injector`] causes the faults.
 //! * [`world`]: real nodes whose network, disks, time and randomness are simulated.
 //! * [`clients`]: riders, drivers and probes, which send requests to any node.
 //! * [`invariants`]: what must be true of a run, one function for each invariant.
@@ -24,3 +24,7 @@ pub mod random;
 pub mod run;
 pub mod search;
 pub mod world;
+
+/// The allocator of the shipped binary. It is faster than the system's here too.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,14 +1,13 @@
 //! `cargo sim`: replays one seed, or searches many.
 
-use clap::Parser;
-use sim_cluster::plan::fault::Kind;
-use sim_cluster::plan::schedule::{FaultWeights, Scenario, Schedule, of_kinds, usual};
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser};
+use sim_cluster::plan::options::Options;
 use sim_cluster::plan::seeded_bugs::{ALL, SeededBug};
-use sim_cluster::plan::variant::Variant;
 use sim_cluster::run::{Job, Outcome, Run, run};
 use sim_cluster::search::report::SearchReport;
 use sim_cluster::search::results_file::ResultsFile;
-use sim_cluster::search::{search, work};
+use sim_cluster::search::{Until, search, work};
 use sim_cluster::world::trace::Detail;
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -18,8 +17,9 @@ use std::process::ExitCode;
 
 const EXAMPLES: &str = "\
 Each seed is one simulated minute of 3, 5 or 7 real nodes, with riders, drivers and random faults.
-All faults end after 45 seconds, and then the run is checked. The same seed always gives the same
-run.
+The seed draws about half of all features and kinds of faults. All faults end after 45 seconds, and
+then the run is checked. One seed in eight is `unscaled`, and lasts five minutes. The same seed
+always gives the same run.
 
 Examples:
   Replay one seed, and print its log:
@@ -28,29 +28,23 @@ Examples:
   Write every event, and every byte sent, to a file for diff:
     cargo sim --seed 7 --trace /tmp/seven
 
-  Search:
+  Search, and see which commands and pairs of features were reached:
     cargo sim --seeds 1..200
 
   A long search that can be interrupted, and continued with the same command:
     cargo sim --seeds 1..2000 --keep /tmp/outcomes
 
   One gray fault of 40 s in each run, such as a node that is 240 ms away:
-    cargo sim --variant gray --seeds 1..200
+    cargo sim --with long-fault --seeds 1..200
 
   Rush hours: riders arrive at a constant rate, and each request costs a node time:
     cargo sim --rush --seeds 1..200
 
-  Simulation runs in which riders pay by card, and the payment provider fails too:
-    cargo sim --paid --seeds 1..200
+  Payments and silent phones in every run, and no other feature:
+    cargo sim --plain --with payments,silent-phones --seeds 1..200
 
-  Simulation runs in which riders call for help, and the dispatch centre fails too:
-    cargo sim --emergencies --seeds 1..200
-
-  Simulation runs in which an operator opens the live map:
-    cargo sim --map --seeds 1..200
-
-  Simulation runs in two regions, of which the first loses all machines and disks:
-    cargo sim --regions 2 --seeds 1..200
+  See whether a violation needs a feature. The seed keeps its other choices:
+    cargo sim --seed 7 --without office
 
   Clusters that start from a seed list, while seeds crash, are cut off and lose their disks:
     cargo sim --bootstrap --seeds 1..500
@@ -58,7 +52,7 @@ Examples:
   Drivers who lie, riders who do not pay, and a stranger who floods the emergency service:
     cargo sim --adversaries --seeds 1..100
 
-  Only lost disks and power cuts, besides crashes, as JSON:
+  Only lost disks and power cuts, as JSON:
     cargo sim --seeds 1..200 --only wipe,power-loss --json
 
 Exit status: 0 if no invariant was violated, 1 if one was, 2 if the command is invalid or failed. A
@@ -82,56 +76,21 @@ struct Args {
     #[arg(long, value_name = "N")]
     jobs: Option<usize>,
 
-    /// Use only these kinds of faults, besides crashes. Their names are those of the table.
-    #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = parse_fault_kind)]
-    only: Vec<Kind>,
+    #[command(flatten)]
+    options: Options,
 
-    /// Simulate rush hours instead of ordinary runs: after the last fault, riders must be served as
-    /// before.
-    #[arg(long)]
-    rush: bool,
-
-    /// Let riders pay by card in every run. Otherwise they do in one of eight.
-    #[arg(long, conflicts_with = "rush")]
-    paid: bool,
-
-    /// Let riders call for help in every run. Otherwise they do in one of eight.
-    #[arg(long, conflicts_with = "rush")]
-    emergencies: bool,
-
-    /// Let an operator open the live map in every run. Otherwise they do in one of 16.
-    #[arg(long, conflicts_with = "rush")]
-    map: bool,
-    /// Let every run have two cities and their operators. Otherwise one of eight has.
-    #[arg(long, conflicts_with_all = ["rush", "paid"])]
-    cities: bool,
-
-    /// Simulate the bootstrap of clusters instead of ordinary runs: one seed list must never give
-    /// two clusters.
-    #[arg(long, conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities", "regions", "only"])]
-    bootstrap: bool,
-
-    /// Simulate cheating drivers and riders, and a flood of fake emergencies, instead of ordinary
-    /// runs.
-    #[arg(long, conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities", "regions", "only", "bootstrap"])]
-    adversaries: bool,
-
-    /// Number of regions. With 2, the first one loses all machines and disks, and drivers' phones
-    /// bring its trips to the second one.
-    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=2), conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities"])]
-    regions: u16,
-
-    /// Give every run this variant. Otherwise four of eleven seeds above 40 have one.
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities", "regions", "only", "bootstrap", "adversaries"])]
-    variant: Option<Variant>,
+    /// Fail if the search misses a pair of the features that are drawn 1 in 2, or a command that
+    /// no other test is listed for. That needs about 40 seeds. Pairs with faults do not count.
+    #[arg(long, conflicts_with = "seed")]
+    require_coverage: bool,
 
     /// Append each outcome to this file, and skip seeds whose outcome is in it. The table covers
     /// all seeds of --seeds.
-    #[arg(long, value_name = "FILE", requires = "seeds")]
+    #[arg(long, value_name = "FILE", conflicts_with = "seed")]
     keep: Option<PathBuf>,
 
     /// Write every event of the run to this file. Needs --seed.
-    #[arg(long, value_name = "FILE", requires = "seed")]
+    #[arg(long, value_name = "FILE", conflicts_with = "seeds")]
     trace: Option<PathBuf>,
 
     /// Include openraft's debug events in the trace. Needs --trace.
@@ -143,7 +102,8 @@ struct Args {
     json: bool,
 
     /// Enable this seeded bug in all nodes, or each seeded bug in turn (`all`), until a run
-    /// violates an invariant. This shows that the search can find bugs.
+    /// violates an invariant. This shows that the search can find bugs. Each bug has its own
+    /// default for the options that choose features and faults.
     #[cfg(feature = "seeded-bugs")]
     #[arg(long, value_name = "NAME", conflicts_with = "keep", value_parser = parse_bug_name)]
     seeded_bug: Option<String>,
@@ -159,14 +119,6 @@ fn parse_seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
     let first = number(first)?;
     let last = number(last)?;
     if first > last { Err("the range is empty".into()) } else { Ok(first..=last) }
-}
-
-fn parse_fault_kind(text: &str) -> Result<Kind, String> {
-    let all = || Kind::RANDOM.into_iter().chain([Kind::Blank, Kind::HungDisk]);
-    all().find(|kind| kind.as_str() == text).ok_or_else(|| {
-        let names: Vec<&str> = all().map(Kind::as_str).collect();
-        format!("must be one of {}", names.join(", "))
-    })
 }
 
 #[cfg(feature = "seeded-bugs")]
@@ -204,79 +156,30 @@ impl Args {
         self.jobs.unwrap_or(cores).max(1)
     }
 
-    fn fault_weights(&self) -> FaultWeights {
-        let seeded = self.seeded_bug().and_then(SeededBug::named);
-        match seeded {
-            _ if !self.only.is_empty() => of_kinds(&self.only),
-            Some(bug) => bug.fault_weights(),
-            None => usual(),
-        }
+    fn options(&self, bug: Option<&SeededBug>) -> Options {
+        let bug = bug.filter(|_| self.options == Options::default());
+        bug.map_or_else(|| self.options.clone(), SeededBug::options)
     }
 
     /// The job of a seed.
     fn job(&self, seed: u64, detail: Detail) -> Job {
-        let seeded = self.seeded_bug().and_then(SeededBug::named);
-        let rush = self.rush || seeded.is_some_and(|it| it.rush);
-        let paid = self.paid || seeded.is_some_and(|it| it.pays);
-        let calls = self.emergencies || seeded.is_some_and(|it| it.calls);
-        let map = self.map || seeded.is_some_and(|it| it.map);
-        let regions = self.regions > 1 || seeded.is_some_and(|it| it.regions);
-        let requested =
-            [(self.bootstrap, Scenario::Bootstrap), (self.adversaries, Scenario::Adversaries)];
-        let requested = requested.into_iter().find_map(|(is, scenario)| is.then_some(scenario));
-        let scenario = requested.or(seeded.map(|it| it.scenario)).unwrap_or(Scenario::City);
-        let is_ordinary =
-            !(paid || calls || map || regions || self.cities) && self.fault_weights() == usual();
-        let variant = self
-            .variant
-            .or(seeded.and_then(|it| it.variant))
-            .or(Variant::of(seed).filter(|_| is_ordinary));
-        let job = if scenario != Scenario::City {
-            Job::of(scenario, seed, detail)
-        } else if rush {
-            Job::rush(seed, Schedule::rush(seed, &self.fault_weights()), detail)
-        } else if let Some(variant) = variant {
-            Job::random(seed, variant.apply(seed, Schedule::random(seed, &usual())), detail)
-        } else {
-            let random = Schedule::random(seed, &self.fault_weights());
-            let random = if paid { random.with_payments() } else { random };
-            let random = if calls { random.with_emergencies() } else { random };
-            let random = if map { random.with_live_map() } else { random };
-            let random = if self.cities { random.with_cities() } else { random };
-            Job::random(seed, if regions { random.in_two_regions(seed) } else { random }, detail)
-        };
-        Job { seeded_bug: self.seeded_bug().map(Into::into), ..job }
+        let job = Job::new(seed, &self.options(self.seeded().first()));
+        Job { detail, seeded_bug: self.seeded_bug().map(Into::into), ..job }
     }
 
     /// The flags with which a worker, or a replay, repeats the same runs.
     fn flags(&self) -> Vec<String> {
-        let names: Vec<&str> = self.only.iter().map(|kind| kind.as_str()).collect();
-        let only = (!names.is_empty()).then(|| vec!["--only".to_owned(), names.join(",")]);
-        let seeded_bug =
-            self.seeded_bug().map(|name| vec!["--seeded-bug".to_owned(), name.to_owned()]);
-        let rush = self.rush.then(|| vec!["--rush".to_owned()]);
-        let paid = self.paid.then(|| vec!["--paid".to_owned()]);
-        let calls = self.emergencies.then(|| vec!["--emergencies".to_owned()]);
-        let map = self.map.then(|| vec!["--map".to_owned()]);
-        let cities = self.cities.then(|| vec!["--cities".to_owned()]);
-        let regions = (self.regions > 1).then(|| vec!["--regions=2".to_owned()]);
-        let workload =
-            rush.into_iter().chain(paid).chain(calls).chain(map).chain(cities).chain(regions);
-        let bootstrap = self.bootstrap.then(|| vec!["--bootstrap".to_owned()]);
-        let adversaries = self.adversaries.then(|| vec!["--adversaries".to_owned()]);
-        workload
-            .chain(bootstrap)
-            .chain(adversaries)
-            .chain(self.variant.map(|it| vec![it.flag().to_owned()]))
-            .chain(only)
-            .chain(seeded_bug)
-            .flatten()
-            .collect()
+        let mut flags = self.options.to_args();
+        flags.extend(self.seeded_bug().map(|name| format!("--seeded-bug={name}")));
+        flags
     }
 }
 
 fn main() -> ExitCode {
     let args = Args::parse();
+    if let Some(conflict) = args.options.conflict() {
+        Args::command().error(ErrorKind::ArgumentConflict, conflict).exit();
+    }
     let done = match (&args.seed, &args.seeds) {
         _ if args.worker => work(|seed| args.job(seed, Detail::Excerpt)).map(|()| true),
         (Some(seed), _) => replay(&args, *seed),
@@ -308,7 +211,7 @@ fn seeded_bugs(args: &Args, wanted: &[SeededBug], seeds: &RangeInclusive<u64>) -
     let mut missed = 0;
     let seeds: Vec<u64> = seeds.clone().collect();
     for bug in wanted {
-        let (tried, found) = find_seeded_bug(args.jobs(), bug, &seeds)?;
+        let (tried, found) = find_seeded_bug(args, bug, &seeds)?;
         missed += usize::from(found.is_none());
         let result = found.map_or("NOT FOUND".into(), |bad| {
             let invariants: BTreeSet<&str> =
@@ -316,7 +219,12 @@ fn seeded_bugs(args: &Args, wanted: &[SeededBug], seeds: &RangeInclusive<u64>) -
             let invariants: Vec<&str> = invariants.into_iter().collect();
             format!("seed {}: {}", bad.seed, invariants.join(", "))
         });
-        writeln!(io::stdout(), "{:22} {tried:>3} seeds  {result}\n    {}", bug.name, bug.what)?;
+        writeln!(
+            io::stdout(),
+            "{:22} {tried:>3} seeds  {result}\n    {}",
+            bug.name,
+            bug.description
+        )?;
     }
     writeln!(io::stdout(), "{} of {} found", wanted.len() - missed, wanted.len())?;
     Ok(missed == 0)
@@ -325,23 +233,25 @@ fn seeded_bugs(args: &Args, wanted: &[SeededBug], seeds: &RangeInclusive<u64>) -
 /// Returns the first outcome that violates an invariant with the seeded bug, and none without it.
 /// Also returns the number of seeds tried.
 fn find_seeded_bug(
-    jobs: usize,
+    args: &Args,
     bug: &SeededBug,
     seeds: &[u64],
 ) -> io::Result<(usize, Option<Outcome>)> {
-    let seeded = ["--seeded-bug".to_owned(), bug.name.to_owned()];
+    let options = args.options(Some(bug)).to_args();
+    let seeded = [options.clone(), vec![format!("--seeded-bug={}", bug.name)]].concat();
     let mut left = seeds;
     let mut tried = 0;
     loop {
-        let outcomes = search(left, jobs, &seeded, |outcome| Ok(outcome.is_bad()))?;
+        let outcomes = search(left, args.jobs(), &seeded, Until::FirstViolation, |_| Ok(()))?;
         tried += outcomes.len();
         let Some(bad) = outcomes.into_iter().find(Outcome::is_bad) else {
             return Ok((tried, None));
         };
-        let control = search(&[bad.seed], 1, &bug.control_flags(), |_| Ok(false))?;
+        let control = search(&[bad.seed], 1, &options, Until::LastSeed, |_| Ok(()))?;
         if !control.iter().any(Outcome::is_bad) {
             return Ok((tried, Some(bad)));
         }
+        writeln!(io::stderr(), "seed {} also fails without {}", bad.seed, bug.name)?;
         left = &left[left.partition_point(|seed| *seed <= bad.seed)..];
     }
 }
@@ -353,14 +263,19 @@ fn search_seeds(args: &Args, seeds: RangeInclusive<u64>) -> io::Result<bool> {
     let (old, new): (Vec<u64>, Vec<u64>) = seeds.partition(|seed| known.contains_key(seed));
     let mut outcomes: Vec<Outcome> =
         old.iter().filter_map(|seed| known.get(seed)).cloned().collect();
-    outcomes.extend(search(&new, args.jobs(), &args.flags(), |outcome| {
-        keep.iter_mut().try_for_each(|keep| keep.add(outcome))?;
-        Ok(false)
+    outcomes.extend(search(&new, args.jobs(), &args.flags(), Until::LastSeed, |outcome| {
+        keep.iter_mut().try_for_each(|keep| keep.add(outcome))
     })?);
     outcomes.sort_by_key(|outcome| outcome.seed);
-    let figures = SearchReport::of(&outcomes);
+    let mut figures = SearchReport::of(&outcomes);
+    if args.require_coverage {
+        figures.failures.extend(figures.coverage.gaps());
+    }
+    if !args.json && outcomes.iter().any(|run| !run.commands.is_empty()) {
+        write!(io::stdout(), "{}", figures.coverage)?;
+    }
     print_report(args, &figures)?;
-    Ok(figures.violations.is_empty())
+    Ok(figures.violations.is_empty() && figures.failures.is_empty())
 }
 
 fn print_report(args: &Args, figures: &SearchReport) -> io::Result<()> {

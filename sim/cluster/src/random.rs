@@ -20,6 +20,10 @@ impl SeededRng {
     pub fn one_of(&mut self, range: Range<usize>) -> usize {
         self.0.random_range(range)
     }
+    /// Returns a random element. Panics if there is none.
+    pub fn choose<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.one_of(0..all.len())]
+    }
     /// Returns 64 random bits.
     pub fn bits(&mut self) -> u64 {
         self.0.random()

@@ -7,6 +7,7 @@
 //! * [`clients`]: riders and drivers that send each request to a random node.
 //! * [`history`]: what the clients observed. [`checker`]: checks the invariants, as a pure function
 //!   of the history and of the records at the end.
+//! * [`policy`]: the default dispatch policy, scaled to the speed of a city.
 //! * [`payments`]: an emulator of the payment provider.
 //! * [`sos`]: callers and agents in emergencies, and an emulator of a dispatch centre.
 
@@ -18,6 +19,7 @@ pub mod http_server;
 pub mod money;
 pub mod node_metrics;
 pub mod payments;
+pub mod policy;
 pub mod random;
 pub mod rounding;
 pub mod sos;

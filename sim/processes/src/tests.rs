@@ -24,6 +24,7 @@ use sim_harness::clients::readback::read_back;
 use sim_harness::clients::workload::Workload;
 use sim_harness::history::History;
 use sim_harness::node_metrics::Counters;
+use sim_harness::policy::ScaledPolicy;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +43,7 @@ async fn start_node(city: &City, directory: &Path) -> Node {
                 --peer=127.0.0.1:0";
     let mut flags: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     flags.push(format!("--data-dir={}", directory.display()));
-    flags.extend(flags::flags(&fast(), city.roads.assumption(), &[]));
+    flags.extend(flags::flags(&ScaledPolicy::for_habits(&fast(), &city.roads), &[]));
     // Pickups and next rides may take as long, so that no booking is replaced because the machine
     // is slow.
     for name in ["next_patience_ms", "pickup_cap_ms", "rider_wait_ms"] {

@@ -531,7 +531,7 @@ fn a_full_supply_takes_no_new_driver_and_serves_the_old() {
 fn an_inaccurate_position_stays_so_when_the_cell_gets_another_owner() {
     let mut supply = Supply::new(VERIFY_MS);
     supply.ping(&Ping { accuracy_m: 900, ..ping(1, around(0, 0), 1) }, MonoMs(0));
-    assert_eq!(supply.positions(MonoMs(0), 10_000)[0].accuracy_m, 900);
+    assert_eq!(supply.positions(MonoMs(0), 10_000)[0].0.accuracy_m, 900);
 }
 
 #[test]
@@ -563,7 +563,7 @@ fn the_position_of_a_tracker_stays_fresh_for_30_seconds_also_at_the_next_owner()
         supply.ping(&Ping { from_tracker: true, ..ping(1, around(0, 0), at_ms) }, MonoMs(0));
         assert!(is_fresh(&supply, 30_000) && !is_fresh(&supply, 30_001));
     }
-    assert!(supply.positions(MonoMs(30_000), 10_000)[0].from_tracker);
+    assert!(supply.positions(MonoMs(30_000), 10_000)[0].0.from_tracker);
     supply.ping(&ping(1, around(0, 0), 3), MonoMs(0));
     assert!(is_fresh(&supply, 10_000) && !is_fresh(&supply, 10_001));
 }
@@ -590,8 +590,8 @@ fn a_good_fix_outlasts_a_minute_of_coarse_pings_also_at_the_next_owner() {
     old.ping(&Ping { fix_age_ms: 99_999, ..ping(1, around(0, 0), 100_000) }, MonoMs(100_000));
     let held = after_coarse_ping(&mut old, 130_000);
     let mut new = Supply::new(VERIFY_MS);
-    for ping in old.positions(MonoMs(130_000), 0) {
-        new.ping(&ping, MonoMs(130_000));
+    for (ping, heard_at) in old.positions(MonoMs(130_000), 0) {
+        new.ping(&ping, heard_at);
     }
     assert_eq!(new.fix(driver(1)), Some(held));
     for mut supply in [old, new] {

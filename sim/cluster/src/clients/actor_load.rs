@@ -11,7 +11,6 @@ use serde_json::json;
 use sim_harness::history::{Observation, Operation};
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::sleep;
 
 /// The node flag that creates a queue zone, 140 km north of all riders.
 pub const QUEUE_ZONE_FLAG: &str = "--set=policy.queue_zones=[{ name = 'rank', ring = [\
@@ -36,7 +35,7 @@ pub async fn cycle_queue(city: Rc<City>) {
         phone.try_once("POST", &format!("/v1/drivers/{me}/{duty}"), Some(&json!({}))).await;
         let ping = json!({ "lat": IN_ZONE.0, "lng": IN_ZONE.1, "ts": now_ms() });
         phone.try_once("POST", &format!("/v1/drivers/{me}/location"), Some(&ping)).await;
-        sleep(DUTY_CHANGE_INTERVAL).await;
+        city.pause(DUTY_CHANGE_INTERVAL).await;
     }
 }
 
@@ -44,7 +43,7 @@ pub async fn cycle_queue(city: Rc<City>) {
 pub async fn upload_trails(city: Rc<City>) {
     let mut phone = city.phone("trail uploader");
     while !city.is_closing() {
-        sleep(UPLOAD_INTERVAL).await;
+        city.pause(UPLOAD_INTERVAL).await;
         let newest =
             city.history.read().into_iter().rev().find_map(|Observation { operation, .. }| {
                 let Operation::AcceptAcked { trip, driver, .. } = operation else { return None };

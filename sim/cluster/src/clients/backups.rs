@@ -25,7 +25,6 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
 
 /// The pause between two backups, in milliseconds.
 const PAUSE_MS: Range<u64> = 2_000..8_000;
@@ -39,7 +38,7 @@ pub async fn run(city: Rc<City>) {
     let mut phone = city.phone("backups");
     let mut stored = BackupObjects::new();
     while !city.is_closing() && !city.is_closed() {
-        sleep(phone.rng().ms(PAUSE_MS)).await;
+        city.pause(phone.rng().ms(PAUSE_MS)).await;
         let before = city.history.read();
         // A backup may fail while nodes are down.
         let Some(names) = pull(&city, &mut phone, &mut stored).await else { continue };

@@ -6,13 +6,13 @@ use crate::world::libc_overrides;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The last events must arrive this long before the end of the run.
-const LEFT_AT_END: Duration = Duration::from_secs(3);
+/// The last events must arrive this long after the last fault.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(62);
 
 /// Waits for the last events, and compares what the consumer has taken with the records at the end.
 pub async fn check(city: &City) -> Vec<Violation> {
     let Some(sink) = city.cluster.sink() else { return Vec::new() };
-    let until = city.plan.end.saturating_sub(LEFT_AT_END);
+    let until = city.plan.heal + DELIVERY_TIMEOUT;
     let at_end = city.at_end.borrow().clone();
     while !sink.check(&at_end).is_empty() && libc_overrides::now() < until {
         sleep(POLL_INTERVAL).await;

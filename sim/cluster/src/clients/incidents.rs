@@ -108,7 +108,7 @@ pub async fn run(city: Rc<City>) -> Result<Vec<Violation>, JoinError> {
     let mut callers = Vec::new();
     while !city.is_closing() {
         callers.push(spawn_local(call(Rc::clone(&city), callers.len(), rng.bits())));
-        sleep(CALL_INTERVAL).await;
+        city.pause(CALL_INTERVAL).await;
     }
     for caller in callers {
         caller.await?;

@@ -38,10 +38,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// Opens and closes the map until all faults have ended.
 pub async fn run(city: Rc<City>) {
-    // Nobody has opened a map yet. The earlier requests were for the list of partitions.
-    let before = city.cluster.map_requests();
-    sleep(PERIOD).await;
-    city.report_violations(check_idle_without_viewers(&before, &city.cluster.map_requests()));
+    check_idle(&city).await;
     let mut phone = city.phone("wanderer");
     let body = json!({
         "name": "wanderer", "external_id": "wanderer", "vehicle": { "type": "SEDAN" },
@@ -60,9 +57,9 @@ pub async fn run(city: Rc<City>) {
             tracing::debug!(node, %error, "live map stream disconnected");
         }
         let pause = phone.rng().ms(CLOSED_MS);
-        sleep(pause).await;
+        city.pause(pause).await;
     }
-    check_idle_after_close(&city).await;
+    check_idle(&city).await;
 }
 
 fn is_over(city: &City) -> bool {
@@ -112,9 +109,9 @@ pub async fn next_event(map: &mut Lines<BufReader<TcpStream>>, layer: &str) -> i
     Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the map"))
 }
 
-/// Checks that nodes ask for nothing once the map is closed. During faults, a suspended node may
-/// not know yet that it is.
-async fn check_idle_after_close(city: &City) {
+/// Checks that nodes ask for nothing while no map is open. One quiet period suffices, because a
+/// drain sends the same request, and a suspended node may not know yet that the map was closed.
+async fn check_idle(city: &City) {
     for period in 1..=PERIODS_MAX {
         let before = city.cluster.map_requests();
         sleep(PERIOD).await;

@@ -3,6 +3,8 @@
 pub mod accountant;
 pub mod actor_load;
 pub mod backups;
+pub mod document_probe;
+pub mod duty_probe;
 pub mod events;
 pub mod incidents;
 pub mod live_map;
@@ -28,6 +30,7 @@ use crate::invariants::recovered::RiderArrival;
 use crate::invariants::served::WriteAvailability;
 use crate::invariants::takeover::Takeovers;
 use crate::plan::fault::Fault;
+use crate::plan::feature::Feature;
 use crate::plan::schedule::Schedule;
 use crate::random::SeededRng;
 use crate::world::clock::TrueClock;
@@ -59,6 +62,10 @@ use tokio::time::sleep;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of polls in one wait: 360 polls of 250 ms are a minute and a half.
 const POLLS_MAX: u32 = 360;
+/// When the riders of a quiet city must have finished.
+const QUIET_DEADLINE: Duration = Duration::from_secs(88);
+/// Where the honest rides are: inside the office's first city, and beyond the reach of all cars.
+const HONEST_RIDES_AT: (f64, f64) = (CITY_CENTRE.0 - 0.09, CITY_CENTRE.1 - 0.18);
 
 /// How riders and drivers behave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,6 +132,8 @@ pub struct City {
     pub emergencies: Emergencies,
     /// Number of pictures that the live map has shown.
     pub pictures: Cell<usize>,
+    /// Number of hails that their driver accepted.
+    pub hailed_rides: Cell<u64>,
     pub waiting_bills: Cell<WaitingBillStats>,
     /// Checks from the two sides of cuts.
     pub position_probes: RefCell<Vec<Probe>>,
@@ -163,10 +172,11 @@ impl City {
     pub fn new(
         seed: u64,
         plan: Rc<Schedule>,
-        (workload, rules): (Workload, RetryMode),
+        workload: Workload,
+        rules: RetryMode,
         cluster: Rc<Cluster>,
     ) -> Rc<Self> {
-        let deadline = plan.end.saturating_sub(Duration::from_secs(2));
+        let deadline = plan.end().saturating_sub(Duration::from_secs(2));
         let lines = ClientContext::to(cluster.surviving_machines(), deadline, rules);
         let history = Arc::new(History::begin(Arc::new(TrueClock)));
         let counters = Arc::new(ClientCounters::new(MACHINES_MAX));
@@ -193,6 +203,7 @@ impl City {
             office: Office::default(),
             emergencies: Emergencies::default(),
             pictures: Cell::default(),
+            hailed_rides: Cell::default(),
             waiting_bills: Cell::default(),
             position_probes: RefCell::default(),
             opened: Cell::default(),
@@ -247,18 +258,21 @@ impl City {
     /// When everything that clients wait for must have ended.
     pub fn deadline(&self) -> Duration {
         match self.workload {
-            Workload::Quiet => self.lines.until,
+            Workload::Quiet => QUIET_DEADLINE,
             Workload::Chaotic | Workload::Rush => self.plan.heal + converged::TIMEOUT,
         }
     }
 
     /// Returns when the search of the newest booking must have ended.
     fn end_of_last_search(&self) -> Duration {
+        if self.plan.has(Feature::Unscaled) {
+            return self.deadline() + converged::CANCEL_GRACE;
+        }
         let is_booked =
             |seen: &&Observation| matches!(seen.operation, Operation::BookingAcked { .. });
         let booked_ms = self.history.read().iter().rfind(is_booked).map_or(0, |seen| seen.at_ms);
         let age = Duration::from_millis(self.history.now_ms().saturating_sub(booked_ms));
-        let search = converged::SEARCH + converged::POOL_EXTRA_TIME * u32::from(self.plan.nexts);
+        let search = converged::longest_search(&self.plan.policy().policy);
         (libc_overrides::now() + search).saturating_sub(age)
     }
 
@@ -273,8 +287,7 @@ impl City {
                 searches_end.get_or_insert_with(|| self.end_of_last_search());
             }
             let deadline = self.deadline().max(searches_end.unwrap_or_default())
-                + converged::MISSED_RIDE * u32::from(has_moved)
-                + converged::LONG_SEARCH_EXTRA_TIME * u32::from(self.plan.is_patient);
+                + converged::MISSED_RIDE * u32::from(has_moved);
             let late = |more, riders: u64| libc_overrides::now() >= deadline + more && riders > 0;
             let (searching, riding) = (self.counters.searching.get(), self.counters.riding.get());
             if late(Duration::ZERO, searching) || late(ride, riding) {
@@ -320,36 +333,17 @@ impl City {
             rush::run_rush_hour(&self).await;
             return Ok(());
         }
-        if self.plan.pays {
+        if self.plan.has(Feature::Payments) {
             people::accept_payments(&self).await;
         }
         let mut operators = None;
-        if self.plan.office {
+        if self.plan.has(Feature::Office) {
             office::create_cities(&self).await;
             operators = Some(spawn_local(office::run(Rc::clone(&self))));
         }
-        let mut others = Vec::new();
-        let mut calls = None;
-        if self.workload == Workload::Chaotic {
-            calls = self.plan.calls.then(|| spawn_local(incidents::run(Rc::clone(&self))));
-            others = write_probe::all(&self);
-            others.push(spawn_local(position_probe::run(Rc::clone(&self))));
-            others.push(spawn_local(Rc::clone(&self).operate()));
-            if self.plan.regions == 1 {
-                others.push(spawn_local(read_probe::run(Rc::clone(&self))));
-                others.extend(self.plan.hails.then(|| spawn_local(people::hail(Rc::clone(&self)))));
-            }
-            if self.plan.pays && self.plan.regions == 1 {
-                others.push(spawn_local(backups::run(Rc::clone(&self))));
-            }
-        }
-        if self.plan.actor_panics {
-            others.push(spawn_local(actor_load::cycle_queue(Rc::clone(&self))));
-            others.push(spawn_local(actor_load::upload_trails(Rc::clone(&self))));
-        }
-        if self.plan.map {
-            others.push(spawn_local(live_map::run(Rc::clone(&self))));
-        }
+        let has_callers = self.workload == Workload::Chaotic && self.plan.has(Feature::Emergencies);
+        let calls = has_callers.then(|| spawn_local(incidents::run(Rc::clone(&self))));
+        let others = self.spawn_background_clients();
         let drivers: Vec<_> =
             (0..self.plan.drivers).map(|n| spawn_local(drive(Rc::clone(&self), n))).collect();
         let riders: Vec<_> =
@@ -379,7 +373,7 @@ impl City {
         }
         drivers.iter().for_each(JoinHandle::abort);
         let at_end = self.people.read_back().await;
-        if self.plan.office {
+        if self.plan.has(Feature::Office) {
             office::check_cities(&self, &at_end).await;
         }
         *self.at_end.borrow_mut() = at_end;
@@ -401,16 +395,51 @@ impl City {
         if self.workload == Workload::Chaotic && self.rested.get().is_some() {
             self.report_violations(accountant::audit(&self).await);
         }
-        // These riders are in no city of the office, and have no card.
-        if self.plan.sets_clocks() && !self.plan.office && !self.plan.pays {
-            let found = bills::check(
-                self.people.take_honest_rides((CITY_CENTRE.0 - 1.0, CITY_CENTRE.1)).await,
-            );
+        if self.plan.sets_clocks() {
+            let found = bills::check(self.people.take_honest_rides(HONEST_RIDES_AT).await);
             self.report_violations(
                 found.iter().map(|one| Violation::new(one.invariant(), one.to_string())),
             );
         }
         Ok(())
+    }
+
+    /// Starts the probes, and the clients of features that end by themselves when the city closes.
+    fn spawn_background_clients(self: &Rc<Self>) -> Vec<JoinHandle<()>> {
+        let city = || Rc::clone(self);
+        let has = |feature| self.plan.has(feature);
+        let mut tasks = Vec::new();
+        if self.workload == Workload::Chaotic {
+            tasks = write_probe::all(self);
+            tasks.push(spawn_local(position_probe::run(city())));
+            tasks.push(spawn_local(city().operate()));
+            if !has(Feature::TwoRegions) {
+                tasks.push(spawn_local(read_probe::run(city())));
+                tasks.push(spawn_local(document_probe::run(city())));
+            }
+        }
+        if has(Feature::ActorPanics) {
+            tasks.push(spawn_local(actor_load::cycle_queue(city())));
+            tasks.push(spawn_local(actor_load::upload_trails(city())));
+        }
+        tasks.extend(has(Feature::Hails).then(|| spawn_local(people::hail(city()))));
+        tasks.extend(has(Feature::Payments).then(|| spawn_local(backups::run(city()))));
+        tasks.extend(has(Feature::LiveMap).then(|| spawn_local(live_map::run(city()))));
+        tasks.extend(has(Feature::Unscaled).then(|| spawn_local(duty_probe::run(city()))));
+        tasks
+    }
+
+    /// Lets a client pause between two actions. The pause is longer in an unscaled run, but that
+    /// does not delay the end of the run.
+    pub async fn pause(&self, usual: Duration) {
+        let until_heal = self.plan.heal.saturating_sub(libc_overrides::now());
+        sleep((usual * self.plan.slowdown()).min(until_heal).max(usual)).await;
+    }
+
+    /// Returns the longitude of the middle of the town. Around [`CITY_CENTRE`] the town spans two
+    /// ring keys, and 700 m further east only one.
+    pub fn town_lng(&self) -> f64 {
+        CITY_CENTRE.1 + if self.plan.has(Feature::OneRingKey) { 0.008 } else { 0.0 }
     }
 
     /// Executes the commands for operators.
@@ -500,10 +529,8 @@ impl City {
             let members = view["members"].as_array().cloned().unwrap_or_default();
             let known: Vec<String> =
                 members.iter().map(|m| format!("{} {}", m["node"], m["generation"])).collect();
-            let documents = match self.plan.office {
-                true => get_once(*node, "/v1/documents").await.map_err(|e| e.to_string())?.1,
-                false => Value::Null,
-            };
+            let (_, documents) =
+                get_once(*node, "/v1/documents").await.map_err(|e| e.to_string())?;
             views.insert(format!("{} {known:?} {documents}", view["ring_version"]), *node);
             let me = http(*node).to_string();
             if members.len() != here.len() || members.iter().all(|m| m["http"] != me) {

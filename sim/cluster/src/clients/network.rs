@@ -52,6 +52,7 @@ impl ClientNetwork {
     ) -> Result<(Response<Bytes>, ResponseClass), NoResponse> {
         let name = format!("{} {}", request.method(), request.uri());
         let path = (request.method() == "POST").then(|| request.uri().path().to_owned());
+        tracing::debug!(request = name, "client sends a request");
         let response = exchange(request).await?;
         let is_problem = !response.status().is_success();
         let problem = is_problem.then(|| serde_json::from_slice(response.body()).ok()).flatten();

@@ -3,11 +3,12 @@
 
 mod inspector;
 
-use super::prices::{sedan, surge_line, surge_of};
-use super::{CITY_CENTRE, City, expect_success, maybe_id, place, poll_until, text};
+use super::prices::{payment_settings, sedan, surge_line, surge_of};
+use super::{CITY_CENTRE, City, expect_success, maybe_id, now_ms, place, poll_until, text};
 use crate::clients::phone::{ATTEMPT_TIMEOUT, NO_RESPONSE, Phone, get_once};
 use crate::invariants::Violation;
 use crate::invariants::covered::Checks;
+use crate::plan::feature::Feature;
 use crate::world::hosts::name;
 use crate::world::libc_overrides;
 use futures_util::future::join_all;
@@ -40,8 +41,6 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long after a node has received the switch its prices may still have surge.
 const SURGE_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The meridian between the two cities. No pickup is exactly there.
-const BORDER_LNG: f64 = CITY_CENTRE.1 + 0.000_005;
 /// Size of each city, in degrees.
 const SIZE: f64 = 0.2;
 /// Number of offers by operators between two changes of prices.
@@ -58,8 +57,6 @@ const EDITS_PER_SURGE_TOGGLE: usize = 3;
 pub struct Office {
     /// Changes of the policy.
     pub edits: Cell<usize>,
-    /// Offers that reached a driver.
-    pub chosen: Cell<usize>,
     /// What they have checked.
     pub checks: Cell<Checks>,
 }
@@ -85,9 +82,14 @@ pub const fn home_of(driver: usize) -> usize {
     driver % 2 + 1
 }
 
+/// Returns the meridian between the two cities. No pickup is exactly there.
+fn border_lng(city: &City) -> f64 {
+    city.town_lng() + 0.000_005
+}
+
 /// A booking, from the JSON of the API.
-fn as_ride(booking: BookingId, value: &Value) -> Ride {
-    let west = value["pickup"]["lng"].as_f64().is_some_and(|lng| lng < BORDER_LNG);
+fn as_ride(city: &City, booking: BookingId, value: &Value) -> Ride {
+    let west = value["pickup"]["lng"].as_f64().is_some_and(|lng| lng < border_lng(city));
     let offers = value["offers"].as_array().into_iter().flatten();
     Ride {
         booking,
@@ -108,7 +110,7 @@ pub async fn check_cities(city: &City, at_end: &AtEnd) {
     let mut rides = Vec::new();
     for booking in at_end.bookings.keys() {
         let read = phone.get(&format!("/v1/bookings/{booking}")).await;
-        rides.extend(read.ok().map(|value| as_ride(*booking, &value)));
+        rides.extend(read.ok().map(|value| as_ride(city, *booking, &value)));
     }
     let mut homes = BTreeMap::new();
     for driver in at_end.drivers.keys() {
@@ -125,10 +127,10 @@ pub async fn create_cities(city: &City) {
     let mut phone = city.phone("planner");
     let south = CITY_CENTRE.0 - SIZE / 2.0;
     let north = CITY_CENTRE.0 + SIZE / 2.0;
-    for (number, west) in [(1, BORDER_LNG - SIZE), (2, BORDER_LNG)] {
+    for (number, west) in [(1, border_lng(city) - SIZE), (2, border_lng(city))] {
         let east = west + SIZE;
         let body = json!({
-            "name": format!("city {number}"), "to": [3 - number], "currency": "USD",
+            "name": format!("city {number}"), "to": [3 - number], "currency": "EUR",
             "rings": [[[south, west], [south, east], [north, east], [north, west]]],
             "languages": ["en"], "time_zone": "America/New_York",
         });
@@ -138,8 +140,8 @@ pub async fn create_cities(city: &City) {
     }
     poll_until("all nodes have the cities", async || {
         for node in city.cluster.running() {
-            let (_, all) = get_once(node, "/v1/documents").await.ok()?;
-            (all["documents"].as_array()?.len() == 2).then_some(())?;
+            let (_, last) = get_once(node, "/v1/documents/city.2").await.ok()?;
+            (last["version"] == 1).then_some(())?;
         }
         Some(())
     })
@@ -158,14 +160,14 @@ async fn work(city: &City) -> Vec<AckedVersion> {
     let mut acked: Vec<AckedVersion> = Vec::new();
     while !city.is_closing() {
         let surge_min_bp = 1_000 * phone.rng().one_of(11..19);
-        if set_surge(&mut phone, surge_min_bp, &mut acked).await.is_none() {
+        if set_surge(city, &mut phone, surge_min_bp, &mut acked).await.is_none() {
             break; // the run reports it
         }
         city.office.edits.set(acked.len());
         for _ in 0..OFFERS {
-            offer(city, &mut phone).await;
+            offer(&mut phone).await;
             let pause = phone.rng().ms(PAUSE_MS);
-            sleep(pause).await;
+            city.pause(pause).await;
         }
         if acked.len().is_multiple_of(EDITS_PER_SURGE_TOGGLE) {
             toggle_surge(city, &mut phone).await;
@@ -176,11 +178,18 @@ async fn work(city: &City) -> Vec<AckedVersion> {
 
 /// Sets the lowest surge, and allows the highest. Returns the new version of the policy, or `None`
 /// without a response.
-async fn set_surge(phone: &mut Phone, min_bp: usize, acked: &mut Vec<AckedVersion>) -> Option<u64> {
+async fn set_surge(
+    city: &City,
+    phone: &mut Phone,
+    min_bp: usize,
+    acked: &mut Vec<AckedVersion>,
+) -> Option<u64> {
     let why = format!("change {}", acked.len() + 1);
     let rule = json!({ "set": { "surge_min_bp": min_bp, "surge_max_bp": SURGE_MAX_BP } });
-    let body = json!({ "base": {}, "rules": [rule] });
-    let version = acked.last().map_or(0, |last| last.version);
+    let body = json!({ "base": payment_settings(&city.plan), "rules": [rule] });
+    // Accepting payments was the first change.
+    let first = u64::from(city.plan.has(Feature::Payments));
+    let version = acked.last().map_or(first, |last| last.version);
     let change = json!({ "version": version, "why": why, "body": body });
     let set = match phone.put("/v1/documents/policy", change).await {
         Err(refused) if refused.code == NO_RESPONSE => return None,
@@ -192,7 +201,7 @@ async fn set_surge(phone: &mut Phone, min_bp: usize, acked: &mut Vec<AckedVersio
 }
 
 /// Offers a waiting booking to some driver, who may be busy or of another city.
-async fn offer(city: &City, phone: &mut Phone) {
+async fn offer(phone: &mut Phone) {
     let waiting = list(phone, "bookings", "state=PENDING").await;
     let drivers = list(phone, "drivers", "limit=200").await;
     // The others only probe the cluster.
@@ -206,9 +215,7 @@ async fn offer(city: &City, phone: &mut Phone) {
     let path = format!("/v1/bookings/{}/offers", text(booking, "booking_id"));
     let body = json!({ "driver_id": driver["driver_id"] });
     // It may be refused for many reasons. Then the search goes on without it.
-    if phone.try_once("POST", &path, Some(&body)).await.is_some() {
-        city.office.chosen.set(city.office.chosen.get() + 1);
-    }
+    phone.try_once("POST", &path, Some(&body)).await;
 }
 
 async fn list(phone: &mut Phone, kind: &str, query: &str) -> Vec<Value> {
@@ -264,7 +271,7 @@ pub async fn audit(city: &City, notes: Notes) {
     let mut phone = city.phone("auditor");
     observed.audit(city);
     // Without a lowest surge, quotes show the table that was committed during the faults.
-    let Some(version) = set_surge(&mut phone, 10_000, &mut acked).await else { return };
+    let Some(version) = set_surge(city, &mut phone, 10_000, &mut acked).await else { return };
     sleep(PROPAGATION_TIMEOUT).await;
     let nodes = city.cluster.running();
     let versions = join_all(nodes.iter().map(|node| get_once(*node, "/v1/documents/policy"))).await;
@@ -278,10 +285,15 @@ pub async fn audit(city: &City, notes: Notes) {
     read_history(city, &mut phone, &acked).await;
 }
 
-/// Checks the surge that these nodes quote. No minute begins between the end of the faults and the
-/// end of the run.
+/// Checks the surge that these nodes quote.
 async fn compare_quotes(city: &City, nodes: &[usize]) {
-    let line = async |node: &usize| surge_line(&mut city.phone("passer-by"), *node).await;
+    // A new surge table applies with each minute.
+    poll_until("no minute begins", async || {
+        (5..55).contains(&(now_ms() / 1_000 % 60)).then_some(())
+    })
+    .await;
+    let line =
+        async |node: &usize| surge_line(&mut city.phone("passer-by"), *node, city.town_lng()).await;
     let lines: Result<Vec<_>, _> = join_all(nodes.iter().map(line)).await.into_iter().collect();
     let wrong = lines.as_deref().map_or_else(|refused| vec![refused.clone()], surge::check);
     city.report_violations(wrong.into_iter().map(|what| Violation::new(ONE_SURGE, what)));

@@ -4,9 +4,13 @@
 use super::network::ClientNetwork;
 use super::office::home_of;
 use super::phone::{ClientContext, Party, get_once};
+use super::prices::{TOLL, payment_settings};
 use super::wallets;
-use super::{CITY_CENTRE, City, Workload, expect_success, id, maybe_id, poll_until, text};
+use super::{
+    CITY_CENTRE, City, POLL_INTERVAL, Workload, expect_success, id, maybe_id, poll_until, text,
+};
 use crate::invariants::Violation;
+use crate::plan::feature::Feature;
 use crate::plan::schedule::Schedule;
 use crate::world::clock::TrueClock;
 use crate::world::libc_overrides;
@@ -18,7 +22,7 @@ use sim_harness::checker::liveness::RECOVERY_MS;
 use sim_harness::city::Request;
 use sim_harness::city::clock::CityMs;
 use sim_harness::city::travel::Routes;
-use sim_harness::clients::context::Habits;
+use sim_harness::clients::context::{Habits, Silences};
 use sim_harness::clients::counters::ClientCounters;
 use sim_harness::clients::payments::PaymentProvider;
 use sim_harness::clients::population::{Population, Setup};
@@ -32,16 +36,17 @@ use tokio::time::sleep;
 
 /// Bookings of each rider in a quiet city, one after the other.
 pub const RIDES: usize = 2;
-/// In one of this many runs with faults, drivers are slow. A cluster that takes busy drivers for free
-/// ones then has time to show it.
-const SLOW_ONE_IN: u64 = 5;
+/// The speed of cars in quiet runs and rush hours, in m/s. A ride then takes about a second.
+const FAST_MPS: f64 = 600.0;
+/// How many times as fast as nodes estimate the cars of an unscaled run are. That is 86 km/h, so a
+/// driver completes several rides in five minutes.
+const UNSCALED_CAR_SPEEDUP: f64 = 4.0;
+/// The mean pause between two polls of a rider, in milliseconds.
+const POLL_MS: u64 = 400;
 
-/// How far north of [`CITY_CENTRE`] the outskirts begin and end, in degrees: 2.0 to 3.9 km. By the default
-/// policy's estimate, that is 6 to 16 minutes from every place in town.
-const OUTSKIRTS: (f64, f64) = (0.018, 0.035);
-
-/// The extra that drivers may add where riders pay.
-const TOLL: &str = "Toll";
+/// How far north of [`CITY_CENTRE`] the outskirts begin and end, in degrees: 1.9 to 2.2 km. By the
+/// default policy's estimate, that is 5 to 10 minutes from every place in town.
+const OUTSKIRTS: (f64, f64) = (0.017, 0.020);
 
 /// Creates the riders and drivers for a plan.
 pub(super) fn population(
@@ -50,46 +55,6 @@ pub(super) fn population(
     history: Arc<History>,
     counters: Arc<ClientCounters>,
 ) -> Population {
-    let quiet = Habits {
-        think_ms: (100, 1_500),
-        acceptance: 0.7,
-        declines_once: true,
-        boarding_ms: 150,
-        ping_ms: 500,
-        quotes_first: plan.office,
-        reads_price_ms: 2_000,
-        payment_trouble_one_in: 4,
-        races_for_bills: plan.pays,
-        tips: cluster.provider().is_some(),
-        // Another region, and the policies that the office sets, have no extras.
-        extra: cluster
-            .provider()
-            .and(Some(TOLL))
-            .filter(|_| plan.regions == 1 && !plan.office && !plan.shares),
-        silence_max: Duration::from_secs(4),
-        ..Habits::usual(1.0)
-    };
-    let habits = match workload {
-        Workload::Quiet => quiet,
-        Workload::Chaotic | Workload::Rush => Habits {
-            think_ms: (50, 900),
-            acceptance: 0.88,
-            declines_once: false,
-            ignoring: 0.08,
-            sharing: if plan.shares { 0.7 } else { 0.0 },
-            driver_cancels: 0.08,
-            rider_cancels: 0.2,
-            ..quiet
-        },
-    };
-    // Slow cars leave time for a change of the driver, for a next ride, for company, or for the loss of a region.
-    let is_slow = plan.changes
-        || plan.nexts
-        || plan.shares
-        || plan.regions > 1
-        || seed.is_multiple_of(SLOW_ONE_IN);
-    let slow_mps = if plan.shares { 70.0 } else { 170.0 };
-    let speed_mps = if is_slow && workload == Workload::Chaotic { slow_mps } else { 600.0 };
     let setup = Setup {
         seed,
         addresses: lines.addresses.clone(),
@@ -97,23 +62,79 @@ pub(super) fn population(
         clock: Arc::new(TrueClock),
         history,
         counters,
-        habits,
-        routes: Routes::straight(speed_mps, 1.0),
+        habits: habits(plan, workload),
+        routes: routes(plan, workload),
+        poll_ms: POLL_MS * u64::from(plan.slowdown()),
         try_ms: lines.rules.try_ms(),
         provider: cluster
             .provider()
             .map(|provider| Arc::clone(provider) as Arc<dyn PaymentProvider>),
-        loses_region: plan.regions > 1,
+        loses_region: plan.has(Feature::TwoRegions),
     };
     Population::new(setup).expect("it has a transport")
 }
 
-/// Returns a random place at most 300 m north or south, and east or west, of [`CITY_CENTRE`].
-///
-/// That square spans two ring keys, so the cars of one would hide an owner that cannot serve the other. Runs that
-/// check availability therefore move it 700 m east, into one key.
+/// All times of these habits are simulated times, and no city times.
+fn habits(plan: &Schedule, workload: Workload) -> Habits {
+    let slowdown = u64::from(plan.slowdown());
+    let pays = plan.has(Feature::Payments);
+    let quiet = Habits {
+        think_ms: (100, 1_500),
+        acceptance: 0.7,
+        declines_once: true,
+        boarding_ms: 150 * slowdown,
+        ping_ms: 500 * slowdown,
+        quotes_first: plan.has(Feature::Office),
+        reads_price_ms: 2_000,
+        payment_trouble_one_in: 4,
+        races_for_bills: pays,
+        tips: pays,
+        extra: (pays && !plan.has(Feature::SharedRides)).then_some(TOLL),
+        silence_max: Duration::from_secs(4 * slowdown),
+        ..Habits::usual(1.0)
+    };
+    let silences = Silences {
+        gap_max_ms: 60_000 * slowdown,
+        duration_max_ms: if plan.has(Feature::Unscaled) { 220_000 } else { 20_000 },
+    };
+    match workload {
+        Workload::Quiet => quiet,
+        Workload::Chaotic | Workload::Rush => Habits {
+            think_ms: (50, 900 * slowdown),
+            acceptance: 0.88,
+            declines_once: false,
+            ignoring: 0.08,
+            sharing: if plan.has(Feature::SharedRides) { 0.7 } else { 0.0 },
+            driver_cancels: 0.08,
+            rider_cancels: 0.2,
+            silences: plan.has(Feature::SilentPhones).then_some(silences),
+            desk_bookings: if plan.has(Feature::DeskBookings) { 0.5 } else { 0.0 },
+            cancels_at_end: plan.has(Feature::Unscaled),
+            ..quiet
+        },
+    }
+}
+
+/// Returns how cars really drive, which need not be what nodes estimate.
+fn routes(plan: &Schedule, workload: Workload) -> Routes {
+    if workload != Workload::Chaotic {
+        return Routes::straight(FAST_MPS, 1.0);
+    }
+    let policy = plan.policy().policy;
+    let mut speed_mps = f64::from(policy.speed_cms) / 100.0;
+    if plan.has(Feature::Unscaled) {
+        speed_mps *= UNSCALED_CAR_SPEEDUP;
+    }
+    if plan.has(Feature::SlowCars) {
+        speed_mps /= 2.0;
+    }
+    Routes::straight(speed_mps, f64::from(policy.detour_pct) / 100.0)
+}
+
+/// Returns a random place at most 300 m north or south, and east or west, of the middle of the
+/// town.
 fn random_point(city: &City, rng: &mut SeededRng) -> Point {
-    let lng = CITY_CENTRE.1 + if city.plan.is_patient { 0.008 } else { 0.0 };
+    let lng = city.town_lng();
     // A hundred-thousandth of a degree is about a metre.
     let mut near = |degrees: f64| degrees + (rng.below(600) as f64 - 300.0) / 100_000.0;
     Point::from_degrees(near(CITY_CENTRE.0), near(lng)).expect("a place on earth")
@@ -123,7 +144,7 @@ fn random_point(city: &City, rng: &mut SeededRng) -> Point {
 pub(super) async fn accept_payments(city: &City) {
     let mut phone = city.phone("treasurer");
     let policy = expect_success("reading the policy", phone.get("/v1/policy").await);
-    let set = json!({ "payment_methods": ["CARD", "CASH", "WALLET"], "extras": [{ "name": TOLL, "max_minor": 400 }] });
+    let set = payment_settings(&city.plan);
     let change = json!({ "version": policy["version"], "set": set });
     expect_success("accepting cards", phone.send("PATCH", "/v1/policy", change).await);
     for node in city.cluster.running() {
@@ -144,11 +165,11 @@ pub(super) async fn drive(city: Rc<City>, n: usize) {
         "name": name, "external_id": name, "kyc_verified": true,
         "vehicle": { "type": "SEDAN", "seats": 4, "capabilities": [], "plate": format!("{n}") },
     });
-    if city.plan.shares {
+    if city.plan.has(Feature::SharedRides) {
         // With three seats, the riders often do not fit.
         (body["vehicle"]["seats"], body["vehicle"]["capabilities"]) = (json!(3), json!(["shared"]));
     }
-    if city.plan.office {
+    if city.plan.has(Feature::Office) {
         body["city_id"] = json!(home_of(n));
     }
     let me: DriverId = id(&city.register(&mut phone, "/v1/drivers", body).await, "driver_id");
@@ -176,18 +197,22 @@ pub(super) async fn drive(city: Rc<City>, n: usize) {
 pub(super) async fn hail(city: Rc<City>) {
     let mut phone = city.phone("street");
     while !city.is_closing() {
-        sleep(phone.rng().ms(200..1_500)).await;
+        city.pause(phone.rng().ms(200..1_500)).await;
         let drivers = city.drivers();
         let Some(driver) = drivers.get(phone.rng().one_of(0..city.plan.drivers)) else { continue };
         let Ok(hail) = phone.post(&format!("/v1/drivers/{driver}/hails"), json!({})).await else {
             continue;
         };
         let path = format!("/v1/bookings/{}", text(&hail, "booking_id"));
-        let ended = poll_until("a hail ends", async || {
-            let booking = phone.try_once("GET", &path, None).await?;
-            (booking["status"] != "PENDING" && booking["status"] != "ASSIGNED").then_some(booking)
-        })
-        .await;
+        // The driver's phone may be silent for most of the run.
+        let ended = loop {
+            city.pause(POLL_INTERVAL).await;
+            let booking = expect_success("waiting for a hail to end", phone.get(&path).await);
+            if booking["status"] != "PENDING" && booking["status"] != "ASSIGNED" {
+                break booking;
+            }
+        };
+        city.hailed_rides.update(|rides| rides + u64::from(ended["trip_id"].is_string()));
         let has_other_car =
             maybe_id::<DriverId>(&ended, "driver_id").is_some_and(|it| it != *driver);
         if has_other_car || ended["replaced_by"].is_string() {
@@ -209,7 +234,9 @@ pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
     let mut rng = SeededRng::of(city.seed, name);
     city.people.save_card(me, &mut rng).await.expect("a card is saved");
     let recovered = city.plan.heal + Duration::from_millis(RECOVERY_MS);
-    sleep(recovered.saturating_sub(libc_overrides::now()) + rng.ms(10..200)).await;
+    // The checker counts a car as free only once it has been idle for a while.
+    let idle = Duration::from_millis(city.plan.policy().limits().idle_ms);
+    sleep(recovered.saturating_sub(libc_overrides::now()).max(idle) + rng.ms(10..200)).await;
     let dropoff = random_point(city, &mut rng);
     let lat = CITY_CENTRE.0 + rng.between(OUTSKIRTS.0, OUTSKIRTS.1);
     let pickup = Point::from_degrees(lat, dropoff.lng()).expect("a place on earth");
@@ -219,8 +246,8 @@ pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
 /// Runs a rider until the city closes. In a quiet city, until their last booking ends.
 pub(super) async fn ride(city: Rc<City>, n: usize) {
     let name = format!("rider {n}");
-    // After the loss of a region, an account's app could not tell its restored ride from a new one.
-    let account = n % 4 == 3 && city.cluster.provider().is_some() && city.plan.regions == 1;
+    let has_wallet = city.plan.has(Feature::Payments);
+    let account = has_wallet && n % 4 == 3;
     let body = json!({ "name": name, "external_id": name, "account": account });
     let me: RiderId =
         id(&city.register(&mut city.phone(&name), "/v1/riders", body).await, "rider_id");
@@ -229,7 +256,6 @@ pub(super) async fn ride(city: Rc<City>, n: usize) {
     if account {
         city.people.use_method(me, Method::Account.name());
     }
-    let has_wallet = wallets::are_used(&city);
     if has_wallet {
         wallets::fund(&city, me).await;
     }
@@ -246,7 +272,7 @@ pub(super) async fn ride(city: Rc<City>, n: usize) {
         if is_over {
             return;
         }
-        sleep(rng.ms(200..2_500)).await;
+        city.pause(rng.ms(200..2_500)).await;
         let request = Request {
             at: CityMs(0),
             pickup: random_point(&city, &mut rng),

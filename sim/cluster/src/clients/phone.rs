@@ -34,17 +34,18 @@ pub enum RetryMode {
     UntilEndOfRun,
     /// As the shipped client does by default, and no longer than the call is useful.
     Bounded,
-    /// The seeded bug: for a minute, even if the call is useless by then.
+    /// The seeded bug: with short timeouts and for a minute, even if the call is useless by then.
     ForAMinute,
 }
 
 impl RetryMode {
     /// Returns the timeout of one try, in milliseconds. In a rush hour, healthy nodes respond within
     /// 0.3 s.
-    pub const fn try_ms(self) -> u64 {
+    pub fn try_ms(self) -> u64 {
         match self {
             Self::UntilEndOfRun => 4_000,
-            Self::Bounded | Self::ForAMinute => 600,
+            Self::Bounded => RetryPolicy::default().attempt_timeout_ms,
+            Self::ForAMinute => 600,
         }
     }
 }

@@ -1,7 +1,9 @@
-//! Reads the prices that nodes quote.
+//! The payment settings of a run, and the prices that nodes quote.
 
 use super::CITY_CENTRE;
 use crate::clients::phone::{ATTEMPT_TIMEOUT, Phone};
+use crate::plan::feature::Feature;
+use crate::plan::schedule::Schedule;
 use crate::world::hosts::name;
 use serde_json::{Value, json};
 use sim_harness::checker::surge::{Line, latitudes};
@@ -10,10 +12,22 @@ use sim_harness::checker::surge::{Line, latitudes};
 /// riders belongs to the eastern one, so only its table has their surge.
 const LINE_EAST: f64 = 0.000_1;
 
+/// The extra that drivers may add where riders pay.
+pub(super) const TOLL: &str = "Toll";
+
+/// Returns the values that each version of the policy must have, so that riders can pay.
+pub(super) fn payment_settings(plan: &Schedule) -> Value {
+    if !plan.has(Feature::Payments) {
+        return json!({});
+    }
+    let extras = json!([{ "name": TOLL, "max_minor": 400 }]);
+    json!({ "payment_methods": ["CARD", "CASH", "WALLET"], "extras": extras })
+}
+
 /// Asks a node for prices along a line that begins in the centre. The error is its first refusal.
-pub async fn surge_line(phone: &mut Phone, node: usize) -> Result<Line, String> {
+pub async fn surge_line(phone: &mut Phone, node: usize, town_lng: f64) -> Result<Line, String> {
     let south = CITY_CENTRE.0;
-    let lng = CITY_CENTRE.1 + LINE_EAST;
+    let lng = town_lng + LINE_EAST;
     let mut line = Line { node: name(node), surges: Vec::new() };
     for lat in latitudes(south) {
         let destination = json!({ "lat": lat + 0.01, "lng": lng });

@@ -18,11 +18,6 @@ const INVARIANT: &str = "wallets have what was paid in and not spent";
 /// What each rider pays in, in minor units. It is enough for all their rides.
 const FUNDED_MINOR: i64 = 10_000_000;
 
-/// Returns true if the riders of a run have wallets. A balance does not follow them to another region.
-pub(super) fn are_used(city: &City) -> bool {
-    city.plan.pays && city.plan.regions == 1
-}
-
 fn rider(n: usize) -> RiderId {
     RiderId::of_name(&format!("rider {n}"))
 }
@@ -65,7 +60,7 @@ pub(super) async fn split_last_fare(city: &City, phone: &mut Phone, n: usize) {
 
 /// Returns what is wrong with wallets and splits, once no money is on its way.
 pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violation> {
-    let Some(accounts) = payments.accounts.as_ref().filter(|_| are_used(city)) else {
+    let Some(accounts) = payments.accounts.as_ref() else {
         return Vec::new();
     };
     let mut phone = city.phone("auditor of wallets");

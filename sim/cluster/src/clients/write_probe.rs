@@ -61,7 +61,7 @@ async fn probe(city: Rc<City>, group: u16, name: String) {
             let now = libc_overrides::now();
             city.service.borrow_mut().record_ack(now, group);
             city.takeovers.borrow_mut().record_ack(requested, now, group);
-            sleep(PROBE_INTERVAL).await;
+            city.pause(PROBE_INTERVAL).await;
         } else {
             sleep(RETRY_DELAY).await;
         }

@@ -89,6 +89,11 @@ impl FaultInjector {
         if matches!(what, Fault::Wipe(_)) && cluster.size() + 2 >= MACHINES_MAX {
             return Err("too many machines were lost already".into());
         }
+        // Nodes agree on the time by majority, so two wrong clocks of three are outside the
+        // guarantee.
+        if what.kind().sets_clock() && self.active.iter().any(|it| it.what.kind().sets_clock()) {
+            return Err("another clock is wrong".into());
+        }
         if loses_a_disk(what) {
             if self.active.iter().any(|active| loses_a_disk(active.what)) {
                 return Err("another disk is being replaced".into());

@@ -11,6 +11,7 @@ use crate::invariants::covered::FaultRecord;
 use crate::invariants::equal::ReplicaComparer;
 use crate::invariants::monotonic::VersionWatcher;
 use crate::plan::fault::{CutShape, Fault, Kind, NodeSelector};
+use crate::plan::feature::Feature;
 use crate::plan::schedule::{PARTITIONS, Schedule, ScheduledFault};
 use crate::world::hosts::{name, names};
 use crate::world::links::{self, LATENCY, Links};
@@ -140,7 +141,7 @@ impl FaultInjector {
         for fault in self.waiting.clone() {
             let ScheduledFault { at, fault: what, .. } = self.plan.faults[fault];
             let polls_each_step = matches!(what.kind(), Kind::CrashInSync | Kind::CrashUnsynced)
-                || self.plan.calls && what.kind() == Kind::PowerLoss;
+                || self.plan.has(Feature::Emergencies) && what.kind() == Kind::PowerLoss;
             if !is_poll_due && !polls_each_step {
                 continue;
             }
@@ -155,7 +156,7 @@ impl FaultInjector {
             self.restart_late_stoppers(targets);
             self.look(targets);
         }
-        if now >= self.last_invariants_check + INVARIANTS_INTERVAL {
+        if now >= self.last_invariants_check + INVARIANTS_INTERVAL * self.plan.slowdown() {
             self.last_invariants_check = now;
             cluster.check_invariants();
         }
@@ -188,7 +189,7 @@ impl FaultInjector {
             return Err(format!("no disk reached this state: {:?}", loss.disk_state));
         }
         // Only disks have the entries of that phone then.
-        if self.plan.calls
+        if self.plan.has(Feature::Emergencies)
             && matches!(what, Fault::PowerLoss(_))
             && !targets.city.emergencies.has_phone_just_broken()
         {
@@ -225,6 +226,7 @@ impl FaultInjector {
             Fault::LossyLink(_, ms) => {
                 self.set_latency(targets, victims[0], Some((1, ms.max(1))));
             }
+            Fault::MtuBlackHole(_) => cluster.black_holes.set(victims[0], true),
             Fault::SlowDisk(_, ms) => {
                 cluster.with_disks(victims[0], |disk| disk.slow_down(Duration::from_millis(ms)));
             }
@@ -361,12 +363,10 @@ impl FaultInjector {
             Fault::Pause(_) | Fault::HungDisk(_) => {
                 cluster.with_disks(victims[0], |disk| disk.set_stalled(false))
             }
-            Fault::SlowLink(..) | Fault::JitteryLink(..) => {
-                self.set_latency(targets, victims[0], None)
-            }
-            Fault::LossyLink(..) => {
+            Fault::SlowLink(..) | Fault::JitteryLink(..) | Fault::LossyLink(..) => {
                 self.set_latency(targets, victims[0], None);
             }
+            Fault::MtuBlackHole(_) => cluster.black_holes.set(victims[0], false),
             Fault::SlowDisk(..) => {
                 cluster.with_disks(victims[0], |disk| disk.slow_down(Duration::ZERO));
             }
@@ -452,6 +452,7 @@ impl FaultInjector {
     /// Applies the changes of this fault to the network, and records the time.
     fn apply_network_changes(&mut self, targets: &mut FaultTargets<'_, '_>, fault: usize) {
         self.last_change = targets.now;
+        targets.cluster.commands.set_fault_active(!self.active.is_empty());
         self.links.apply(targets.sim, targets.cluster.size());
         targets.city.service.borrow_mut().record_fault_change();
         targets.city.takeovers.borrow_mut().mark_disturbed(fault);

@@ -86,6 +86,7 @@ impl FaultInjector {
                     | Fault::SlowLink(..)
                     | Fault::JitteryLink(..)
                     | Fault::LossyLink(..)
+                    | Fault::MtuBlackHole(_)
                     | Fault::SlowDisk(..)
                     | Fault::HungDisk(_)
                     | Fault::FailingDisk(_)

@@ -3,30 +3,35 @@
 //! the same cluster.
 
 use super::Violation;
+use domain::policy::Policy;
 use std::time::Duration;
 
 /// The name of the invariant.
 pub const INVARIANT: &str = "at rest after the heal";
 /// How long it may take to come to rest.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
-/// The longest search: 5 s, then 2.5 s for its last offer, and half a second to store and read its end. A booking that the
-/// cluster confirms only some seconds after the last fault may rightly search beyond [`TIMEOUT`], as in seed 81020.
-pub const SEARCH: Duration = Duration::from_secs(8);
-/// How much longer a booking may search in a run with a pool of waiting riders, as in seed 8800058.
-pub const POOL_EXTRA_TIME: Duration = Duration::from_secs(5);
+/// Time to store and read the end of a search.
+const SEARCH_END_GRACE: Duration = Duration::from_millis(500);
+/// Additional time in an unscaled run, whose riders wait for 6 s more and then cancel.
+pub const CANCEL_GRACE: Duration = Duration::from_secs(10);
 /// Additional time for riders who have a driver by then: several may have queued for one of three
 /// drivers.
 pub const RIDE_GRACE: Duration = Duration::from_secs(3);
 /// Additional time after the loss of a region. A rider's app waits this long for a phone to bring their
 /// ride back, before it books again. It can begin to wait only when the next region responds.
 pub const MISSED_RIDE: Duration = Duration::from_secs(12);
-/// Additional time where a booking searches for 20 s instead of 5 s.
-pub const LONG_SEARCH_EXTRA_TIME: Duration = Duration::from_secs(15);
 /// Additional time for all nodes to see the same ring. A degraded node takes its cells back only
 /// about ten seconds after its fault.
 pub const RING: Duration = Duration::from_secs(5);
 /// Additional time to clear the state of a ride that ended this late.
 pub const CLEANUP_GRACE: Duration = Duration::from_secs(1);
+
+/// Returns how long a booking can search, with its last offer. So a booking from the last seconds
+/// of the faults may rightly search beyond [`TIMEOUT`].
+pub fn longest_search(policy: &Policy) -> Duration {
+    let search_ms = policy.rider_wait_ms.max(policy.booking_ttl_ms) + policy.offer_ttl_ms;
+    Duration::from_millis(search_ms.into()) + SEARCH_END_GRACE
+}
 
 /// Everything that is not at rest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -51,22 +51,8 @@ pub struct ClientStats {
     pub carried: usize,
     /// Bookings that the liveness invariant covered.
     pub liveness: Coverage,
-    /// Trips that a better driver took over before the pickup.
-    pub changed: usize,
-    /// Trips that their drivers had accepted during another.
-    pub nexts: usize,
-    /// Shared rides that joined another one.
-    pub joined: usize,
-    /// Changes of the policy by operators.
-    pub edits: usize,
-    /// Offers to drivers whom operators chose.
-    pub chosen: usize,
     /// What operators have checked.
     pub checks: Checks,
-    /// Emergencies that the dispatch centre got.
-    pub alarms: usize,
-    /// Pictures that the live map has shown.
-    pub pictures: usize,
     /// Trips of a lost region that went on in the next one.
     pub restored: usize,
     pub waiting_bills: WaitingBillStats,

@@ -1,5 +1,6 @@
 //! The faults of a simulated cluster, as values.
 
+use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -74,6 +75,8 @@ pub enum Fault {
     JitteryLink(NodeSelector, u64, u64),
     /// A node's links lose packets. TCP turns loss into delay, here up to this many milliseconds.
     LossyLink(NodeSelector, u64),
+    /// A node's connections to its peers stall at the first write above 1,400 bytes.
+    MtuBlackHole(NodeSelector),
     /// A disk sync takes this many milliseconds.
     SlowDisk(NodeSelector, u64),
     /// No disk sync finishes until the fault ends. The node must leave its work to the others.
@@ -101,7 +104,7 @@ pub enum Fault {
 }
 
 /// The kind of a fault, for counts and flags.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
     Crash,
@@ -118,7 +121,9 @@ pub enum Kind {
     Ring,
     Flap,
     SlowLink,
+    JitteryLink,
     LossyLink,
+    MtuBlackHole,
     SlowDisk,
     HungDisk,
     FailingDisk,
@@ -128,66 +133,32 @@ pub enum Kind {
     Drain,
     Wipe,
     Blank,
+    #[value(skip)]
     RegionLoss,
 }
 
 impl Kind {
-    /// All kinds that ordinary runs use. A blank disk under an old id ends a node, so that kind has
-    /// tests of its own. Only runs in two regions lose one. Hung disks take the place of the slowest ones,
-    /// so that recorded seeds keep their faults.
-    pub const RANDOM: [Self; 21] = [
-        Self::Crash,
-        Self::CrashInSync,
-        Self::CrashUnsynced,
-        Self::PowerLoss,
-        Self::MajorityLoss,
-        Self::Pause,
-        Self::Isolate,
-        Self::Halves,
-        Self::Mute,
-        Self::Deaf,
-        Self::Bridge,
-        Self::Ring,
-        Self::Flap,
-        Self::SlowLink,
-        Self::LossyLink,
-        Self::SlowDisk,
-        Self::FailingDisk,
-        Self::ClockJump,
-        Self::Join,
-        Self::Drain,
-        Self::Wipe,
-    ];
+    /// Returns the kinds that a seed can draw. A node with a blank disk rejoins only after a
+    /// minute, so that kind has tests of its own.
+    pub fn drawn() -> impl Iterator<Item = Self> + Clone {
+        Self::value_variants().iter().copied().filter(|kind| *kind != Self::Blank)
+    }
 
-    /// The name in reports and flags.
-    pub const fn as_str(self) -> &'static str {
+    /// Returns how often it occurs, relative to the other kinds of a run. Faults that are common in
+    /// production have more weight.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most kinds have the same weight")]
+    pub const fn weight(self) -> usize {
         match self {
-            Self::Crash => "crash",
-            Self::CrashInSync => "crash-in-sync",
-            Self::CrashUnsynced => "crash-unsynced",
-            Self::PowerLoss => "power-loss",
-            Self::MajorityLoss => "majority-loss",
-            Self::Pause => "pause",
-            Self::Isolate => "isolate",
-            Self::Halves => "halves",
-            Self::Mute => "mute",
-            Self::Deaf => "deaf",
-            Self::Bridge => "bridge",
-            Self::Ring => "ring",
-            Self::Flap => "flap",
-            Self::SlowLink => "slow-link",
-            Self::LossyLink => "lossy-link",
-            Self::SlowDisk => "slow-disk",
-            Self::HungDisk => "hung-disk",
-            Self::FailingDisk => "failing-disk",
-            Self::ClockJump => "clock-jump",
-            Self::ClockAtStart => "clock-at-start",
-            Self::Join => "join",
-            Self::Drain => "drain",
-            Self::Wipe => "wipe",
-            Self::Blank => "blank",
-            Self::RegionLoss => "region-loss",
+            Self::Crash | Self::CrashInSync => 10,
+            Self::Pause | Self::Isolate | Self::Halves | Self::Wipe => 6,
+            Self::PowerLoss | Self::MajorityLoss => 3,
+            Self::SlowDisk | Self::HungDisk | Self::ClockAtStart => 2,
+            _ => 4,
         }
+    }
+
+    pub const fn sets_clock(self) -> bool {
+        matches!(self, Self::ClockJump | Self::ClockAtStart)
     }
 
     /// Whether it can hit a leader. A join hits no existing node.
@@ -198,7 +169,7 @@ impl Kind {
 
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
+        self.serialize(f)
     }
 }
 
@@ -221,7 +192,9 @@ impl Fault {
             Self::Cut(CutShape::Bridge(_)) => Kind::Bridge,
             Self::Cut(CutShape::Ring) => Kind::Ring,
             Self::Cut(CutShape::Flap(_)) => Kind::Flap,
-            Self::SlowLink(..) | Self::JitteryLink(..) => Kind::SlowLink,
+            Self::SlowLink(..) => Kind::SlowLink,
+            Self::JitteryLink(..) => Kind::JitteryLink,
+            Self::MtuBlackHole(_) => Kind::MtuBlackHole,
             Self::LossyLink(..) => Kind::LossyLink,
             Self::SlowDisk(..) => Kind::SlowDisk,
             Self::HungDisk(_) => Kind::HungDisk,
@@ -252,6 +225,7 @@ impl Fault {
             | Self::SlowLink(whom, _)
             | Self::LossyLink(whom, ..)
             | Self::SlowDisk(whom, _)
+            | Self::MtuBlackHole(whom)
             | Self::HungDisk(whom)
             | Self::FailingDisk(whom)
             | Self::JitteryLink(whom, ..)

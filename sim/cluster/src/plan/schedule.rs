@@ -1,8 +1,16 @@
 //! The plan of a run, as a pure function of its seed.
 
 use crate::plan::fault::{CutShape, DiskState, Fault, Kind, NodeSelector, WriteLoss};
+use crate::plan::feature::{EXCLUSIONS, Feature};
+use crate::plan::options::Options;
 use crate::random::SeededRng;
+use domain::policy::Policy;
+use sim_harness::checker::liveness::availability::BOOKING_TTL_MS;
+use sim_harness::city::travel::Routes;
+use sim_harness::policy::ScaledPolicy;
+use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 /// The kinds of runs. All but the first have their own clients, faults and invariants.
@@ -25,67 +33,65 @@ pub const RUSH_NODES: usize = 3;
 /// How long a request keeps a node busy.
 pub const RUSH_REQUEST_TAKES: Duration = Duration::from_millis(100);
 
+/// The least number of riders in a rush hour. The last of them arrives 25 s after the faults.
+const RUSH_RIDERS: usize = 90;
+
 /// Number of drivers. A ride takes 3 s, so six of them are busy.
 pub const RUSH_DRIVERS: usize = 12;
 
+/// City seconds in a simulated second, as in chaos.
+const SPEED: f64 = 40.0;
+/// The gain for which a booking changes its driver with [`Feature::SmallGains`], in city
+/// milliseconds. The town is so small that no car is much nearer than another.
+const SMALL_GAIN_MS: u64 = 1_000;
+
 /// When the first fault begins, in milliseconds. Before, the cluster is bootstrapped, and users
 /// register.
-const FIRST_FAULT_AT_MS: std::ops::Range<u64> = 2_500..5_000;
-/// When all faults end, in milliseconds.
-const HEAL_MS: u64 = 45_000;
-/// When the run must be over, in milliseconds. The last riders book 15 s after the faults.
-const END_MS: u64 = 80_000;
+const FIRST_FAULT_AT_MS: Range<u64> = 2_500..5_000;
+/// When all faults end.
+const HEAL: Duration = Duration::from_secs(45);
+/// How long after that a run may go on. Each check has a shorter limit of its own.
+const WIND_DOWN: Duration = Duration::from_secs(120);
 /// The same times in a rush hour, which begins without faults.
-const RUSH_FIRST_MS: std::ops::Range<u64> = 7_000..9_000;
-const RUSH_HEAL_MS: u64 = 22_000;
-const RUSH_END_MS: u64 = 60_000;
-/// Pause between two faults, in milliseconds. Most faults overlap with the next. After a long pause
-/// a fault is alone, so that the invariants of a quiet cluster can be checked.
-const GAP_MS: std::ops::Range<u64> = 300..3_000;
-const LONG_GAP_MS: std::ops::Range<u64> = 5_000..9_000;
-/// Percentage of long pauses.
-const LONG_GAP_PCT: u32 = 15;
-/// In one of this many runs, bookings often change to a better driver.
-const REASSIGN_ONE_IN: u64 = 4;
-/// Seeds modulo 32 of the runs in which drivers often accept their next ride during another. Some
-/// of them have clock jumps, and others have none. None of them is a seed that once found a
-/// bug.
-const NEXT_RIDE_SEEDS: [u64; 8] = [4, 7, 8, 10, 19, 20, 24, 26];
-/// Seeds modulo 16 of the runs in which riders pay by card. They are odd, because a clock jump of
-/// an hour makes payments overdue. None of them is a seed that once found a bug.
-const PAYMENT_SEEDS: [u64; 2] = [5, 9];
-/// How much longer such a run may take: a payment is looked up every 10 s.
-const PAYMENT_EXTRA_MS: u64 = 30_000;
-/// Seeds modulo 32 of the runs with two cities, in which operators change prices and offer
-/// bookings to drivers. None of them is in `NEXT_RIDE_SEEDS`, or a seed that once found a bug.
-const OFFICE_SEEDS: [u64; 4] = [2, 22, 28, 31];
-/// How much longer such a run may take: operators compare the prices of all nodes.
-const OFFICE_EXTRA_MS: u64 = 10_000;
-/// Seeds modulo 64 of the runs in which riders call for help. None of them is in another list, or
-/// a seed that once found a bug.
-const EMERGENCY_SEEDS: [u64; 8] = [15, 18, 32, 35, 38, 43, 46, 59];
-/// How much longer such a run may take: support closes all emergencies, and nodes merge them.
-const EMERGENCY_EXTRA_MS: u64 = 20_000;
-/// Seeds modulo 64 of the runs in which an operator opens the live map. Only the first is in
-/// another list, and none is a seed that once found a bug.
-const LIVE_MAP_SEEDS: [u64; 4] = [2, 48, 55, 62];
+const RUSH_FIRST_MS: Range<u64> = 7_000..9_000;
+const RUSH_HEAL: Duration = Duration::from_secs(22);
 /// When the first of two regions is lost, in milliseconds. Then there are trips under way, and the
 /// second region serves for at least 16 s before all faults end.
-const REGION_LOST_MS: std::ops::Range<u64> = 15_000..25_000;
-/// A disk whose syncs would take this many milliseconds hangs instead. That is half of the slow disks.
-const HUNG_FROM_MS: u64 = 775;
-/// How long a disk hangs, in milliseconds. Its node notices that after 5 to 7 s.
-const HUNG_DISK_MS: std::ops::Range<u64> = 6_000..25_000;
-/// The error of a wall clock after a jump, in milliseconds, ahead or back.
-const JUMP_MS: i64 = 3_600_000;
+const REGION_LOST_MS: Range<u64> = 15_000..25_000;
 
-/// Whether a regression test or a seeded bug depends on the exact faults of this seed. Such a run
-/// has no actor panics or hails, because they would change its course.
-fn is_pinned(seed: u64) -> bool {
-    const ABOVE_40: &[u64] =
-        &[44, 48, 50, 239, 285, 513, 1051, 1132, 1182, 1235, 1283, 1536, 9078, 87_177_597];
-    seed <= 40 || ABOVE_40.contains(&seed)
-}
+/// An unscaled run has the usual faults at twice their times, but none begins in this period.
+/// Timers of minutes start again at each new leader, and would otherwise never fire.
+const UNSCALED_CALM: Range<Duration> = Duration::from_secs(50)..Duration::from_secs(210);
+/// How many times as long the clients of an unscaled run pause, so that it costs little more CPU.
+const UNSCALED_SLOWDOWN: u32 = 5;
+
+/// Pause between two faults, in milliseconds. Most faults overlap with the next. After a long pause
+/// a fault is alone, so that the invariants of a quiet cluster can be checked.
+const GAP_MS: Range<u64> = 300..3_000;
+const LONG_GAP_MS: Range<u64> = 5_000..9_000;
+/// Percentage of long pauses.
+const LONG_GAP_PCT: u32 = 15;
+/// The errors of a wrong clock, in hours.
+const CLOCK_ERRORS_H: [i64; 3] = [1, 24, 365 * 24];
+
+/// The duration of the fault of [`Feature::LongFault`].
+pub const LONG_FAULT: Duration = Duration::from_secs(40);
+/// When it begins, in milliseconds. Rides are under way by then.
+const LONG_FAULT_AT_MS: Range<u64> = 5_000..7_000;
+/// Its kinds: the gray failures, in which a node is neither healthy nor dead.
+const LONG_KINDS: [Kind; 9] = [
+    Kind::SlowLink,
+    Kind::JitteryLink,
+    Kind::MtuBlackHole,
+    Kind::Mute,
+    Kind::Deaf,
+    Kind::Bridge,
+    Kind::Isolate,
+    Kind::Flap,
+    Kind::HungDisk,
+];
+/// The delay of a distant node's messages in each direction, in milliseconds.
+pub const GRAY_DELAY_MS: u64 = 120;
 
 /// A fault with its times, since the beginning of the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,226 +108,79 @@ pub struct ScheduledFault {
 pub struct Schedule {
     /// Number of nodes that bootstrap the cluster of each region.
     pub initial_nodes: usize,
-    /// Number of regions. If there are two, the first one is lost.
-    pub regions: usize,
     /// Duration of a disk sync, on every machine.
     pub sync_takes: Duration,
     /// How long one client request keeps a node busy. Zero in ordinary runs, which test the order
     /// of events and not load.
     pub request_takes: Duration,
-    /// Number of riders, who book repeatedly.
+    /// Number of riders, who book repeatedly. In a rush hour, each books once, and more may follow.
     pub riders: usize,
-    /// Number of drivers, fewer than the riders need.
     pub drivers: usize,
-    /// Whether bookings often change to a better driver before the pickup.
-    pub changes: bool,
-    /// Whether drivers often accept their next ride during another.
-    pub nexts: bool,
-    /// Whether most riders share a car.
-    pub shares: bool,
-    /// Whether riders pay by card.
-    pub pays: bool,
-    /// Whether there are two cities, and operators who change prices and offer bookings to drivers.
-    pub office: bool,
-    /// Whether riders call for help.
-    pub calls: bool,
-    /// Whether an operator opens the live map now and then.
-    pub map: bool,
-    /// Whether a booking searches for 20 s instead of 5 s.
-    pub is_patient: bool,
-    /// Whether actors panic now and then, in addition to `faults`.
-    pub actor_panics: bool,
-    /// Whether drivers are hailed in the street.
-    pub hails: bool,
+    pub features: BTreeSet<Feature>,
     /// All faults, in order of time.
     pub faults: Vec<ScheduledFault>,
     /// When all faults end.
     pub heal: Duration,
-    /// When the run must be over.
-    pub end: Duration,
-}
-
-/// The weight of each kind of fault. A kind is chosen with its share of the sum.
-pub type FaultWeights = Vec<(Kind, u32)>;
-
-/// The usual weights: all kinds, with more of those that are common in production.
-pub fn usual() -> FaultWeights {
-    const OFTEN: [Kind; 2] = [Kind::Crash, Kind::CrashInSync];
-    const MORE: [Kind; 4] = [Kind::Pause, Kind::Isolate, Kind::Halves, Kind::Wipe];
-    const RARELY: [Kind; 2] = [Kind::PowerLoss, Kind::MajorityLoss];
-    let weights: [(&[Kind], u32); 3] = [(&OFTEN, 10), (&MORE, 6), (&RARELY, 3)];
-    let weight = |kind: &Kind| {
-        let found = weights.iter().find(|(kinds, _)| kinds.contains(kind));
-        found.map_or(4, |(_, weight)| *weight)
-    };
-    Kind::RANDOM.iter().map(|kind| (*kind, weight(kind))).collect()
-}
-
-/// Weights of these kinds only, besides crashes.
-pub fn of_kinds(kinds: &[Kind]) -> FaultWeights {
-    let crashes = [(Kind::Crash, 2), (Kind::CrashInSync, 2)];
-    crashes.into_iter().chain(kinds.iter().map(|kind| (*kind, 6))).collect()
 }
 
 impl Schedule {
-    /// The plan of an ordinary simulation run.
-    pub fn random(seed: u64, weights: &FaultWeights) -> Self {
-        let mut rng = SeededRng::of(seed, "storm");
-        let initial_nodes = [3, 3, 5, 5, 7][rng.one_of(0..5)];
+    /// Draws the plan of an ordinary run.
+    pub fn random(seed: u64, options: &Options) -> Self {
+        let features = draw_features(seed, options);
+        let has = |feature| features.contains(&feature);
+        let mut rng = SeededRng::of(seed, "sizes");
+        let nodes = rng.choose(&[3, 3, 5, 5, 7]);
+        let nodes = if has(Feature::Unscaled) || has(Feature::TwoRegions) { 3 } else { nodes };
         // From a fast disk to a slow one.
         let sync_takes = rng.ms(2..40);
-        let riders = 6 + rng.one_of(0..4);
-        let drivers = 3 + rng.one_of(0..3);
-        let actor_panics = !is_pinned(seed) && *weights == usual();
-        // Simulation runs with odd seeds have no clock jumps, so that records can be compared by
-        // their times.
-        let weights: FaultWeights = weights
-            .iter()
-            .filter(|(kind, _)| *kind != Kind::ClockJump || seed.is_multiple_of(2))
-            .copied()
-            .collect();
-        let mut faults = choose_faults(&weights, FIRST_FAULT_AT_MS, HEAL_MS, &mut rng);
-        for due in faults.iter_mut().filter(|_| !is_pinned(seed)) {
-            if let Fault::SlowDisk(whom, HUNG_FROM_MS..) = due.fault {
-                (due.fault, due.lasts) = (Fault::HungDisk(whom), rng.ms(HUNG_DISK_MS));
-            }
+        let (riders, drivers) =
+            if has(Feature::SpareCars) { (5, 6) } else { (rng.one_of(6..10), rng.one_of(3..6)) };
+
+        let mut heal = HEAL;
+        let mut faults = if has(Feature::LongFault) {
+            let fault = draw_long_fault(seed, options);
+            heal = fault.at + fault.lasts + Duration::from_secs(1);
+            vec![fault]
+        } else {
+            draw_faults(seed, &draw_kinds(seed, options), FIRST_FAULT_AT_MS, heal)
+        };
+        if has(Feature::TwoRegions) {
+            let mut rng = SeededRng::of(seed, "region loss");
+            let (fault, lasts) = of_kind(Kind::RegionLoss, &mut rng);
+            faults.push(ScheduledFault { at: rng.ms(REGION_LOST_MS), lasts, fault });
+            faults.sort_by_key(|due| due.at);
         }
-        let heal = Duration::from_millis(HEAL_MS);
-        let end = Duration::from_millis(END_MS);
-        // The seed is odd then, so there are no clock jumps.
-        let changes = seed % REASSIGN_ONE_IN == 1;
-        let nexts = NEXT_RIDE_SEEDS.contains(&(seed % 32));
-        let request_takes = Duration::ZERO;
-        let random = Self {
-            initial_nodes,
-            regions: 1,
+        if has(Feature::Unscaled) {
+            faults.iter_mut().for_each(|due| due.at = unscaled(due.at));
+            heal = unscaled(HEAL);
+        }
+        for exclusion in EXCLUSIONS.iter().filter(|it| has(it.feature)) {
+            faults.retain(|due| !exclusion.faults.contains(&due.fault.kind()));
+        }
+        Self {
+            initial_nodes: options.nodes.map_or(nodes, usize::from),
             sync_takes,
-            request_takes,
+            request_takes: Duration::ZERO,
             riders,
             drivers,
-            changes,
-            nexts,
-            shares: seed % 4 == 3,
-            pays: false,
-            office: false,
-            calls: false,
-            map: false,
-            is_patient: false,
-            actor_panics,
-            hails: !is_pinned(seed),
+            features,
             faults,
             heal,
-            end,
-        };
-        let random =
-            if OFFICE_SEEDS.contains(&(seed % 32)) { random.with_cities() } else { random };
-        let random =
-            if LIVE_MAP_SEEDS.contains(&(seed % 64)) { random.with_live_map() } else { random };
-        let random =
-            if EMERGENCY_SEEDS.contains(&(seed % 64)) { random.with_emergencies() } else { random };
-        if PAYMENT_SEEDS.contains(&(seed % 16)) { random.with_payments() } else { random }
-    }
-
-    /// Whether some fault sets a wall clock.
-    pub fn sets_clocks(&self) -> bool {
-        self.faults
-            .iter()
-            .any(|due| matches!(due.fault, Fault::ClockJump(..) | Fault::ClockAtStart(..)))
-    }
-
-    /// When actors may panic. Like the other faults, the last panic comes a second before `heal`.
-    pub fn actor_panic_period(&self) -> Option<std::ops::Range<Duration>> {
-        self.actor_panics.then(|| {
-            Duration::from_millis(FIRST_FAULT_AT_MS.end)..self.heal - Duration::from_secs(1)
-        })
-    }
-
-    /// The same plan with two cities and their operators. These replace the policy, so no rider
-    /// pays by card.
-    pub fn with_cities(self) -> Self {
-        let end = self.end.max(Duration::from_millis(END_MS + OFFICE_EXTRA_MS));
-        Self { office: true, pays: false, end, ..self }
-    }
-
-    /// The same plan with riders who call for help.
-    pub fn with_emergencies(self) -> Self {
-        Self {
-            calls: true,
-            end: self.end.max(Duration::from_millis(END_MS + EMERGENCY_EXTRA_MS)),
-            ..self
         }
     }
 
-    /// The same plan with an operator who opens the live map.
-    pub fn with_live_map(self) -> Self {
-        Self { map: true, ..self }
-    }
-
-    /// The same plan with riders who pay by card, and without operators, who replace the policy.
-    pub fn with_payments(self) -> Self {
-        Self {
-            pays: true,
-            office: false,
-            end: Duration::from_millis(END_MS + PAYMENT_EXTRA_MS),
-            ..self
-        }
-    }
-
-    /// The same plan in two regions of three machines, of which the first is lost. Nothing else is
-    /// special. Clocks are right, because the times of ids decide which trip of a rider goes on.
-    pub fn in_two_regions(self, seed: u64) -> Self {
-        let mut rng = SeededRng::of(seed, "region loss");
-        let at = rng.ms(REGION_LOST_MS);
-        let (fault, lasts) = of_kind(Kind::RegionLoss, &mut rng);
-        let mut faults = self.faults;
-        faults.retain(|due| due.fault.kind() != Kind::ClockJump);
-        let place = faults.partition_point(|due| due.at <= at);
-        faults.insert(place, ScheduledFault { at, lasts, fault });
-        Self {
-            initial_nodes: 3,
-            regions: 2,
-            changes: false,
-            nexts: false,
-            shares: false,
-            pays: false,
-            office: false,
-            calls: false,
-            map: false,
-            is_patient: false,
-            actor_panics: false,
-            hails: false,
-            faults,
-            end: Duration::from_millis(END_MS),
-            ..self
-        }
-    }
-
-    /// The plan of a rush hour: a short burst of faults, after which riders and drivers go on as
-    /// before.
-    pub fn rush(seed: u64, weights: &FaultWeights) -> Self {
-        let mut rng = SeededRng::of(seed, "rush");
-        let sync_takes = rng.ms(2..20);
-        let faults = choose_faults(weights, RUSH_FIRST_MS, RUSH_HEAL_MS, &mut rng);
+    /// Draws the plan of a rush hour: a short burst of faults, after which riders and drivers go on
+    /// as before.
+    pub fn rush(seed: u64, options: &Options) -> Self {
         Self {
             initial_nodes: RUSH_NODES,
-            regions: 1,
-            sync_takes,
+            sync_takes: SeededRng::of(seed, "disks").ms(2..20),
             request_takes: RUSH_REQUEST_TAKES,
-            riders: 0, // they come as time passes
+            riders: RUSH_RIDERS,
             drivers: RUSH_DRIVERS,
-            changes: false,
-            nexts: false,
-            shares: false,
-            pays: false,
-            office: false,
-            calls: false,
-            map: false,
-            is_patient: false,
-            actor_panics: false,
-            hails: false,
-            faults,
-            heal: Duration::from_millis(RUSH_HEAL_MS),
-            end: Duration::from_millis(RUSH_END_MS),
+            features: BTreeSet::new(),
+            faults: draw_faults(seed, &draw_kinds(seed, options), RUSH_FIRST_MS, RUSH_HEAL),
+            heal: RUSH_HEAL,
         }
     }
 
@@ -330,46 +189,105 @@ impl Schedule {
         let mut rng = SeededRng::of(seed, "disks");
         let sync_takes = rng.ms(2..120);
         let at = rng.ms(5_000..12_000);
-        let faults =
-            fault.into_iter().map(|(fault, lasts)| ScheduledFault { at, lasts, fault }).collect();
-        let heal = Duration::from_secs(40);
-        let end = Duration::from_secs(90);
         Self {
             initial_nodes: 3,
-            regions: 1,
             sync_takes,
             request_takes: Duration::ZERO,
             riders: 3,
             drivers: 4,
-            changes: false,
-            nexts: false,
-            shares: false,
-            pays: false,
-            office: false,
-            calls: false,
-            map: false,
-            is_patient: false,
-            actor_panics: false,
-            hails: false,
-            faults,
-            heal,
-            end,
+            features: BTreeSet::new(),
+            faults: Vec::from_iter(fault.map(|(fault, lasts)| ScheduledFault { at, lasts, fault })),
+            heal: Duration::from_secs(40),
         }
     }
+
+    pub fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    pub fn regions(&self) -> usize {
+        1 + usize::from(self.has(Feature::TwoRegions))
+    }
+
+    /// When the run must be over.
+    pub fn end(&self) -> Duration {
+        self.heal + WIND_DOWN
+    }
+
+    /// Returns the factor by which clients and probes lengthen their pauses.
+    pub fn slowdown(&self) -> u32 {
+        if self.has(Feature::Unscaled) { UNSCALED_SLOWDOWN } else { 1 }
+    }
+
+    /// Returns the dispatch policy: the default one, at the speed of this run.
+    pub fn policy(&self) -> ScaledPolicy {
+        let Policy { speed_cms, detour_pct, .. } = Policy::default();
+        let routes = Routes::straight(f64::from(speed_cms) / 100.0, f64::from(detour_pct) / 100.0);
+        let speed = if self.has(Feature::Unscaled) { 1.0 } else { SPEED };
+        let mut scaled = ScaledPolicy::new(speed, &routes);
+        scaled.policy.booking_ttl_ms = scaled.policy.booking_ttl_ms.max(BOOKING_TTL_MS);
+        if self.has(Feature::SmallGains) { scaled.with_small_gains(SMALL_GAIN_MS) } else { scaled }
+    }
+
+    /// Whether some fault sets a wall clock.
+    pub fn sets_clocks(&self) -> bool {
+        self.faults.iter().any(|due| due.fault.kind().sets_clock())
+    }
+
+    /// When actors may panic. Like the other faults, the last panic comes a second before `heal`,
+    /// or before the calm of an unscaled run.
+    pub fn actor_panic_period(&self) -> Option<Range<Duration>> {
+        self.has(Feature::ActorPanics).then(|| {
+            Duration::from_millis(FIRST_FAULT_AT_MS.end)
+                ..self.heal.min(UNSCALED_CALM.start) - Duration::from_secs(1)
+        })
+    }
+}
+
+/// Maps the time of a fault in an ordinary run to its time in an unscaled run.
+fn unscaled(at: Duration) -> Duration {
+    let at = at * 2;
+    at.checked_sub(UNSCALED_CALM.start).map_or(at, |later| UNSCALED_CALM.end + later)
+}
+
+fn draw_features(seed: u64, options: &Options) -> BTreeSet<Feature> {
+    let drawn = Feature::all().filter(|it| !options.plain && it.is_drawn(seed));
+    let mut features: BTreeSet<Feature> = drawn.chain(options.with.iter().copied()).collect();
+    features.retain(|feature| !options.without.contains(feature));
+    for exclusion in EXCLUSIONS {
+        if features.contains(&exclusion.feature) {
+            features.retain(|feature| !exclusion.features.contains(feature));
+        }
+    }
+    features
+}
+
+/// Enables each kind of fault in every other run. With all kinds at once, frequent crashes would
+/// keep slow faults from developing.
+fn draw_kinds(seed: u64, options: &Options) -> Vec<Kind> {
+    if !options.only.is_empty() {
+        return options.only.clone();
+    }
+    let is_drawn = |kind: &Kind| SeededRng::of(seed, &kind.to_string()).percent(50);
+    let kinds: Vec<Kind> = Kind::drawn().filter(is_drawn).collect();
+    if kinds.is_empty() { vec![Kind::Crash] } else { kinds }
 }
 
 /// Chooses faults by their weights. The first begins within the given range, and the last at least
 /// a second before all faults end.
-fn choose_faults(
-    weights: &FaultWeights,
-    first_ms: std::ops::Range<u64>,
-    heal_ms: u64,
-    rng: &mut SeededRng,
+fn draw_faults(
+    seed: u64,
+    kinds: &[Kind],
+    first_ms: Range<u64>,
+    heal: Duration,
 ) -> Vec<ScheduledFault> {
+    let mut rng = SeededRng::of(seed, "faults");
+    let weighted: Vec<Kind> =
+        kinds.iter().flat_map(|kind| std::iter::repeat_n(*kind, kind.weight())).collect();
     let mut faults = Vec::new();
     let mut at = rng.ms(first_ms);
-    while at < Duration::from_millis(heal_ms - 1_000) {
-        let (fault, lasts) = of_kind(choose_kind(weights, rng), rng);
+    while at + Duration::from_secs(1) < heal {
+        let (fault, lasts) = of_kind(rng.choose(&weighted), &mut rng);
         faults.push(ScheduledFault { at, lasts, fault });
         let gap = if rng.percent(LONG_GAP_PCT) { LONG_GAP_MS } else { GAP_MS };
         at += rng.ms(gap);
@@ -377,16 +295,11 @@ fn choose_faults(
     faults
 }
 
-fn choose_kind(weights: &FaultWeights, rng: &mut SeededRng) -> Kind {
-    let sum: u32 = weights.iter().map(|(_, weight)| weight).sum();
-    let mut left = rng.one_of(0..sum.max(1) as usize);
-    for (kind, weight) in weights {
-        match left.checked_sub(*weight as usize) {
-            Some(rest) => left = rest,
-            None => return *kind,
-        }
-    }
-    Kind::Crash
+fn draw_long_fault(seed: u64, options: &Options) -> ScheduledFault {
+    let mut rng = SeededRng::of(seed, "faults");
+    let kind = rng.choose(if options.only.is_empty() { &LONG_KINDS } else { &options.only });
+    let (fault, _) = of_kind(kind, &mut rng);
+    ScheduledFault { at: rng.ms(LONG_FAULT_AT_MS), lasts: LONG_FAULT, fault }
 }
 
 /// Chooses a fault of this kind, and its duration.
@@ -403,6 +316,7 @@ fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
     let disk_state =
         moments.into_iter().find(|(of, _)| *of == kind).map_or(DiskState::Any, |it| it.1);
     let loss = WriteLoss { kept: rng.one_of(0..3), disk_state };
+    let clock_error_ms = rng.choose(&CLOCK_ERRORS_H) * rng.choose(&[-1, 1]) * 3_600_000;
     let mut number = |range| u64::try_from(rng.ms(range).as_millis()).unwrap_or(0);
     let (fault, lasts) = match kind {
         Kind::Crash | Kind::CrashInSync | Kind::CrashUnsynced => {
@@ -419,15 +333,17 @@ fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
         Kind::Ring => (Fault::Cut(CutShape::Ring), 500..7_000),
         Kind::Flap => (Fault::Cut(CutShape::Flap(whom)), 1_000..5_000),
         Kind::SlowLink => (Fault::SlowLink(whom, number(20..300)), 1_000..6_000),
+        Kind::JitteryLink => {
+            (Fault::JitteryLink(whom, GRAY_DELAY_MS - 10, GRAY_DELAY_MS + 40), 1_000..6_000)
+        }
+        Kind::MtuBlackHole => (Fault::MtuBlackHole(whom), 2_000..15_000),
         Kind::LossyLink => (Fault::LossyLink(whom, number(20..400)), 1_000..6_000),
         Kind::SlowDisk => (Fault::SlowDisk(whom, number(50..1_500)), 1_000..6_000),
-        Kind::HungDisk => (Fault::HungDisk(whom), HUNG_DISK_MS),
+        // A node notices a hung disk after 5 to 7 s.
+        Kind::HungDisk => (Fault::HungDisk(whom), 6_000..25_000),
         Kind::FailingDisk => (Fault::FailingDisk(whom), 1_000..6_000),
-        Kind::ClockJump => {
-            let ahead = number(0..2) == 0;
-            (Fault::ClockJump(whom, if ahead { JUMP_MS } else { -JUMP_MS }), 1_000..20_000)
-        }
-        Kind::ClockAtStart => (Fault::ClockAtStart(whom, JUMP_MS), 1_000..20_000),
+        Kind::ClockJump => (Fault::ClockJump(whom, clock_error_ms), 1_000..20_000),
+        Kind::ClockAtStart => (Fault::ClockAtStart(whom, clock_error_ms), 1_000..20_000),
         Kind::Join => (Fault::Join, 0..1),
         Kind::Drain => (Fault::Drain(whom), 4_000..10_000),
         Kind::Wipe => (Fault::Wipe(whom), 200..2_000),
@@ -439,27 +355,14 @@ fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { initial_nodes, sync_takes, riders, drivers, office, faults, heal, end, .. } =
-            self;
-        let cities = if *office { "two cities" } else { "one city" };
-        let may = match (self.changes, self.nexts) {
-            (true, _) => "bookings often change drivers",
-            (false, true) => "drivers often accept a next ride",
-            (false, false) => "the usual dispatch",
-        };
-        let shares = if self.shares { ", riders share cars" } else { "" };
-        let pays = if self.pays { ", riders pay by card" } else { "" };
-        let calls = if self.calls { ", riders call for help" } else { "" };
-        let map = if self.map { ", an operator opens the live map" } else { "" };
-        let regions = if self.regions > 1 { " in each of two regions" } else { "" };
+        let Self { initial_nodes, sync_takes, riders, drivers, features, faults, heal, .. } = self;
+        let features: Vec<String> = features.iter().map(ToString::to_string).collect();
         writeln!(
             f,
-            "{initial_nodes} nodes{regions}, syncs of {sync_takes:?}, {riders} riders, \
-             {drivers} drivers ({may}{shares}{pays}{calls}{map}), {cities}, faults end at {heal:?}, over by {end:?}"
+            "{initial_nodes} nodes, syncs of {sync_takes:?}, {riders} riders, {drivers} drivers, \
+             faults end at {heal:?}\n  features: {}",
+            features.join(", ")
         )?;
-        if let Some(period) = self.actor_panic_period() {
-            writeln!(f, "  actors panic during {period:?}")?;
-        }
         for ScheduledFault { at, lasts, fault } in faults {
             writeln!(f, "  {:>6} ms, for {:>5}: {fault:?}", at.as_millis(), lasts.as_millis())?;
         }
@@ -470,73 +373,68 @@ impl fmt::Display for Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeSet;
+
+    fn plan(seed: u64, options: &str) -> Schedule {
+        Schedule::random(seed, &options.parse().unwrap())
+    }
+
+    fn kinds(plan: &Schedule) -> BTreeSet<Kind> {
+        plan.faults.iter().map(|due| due.fault.kind()).collect()
+    }
 
     #[test]
     fn a_seed_determines_its_plan_and_every_kind_of_fault_occurs() {
-        assert_eq!(Schedule::random(7, &usual()), Schedule::random(7, &usual()));
-        assert_ne!(Schedule::random(7, &usual()), Schedule::random(8, &usual()));
-        let plans: Vec<Schedule> = (0..100).map(|seed| Schedule::random(seed, &usual())).collect();
-        let kinds: BTreeSet<Kind> =
-            plans.iter().flat_map(|plan| &plan.faults).map(|due| due.fault.kind()).collect();
-        assert_eq!(kinds, Kind::RANDOM.into_iter().chain([Kind::HungDisk]).collect());
+        assert_eq!(plan(7, ""), plan(7, ""));
+        assert_ne!(plan(7, ""), plan(8, ""));
+        let plans: Vec<Schedule> = (0..100).map(|seed| plan(seed, "")).collect();
+        assert_eq!(plans.iter().flat_map(kinds).collect::<BTreeSet<_>>(), Kind::drawn().collect());
         let sizes: BTreeSet<usize> = plans.iter().map(|plan| plan.initial_nodes).collect();
         assert_eq!(sizes, [3, 5, 7].into());
     }
 
     #[test]
     fn faults_come_in_order_and_before_the_world_is_repaired() {
-        for seed in 0..50 {
-            let plan = Schedule::random(seed, &usual());
+        for plan in (0..50).map(|seed| plan(seed, "")) {
             assert!(plan.faults.is_sorted_by_key(|due| due.at), "{plan}");
             assert!(plan.faults.iter().all(|due| due.at < plan.heal), "{plan}");
-            assert!(plan.faults.len() > 8, "{plan}");
+            assert!(plan.has(Feature::LongFault) || plan.faults.len() > 8, "{plan}");
         }
     }
 
     #[test]
-    fn riders_pay_by_card_where_clocks_do_not_jump() {
-        let plans = (1..=64).map(|seed| Schedule::random(seed, &usual()));
-        let paid: Vec<Schedule> = plans.filter(|plan| plan.pays).collect();
-        assert_eq!(paid.len(), 8);
-        let jumps =
-            |plan: &Schedule| plan.faults.iter().any(|due| due.fault.kind() == Kind::ClockJump);
-        assert!(!paid.iter().any(jumps));
-        assert!(paid.iter().all(|plan| plan.end > plan.heal + Duration::from_secs(40)));
+    fn each_pair_of_common_features_is_drawn_in_a_quarter_of_the_runs() {
+        let plans: Vec<Schedule> = (0..1_000).map(|seed| plan(seed, "")).collect();
+        for a in Feature::common() {
+            for b in Feature::common().filter(|b| *b > a) {
+                let runs = plans.iter().filter(|plan| plan.has(a) && plan.has(b)).count();
+                assert!((190..310).contains(&runs), "{a} and {b}: {runs}");
+            }
+        }
     }
 
     #[test]
-    fn riders_call_for_help_in_one_run_of_eight_that_has_nothing_else_special() {
-        let plans = (1..=64).map(|seed| Schedule::random(seed, &usual()));
-        let called: Vec<Schedule> = plans.filter(|plan| plan.calls).collect();
-        assert_eq!(called.len(), 8);
-        assert!(!called.iter().any(|plan| plan.pays || plan.office || plan.nexts));
+    fn overriding_a_feature_changes_no_other_choice() {
+        let mut with = plan(3, "--with payments");
+        assert!(with.features.remove(&Feature::Payments));
+        assert_eq!(with, plan(3, "--without payments"));
     }
 
     #[test]
-    fn an_operator_opens_the_live_map_in_one_run_of_sixteen() {
-        let plans = (1..=64).map(|seed| Schedule::random(seed, &usual()));
-        let watched: Vec<Schedule> = plans.filter(|plan| plan.map).collect();
-        assert_eq!(watched.len(), 4);
-        assert!(!watched.iter().any(|plan| plan.pays || plan.calls || plan.nexts));
+    fn an_unscaled_run_has_the_default_policy() {
+        assert_eq!(plan(1, "--plain --with unscaled").policy().policy, Policy::default());
     }
 
     #[test]
-    fn the_first_of_two_regions_is_lost_amid_other_faults() {
-        for seed in 1..=64 {
-            let plan = Schedule::random(seed, &usual()).in_two_regions(seed);
-            let kinds: Vec<Kind> = plan.faults.iter().map(|due| due.fault.kind()).collect();
+    fn a_run_in_two_regions_loses_one_and_has_nothing_that_is_excluded() {
+        for plan in (1..=64).map(|seed| plan(seed, "--with two-regions")) {
             assert!(plan.faults.is_sorted_by_key(|due| due.at), "{plan}");
-            assert!(!kinds.contains(&Kind::ClockJump), "{plan}");
-            let lost = kinds.iter().position(|kind| *kind == Kind::RegionLoss);
-            assert!(lost.is_some_and(|at| at > 0 && at + 1 < kinds.len()), "{plan}");
+            assert!(kinds(&plan).contains(&Kind::RegionLoss), "{plan}");
+            assert!(!plan.sets_clocks() && !plan.has(Feature::Payments), "{plan}");
         }
     }
 
     #[test]
-    fn a_plan_has_only_the_selected_kinds_and_crashes() {
-        let plan = Schedule::random(1, &of_kinds(&[Kind::Wipe]));
-        let allowed = [Kind::Crash, Kind::CrashInSync, Kind::Wipe];
-        assert!(plan.faults.iter().all(|due| allowed.contains(&due.fault.kind())), "{plan}");
+    fn a_plan_has_only_the_selected_kinds() {
+        assert_eq!(kinds(&plan(1, "--plain --only wipe,join")), [Kind::Join, Kind::Wipe].into());
     }
 }

@@ -1,165 +1,147 @@
-//! The seeded bugs that the simulation must detect, each with the faults that bring it out. They
-//! show that the invariants can find something. Only builds with the feature `seeded-bugs` can make
-//! them.
+//! The seeded bugs that the simulation must detect, each with the options of a search that brings
+//! it out quickly. They show that the invariants can find something. Only builds with the feature
+//! `seeded-bugs` can make them.
 
-use crate::plan::fault::Kind;
-use crate::plan::schedule::{FaultWeights, Scenario, of_kinds, usual};
-use crate::plan::variant::Variant;
+use crate::plan::options::Options;
 
 /// The name of the bug that phones can make.
 pub const UNBOUNDED_RETRIES: &str = "retry-without-budget";
 
-/// A seeded bug.
 #[derive(Debug, Clone, Copy)]
 pub struct SeededBug {
     /// The name, for `--seeded-bug`.
     pub name: &'static str,
-    /// A description of the bug.
-    pub what: &'static str,
-    /// Kinds of faults that bring it out, besides crashes. If empty, all kinds are used.
-    pub kinds: &'static [Kind],
-    /// Whether it shows in rush hours, and not in ordinary runs.
-    pub rush: bool,
-    /// Whether it shows only where riders pay by card.
-    pub pays: bool,
-    /// Whether it shows only where riders call for help.
-    pub calls: bool,
-    /// Whether it shows only where drivers' phones have copies of their trips.
-    pub regions: bool,
-    /// Whether it shows only where an operator opens the live map.
-    pub map: bool,
-    /// The kind of run in which it shows.
-    pub scenario: Scenario,
-    /// The variant that it needs.
-    pub variant: Option<Variant>,
+    pub description: &'static str,
+    options: &'static str,
 }
 
-/// All bugs.
-pub const ALL: [SeededBug; 38] = [
-    bug("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
+pub const ALL: &[SeededBug] = &[
+    bug("ack-before-quorum", "a leader acknowledges writes before its followers have", CUTS),
     bug("ack-before-sync", "a write counts as durable before the sync", POWER),
     bug("vote-not-written", "a vote is sent but not written to disk", POWER),
-    bug("vote-overtakes", "a vote is sent before earlier entries are synced", SYNCS),
-    bug("wiped-is-known", "a blank disk comes back under its old id", &[Kind::Blank]),
-    bug("purge-above-snapshot", "the log is purged above the last snapshot", &[Kind::Crash]),
-    bug("ttl-frees-taken", "the offer's timer frees a driver who has accepted", &[]),
-    bug("release-frees-all", "a release frees the driver of any commitment", &[]),
-    bug("assign-again-refused", "a booking refuses a repeated assign", &[]),
-    bug("accept-again-refused", "a repeated accept of a driver is refused", &[]),
-    bug("hold-ignores-room", "a shared ride counts as one seat whatever it needs", &[]),
-    bug("next-starts-early", "a next ride can begin during the trip before it", &[]),
-    bug("private-ride-shared", "a private ride is matched like a shared one", &[]),
-    bug("short-pickup-cap", "no car is sent from more than five minutes away", &[]),
+    bug(
+        "vote-overtakes",
+        "a vote is sent before earlier entries are synced",
+        "--plain --nodes 3 --only slow-disk,crash-unsynced,isolate",
+    ),
+    bug(
+        "wiped-is-known",
+        "a blank disk comes back under its old id",
+        "--plain --nodes 3 --only blank,crash",
+    ),
+    bug("purge-above-snapshot", "the log is purged above the last snapshot", RARE_POWER_LOSS),
+    bug(
+        "ttl-frees-taken",
+        "the offer's timer frees a driver who has accepted",
+        "--plain --nodes 3 --with slow-cars --only slow-link",
+    ),
+    bug("release-frees-all", "a release frees the driver of any commitment", RETRIES),
+    bug("assign-again-refused", "a booking refuses a repeated assign", RETRIES),
+    bug("accept-again-refused", "a repeated accept of a driver is refused", RETRIES),
+    bug("hold-ignores-room", "a shared ride counts as one seat whatever it needs", SHARED),
+    bug(
+        "next-starts-early",
+        "a next ride can begin during the trip before it",
+        "--plain --nodes 3 --with small-gains --only slow-link",
+    ),
+    bug("private-ride-shared", "a private ride is matched like a shared one", SHARED),
+    bug("short-pickup-cap", "no car is sent from more than five minutes away", PLAIN),
     bug("read-without-barrier", "a former leader still serves reads", CUTS),
-    bug("hash-order", "a booking's offers are stored in hash order", &[]),
-    bug("trip-actor-panics", "a trip's actor panics, and its supervisor hides that", &[]),
-    paid("confirm-before-commit", "a payment intent is confirmed before it is committed"),
-    paid("refund-without-look-up", "a refund is repeated without a look at the provider"),
-    paid("share-paid-again", "a friend who pays their share twice is debited twice"),
-    paid("release-posts-again", "a repeated release posts the driver's earnings again"),
-    paid(
+    bug("hash-order", "a booking's offers are stored in hash order", PLAIN),
+    bug("trip-actor-panics", "a trip's actor panics, and its supervisor hides that", PLAIN),
+    bug("confirm-before-commit", "a payment intent is confirmed before it is committed", PAYMENTS),
+    bug("refund-without-look-up", "a refund is repeated without a look at the provider", PAYMENTS),
+    bug("share-paid-again", "a friend who pays their share twice is debited twice", PAYMENTS),
+    bug("release-posts-again", "a repeated release posts the driver's earnings again", PAYMENTS),
+    bug(
         "cursor-without-response",
         "the cursor of a sink moves although the sink has not responded",
+        PAYMENTS,
     ),
-    bug("daybook-drops-row", "some bookings get no row in the daybook", &[]),
-    bug("surge-after-off", "prices have surge although an operator has turned it off", &[]),
-    bug("quote-ignored", "a booking gets the current price, not the one its rider saw", &[]),
-    SeededBug {
-        rush: true,
-        ..bug(UNBOUNDED_RETRIES, "phones repeat each call for a minute, even if it is useless", &[])
-    },
-    sos("sos-ack-before-sync", "an emergency is confirmed before it is on disk", POWER),
-    sos("sos-no-takeover", "only the node that accepted an emergency reports it", POWER),
-    sos("sos-close-ignores-taps", "a closing includes taps that the agent did not know", &[]),
-    SeededBug {
-        regions: true,
-        ..bug("restore-revives", "a finished trip goes on if a phone brings it back", &[])
-    },
-    SeededBug {
-        map: true,
-        ..bug("view-shows-moved", "the live map shows a car in two cells", LATE)
-    },
-    SeededBug {
-        scenario: Scenario::Bootstrap,
-        ..bug("bootstrap-with-majority", "a majority of the seeds bootstraps a cluster", &[])
-    },
-    SeededBug {
-        variant: Some(Variant::Gray),
-        ..bug("ring-trusts-gossip", "a node that gossips keeps its cells, however slow it is", &[])
-    },
-    SeededBug {
-        variant: Some(Variant::Clocks),
-        ..bug(
-            "time-never-returns",
-            "a partition's time stays ahead after a clock is corrected",
-            &[],
-        )
-    },
-    exploited("no-top-speed", "a ride is billed whatever speed its distance needs"),
-    exploited("earnings-not-held", "a driver's earnings can be paid out before the rider has paid"),
-    exploited("sos-without-records", "an emergency has only what the phone sends"),
-    exploited("sos-one-limit", "strangers and signed-in callers share the places for emergencies"),
+    bug("daybook-drops-row", "some bookings get no row in the daybook", PLAIN),
+    bug("surge-after-off", "prices have surge although an operator has turned it off", OFFICE),
+    bug("quote-ignored", "a booking gets the current price, not the one its rider saw", OFFICE),
+    bug(
+        UNBOUNDED_RETRIES,
+        "phones repeat each call quickly and for a minute, even if it is useless",
+        "--rush --only crash,pause",
+    ),
+    bug("sos-ack-before-sync", "an emergency is confirmed before it is on disk", EMERGENCIES),
+    bug("sos-no-takeover", "only the node that accepted an emergency reports it", EMERGENCIES),
+    bug(
+        "sos-close-ignores-taps",
+        "a closing includes taps that the agent did not know",
+        "--plain --nodes 3 --with emergencies --only isolate",
+    ),
+    bug(
+        "restore-revives",
+        "a finished trip goes on if a phone brings it back",
+        "--plain --with two-regions,slow-cars --only slow-link",
+    ),
+    bug(
+        "view-shows-moved",
+        "the live map shows a car in two cells",
+        "--plain --nodes 3 --with live-map --only slow-link,lossy-link,isolate",
+    ),
+    bug("bootstrap-with-majority", "a majority of the seeds bootstraps a cluster", "--bootstrap"),
+    bug(
+        "ring-trusts-gossip",
+        "a node that gossips keeps its cells, however slow it is",
+        "--plain --nodes 3 --with long-fault,spare-cars,one-ring-key --only jittery-link",
+    ),
+    bug(
+        "time-never-returns",
+        "a partition's time stays ahead after a clock is corrected",
+        "--plain --nodes 3 --only clock-jump",
+    ),
+    bug("no-top-speed", "a ride is billed whatever speed its distance needs", "--adversaries"),
+    bug(
+        "earnings-not-held",
+        "a driver's earnings can be paid out before the rider has paid",
+        "--adversaries",
+    ),
+    bug("sos-without-records", "an emergency has only what the phone sends", "--adversaries"),
+    bug(
+        "sos-one-limit",
+        "strangers and signed-in callers share the places for emergencies",
+        "--adversaries",
+    ),
+    bug("commit-not-stored", "a node restarts with the documents of its last snapshot", POWER),
+    bug(
+        "lag-ignored",
+        "a replica that gets heartbeats but no entries stays ready",
+        "--plain --nodes 3 --with long-fault --only mtu-black-hole",
+    ),
 ];
 
-/// Elections while disks are slow, and power cuts before writes are synced.
-const SYNCS: &[Kind] = &[Kind::SlowDisk, Kind::CrashUnsynced, Kind::Isolate];
-const POWER: &[Kind] = &[Kind::PowerLoss, Kind::MajorityLoss, Kind::SlowDisk];
-const CUTS: &[Kind] = &[Kind::Isolate, Kind::Halves, Kind::Mute, Kind::Pause];
+const PLAIN: &str = "--plain --nodes 3";
+/// Nodes run long enough to purge their logs, and then all lose their memory.
+const RARE_POWER_LOSS: &str =
+    "--plain --nodes 3 --only slow-link,jittery-link,lossy-link,power-loss";
+const POWER: &str = "--plain --nodes 3 --only power-loss,majority-loss,slow-disk";
+const CUTS: &str = "--plain --nodes 3 --only isolate,mute,pause";
+/// Commits whose responses are lost, so that they are repeated.
+const RETRIES: &str =
+    "--plain --nodes 3 --with actor-panics,spare-cars --only lossy-link,slow-disk";
+const SHARED: &str = "--plain --nodes 3 --with shared-rides,slow-cars --only slow-link";
+const PAYMENTS: &str =
+    "--plain --nodes 3 --with payments,actor-panics,spare-cars --only lossy-link";
+const OFFICE: &str = "--plain --nodes 3 --with office --only slow-link";
+const EMERGENCIES: &str =
+    "--plain --nodes 3 --with emergencies --only power-loss,majority-loss,slow-disk";
 
-/// Messages between nodes are late or lost, and nodes disagree about the owners of cells.
-const LATE: &[Kind] = &[Kind::SlowLink, Kind::LossyLink, Kind::Isolate, Kind::Halves];
-
-const fn bug(name: &'static str, what: &'static str, kinds: &'static [Kind]) -> SeededBug {
-    SeededBug {
-        name,
-        what,
-        kinds,
-        rush: false,
-        pays: false,
-        calls: false,
-        regions: false,
-        map: false,
-        scenario: Scenario::City,
-        variant: None,
-    }
-}
-
-const fn paid(name: &'static str, what: &'static str) -> SeededBug {
-    SeededBug { pays: true, ..bug(name, what, &[]) }
-}
-
-const fn sos(name: &'static str, what: &'static str, kinds: &'static [Kind]) -> SeededBug {
-    SeededBug { calls: true, ..bug(name, what, kinds) }
-}
-
-const fn exploited(name: &'static str, what: &'static str) -> SeededBug {
-    SeededBug { scenario: Scenario::Adversaries, ..bug(name, what, &[]) }
+const fn bug(name: &'static str, description: &'static str, options: &'static str) -> SeededBug {
+    SeededBug { name, description, options }
 }
 
 impl SeededBug {
-    /// Returns the bug with this name.
     pub fn named(name: &str) -> Option<Self> {
-        ALL.into_iter().find(|bug| bug.name == name)
+        ALL.iter().find(|bug| bug.name == name).copied()
     }
-    /// Returns the flags of the same search without the bug.
-    pub fn control_flags(&self) -> Vec<String> {
-        let names: Vec<&str> = self.kinds.iter().map(|kind| kind.as_str()).collect();
-        let only = if names.is_empty() { vec![] } else { vec!["--only".into(), names.join(",")] };
-        let workload = [
-            (self.rush, "--rush"),
-            (self.pays, "--paid"),
-            (self.calls, "--emergencies"),
-            (self.regions, "--regions=2"),
-            (self.map, "--map"),
-            (self.scenario == Scenario::Bootstrap, "--bootstrap"),
-            (self.scenario == Scenario::Adversaries, "--adversaries"),
-        ];
-        let workload = workload.into_iter().filter(|(is, _)| *is).map(|(_, flag)| flag.into());
-        workload.chain(self.variant.map(|it| it.flag().into())).chain(only).collect()
-    }
-    /// The weights of faults for its search.
-    pub fn fault_weights(&self) -> FaultWeights {
-        if self.kinds.is_empty() { usual() } else { of_kinds(self.kinds) }
+
+    /// Returns the options of the search for this bug, and of the control run without it.
+    pub fn options(&self) -> Options {
+        self.options.parse().expect("a test parses the options of all bugs")
     }
 }
 
@@ -171,6 +153,12 @@ mod tests {
     fn names_are_unique() {
         let names: std::collections::BTreeSet<&str> = ALL.iter().map(|bug| bug.name).collect();
         assert_eq!(names.len(), ALL.len());
-        assert!(ALL.iter().all(|bug| SeededBug::named(bug.name).is_some()));
+    }
+
+    #[test]
+    fn options_survive_the_command_line_of_a_worker() {
+        for options in ALL.iter().map(SeededBug::options) {
+            assert_eq!(options.to_args().join(" ").parse::<Options>().unwrap(), options);
+        }
     }
 }

@@ -169,9 +169,9 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
             retry,
             bookings: carried,
             carried,
-            alarms,
             ..ClientStats::default()
         },
+        commands: cluster.commands.counts(),
         took_ms: u64::try_from(sim.elapsed().as_millis()).unwrap_or(u64::MAX),
         ..Outcome::default()
     }

@@ -7,14 +7,17 @@ use crate::clients::phone::RetryMode;
 use crate::clients::{City, Evidence, Workload, actor_load};
 use crate::injector::{FaultInjector, InjectionReport};
 use crate::invariants::covered::{self, ClientStats, FaultRecord};
-use crate::invariants::recovered::{self, Served};
+use crate::invariants::recovered::Recovery;
 use crate::invariants::takeover::Takeover;
 use crate::invariants::{Violation, no_panic, regions};
 use crate::plan::fault::Kind;
+use crate::plan::feature::Feature;
+use crate::plan::options::Options;
 use crate::plan::schedule::{PARTITIONS, Scenario, Schedule};
 use crate::plan::seeded_bugs::UNBOUNDED_RETRIES;
 use crate::world::actor_panics::{ActorPanics, PanicCounts};
 use crate::world::centre::{SETTINGS, SimulatedCentre};
+use crate::world::commands::CommandCounts;
 use crate::world::libc_overrides;
 use crate::world::links::{CITY, LATENCY};
 use crate::world::nodes::{Cluster, ClusterSpec};
@@ -26,9 +29,8 @@ use parking_lot::Mutex;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};
 use sim_harness::checker::liveness::availability::{self, Availability};
-use sim_harness::checker::liveness::{self, Coverage, Limits};
+use sim_harness::checker::liveness::{self, Coverage};
 use sim_harness::checker::{self, check};
-use sim_harness::city::travel::Routes;
 use sim_harness::clients::payments::SHORT_NOTICE_FLAG;
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -43,77 +45,20 @@ const TICK: Duration = Duration::from_millis(1);
 const OVERRUN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of log lines in an explanation.
 const EXCERPT_LINES: usize = 120;
-/// Node flags of ordinary runs: short timeouts, so that many of them pass within a minute.
-const SHORT_TIMEOUTS: &[&str] = &[
-    // A run is shorter than the window of the cap, so a capped driver would never return.
-    "--set=policy.offers_per_minute_max=0",
-    "--set=policy.offer_ttl_ms=2500",
-    "--set=policy.offer_shown_ms=2000",
-    "--set=policy.attempt_ms=2000",
-    "--replace-after-ms",
-    "4000",
+/// The node flag with which a lost machine is replaced during the run, and not after a minute.
+const REPLACE_SOON_FLAG: &str = "--replace-after-ms=4000";
+
+/// The node flags that features need.
+const FEATURE_FLAGS: &[(Feature, &[&str])] = &[
+    (Feature::Payments, &[SHORT_NOTICE_FLAG]),
+    (Feature::Emergencies, &["--set", SETTINGS]),
+    (Feature::ActorPanics, &[actor_load::QUEUE_ZONE_FLAG]),
+    (Feature::SplitCells, &["--split-above=1", "--split-every-ms=1000"]),
+    (
+        Feature::TwoRegions,
+        &["--seal-keys", concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/seal_keys.json")],
+    ),
 ];
-
-/// How long a booking searches in such runs, unless [`Schedule::is_patient`] is set.
-const BOOKING_TTL_MS: u64 = 5_000;
-
-/// Returns `booking_ttl_ms` and `rider_wait_ms` of such a run. Bookings wait in the pool only if the nodes
-/// know how fast the cars are. By the default speed, no car would arrive within so short a wait.
-const fn search_times_ms(plan: &Schedule) -> (u64, u64) {
-    let ttl_ms = if plan.is_patient { availability::BOOKING_TTL_MS } else { BOOKING_TTL_MS };
-    (ttl_ms, if plan.nexts { ttl_ms + BOOKING_TTL_MS } else { 0 })
-}
-
-/// What the default policy with [`SHORT_TIMEOUTS`] promises a searching booking.
-fn limits(plan: &Schedule) -> Limits {
-    Limits {
-        within_ms: liveness::OFFER_WITHIN_MS,
-        routes: Routes::straight(if plan.nexts { 2_000.0 } else { 6.0 }, 1.3),
-        reach_ms: 1_200_000,
-        idle_ms: 2_000,
-        wait_ms: search_times_ms(plan).1,
-        speed: 1.0,
-        offer_ttl_ms: 2_500,
-        backoff_ms: 2_000,
-        offers_per_minute_max: 0,
-    }
-}
-
-/// Node flags that make bookings search often for a better driver, and accept small gains.
-const REASSIGN_FLAGS: &[&str] = &[
-    "--set=policy.reassign_max=2",
-    "--set=policy.reassign_gain_ms=1000",
-    "--set=policy.reassign_left_ms=1000",
-    "--set=policy.reassign_rest_ms=300",
-    "--set=policy.reassign_every_ms=200",
-];
-
-/// Node flags for next rides. Drivers cross the city in seconds, so that rides end soon.
-const NEXT_RIDE_FLAGS: &[&str] = &[
-    "--set=policy.next_within_ms=2000",
-    "--set=policy.next_gain_ms=0",
-    "--set=policy.stop_ms=150",
-    "--set=policy.next_patience_ms=3000",
-    "--set=policy.speed_cms=200000",
-];
-
-/// Node flags for shared rides. Riders get in and out at once.
-const SHARED_RIDE_FLAGS: &[&str] = &["--set=policy.stop_ms=150"];
-
-/// Node flags of runs in which riders pay. Cars go at up to 2,160 km/h, and with a lower limit every bill would wait.
-const PAYMENT_FLAGS: &[&str] = &["--set=policy.top_speed_kmh=3000", SHORT_NOTICE_FLAG];
-
-/// Node flags for simulation runs in two regions. The keys are equal in both. Trips take seconds,
-/// so phones back them up 200 times as often as usual.
-const PHONE_BACKUP_FLAGS: &[&str] = &[
-    "--seal-keys",
-    concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/seal_keys.json"),
-    "--backups-per-minute",
-    "1200",
-];
-
-/// Node flags for simulation runs with emergencies.
-const DISPATCH_CENTRE_FLAGS: &[&str] = &["--set", SETTINGS];
 
 /// One run to execute.
 #[derive(Debug, Clone)]
@@ -131,32 +76,20 @@ pub struct Job {
 }
 
 impl Job {
-    /// An ordinary simulation run, with random faults.
-    pub fn random(seed: u64, plan: Schedule, detail: Detail) -> Self {
-        Self {
-            seed,
-            plan,
-            workload: Workload::Chaotic,
-            detail,
-            seeded_bug: None,
-            scenario: Scenario::City,
+    /// Returns the run that `cargo sim` makes of a seed.
+    pub fn new(seed: u64, options: &Options) -> Self {
+        let quiet = Self::quiet(seed, Schedule::quiet(seed, None));
+        if options.bootstrap {
+            Self { scenario: Scenario::Bootstrap, ..quiet }
+        } else if options.adversaries {
+            Self { scenario: Scenario::Adversaries, ..quiet }
+        } else if options.rush {
+            Self { plan: Schedule::rush(seed, options), workload: Workload::Rush, ..quiet }
+        } else {
+            Self { plan: Schedule::random(seed, options), workload: Workload::Chaotic, ..quiet }
         }
     }
-    /// A rush hour.
-    pub fn rush(seed: u64, plan: Schedule, detail: Detail) -> Self {
-        Self {
-            seed,
-            plan,
-            workload: Workload::Rush,
-            detail,
-            seeded_bug: None,
-            scenario: Scenario::City,
-        }
-    }
-    /// A run that needs no plan.
-    pub fn of(scenario: Scenario, seed: u64, detail: Detail) -> Self {
-        Self { detail, scenario, ..Self::quiet(seed, Schedule::quiet(seed, None)) }
-    }
+
     /// A quiet city with at most one fault.
     pub fn quiet(seed: u64, plan: Schedule) -> Self {
         Self {
@@ -166,6 +99,43 @@ impl Job {
             detail: Detail::Excerpt,
             seeded_bug: None,
             scenario: Scenario::City,
+        }
+    }
+
+    fn retry_mode(&self) -> RetryMode {
+        match self.workload {
+            Workload::Rush if self.seeded_bug.as_deref() == Some(UNBOUNDED_RETRIES) => {
+                RetryMode::ForAMinute
+            }
+            Workload::Rush => RetryMode::Bounded,
+            Workload::Quiet | Workload::Chaotic => RetryMode::UntilEndOfRun,
+        }
+    }
+
+    fn cluster_spec(&self) -> ClusterSpec {
+        let Self { seed, ref plan, .. } = *self;
+        let mut flags = Vec::new();
+        if self.workload != Workload::Quiet {
+            flags.extend(plan.policy().flags());
+            flags.push(REPLACE_SOON_FLAG.to_owned());
+        }
+        let of_features = FEATURE_FLAGS.iter().filter(|(feature, _)| plan.has(*feature));
+        flags.extend(of_features.flat_map(|(_, flags)| *flags).map(ToString::to_string));
+        let node_bug = self.seeded_bug.iter().filter(|name| *name != UNBOUNDED_RETRIES);
+        flags.extend(node_bug.map(|name| format!("--seeded-bug={name}")));
+        ClusterSpec {
+            seed,
+            initial_nodes: plan.initial_nodes,
+            partitions: PARTITIONS,
+            regions: plan.regions(),
+            seeds_wait: false,
+            sync_takes: plan.sync_takes,
+            request_takes: plan.request_takes,
+            flags,
+            provider: plan.has(Feature::Payments).then(|| Arc::new(SimulatedProvider::new(seed))),
+            centre: plan.has(Feature::Emergencies).then(|| Arc::new(SimulatedCentre::new(seed))),
+            sink: plan.has(Feature::Payments).then(|| Arc::new(SimulatedSink::new(seed))),
+            actor_panics: plan.actor_panic_period().map(|it| Arc::new(ActorPanics::new(seed, it))),
         }
     }
 }
@@ -210,9 +180,12 @@ pub struct Outcome {
     pub restarts: usize,
     /// Unsynced writes that crashes lost.
     pub forgotten: usize,
-    /// For a rush hour: how many riders were served after the last fault.
-    #[serde(default)]
-    pub served: Option<Served>,
+    /// For a rush hour: which riders were served after the last fault.
+    pub recovery: Option<Recovery>,
+    /// The commands that partitions committed, by name.
+    pub commands: BTreeMap<String, CommandCounts>,
+    /// How often each feature of the run took effect.
+    pub effects: BTreeMap<Feature, u64>,
     /// Time from the end of all faults to rest, in milliseconds.
     pub rested_ms: Option<u64>,
     /// Duration in simulated milliseconds.
@@ -228,6 +201,15 @@ impl Outcome {
     pub fn is_bad(&self) -> bool {
         !self.violations.is_empty()
     }
+
+    pub fn took_effect(&self, feature: Feature) -> bool {
+        self.effects.get(&feature).is_some_and(|effects| *effects > 0)
+    }
+
+    /// Whether a fault of this kind happened, and was not skipped.
+    pub fn had_fault(&self, kind: Kind) -> bool {
+        self.faults.iter().any(|fault| fault.kind == kind && fault.at_ms.is_some())
+    }
 }
 
 /// Only one simulation runs at a time. tokio numbers the tasks of a process, and drops them in an
@@ -241,10 +223,25 @@ pub fn run(job: &Job) -> Run {
     // with their hash keys. A run that does not count creates it here, or the first run would
     // differ from all others. Nodes with a dispatch centre create more of it.
     static WARM: OnceLock<()> = OnceLock::new();
-    let warm = || Job::quiet(0, Schedule { calls: true, ..Schedule::quiet(0, None) });
+    let warm = || {
+        Job::quiet(
+            0,
+            Schedule { features: [Feature::Emergencies].into(), ..Schedule::quiet(0, None) },
+        )
+    };
     WARM.get_or_init(|| drop(on_a_fresh_thread(&warm())));
     let began = SystemClock::new();
     let mut run = on_a_fresh_thread(job);
+    if let Some(recovery) = &mut run.outcome.recovery {
+        if recovery.needs_control() {
+            let plan =
+                Schedule { faults: Vec::new(), riders: recovery.arrivals, ..job.plan.clone() };
+            let control = on_a_fresh_thread(&Job { plan, ..job.clone() }).outcome;
+            recovery.control = control.recovery.map(|it| it.served);
+            run.outcome.violations.extend(control.violations);
+        }
+        run.outcome.violations.extend(recovery.check());
+    }
     run.outcome.wall_ms = began.mono().0;
     run
 }
@@ -308,63 +305,10 @@ fn simulate(job: &Job, trace: Trace) -> Run {
         return Run { trace, plan: job.plan.clone(), retry_responses, exit_errors, outcome };
     }
     let plan = Rc::new(job.plan.clone());
-    let mut sim = network(job.seed, plan.end + OVERRUN_TIMEOUT);
-    let flags = match job.workload {
-        Workload::Quiet => &[],
-        Workload::Chaotic | Workload::Rush => SHORT_TIMEOUTS,
-    };
-    let (ttl_ms, wait_ms) = search_times_ms(&plan);
-    let ttl = [
-        format!("--set=policy.booking_ttl_ms={ttl_ms}"),
-        format!("--set=policy.rider_wait_ms={wait_ms}"),
-    ];
-    let ttl = ttl.into_iter().filter(|_| job.workload != Workload::Quiet);
-    let of_phones = job.seeded_bug.as_deref() == Some(UNBOUNDED_RETRIES);
-    let seeded = job.seeded_bug.iter().filter(|_| !of_phones);
-    let seeded = seeded.flat_map(|name| ["--seeded-bug".to_owned(), name.clone()]);
-    let rules = match job.workload {
-        Workload::Rush if of_phones => RetryMode::ForAMinute,
-        Workload::Rush => RetryMode::Bounded,
-        Workload::Quiet | Workload::Chaotic => RetryMode::UntilEndOfRun,
-    };
-    let changing = if plan.changes { REASSIGN_FLAGS } else { &[] };
-    let next = if plan.nexts { NEXT_RIDE_FLAGS } else { &[] };
-    let share = if plan.shares { SHARED_RIDE_FLAGS } else { &[] };
-    let centre = if plan.calls { DISPATCH_CENTRE_FLAGS } else { &[] };
-    let phones = if plan.regions > 1 { PHONE_BACKUP_FLAGS } else { &[] };
-    let queue = plan.actor_panics.then_some(&actor_load::QUEUE_ZONE_FLAG);
-    let flags = flags
-        .iter()
-        .chain(queue)
-        .chain(changing)
-        .chain(next)
-        .chain(share)
-        .chain(if plan.pays { PAYMENT_FLAGS } else { &[] })
-        .chain(centre)
-        .chain(phones);
-    let flags = flags.map(|flag| (*flag).to_owned()).chain(ttl).chain(seeded).collect();
-    let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } = *plan;
-    let provider = plan.pays.then(|| Arc::new(SimulatedProvider::new(job.seed)));
-    let centre = plan.calls.then(|| Arc::new(SimulatedCentre::new(job.seed)));
-    let sink = plan.pays.then(|| Arc::new(SimulatedSink::new(job.seed)));
-    let actor_panics =
-        plan.actor_panic_period().map(|period| Arc::new(ActorPanics::new(job.seed, period)));
-    let start = ClusterSpec {
-        seed: job.seed,
-        initial_nodes,
-        partitions: PARTITIONS,
-        regions,
-        seeds_wait: false,
-        sync_takes,
-        request_takes,
-        flags,
-        provider,
-        centre,
-        sink,
-        actor_panics: actor_panics.clone(),
-    };
-    let cluster = Cluster::start(&mut sim, start);
-    let city = City::new(job.seed, Rc::clone(&plan), (job.workload, rules), Rc::clone(&cluster));
+    let mut sim = network(job.seed, plan.end() + OVERRUN_TIMEOUT);
+    let cluster = Cluster::start(&mut sim, job.cluster_spec());
+    let city =
+        City::new(job.seed, Rc::clone(&plan), job.workload, job.retry_mode(), Rc::clone(&cluster));
     sim.client(CITY, Rc::clone(&city).live());
     let mut injector = FaultInjector::new(Rc::clone(&plan));
     loop {
@@ -404,9 +348,9 @@ fn outcome(
         }
         Workload::Quiet | Workload::Chaotic => check(&seen, &at_end),
     };
-    // Records have the wall clock times of leaders. After a clock jump of an hour, these do not
+    // Records have the wall clock times of leaders. After a wrong clock, these do not
     // show what happened at the same time. The observations of clients still do.
-    if faults.iter().any(|fault| fault.kind == Kind::ClockJump && fault.at_ms.is_some()) {
+    if faults.iter().any(|fault| fault.kind.sets_clock() && fault.at_ms.is_some()) {
         checked.retain(|one| {
             !matches!(
                 one,
@@ -415,20 +359,22 @@ fn outcome(
             )
         });
     }
+    let limits = job.plan.policy().limits();
     let (liveness, not_offered) = match job.workload {
         Workload::Quiet | Workload::Rush => (Coverage::default(), Vec::new()),
         Workload::Chaotic => {
-            // No pause between two faults is as long as the recovery from one.
-            let heal_ms = u64::try_from(job.plan.heal.as_millis()).unwrap_or(u64::MAX);
-            let faults = faults.iter().filter_map(|fault| Some(fault.at_ms?..heal_ms));
             let panics = job.plan.actor_panic_period();
-            let faults = faults.chain(panics.map(|it| it.start.as_secs() * 1_000..heal_ms));
-            liveness::check(&seen, &at_end, &limits(&job.plan), faults.map(liveness::with_recovery))
+            let panics = panics.map(|it| it.start.as_secs() * 1_000..it.end.as_secs() * 1_000);
+            // A join has no duration, and so no period.
+            let beginnings = faults.iter().filter_map(|fault| fault.at_ms).map(|ms| ms..ms);
+            let disturbed =
+                periods.iter().map(|it| it.period.clone()).chain(beginnings).chain(panics);
+            liveness::check(&seen, &at_end, &limits, disturbed.map(liveness::with_recovery))
         }
     };
     let (availability, not_served) = match job.workload {
-        Workload::Chaotic if job.plan.regions == 1 => {
-            availability::check(&seen, &at_end, &limits(&job.plan), &periods)
+        Workload::Chaotic if !job.plan.has(Feature::TwoRegions) => {
+            availability::check(&seen, &at_end, &limits, &periods)
         }
         Workload::Quiet | Workload::Rush | Workload::Chaotic => Default::default(),
     };
@@ -448,26 +394,17 @@ fn outcome(
         bookings: at_end.bookings.len(),
         carried: carried.count(),
         liveness,
-        changed: at_end.trips.values().filter(|t| t.is().is_some_and(|t| t.reassigned)).count(),
-        joined: usize::try_from(city.counters.joined_rides.get()).unwrap_or(usize::MAX),
-        nexts: usize::try_from(city.counters.next_rides.get()).unwrap_or(usize::MAX),
-        edits: city.office.edits.get(),
-        chosen: city.office.chosen.get(),
         checks: city.office.checks.get(),
-        alarms: city.cluster.centre().map_or(0, |centre| centre.alarms().len()),
-        pictures: city.pictures.get(),
         waiting_bills: city.waiting_bills.get(),
         restored,
     };
-    let served = (job.workload == Workload::Rush)
-        .then(|| recovered::count(&city.arrivals.borrow(), job.plan.heal));
-    violations.extend(served.and_then(recovered::check));
+    let recovery = (job.workload == Workload::Rush)
+        .then(|| Recovery::of(&city.arrivals.borrow(), job.plan.heal));
     let invalid = match job.workload {
-        Workload::Quiet => Vec::new(),
-        Workload::Rush => served.and_then(recovered::invalid).into_iter().collect(),
+        Workload::Quiet | Workload::Rush => Vec::new(),
         Workload::Chaotic => covered::check(&faults, done),
     };
-    Outcome {
+    let mut outcome = Outcome {
         seed: job.seed,
         initial_nodes: job.plan.initial_nodes,
         violations,
@@ -480,11 +417,48 @@ fn outcome(
         compared,
         restarts,
         forgotten,
-        served,
+        recovery,
+        commands: city.cluster.commands.counts(),
+        effects: BTreeMap::new(),
         rested_ms: rested.and_then(|rested| u64::try_from(rested.as_millis()).ok()),
         took_ms,
         wall_ms: 0,
         trace: trace.sum(),
+    };
+    outcome.effects =
+        job.plan.features.iter().map(|it| (*it, count_effects(*it, city, &outcome))).collect();
+    outcome
+}
+
+/// Counts the evidence that a feature took effect. That it was drawn is no evidence.
+fn count_effects(feature: Feature, city: &City, outcome: &Outcome) -> u64 {
+    let accepted = |command: &str| outcome.commands.get(command).map_or(0, |it| it.accepted);
+    match feature {
+        Feature::Payments => accepted("RecordCharge"),
+        Feature::SharedRides => city.counters.joined_rides.get(),
+        Feature::Office => city.office.edits.get() as u64,
+        Feature::Emergencies => city.cluster.centre().map_or(0, |it| it.alarms().len() as u64),
+        Feature::LiveMap => city.pictures.get() as u64,
+        Feature::Hails => city.hailed_rides.get(),
+        Feature::ActorPanics => outcome
+            .actor_panics
+            .values()
+            .map(|it| (it.before_message + it.after_commit) as u64)
+            .sum(),
+        Feature::SilentPhones => city.counters.silences.get(),
+        Feature::DeskBookings => accepted("OpenBooking"),
+        Feature::SplitCells => {
+            city.cluster.cluster_infos().values().map(|it| it.splits.version).max().unwrap_or(0)
+        }
+        Feature::SmallGains => city.counters.next_rides.get() + accepted("Reassign"),
+        // These shape every ride.
+        Feature::SpareCars | Feature::OneRingKey | Feature::SlowCars | Feature::Unscaled => {
+            outcome.done.carried as u64
+        }
+        Feature::LongFault => {
+            outcome.commands.get("Assign").map_or(0, |it| it.accepted_during_fault)
+        }
+        Feature::TwoRegions => outcome.done.restored as u64,
     }
 }
 
@@ -558,25 +532,7 @@ pub fn visit_with(
 /// Returns the plan of a cluster without outside services.
 pub fn quiet_plan(seed: u64, flags: &[&str]) -> ClusterSpec {
     let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
-    let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } =
-        Schedule::quiet(seed, None);
-    let provider = None;
-    let centre = None;
-    let sink = None;
-    ClusterSpec {
-        seed,
-        initial_nodes,
-        partitions: PARTITIONS,
-        regions,
-        seeds_wait: false,
-        sync_takes,
-        request_takes,
-        flags,
-        provider,
-        centre,
-        sink,
-        actor_panics: None,
-    }
+    ClusterSpec { flags, ..Job::quiet(seed, Schedule::quiet(seed, None)).cluster_spec() }
 }
 
 /// Like [`visit_with`], for any plan.

@@ -2,11 +2,13 @@
 //! only one simulation at a time in a process. A child reads seeds from standard input, and writes
 //! one outcome for each, as a line of JSON.
 
+pub mod coverage;
 pub mod report;
 pub mod results_file;
 
 use crate::invariants::{Violation, no_panic};
 use crate::run::{Job, Outcome, run};
+use comfy_table::{ContentArrangement, Table, presets};
 use indicatif::{ProgressBar, ProgressStyle};
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
@@ -16,9 +18,11 @@ use std::thread;
 use std::time::Duration;
 
 /// A run that takes longer than this many seconds counts as hung.
-const RUN_MAX_S: u64 = 300;
+const RUN_MAX_S: u64 = 900;
 /// Without a terminal, progress is printed after this many outcomes.
 const OUTCOMES_PER_PROGRESS_LINE: usize = 20;
+/// The width of tables, in columns. A log file has no width of its own.
+const TABLE_WIDTH: u16 = 120;
 
 /// Runs the jobs of the seeds that standard input gives, one a line. Returns at the end of the
 /// input.
@@ -73,13 +77,21 @@ impl Drop for Worker {
     }
 }
 
+/// When a search ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Until {
+    LastSeed,
+    FirstViolation,
+}
+
 /// Runs these seeds, `jobs` at a time. `flags` go to the worker processes. Calls `found` with each
-/// outcome, and ends early if that returns true or fails.
+/// outcome, and ends early if that fails.
 pub fn search(
     seeds: &[u64],
     jobs: usize,
     flags: &[String],
-    mut found: impl FnMut(&Outcome) -> io::Result<bool>,
+    until: Until,
+    mut found: impl FnMut(&Outcome) -> io::Result<()>,
 ) -> io::Result<Vec<Outcome>> {
     let count = seeds.len();
     let next = AtomicUsize::new(0);
@@ -109,6 +121,9 @@ pub fn search(
                             let violations = vec![Violation::new(no_panic::INVARIANT, what)];
                             Outcome { seed, violations, ..Outcome::default() }
                         });
+                    if until == Until::FirstViolation && outcome.is_bad() {
+                        next.store(count, Ordering::Relaxed);
+                    }
                     if send.send(outcome).is_err() {
                         return;
                     }
@@ -124,8 +139,7 @@ pub fn search(
                     if outcome.is_bad() {
                         bad.push(outcome.seed);
                     }
-                    let enough = found(&outcome);
-                    let ends = !matches!(enough, Ok(false));
+                    result = found(&outcome);
                     outcomes.push(outcome);
                     bar.set_position(outcomes.len() as u64);
                     bar.set_message(format!("{} bad: {bad:?}", bad.len()));
@@ -135,8 +149,7 @@ pub fn search(
                         let _closed =
                             writeln!(stderr, "{} of {count} seeds, bad: {bad:?}", outcomes.len());
                     }
-                    result = enough.map(drop);
-                    if ends {
+                    if result.is_err() {
                         next.store(count, Ordering::Relaxed);
                         break;
                     }
@@ -152,4 +165,13 @@ pub fn search(
     bar.finish_and_clear();
     outcomes.sort_by_key(|outcome| outcome.seed);
     Ok(outcomes)
+}
+
+fn new_table() -> Table {
+    let mut table = Table::new();
+    table
+        .load_preset(presets::UTF8_BORDERS_ONLY)
+        .set_content_arrangement(ContentArrangement::Dynamic)
+        .set_width(TABLE_WIDTH);
+    table
 }

@@ -1,10 +1,12 @@
 //! Figures of many runs: faults, completed work, and violations.
 
+use super::coverage::CoverageReport;
+use super::new_table;
 use crate::invariants::covered::{self, Checks};
+use crate::invariants::recovered::{self, Served};
 use crate::plan::fault::Kind;
 use crate::run::{Outcome, replay};
 use crate::world::actor_panics::PanicCounts;
-use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use sim_harness::checker::liveness::Coverage;
 use sim_harness::checker::liveness::availability::Availability;
@@ -18,8 +20,6 @@ const SEEDS_SHOWN_MAX: usize = 5;
 const VIOLATIONS_SHOWN_MAX: usize = 4;
 /// With fewer runs or faults, the rule of three gives no useful bound.
 const BOUND_SAMPLES_MIN: usize = 10;
-/// Width of the table: enough for every row. A log file has no width of its own.
-const WIDTH: u16 = 120;
 
 /// The distribution of durations.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -105,24 +105,8 @@ pub struct SearchReport {
     pub liveness: Coverage,
     /// How many bookings got an offer in time.
     pub availability: Availability,
-    /// Trips that a better driver took over before the pickup.
-    pub changed: usize,
-    /// Trips that their drivers had accepted during another.
-    pub nexts: usize,
-    /// Shared rides that joined another one.
-    pub joined: usize,
-    /// Changes of the policy by operators.
-    pub edits: usize,
-    /// Offers to drivers whom operators chose.
-    pub chosen: usize,
     /// What operators have checked.
     pub checks: Checks,
-    /// Emergencies that the dispatch centre got.
-    pub alarms: usize,
-    /// Pictures that the live map has shown.
-    pub pictures: usize,
-    /// Trips of lost regions that went on in the next one.
-    pub restored: usize,
     pub waiting_bills: WaitingBillStats,
     /// How often two replicas were compared.
     pub compared: u64,
@@ -130,10 +114,11 @@ pub struct SearchReport {
     pub takeover: Percentiles,
     /// Duration of the other takeovers.
     pub disturbed: Percentiles,
-    /// Riders who arrived after the last fault of a rush hour.
-    pub hailed: usize,
-    /// How many of these riders were served.
-    pub served: usize,
+    /// The riders who arrived after the last fault of a rush hour.
+    pub served: Served,
+    /// What is wrong with the search as a whole, and not with one of its runs.
+    pub failures: Vec<String>,
+    pub coverage: CoverageReport,
     /// Time from the end of all faults to rest.
     pub rest: Percentiles,
     /// If no invariant was violated: an upper bound for the share of faults that violate one, at 95
@@ -168,6 +153,10 @@ impl SearchReport {
         for (kind, took) in by_kind {
             figures.faults.entry(kind).or_default().takeover = Percentiles::of(took);
         }
+        let rush_hours: Vec<_> = outcomes.iter().filter_map(|it| it.recovery.as_ref()).collect();
+        figures.served = Served::total(&rush_hours);
+        figures.failures.extend(recovered::check_search(&rush_hours).map(|it| it.to_string()));
+        figures.coverage = CoverageReport::of(outcomes);
         figures.uncovered = covered::uncovered(&faults);
         (figures.takeover, figures.disturbed) =
             (Percentiles::of(clean), Percentiles::of(disturbed));
@@ -221,28 +210,14 @@ impl SearchReport {
         self.carried += done.carried;
         self.liveness += done.liveness;
         self.availability += outcome.availability;
-        self.changed += done.changed;
-        self.nexts += done.nexts;
-        self.joined += done.joined;
-        self.edits += done.edits;
-        self.chosen += done.chosen;
         self.checks += done.checks;
-        self.alarms += done.alarms;
-        self.pictures += done.pictures;
-        self.restored += done.restored;
         self.waiting_bills += done.waiting_bills;
         self.compared += outcome.compared;
-        self.hailed += outcome.served.map_or(0, |served| served.riders);
-        self.served += outcome.served.map_or(0, |served| served.served);
     }
 
     /// Returns the table as text, with the first violations and the commands that replay them.
     pub fn table(&self, flags: &str) -> String {
-        let mut table = Table::new();
-        table
-            .load_preset(presets::UTF8_BORDERS_ONLY)
-            .set_content_arrangement(ContentArrangement::Dynamic)
-            .set_width(WIDTH);
+        let mut table = new_table();
         for [name, value] in self.fault_rows().into_iter().chain(self.result_rows()) {
             table.add_row([name, value]);
         }
@@ -291,14 +266,17 @@ impl SearchReport {
         );
         for (kind, of) in &self.faults {
             let FaultStats { happened, skipped, hit_leader, takeover } = of;
-            let took =
-                if takeover.count == 0 { String::new() } else { format!("; {}", text(*takeover)) };
+            let took = if takeover.count == 0 {
+                String::new()
+            } else {
+                format!("; takeovers {}", text(*takeover))
+            };
             let value =
                 format!("{happened}, hit a leader {hit_leader} times, {skipped} skipped{took}");
             row(&format!("  {kind}"), value);
         }
         if !self.uncovered.is_empty() {
-            let kinds: Vec<&str> = self.uncovered.iter().map(|kind| kind.as_str()).collect();
+            let kinds: Vec<String> = self.uncovered.iter().map(ToString::to_string).collect();
             row("never hit a leader", kinds.join(", "));
         }
         for (kind, PanicCounts { before_message, after_commit }) in &self.actor_panics {
@@ -318,13 +296,7 @@ impl SearchReport {
                 self.ok, self.rejected, self.retry, self.unsettled
             ),
         );
-        row(
-            "bookings",
-            format!(
-                "{}, {} completed, {} by a better driver, {} as a next ride, {} joined others",
-                self.bookings, self.carried, self.changed, self.nexts, self.joined
-            ),
-        );
+        row("bookings", format!("{}, {} completed", self.bookings, self.carried));
         if self.availability != Availability::default() {
             for [name, value] in self.availability.rows() {
                 row(&name, value);
@@ -338,27 +310,17 @@ impl SearchReport {
             let [name, value] = self.waiting_bills.row();
             row(&name, value);
         }
-        if self.edits > 0 {
-            let value = format!("{} changes of prices, {} offers", self.edits, self.chosen);
-            row("operators", value);
+        if self.checks != Checks::default() {
             let Checks { listed, parked, ratings, slopes } = self.checks;
             let value = format!(
                 "{listed} entries of lists, {parked} views of parked cars, {ratings} ratings, \
                  {slopes} lines of surge"
             );
-            row("they checked", value);
+            row("operators checked", value);
         }
-        if self.alarms > 0 {
-            row("emergencies", format!("{} at the dispatch centre", self.alarms));
-        }
-        if self.pictures > 0 {
-            row("live map", format!("{} pictures", self.pictures));
-        }
-        if self.restored > 0 {
-            row("lost regions", format!("{} trips went on in the next one", self.restored));
-        }
-        if self.hailed > 0 {
-            let value = format!("{} of {} riders", self.served, self.hailed);
+        if let Served { riders: riders @ 1.., after_faults, in_control } = self.served {
+            let value =
+                format!("{after_faults} of {riders} riders; at most {in_control} without faults");
             row("served after the last fault", value);
         }
         row("replicas compared", format!("{} times", self.compared));
@@ -368,9 +330,13 @@ impl SearchReport {
         for (invariant, count) in &self.invariants {
             row(&format!("VIOLATED {invariant}"), format!("{count} times"));
         }
+        for failure in &self.failures {
+            row("FAILED", failure.clone());
+        }
         let verdict = match (self.bound_per_fault, self.bound_per_seed) {
+            _ if !self.failures.is_empty() => "the search as a whole has failed".into(),
             (Some(fault), Some(seed)) => format!(
-                "no violation: at 95 % confidence fewer than {:.3} % of faults, {:.2} % of such minutes, cause one",
+                "no violation: at 95 % confidence fewer than {:.3} % of faults, {:.2} % of such runs, cause one",
                 fault * 100.0,
                 seed * 100.0
             ),

@@ -3,6 +3,7 @@
 pub mod actor_panics;
 pub mod centre;
 pub mod clock;
+pub mod commands;
 pub mod hosts;
 pub mod libc_overrides;
 pub mod links;

@@ -16,9 +16,9 @@ use tokio::time::{Sleep, sleep};
 use turmoil::net::{TcpListener, TcpStream};
 
 /// Length of a busy node's request queue. Further connections are closed at once. In a rush hour
-/// the full queue is 1.6 s of work, while a phone waits 0.6 s for a response: with a full queue,
+/// the full queue is 4 s of work, while a phone waits 2.5 s for a response: with a full queue,
 /// all responses are too late.
-const WAITING_MAX: u32 = 16;
+const WAITING_MAX: u32 = 40;
 
 /// The simulated network of one host.
 #[derive(Debug)]
@@ -103,6 +103,7 @@ impl Listener for BusyListener {
                 let (stream, from) = self.listener.accept().await?;
                 let now = libc_overrides::now();
                 let served_at = self.free_at.max(now) + self.takes;
+                tracing::debug!(queue = ?(served_at - now), "connection accepted");
                 if served_at > now + self.takes * WAITING_MAX {
                     continue; // the stream is closed
                 }

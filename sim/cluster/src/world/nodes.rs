@@ -6,6 +6,7 @@ use crate::random::SeededRng;
 use crate::world::actor_panics::ActorPanics;
 use crate::world::centre::SimulatedCentre;
 use crate::world::clock::{ClockOffset, WrongClock};
+use crate::world::commands::CommandCounter;
 use crate::world::hosts::{MACHINES_MAX, PEER_PORT, ip};
 pub use crate::world::hosts::{http, name};
 use crate::world::libc_overrides::{self, EPOCH};
@@ -131,6 +132,7 @@ pub struct Machine {
     disks: RefCell<Disks>,
     off: ClockOffset,
     black_holes: MtuBlackHoles,
+    commands: CommandCounter,
     starts: Cell<u64>,
     /// When it was last started.
     began: Cell<Duration>,
@@ -190,6 +192,7 @@ impl Machine {
         let config = config(self.index, self.region, &self.plan, &self.seeds);
         let ended = match Node::start(config, environment).await {
             Ok(mut node) => {
+                node.ledger().observe_commits(self.commands.observer());
                 *self.metrics.borrow_mut() = Some(Arc::clone(node.metrics()));
                 *self.ledger.borrow_mut() = Some(node.ledger().clone());
                 let why = node.failed().await;
@@ -219,6 +222,7 @@ pub struct Cluster {
     /// The region that clients use, from 0.
     region: Cell<usize>,
     pub black_holes: MtuBlackHoles,
+    pub commands: CommandCounter,
 }
 
 impl Cluster {
@@ -233,6 +237,7 @@ impl Cluster {
             machines: RefCell::default(),
             region: Cell::default(),
             black_holes: MtuBlackHoles::default(),
+            commands: CommandCounter::default(),
         };
         for region in 0..cluster.plan.regions {
             for _ in 0..cluster.plan.initial_nodes {
@@ -268,6 +273,7 @@ impl Cluster {
             disks: RefCell::default(),
             off: ClockOffset::default(),
             black_holes: self.black_holes.clone(),
+            commands: self.commands.clone(),
             starts: Cell::new(0),
             began: Cell::default(),
             ledger: RefCell::default(),

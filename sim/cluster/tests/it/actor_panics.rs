@@ -1,33 +1,26 @@
 //! The fault "an actor panics", and the invariant "no panic".
 
-use crate::{FOUND, check};
+use crate::{check, job};
 use actors::ActorKind;
 use sim_cluster::clients::Workload;
-use sim_cluster::plan::schedule::{Schedule, usual};
+use sim_cluster::plan::schedule::Schedule;
 use sim_cluster::run::{Job, Run, run};
 use sim_cluster::search::report::SearchReport;
-use sim_cluster::world::trace::Detail;
 use sim_harness::payments::WaitingBillStats;
 
 /// Runs with card payments and frequent changes of driver, so that every kind of actor has work.
 /// Panics are the only fault of the nodes.
-fn run_with_panics(seed: u64, detail: Detail) -> Run {
-    let plan = Schedule {
-        initial_nodes: 3,
-        drivers: 10,
-        changes: true,
-        hails: false,
-        faults: Vec::new(),
-        ..Schedule::random(seed, &usual()).with_payments()
-    };
-    let run = run(&Job::random(seed, plan, detail));
+fn run_with_panics(seed: u64) -> Run {
+    let job = job(seed, "--plain --nodes 3 --with actor-panics,payments,small-gains,slow-cars");
+    let plan = Schedule { drivers: 10, faults: Vec::new(), ..job.plan };
+    let run = run(&Job { plan, ..job });
     check(seed, &run, Workload::Chaotic);
     run
 }
 
 #[test]
 fn every_kind_of_actor_panics_at_every_fail_point_and_no_invariant_breaks() {
-    let outcomes = [101, 105, 109].map(|seed| run_with_panics(seed, Detail::Excerpt).outcome);
+    let outcomes = [101, 105, 109].map(|seed| run_with_panics(seed).outcome);
     let SearchReport { actor_panics: all, waiting_bills: bills, .. } = SearchReport::of(&outcomes);
     let WaitingBillStats { paid, reduced, waived, after_notice, objections, lost_races, tips } =
         bills;
@@ -38,21 +31,6 @@ fn every_kind_of_actor_panics_at_every_fail_point_and_no_invariant_breaks() {
         assert!(counts.before_message > 0, "{kind}: {all:#?}");
         assert_eq!(counts.after_commit > 0, kind != ActorKind::Supply, "{kind}: {all:#?}");
     }
-}
-
-#[test]
-fn a_seed_with_actor_panics_replays() {
-    let [first, second] = [117; 2].map(|seed| run_with_panics(seed, Detail::Full).trace);
-    if let Some(difference) = crate::first_difference(&first, &second) {
-        panic!("one seed gave two traces\n{difference}");
-    }
-}
-
-#[test]
-fn fresh_seeds_have_actor_panics_and_regression_seeds_have_none() {
-    let has_panics = |seed| Schedule::random(seed, &usual()).actor_panics;
-    assert!((70_001..=70_060).all(has_panics));
-    assert!(!FOUND.iter().map(|(seed, _)| *seed).any(has_panics));
 }
 
 #[cfg(feature = "seeded-bugs")]

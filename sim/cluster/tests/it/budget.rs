@@ -13,21 +13,28 @@ use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
 use sim_harness::node_metrics::Counters;
 use std::rc::Rc;
+use std::sync::mpsc;
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// The limit of each counter for one ride, over all three nodes, beyond what they count at rest.
-/// The frames include heartbeats that announce a commit, because a partition at rest skips them. Their number
-/// depends on the seed, from 28 to 38 for seeds 1 to 6, so any new random draw of a node can move it.
+///
+/// Counts depend on which nodes lead the rider and the driver: one seed has 12 forwards, and
+/// another 21. Any new random draw of a node changes that. So the limits apply to the mean of
+/// [`SEEDS`] seeds, and lie at least two standard errors above it.
+///
+/// The frames include heartbeats that announce a commit, because a partition at rest skips them.
 /// About three of the forwards tell the cell's second replica of the driver's status.
 const BUDGET: [(&str, f64); 5] = [
     ("hansom_ledger_commands_total", 11.5),
     ("hansom_ledger_reads_total", 1.5),
-    ("hansom_forwards_total", 14.0),
-    ("hansom_ledger_frames_total", 34.0),
+    ("hansom_forwards_total", 17.5),
+    ("hansom_ledger_frames_total", 36.5),
     ("hansom_journal_syncs_total", 34.5),
 ];
-const RIDES: u32 = 20;
+const SEEDS: u64 = 10;
+/// The rides of each seed.
+const RIDES: u32 = 10;
 /// Each ride gets this time, and so does each of as many periods of rest.
 const RIDE_TIME: Duration = Duration::from_secs(2);
 /// The driver looks for the offer once, after this time.
@@ -41,8 +48,8 @@ struct People {
 }
 
 impl People {
-    async fn register(lines: &Rc<ClientContext>) -> Self {
-        let phone = |name| Phone::new(Party::Nobody, SeededRng::of(1, name), Rc::clone(lines));
+    async fn register(seed: u64, lines: &Rc<ClientContext>) -> Self {
+        let phone = |name| Phone::new(Party::Nobody, SeededRng::of(seed, name), Rc::clone(lines));
         let (mut rider, mut driver) = (phone("ada"), phone("dee"));
         let ada =
             expect_success("registering", rider.post("/v1/riders", json!({ "name": "ada" })).await);
@@ -106,30 +113,36 @@ async fn counters() -> Counters {
     all
 }
 
-#[test]
-fn a_plain_ride_stays_within_its_budget() {
-    visit(1, &[], TEST_TIMEOUT, || {
+/// Returns the counts of one ride in the cluster of this seed.
+fn measure(seed: u64) -> [f64; BUDGET.len()] {
+    let (report, reported) = mpsc::sync_channel(1);
+    visit(seed, &[], TEST_TIMEOUT, move || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
-            let mut people = People::register(&ClientContext::to(
-                vec![0, 1, 2],
-                TEST_TIMEOUT,
-                RetryMode::UntilEndOfRun,
-            ))
-            .await;
+            let lines = ClientContext::to(vec![0, 1, 2], TEST_TIMEOUT, RetryMode::UntilEndOfRun);
+            let mut people = People::register(seed, &lines).await;
             people.ping().await;
             people.ride().await; // the first one starts actors and connections
             sleep(RIDE_TIME).await;
             let at_rest = people.count(false).await;
             let with_rides = people.count(true).await;
-            let mut exceeded = Vec::new();
-            for (n, (name, limit)) in BUDGET.into_iter().enumerate() {
-                let each = (with_rides[n] - at_rest[n]) / f64::from(RIDES);
-                println!("{name}: {each:.2} for each ride, the limit is {limit}");
-                exceeded.extend((each > limit).then_some((name, each, limit)));
-            }
-            assert_eq!(exceeded, [], "a ride has become dearer");
+            report
+                .send(std::array::from_fn(|n| (with_rides[n] - at_rest[n]) / f64::from(RIDES)))?;
             Ok(())
         })
     });
+    reported.recv().expect("the visitor has finished")
+}
+
+#[test]
+fn a_plain_ride_stays_within_its_budget() {
+    let runs: Vec<_> = crate::seeds(SEEDS).into_iter().map(measure).collect();
+    let mut exceeded = Vec::new();
+    for (n, (name, limit)) in BUDGET.into_iter().enumerate() {
+        let counts: Vec<f64> = runs.iter().map(|run| run[n]).collect();
+        let mean = counts.iter().sum::<f64>() / counts.len() as f64;
+        println!("{name}: {mean:.2} for each ride, the limit is {limit}; by seed: {counts:.1?}");
+        exceeded.extend((mean > limit).then_some((name, mean, limit)));
+    }
+    assert_eq!(exceeded, [], "a ride has become dearer");
 }

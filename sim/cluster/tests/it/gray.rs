@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, get_once};
 use sim_cluster::clients::{expect_success, live_map, now_ms, open, poll_until, text};
-use sim_cluster::plan::variant::{GRAY_DELAY_MS, GRAY_DURATION};
+use sim_cluster::plan::schedule::{GRAY_DELAY_MS, LONG_FAULT};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::{quiet_plan, visit_plan, visit_with};
 use sim_cluster::world::libc_overrides::now;
@@ -64,7 +64,7 @@ pub(crate) async fn expect_warning(named: &[&str]) -> turmoil::Result {
 
 /// Returns when a town books: as the fault begins, and then `later_rides` times until it has lasted 40 s.
 fn booking_times(later_rides: u32) -> impl Iterator<Item = Duration> {
-    (0..=later_rides).map(|number| FAULT_AT + GRAY_DURATION * number / LATER_RIDES)
+    (0..=later_rides).map(|number| FAULT_AT + LONG_FAULT * number / LATER_RIDES)
 }
 
 async fn serve(town: u8, booking_times: impl Iterator<Item = Duration>, lines: &Rc<ClientContext>) {

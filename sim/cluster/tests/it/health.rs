@@ -83,6 +83,13 @@ async fn voters_of_group_0() -> [usize; 3] {
     std::array::from_fn(|at| (0..9).find(|node| wanted[at] == name(*node)).expect("a voter"))
 }
 
+/// Returns places that do not pass a link that drops large packets.
+fn large_document() -> Value {
+    let place = |n| json!({ "name": format!("Rank {n}"), "lat": 1.5, "lng": 1.5 });
+
+    json!({ "version": 0, "body": { "places": Vec::from_iter((0..60).map(place)) } })
+}
+
 async fn until_ready(node: usize) {
     poll_until("the node is ready", async || is_ready(node).await.then_some(())).await;
 }
@@ -112,9 +119,7 @@ fn no_ready_node_quotes_an_old_fare_behind_a_link_that_drops_large_packets() {
             let voters = voters_of_group_0().await;
             let victim = voters[victim];
             faults.inject(move |_, cluster| cluster.black_holes.set(victim, true)).await;
-            let place = |n| json!({ "name": format!("Rank {n}"), "lat": 1.5, "lng": 1.5 });
-            let places =
-                json!({ "version": 0, "body": { "places": Vec::from_iter((0..60).map(place)) } });
+            let places = large_document();
             // A leader behind the link appends the entry, and can never commit it.
             operator(victim).try_once("PUT", "/v1/documents/places", Some(&places)).await;
             let stored = operator(voters[1]).put("/v1/documents/places", places).await;
@@ -133,6 +138,36 @@ fn no_ready_node_quotes_an_old_fare_behind_a_link_that_drops_large_packets() {
             assert!(quotes_new_fare(victim).await);
         });
     }
+}
+
+#[test]
+fn a_node_that_returns_from_isolation_is_not_ready_before_it_has_the_new_fare() {
+    simulate(3, &[], async |faults| {
+        let [leader, follower, victim] = voters_of_group_0().await;
+        for other in [leader, follower] {
+            faults.inject(move |sim, _| sim.partition(name(victim), name(other))).await;
+        }
+        let mut operator = operator(leader);
+        expect_success(
+            "storing places",
+            operator.put("/v1/documents/places", large_document()).await,
+        );
+        raise_fare(&mut operator).await;
+        sleep(Duration::from_secs(20)).await;
+
+        // The black hole stretches the moment between the return and the first entry.
+        faults.inject(move |_, cluster| cluster.black_holes.set(victim, true)).await;
+        for other in [leader, follower] {
+            faults.inject(move |sim, _| sim.repair(name(victim), name(other))).await;
+        }
+        for poll in 0..200 {
+            assert!(!is_ready(victim).await || quotes_new_fare(victim).await, "poll {poll}");
+            sleep(Duration::from_millis(50)).await;
+        }
+        faults.inject(move |_, cluster| cluster.black_holes.set(victim, false)).await;
+        until_ready(victim).await;
+        assert!(quotes_new_fare(victim).await);
+    });
 }
 
 #[test]

@@ -1,16 +1,20 @@
 //! An operator opens the live map of a quiet city now and then.
 
 use crate::number;
+use sim_cluster::plan::feature::Feature;
 use sim_cluster::plan::schedule::Schedule;
 use sim_cluster::run::{Job, run};
 
 /// The least number of pictures that the operator sees. Four come each second.
-const PICTURES_MIN: usize = 8;
+const PICTURES_MIN: u64 = 8;
 
 #[test]
 fn the_map_shows_each_car_once_and_costs_nothing_while_it_is_closed() {
     let seed = number("SIM_SEED").unwrap_or(1);
-    let run = run(&Job::quiet(seed, Schedule::quiet(seed, None).with_live_map()));
+    let run = run(&Job::quiet(
+        seed,
+        Schedule { features: [Feature::LiveMap].into(), ..Schedule::quiet(seed, None) },
+    ));
     let outcome = &run.outcome;
     assert!(
         outcome.violations.is_empty(),
@@ -18,6 +22,6 @@ fn the_map_shows_each_car_once_and_costs_nothing_while_it_is_closed() {
         outcome.violations,
         run.excerpt()
     );
-    let pictures = outcome.done.pictures;
+    let pictures = outcome.effects[&Feature::LiveMap];
     assert!(pictures >= PICTURES_MIN, "seed {seed}: {pictures} pictures\n{}", run.excerpt());
 }

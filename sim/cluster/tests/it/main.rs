@@ -4,7 +4,6 @@
 //!
 //! * `SIM_SEED=7 cargo t-sim --test it` runs that one seed.
 //! * `SIM_SEEDS=100 ...` runs that many.
-//! * `HANSOM_FULL=1 ...` runs all seeds that once found a bug, as `.ci/run --full` does.
 //! * `RACES=1000 cargo t-sim --test it races` runs each race that often.
 //! * `SIM_TRACES=<dir> ...` writes traces that differ to that folder, for `diff`.
 
@@ -22,16 +21,15 @@ mod races;
 mod regions;
 mod rush;
 mod scale;
-#[cfg(feature = "seeded-bugs")]
-mod seeded_bugs;
 mod silence;
 mod surge;
+mod swarm;
 
 use sim_cluster::clients::Workload;
 use sim_cluster::clients::people::RIDES;
 use sim_cluster::plan::fault::{DiskState, Fault, NodeSelector, WriteLoss};
-use sim_cluster::plan::schedule::{Scenario, Schedule, usual};
-use sim_cluster::plan::variant::Variant;
+use sim_cluster::plan::feature::Feature;
+use sim_cluster::plan::schedule::Schedule;
 use sim_cluster::run::{Job, Outcome, Run, replay, run};
 use sim_cluster::world::trace::{Detail, Trace};
 use std::ops::Range;
@@ -45,37 +43,6 @@ const SEEDS: u64 = 8;
 const BOOTSTRAPS: u64 = 12;
 /// Number of runs with adversaries in CI. `cargo sim --adversaries` runs more.
 const ADVERSARIES: u64 = 3;
-/// How many of [`FOUND`] are run without `HANSOM_FULL=1`.
-const FOUND_IN_THE_GATE: usize = 12;
-/// Simulation runs that once found a bug, and which. Seeds 87, 129, 142, 145 and 221 also found
-/// one.
-const FOUND: &[(u64, &str)] = &[
-    (6, "a replica that had moved away lost its log, and voted for a leader with half of it"),
-    (11, "nodes with a majority of each partition were not ready while a dead one was a member"),
-    (12, "a change of voters whose leader died between its two steps was never finished"),
-    (13, "a replica was removed while a leader that had added it again depended on it"),
-    (16, "a leader whose disk failed retried its confirmation forever, without a pause"),
-    (29, "a replica that lost its vote did not stand, though only its log had the change"),
-    (33, "a leader without a vote handed over only by the plan, which needs group 0's leader"),
-    (50, "a leader that had just lost its vote continued to change the members"),
-    (239, "a node that had just started owned cells and could not serve them"),
-    (285, "a leader that was cut off occupied both slots for member changes forever"),
-    (513, "a node reported a dead leader until the end of the run"),
-    (1051, "a phone got another driver's offer: a restarted node numbers its sockets from one"),
-    (
-        1132,
-        "a booking made by a clock an hour ahead got its full lifetime again from each new leader",
-    ),
-    (1182, "a replica was removed while its leader, cut off from it, changed the members with it"),
-    (1235, "a replaced leader kept another from handing over a partition without its vote"),
-    (1283, "a leader tried forever to hand over to a replica that had been removed meanwhile"),
-    (1536, "a booking made by a clock an hour ahead outlived the leader that should have ended it"),
-    (9078, "in a partition an hour ahead, a booking without offers was new to each leader"),
-    (
-        87_177_597,
-        "a node that was restarted during a cut, and reached no other node, refused positions",
-    ),
-];
 /// How long after a crash the other nodes must serve everything that the machine led.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Set if this binary started itself: the seed whose trace to print.
@@ -115,20 +82,30 @@ fn check(seed: u64, run: &Run, workload: Workload) {
     );
 }
 
-#[test]
-fn no_hailed_car_is_double_booked_during_faults() {
-    let seed = number("SIM_SEED").unwrap_or(101);
-    let plan =
-        Schedule { hails: true, drivers: 8, ..Schedule::random(seed, &usual()).with_payments() };
-    let run = run(&Job::random(seed, plan, Detail::Full));
-    check(seed, &run, Workload::Chaotic);
-    let bills = run.outcome.done.waiting_bills;
-    assert!(bills.reduced + bills.waived + bills.after_notice > 0, "no race for a bill: {bills:?}");
-    let hails = run.trace.grep(&["hail ended"]);
+/// Returns the job of `cargo sim --seed SEED OPTIONS`.
+fn job(seed: u64, options: &str) -> Job {
+    Job::new(seed, &options.parse().expect("options of cargo sim"))
+}
+
+/// Runs that job. Fails with the command that replays it if an invariant was violated.
+#[expect(clippy::print_stdout, reason = "the figures of a run help to understand a failure")]
+fn run_checked(seed: u64, options: &str) -> Outcome {
+    let run = run(&job(seed, options));
+    println!("seed {seed} {options}: {}", run.summary());
+    let violations = &run.outcome.violations;
     assert!(
-        hails.iter().any(|line| line.contains("PAID") || line.contains("COMPLETED")),
-        "{hails:#?}"
+        violations.is_empty(),
+        "{violations:#?}\n{}\n{} {options}",
+        run.excerpt(),
+        replay(seed)
     );
+    run.outcome
+}
+
+/// Returns the options of a small cluster with all common features.
+fn all_common_features() -> String {
+    let features: Vec<String> = Feature::common().map(|it| it.to_string()).collect();
+    format!("--plain --nodes 3 --with {}", features.join(","))
 }
 
 #[test]
@@ -200,28 +177,14 @@ fn a_machine_whose_disk_comes_back_empty_joins_as_a_new_node_and_costs_nothing_t
 #[test]
 fn one_seed_list_gives_one_cluster_whatever_happens_during_the_bootstrap() {
     for seed in seeds(BOOTSTRAPS) {
-        let run = run(&Job::of(Scenario::Bootstrap, seed, Detail::Excerpt));
-        let violations = &run.outcome.violations;
-        assert!(
-            violations.is_empty(),
-            "{violations:#?}\n{}\n{} --bootstrap",
-            run.excerpt(),
-            replay(seed)
-        );
+        run_checked(seed, "--bootstrap");
     }
 }
 
 #[test]
 fn cheats_gain_nothing_and_a_flood_silences_no_rider() {
     for seed in seeds(ADVERSARIES) {
-        let run = run(&Job::of(Scenario::Adversaries, seed, Detail::Excerpt));
-        let Outcome { violations, invalid, .. } = &run.outcome;
-        assert!(
-            violations.is_empty(),
-            "{violations:#?}\n{}\n{} --adversaries",
-            run.excerpt(),
-            replay(seed)
-        );
+        let invalid = run_checked(seed, "--adversaries").invalid;
         assert!(invalid.is_empty(), "seed {seed}: {invalid:?}");
     }
 }
@@ -236,44 +199,9 @@ fn a_node_whose_disk_fails_stops_itself() {
     assert!(stopped, "seed {seed}: {:?}\n{}", run.exit_errors, replay(seed));
 }
 
-#[test]
-fn runs_that_found_something_find_it_no_more() {
-    let requested = number("SIM_SEED").is_some() || number("SIM_SEEDS").is_some();
-    let count = if number("HANSOM_FULL").is_some() { FOUND.len() } else { FOUND_IN_THE_GATE };
-    let found = FOUND.iter().take(count).map(|(seed, _)| *seed).collect();
-    let chosen = if requested { seeds(SEEDS) } else { found };
-    for seed in chosen {
-        let run = random(seed, Detail::Excerpt);
-        let was = FOUND.iter().find(|(known, _)| *known == seed).map_or("", |(_, was)| was);
-        println!("seed {seed}: {} {was}", run.summary());
-        check(seed, &run, Workload::Chaotic);
-        assert!(run.outcome.done.liveness.checked > 0, "seed {seed}: liveness was not checked");
-    }
-}
-
-#[test]
-fn no_seed_that_found_something_has_a_variant() {
-    assert!(FOUND.iter().all(|(seed, _)| Variant::of(*seed).is_none()));
-}
-
-#[test]
-fn riders_are_served_during_a_gray_fault_and_billed_right_after_wrong_clocks() {
-    for (seed, variant) in [(44, Variant::Gray), (48, Variant::Clocks)] {
-        assert_eq!(Variant::of(seed), Some(variant));
-        let run = random(seed, Detail::Excerpt);
-        check(seed, &run, Workload::Chaotic);
-        let counts = run.outcome.availability;
-        assert!(counts.during_faults > 0 && counts.late == 0, "seed {seed}: {counts:?}");
-    }
-}
-
+/// Each feature can bring its own source of nondeterminism, so this run has all common ones.
 fn random(seed: u64, detail: Detail) -> Run {
-    let plan = Schedule::random(seed, &usual());
-    let plan = match Variant::of(seed) {
-        Some(variant) => variant.apply(seed, plan),
-        None => plan,
-    };
-    run(&Job::random(seed, plan, detail))
+    run(&Job { detail, ..job(seed, &all_common_features()) })
 }
 
 fn first_difference(a: &Trace, b: &Trace) -> Option<String> {

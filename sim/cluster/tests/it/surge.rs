@@ -50,7 +50,7 @@ async fn rider(name: &str, lines: &Rc<ClientContext>) -> Phone {
 async fn surges(rider: &mut Phone) -> Vec<f64> {
     let mut lines = Vec::new();
     for node in NODES {
-        lines.push(surge_line(rider, node).await.expect("prices"));
+        lines.push(surge_line(rider, node, CITY_CENTRE.1).await.expect("prices"));
     }
     assert_eq!(surge::check(&lines), Vec::<String>::new());
     lines.swap_remove(0).surges

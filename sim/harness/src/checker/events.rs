@@ -47,7 +47,11 @@ fn bookings(received: &Received, at_end: &AtEnd) -> Vec<String> {
     for (booking, record) in at_end.bookings.iter().filter_map(|(id, read)| Some((id, read.is()?)))
     {
         let status = record.status;
-        let got = taken.remove(booking).unwrap_or_default();
+        let mut got = taken.remove(booking).unwrap_or_default();
+        // A booking for later opens once, unless it was due when it was made.
+        if got.get(1) == Some(&"booking.opened") {
+            got.remove(1);
+        }
         let fits = match status {
             BookingStatus::Cancelled => got == ["booking.created", "booking.cancelled"],
             BookingStatus::RequestExpired => got == ["booking.created", "booking.expired"],

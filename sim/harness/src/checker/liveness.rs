@@ -13,15 +13,19 @@
 //! After its first minute, a booking searches less often. A car that becomes free wakes it, and counts at once. A car
 //! that becomes available in another way, such as by the end of a backoff, counts [`SEARCH_BACKOFF_MS`] later.
 //!
+//! An offer to a silent phone helps nobody. So the same limit holds until the first offer reaches a
+//! phone, with the lifetime of one offer added for each silent driver who was asked.
+//!
 //! The caller names the periods in which this limit need not hold: its faults ([`with_recovery`]),
 //! and on real machines their [`overloads`]. [`Coverage`] says how many bookings were left to check.
 //! In those periods, [`availability`] checks a longer limit.
 //!
 //! # Not done
-//! * Bookings of the desk and for later, queue zones and vehicle classes: no simulated rider uses them.
+//! * Queue zones and vehicle classes: no simulated rider uses them.
 //! * Spare cars, which may come after the rider's wait.
-//! * An offer counts even if it never reaches a phone.
+//! * Once a phone has shown a booking, its later offers count even if they reach no phone.
 
+pub mod arrivals;
 pub mod availability;
 mod periods;
 #[cfg(test)]
@@ -37,7 +41,7 @@ use periods::Periods;
 use proto::units::Point;
 use proto::{BookingId, DriverId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::{AddAssign, Range};
 
@@ -175,6 +179,8 @@ pub fn check(
                 to_ms: period.end,
             })
         });
+        let violation =
+            violation.or_else(|| check_delivery(&evidence, &fleet, &waits[0], &excluded));
         // Most offers come before the first poll. So what counts is a car at the time of the request.
         let is_checked = waits.iter().filter_map(|wait| {
             let since_request = wait.search.sent_ms..wait.period.end + 1;
@@ -189,6 +195,29 @@ pub fn check(
         found.extend(violation);
     }
     (coverage, found)
+}
+
+/// Checks that silent phones did not keep a booking from an available car. `first` is the booking's
+/// first wait.
+fn check_delivery(
+    evidence: &IndexedHistory<'_>,
+    fleet: &Fleet<'_>,
+    first: &WaitForOffer<'_>,
+    excluded: &Periods,
+) -> Option<Violation> {
+    let booking = first.search.booking;
+    let delivered_ms = evidence.first_delivery_ms.get(&booking).copied().unwrap_or(u64::MAX);
+    let (pending_ms, asked) = *evidence.last_pending.get(&booking)?;
+    let period = first.period.start..delivered_ms.min(pending_ms);
+    let asked: BTreeSet<&DriverId> = asked.iter().collect();
+    let asked = asked.into_iter().filter_map(|driver| evidence.cars.get(driver));
+    let silent_cars = asked.filter(|car| car.was_silent(period.clone())).count();
+    let limit_ms = fleet.limits.within_ms + silent_cars as u64 * fleet.limits.offer_ttl_ms;
+    let wait = WaitForOffer { period: period.clone(), ..*first };
+    fleet.available(&wait, period, limit_ms).find_map(|(driver, period)| {
+        let gap = excluded.gaps(period).into_iter().find(|it| it.end - it.start >= limit_ms)?;
+        Some(Violation::NotOffered { booking, driver, from_ms: gap.start, to_ms: gap.end })
+    })
 }
 
 /// A period in which a booking certainly searched, and had no offer.
@@ -234,6 +263,12 @@ struct CarLog {
 }
 
 impl CarLog {
+    /// Whether the phone sent no positions at some time of a period.
+    fn was_silent(&self, during: Range<u64>) -> bool {
+        let reporting = Periods::of(self.reporting.iter().map(|(period, _)| period.clone()));
+        !reporting.gaps(during).is_empty()
+    }
+
     /// Returns when and where the car was idle and reporting to a healthy node, in order of time. Where no
     /// booking is woken, that begins `unnoticed_ms` later.
     fn free(
@@ -267,6 +302,11 @@ impl CarLog {
 struct IndexedHistory<'a> {
     waits: BTreeMap<BookingId, Vec<WaitForOffer<'a>>>,
     cars: BTreeMap<DriverId, CarLog>,
+    /// When an offer of each booking first reached a phone.
+    first_delivery_ms: BTreeMap<BookingId, u64>,
+    /// The last time at which each booking certainly waited for a driver's response, and whom it
+    /// had asked by then.
+    last_pending: BTreeMap<BookingId, (u64, &'a [DriverId])>,
 }
 
 impl<'a> IndexedHistory<'a> {
@@ -275,7 +315,8 @@ impl<'a> IndexedHistory<'a> {
         for Observation { at_ms, operation } in observations {
             if let Operation::Dispatch(seen) = operation {
                 evidence.add(*at_ms, seen);
-            } else if let Operation::OfferSeen { driver, .. } = operation {
+            } else if let Operation::OfferSeen { driver, booking, .. } = operation {
+                evidence.first_delivery_ms.entry(*booking).or_insert(*at_ms);
                 evidence.car(*driver).offers.push(*at_ms);
             }
         }
@@ -296,6 +337,9 @@ impl<'a> IndexedHistory<'a> {
                     None => waits.push(WaitForOffer { search, booked_ms, period: at_ms..at_ms }),
                 }
             }
+            DispatchObservation::OfferPending { booking, ref drivers, sent_ms } => {
+                self.last_pending.insert(booking, (sent_ms, drivers));
+            }
             DispatchObservation::Parked { driver, at } => {
                 self.car(driver).parked.push((at_ms..u64::MAX, at));
             }
@@ -312,7 +356,9 @@ impl<'a> IndexedHistory<'a> {
                     period.end = at_ms + RECONNECT_MS;
                 }
             }
-            DispatchObservation::Stalled { .. } | DispatchObservation::WaitEnded { .. } => {}
+            DispatchObservation::Arrived { .. }
+            | DispatchObservation::Stalled { .. }
+            | DispatchObservation::WaitEnded { .. } => {}
         }
     }
 }

@@ -6,7 +6,9 @@
 use crate::city::Request;
 use crate::clients::context::ClientContext;
 use crate::clients::rider;
+use crate::history::dispatch::DispatchObservation;
 use crate::random::SeededRng;
+use crate::rounding::saturating_round;
 use proto::RiderId;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -41,6 +43,9 @@ pub struct Arrivals {
     pub riders: usize,
     /// How many riders arrive each second.
     pub rate: Arc<Rate>,
+    /// Requests a second of all clients together, to which riders adapt their polls. With `None`,
+    /// riders poll with backoff.
+    pub operations: Option<f64>,
 }
 
 /// Creates riders at the given rate, each with the next request of the list, until it is dropped.
@@ -68,8 +73,11 @@ pub(crate) async fn arrive(
             tokio::time::sleep(Duration::from_secs_f64(early_ms / 1_000.0)).await;
         }
         context.counters.rides.inc();
+        let rider = at_home.try_recv().ok();
+        let planned_ms = context.history.ms(began) + saturating_round(due_ms);
+        context.history.note_dispatch(DispatchObservation::Arrived { rider, planned_ms });
         // All riders are still busy with earlier rides, so this arrival is counted but not served.
-        let Ok(rider) = at_home.try_recv() else { continue };
+        let Some(rider) = rider else { continue };
         let rng = SeededRng::of(seed, &format!("ride {number}"));
         let new_booking = requests[number % requests.len()];
         let context = Arc::clone(context);

@@ -34,9 +34,9 @@ pub(crate) enum PollInterval {
 }
 
 impl PollInterval {
-    /// Creates the setting for a city with or without a constant load.
-    pub(crate) fn of(steady: Option<ConstantLoad>) -> Self {
-        steady.map_or(Self::Growing, |_| Self::Paced(AtomicU64::new(1_000)))
+    /// Creates the setting for a city with or without a target for its requests a second.
+    pub(crate) fn of(operations: Option<f64>) -> Self {
+        operations.map_or(Self::Growing, |_| Self::Paced(AtomicU64::new(1_000)))
     }
 
     /// Returns the next pause of a rider whose last pause was `last`.

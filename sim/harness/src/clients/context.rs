@@ -107,6 +107,23 @@ pub struct Habits {
     pub extra: Option<&'static str>,
     /// After this wall time without a message, an app takes its WebSocket for broken.
     pub silence_max: Duration,
+    /// `None` if drivers' phones never fall silent.
+    pub silences: Option<Silences>,
+    /// Probability that staff take a private booking at the desk. Half of those are for later.
+    pub desk_bookings: f64,
+    /// Whether riders cancel what still searches at the end of a run, instead of waiting until it
+    /// expires. The desk always does, because its bookings search for an hour.
+    pub cancels_at_end: bool,
+}
+
+/// How often and for how long each driver's phone falls silent, in wall milliseconds. Both times
+/// are drawn uniformly.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Silences {
+    /// The longest time between two silences.
+    pub gap_max_ms: u64,
+    /// The longest silence. It must be above 2 s, which is the shortest.
+    pub duration_max_ms: u64,
 }
 
 impl Habits {
@@ -133,6 +150,9 @@ impl Habits {
             tips: false,
             extra: None,
             silence_max: Duration::MAX,
+            silences: None,
+            desk_bookings: 0.0,
+            cancels_at_end: false,
         }
     }
 

@@ -100,6 +100,8 @@ pub struct ClientCounters {
     pub next_rides: Counter,
     /// Shared rides that joined another one.
     pub joined_rides: Counter,
+    /// How often a driver's phone fell silent.
+    pub silences: Counter,
     /// Trips that their driver ended.
     pub completed: Counter,
     /// Offers received by drivers.
@@ -166,6 +168,7 @@ impl ClientCounters {
             riding: Counter::default(),
             next_rides: Counter::default(),
             joined_rides: Counter::default(),
+            silences: Counter::default(),
             completed: Counter::default(),
             offers: Counter::default(),
             rides: Counter::default(),

@@ -8,6 +8,7 @@
 mod arrival;
 mod copies;
 mod phone;
+mod silence;
 #[cfg(test)]
 mod tests;
 mod trips;
@@ -21,6 +22,7 @@ use copies::TripBackups;
 use parking_lot::Mutex;
 use proto::units::Point;
 use proto::{DriverId, OfferId, TripId};
+use silence::Signal;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -54,6 +56,7 @@ pub(crate) struct DriverState {
     copies: TripBackups,
     /// The region in which the phone has arrived after a change. 0 before the first change.
     region: watch::Sender<u16>,
+    signal: watch::Sender<Signal>,
 }
 
 /// A drive, and when it began.
@@ -77,6 +80,7 @@ impl DriverState {
             current: Mutex::default(),
             copies: TripBackups::new(),
             region: watch::Sender::new(0),
+            signal: watch::Sender::new(Signal::Online { since_ms: 0 }),
         }
     }
 
@@ -146,6 +150,9 @@ pub(crate) fn start(
     if context.exchanges.is_some() {
         let rng = SeededRng::of(me.id.to_raw(), "copies");
         tasks.spawn(copies::keep_current(Arc::clone(context), Arc::clone(me), rng));
+    }
+    if let Some(silences) = context.habits.silences {
+        tasks.spawn(silence::inject(Arc::clone(context), Arc::clone(me), silences, rng.fork()));
     }
     match polls {
         true => tasks.spawn(phone::poll(Arc::clone(context), Arc::clone(me), rng, jobs)),

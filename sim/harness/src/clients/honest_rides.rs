@@ -65,7 +65,8 @@ impl Ride<'_> {
         Ok(Point::from_degrees(lat + f64::from(step * STEP_M) / METRES_PER_DEGREE, lng)?)
     }
 
-    /// Registers a driver and a rider, books, and accepts the offer.
+    /// Registers a driver and a rider, books, and accepts the first offer. That may be a
+    /// neighbour's booking, and a driver who ignored it would rightly be asked last from then on.
     async fn book(
         &mut self,
         name: &str,
@@ -90,15 +91,19 @@ impl Ride<'_> {
         for _ in 0..POLLS_MAX {
             sleep(POLL_INTERVAL).await;
             let offers = send_expecting_success(client, api.offers(driver), rng).await?.offers;
-            if let Some(offer) = offers.iter().find(|offer| offer.booking_id == booking)
+            if let Some(offer) = offers.first()
                 && let Ok(trip) = client.send(api.accept(driver, offer.offer_id), rng).await
             {
+                let pickup = trip.pickup.at.point()?;
+                self.pickup = (pickup.lat(), pickup.lng());
+                let arrived = api.ping(driver, Fix::at(pickup, self.clock.wall()));
+                send_expecting_success(client, arrived, rng).await?;
                 return Ok((driver, trip.trip_id));
             }
             send_expecting_success(client, ping(), rng).await?;
         }
         let now = send_expecting_success(client, api.booking(booking), rng).await?;
-        Err(format!("driver {driver} did not get the booking: {now:?}").into())
+        Err(format!("driver {driver} got no offer: {now:?}").into())
     }
 
     async fn drive(&mut self, driver: DriverId, trip: TripId) -> Result<HonestRide> {

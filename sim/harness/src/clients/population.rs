@@ -8,7 +8,7 @@ use super::context::{ClientContext, Habits, WorkloadError};
 use super::counters::ClientCounters;
 use super::driver::{self, DriverState};
 use super::network::Network;
-use super::payments::{PaymentProvider, Payments, read_payments};
+use super::payments::{CASH, PaymentProvider, Payments, read_payments};
 use super::region::ActiveRegion;
 use super::{honest_rides, readback, register, rider};
 use crate::city::Request;
@@ -26,9 +26,6 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-/// The mean pause between two polls of a rider, in milliseconds.
-const POLL_MS: u64 = 400;
-
 /// What a [`Population`] is made of.
 #[derive(Debug)]
 pub struct Setup {
@@ -42,6 +39,8 @@ pub struct Setup {
     pub routes: Routes,
     /// The timeout of one try, in milliseconds.
     pub try_ms: u64,
+    /// The mean pause between two polls of a rider, in milliseconds.
+    pub poll_ms: u64,
     /// `None` if rides are paid elsewhere.
     pub provider: Option<Arc<dyn PaymentProvider>>,
     /// Whether the first region will be lost, so that drivers' phones store copies of their trips.
@@ -85,7 +84,7 @@ impl Population {
             roads: setup.routes,
             habits,
             ping_period: Duration::from_millis(habits.ping_ms),
-            poll_interval: PollInterval::Paced(AtomicU64::new(POLL_MS)),
+            poll_interval: PollInterval::Paced(AtomicU64::new(setup.poll_ms)),
             payments: payments.transpose()?.map(Arc::new),
             region: Arc::new(ActiveRegion::new(0)),
             exchanges: setup.loses_region.then(|| Semaphore::new(Semaphore::MAX_PERMITS)),
@@ -126,7 +125,8 @@ impl Population {
     /// Lets new riders and drivers take honest rides, east of a latitude and longitude where no
     /// other car is.
     pub async fn take_honest_rides(&self, place: (f64, f64)) -> Vec<Result<HonestRide, String>> {
-        honest_rides::take(&self.context.client, &*self.clock, place, None, self.seed).await
+        let method = self.context.payments.as_ref().map(|_| CASH);
+        honest_rides::take(&self.context.client, &*self.clock, place, method, self.seed).await
     }
 
     /// Lets all clients use the nodes of the next region from now on.

@@ -10,8 +10,10 @@ use crate::clients::payments::{EndedRide, is_debt};
 use crate::history::dispatch::{DispatchObservation, Searching};
 use crate::history::{ObservedState, Operation};
 use crate::random::SeededRng;
+use crate::rounding::saturating_u32;
 use api::client::{Failure, RetryPolicy};
 use api::{Booking, BookingStatus, NewBooking, NewQuote, RideQuote};
+use jiff::Timestamp;
 use proto::record::VehicleType;
 use proto::units::MonoMs;
 use proto::{BookingId, Code, RiderId};
@@ -33,6 +35,16 @@ const REBOOK_DELAY: Duration = Duration::from_millis(500);
 
 /// When a rider who changes their mind cancels, in milliseconds after booking.
 const CANCELS_AFTER_MS: std::ops::Range<u64> = 100..3_500;
+
+/// How long a rider with [`Habits::cancels_at_end`](super::context::Habits) still waits at the end
+/// of a run, in milliseconds. That is long enough for the liveness check.
+const WAIT_AT_END_MS: u64 = 6_000;
+
+/// How far ahead the pickup of a ride for later is, in milliseconds. No outage lasts so long, so
+/// the time is still valid when a retry succeeds.
+const PICKUP_AHEAD_MS: u32 = 90_000;
+/// Its search begins within this time after the booking, in milliseconds.
+const OPENS_WITHIN_MS: f64 = 5_000.0;
 
 /// How a booking went.
 enum RideOutcome {
@@ -87,8 +99,10 @@ async fn ride_once(
     let mut counted = GaugeGuard::new(&counters.searching);
     let began = client.mono();
     let patience = city_clock.to_wall_duration(habits.patience_ms);
-    let gives_up_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
-    let mut booking = match book(context, rider, (request, gives_up_ms), began, rng).await {
+    let mut gives_up_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
+    let new_booking = choose_ride(context, rider, request, rng);
+    let cancels_at_end = habits.cancels_at_end || new_booking.by_staff;
+    let mut booking = match book(context, rider, new_booking, gives_up_ms, began, rng).await {
         Ok(booking) => booking,
         Err(ride) => return ride,
     };
@@ -101,6 +115,9 @@ async fn ride_once(
     let mut replaced = Vec::new();
     let mut wait_ended = None;
     loop {
+        if cancels_at_end && *context.winding_down.borrow() {
+            gives_up_ms = gives_up_ms.min(client.mono().since(began) + WAIT_AT_END_MS);
+        }
         let left_ms = gives_up_ms.saturating_sub(client.mono().since(began));
         let left = Duration::from_millis(left_ms).max(Duration::from_millis(10));
         tokio::time::sleep(if assigned { pause } else { pause.min(left) }).await;
@@ -167,21 +184,28 @@ async fn ride_once(
     }
 }
 
-/// Notes a response if it shows that the booking waits for an offer.
+/// Notes a response if it shows that the booking waits for an offer, or for a driver to answer one.
 fn note_search(context: &ClientContext, booking: &Booking, replaced: &[Booking], sent_ms: u64) {
     if let Some(search) = Searching::of(booking, replaced, sent_ms) {
         context.history.note_dispatch(DispatchObservation::Searching(search));
+    } else if booking.status == BookingStatus::Pending {
+        let drivers = booking.offers.iter().filter_map(|offer| offer.driver_id).collect();
+        let booking = booking.booking_id;
+        context.history.note_dispatch(DispatchObservation::OfferPending {
+            booking,
+            drivers,
+            sent_ms,
+        });
     }
 }
 
-async fn book(
+/// Chooses what a rider books.
+fn choose_ride(
     context: &ClientContext,
     rider: RiderId,
-    (request, gives_up_ms): (Request, u64),
-    requested: MonoMs,
+    request: Request,
     rng: &mut SeededRng,
-) -> Result<BookingId, RideOutcome> {
-    let region = context.region.number();
+) -> NewBooking {
     let mut new_booking = NewBooking::sedan(request.pickup, request.dropoff);
     let address = |place| {
         Some(context.roads.roads()?.name_of(place, roads::AddressOrder::default())?.name.into())
@@ -196,9 +220,32 @@ async fn book(
         (context.habits.tips && request.pickup.to_e7().0 % 3 == 0).then_some(100);
     if context.habits.sharing > 0.0 && rng.chance(context.habits.sharing) {
         (new_booking.share, new_booking.seats) = (true, 1 + u8::from(rng.chance(0.25)));
+    } else if context.habits.desk_bookings > 0.0 && rng.chance(context.habits.desk_bookings) {
+        new_booking.by_staff = true;
+        new_booking.tip_minor = None;
+        if !*context.winding_down.borrow() && rng.chance(0.5) {
+            let pickup_ms = context.city_clock.wall().0 + u64::from(PICKUP_AHEAD_MS);
+            let pickup_at = Timestamp::UNIX_EPOCH + Duration::from_millis(pickup_ms);
+            let opens_in_ms = saturating_u32(rng.between(0.0, OPENS_WITHIN_MS));
+            new_booking.pickup_at = Some(pickup_at.to_string());
+            new_booking.lead_ms = Some(PICKUP_AHEAD_MS - opens_in_ms);
+        }
     }
+    new_booking
+}
+
+async fn book(
+    context: &ClientContext,
+    rider: RiderId,
+    mut new_booking: NewBooking,
+    gives_up_ms: u64,
+    requested: MonoMs,
+    rng: &mut SeededRng,
+) -> Result<BookingId, RideOutcome> {
+    let region = context.region.number();
     let mut shown = None;
-    let mut needs_quote = context.habits.quotes_first;
+    // A ride for later has no surge.
+    let mut needs_quote = context.habits.quotes_first && new_booking.pickup_at.is_none();
     for left in (0..PRICES_MAX).rev() {
         if std::mem::take(&mut needs_quote)
             && let Some(RideQuote { quote, surge, .. }) =

@@ -255,9 +255,10 @@ impl Workload {
     pub async fn open(self, city: City, people: &People) -> Result<OpenCity, WorkloadError> {
         let wanted = city.fleet.len();
         let ping_period = self.region.ping_period(self.habits.ping_period(wanted), wanted);
-        let steady = match &self.demand {
-            Demand::ConstantLoad(steady) => Some(*steady),
-            Demand::Once | Demand::Arrivals(_) => None,
+        let operations = match &self.demand {
+            Demand::ConstantLoad(steady) => Some(steady.operations),
+            Demand::Arrivals(arrivals) => arrivals.operations,
+            Demand::Once => None,
         };
         let context = Arc::new(ClientContext {
             client: self.client,
@@ -268,7 +269,7 @@ impl Workload {
             roads: city.roads,
             habits: self.habits,
             ping_period,
-            poll_interval: PollInterval::of(steady),
+            poll_interval: PollInterval::of(operations),
             payments: self.payments,
             region: self.region,
             exchanges: self.backs_up.then(|| Semaphore::new(EXCHANGES_MAX)),
@@ -404,7 +405,7 @@ impl OpenCity {
         tokio::select! {
             // An error means that the sender was dropped, which closes the city as well.
             _said = closing.wait_for(|closing| *closing) => riders,
-            never = control_rate(&self.context, steady, &*self.clock) => match never {},
+            never = control_rate(&self.context, Some(steady.operations), &*self.clock) => match never {},
         }
     }
 
@@ -421,6 +422,7 @@ impl OpenCity {
             // An error means that the sender was dropped, which closes the city as well.
             _closed = closing.wait_for(|closing| *closing) => {}
             never = arriving => match never {},
+            never = control_rate(&self.context, arrivals.operations, &*self.clock) => match never {},
         }
         riders
     }
@@ -484,10 +486,10 @@ pub(crate) async fn ride_repeatedly(
 /// Keeps the load at the wanted value, without end.
 pub(crate) async fn control_rate(
     context: &ClientContext,
-    steady: ConstantLoad,
+    operations: Option<f64>,
     clock: &dyn Clock,
 ) -> Infallible {
-    let PollInterval::Paced(pause) = &context.poll_interval else {
+    let (PollInterval::Paced(pause), Some(target)) = (&context.poll_interval, operations) else {
         return std::future::pending().await;
     };
     let mut exact_ms = pause.load(Ordering::Relaxed) as f64;
@@ -498,7 +500,7 @@ pub(crate) async fn control_rate(
         let requested_now = context.counters.requested.get();
         let now = clock.mono();
         let measured = (requested_now - requested) as f64 * 1000.0 / now.since(since).max(1) as f64;
-        exact_ms = adjusted_interval(exact_ms, measured, steady.operations);
+        exact_ms = adjusted_interval(exact_ms, measured, target);
         pause.store(crate::rounding::saturating_round(exact_ms), Ordering::Relaxed);
         (requested, since) = (requested_now, now);
     }

@@ -3,7 +3,7 @@
 use api::text::serialize as as_text;
 use api::{Booking, BookingStatus, OfferStatus};
 use proto::units::Point;
-use proto::{BookingId, DriverId, OfferId};
+use proto::{BookingId, DriverId, OfferId, RiderId};
 use serde::Serialize;
 use std::net::SocketAddr;
 
@@ -16,7 +16,24 @@ pub(crate) const STALL_MS: u64 = 500;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DispatchObservation {
+    /// Someone needs a ride. `rider` is `None` if all registered riders were still busy.
+    Arrived {
+        #[serde(serialize_with = "api::text::maybe::serialize")]
+        rider: Option<RiderId>,
+        /// In milliseconds of the run. A starved client process books later than planned.
+        planned_ms: u64,
+    },
     Searching(Searching),
+    /// A response showed a booking that waits for a driver to answer its offer.
+    OfferPending {
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+        /// The drivers of all its offers so far.
+        #[serde(serialize_with = "api::text::list::serialize")]
+        drivers: Vec<DriverId>,
+        /// When the request was first sent, in milliseconds of the run.
+        sent_ms: u64,
+    },
     /// A rider saw for the first time that their booking has had an offer, or has ended without one.
     WaitEnded {
         #[serde(serialize_with = "as_text")]

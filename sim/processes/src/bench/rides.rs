@@ -357,7 +357,7 @@ async fn run_scenario(
         HABITS,
         args.seed,
     )?
-    .with_arrivals(Arrivals { riders, rate: Arc::clone(&rate) });
+    .with_arrivals(Arrivals { riders, rate: Arc::clone(&rate), operations: None });
     let client = workload.client().clone();
     injector.all_ready(&client).await?;
     let watch = sampler::Sampler {

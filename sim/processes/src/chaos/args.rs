@@ -13,7 +13,7 @@ use std::time::Duration;
 /// and write a report.
 ///
 /// Nodes are killed, paused, cut off, slowed down, wiped, joined and drained. A disk is filled, and
-/// clocks jump.
+/// clocks jump. Now and then, a driver's phone falls silent.
 /// Meanwhile, each second a rider presses the emergency button.
 /// Faults come from the seed, one about every ten seconds. Each kind occurs once before any is
 /// repeated. A fault that takes nodes away waits until the cluster has recovered from the last one.
@@ -66,12 +66,16 @@ pub struct Args {
     #[arg(long, default_value_t = 12, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub partitions: u16,
 
-    /// Number of riders, who book repeatedly.
+    /// Riders who arrive each second, whether or not earlier ones were served. At the default
+    /// speed, each of them needs about 30 cars. With fewer than 15, bookings compete for cars.
+    #[arg(long, default_value_t = 5.0, value_name = "N")]
+    pub arrivals: f64,
+
+    /// Number of registered riders. An arrival while all of them are busy counts as not served.
     #[arg(long, default_value_t = 200, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=5_000))]
     pub riders: u16,
 
-    /// Number of cars. It should be less than the riders, so that several bookings compete for a
-    /// driver.
+    /// Number of cars.
     #[arg(long, default_value_t = 160, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=5_000))]
     pub cars: u16,
 
@@ -123,6 +127,7 @@ Examples:
   hansom chaos
   hansom chaos --minutes 60 --report ./chaos
   hansom chaos --minutes 1 --nodes 3 --faults kill,pause,isolate --seed 7
+  hansom chaos --arrivals 15
   hansom chaos --net proxies --faults one-way,flap,slow
   hansom chaos --no-faults --nodes 3 --rate 50
 ";
@@ -142,6 +147,7 @@ pub(super) struct Settings {
     pub(super) named: bool,
     pub(super) net: Net,
     pub(super) partitions: u16,
+    pub(super) arrivals: f64,
     pub(super) riders: usize,
     pub(super) cars: usize,
     pub(super) speed: f64,
@@ -164,6 +170,9 @@ impl Args {
         let usage = |sentence: String| Err(DemoError::Usage(sentence));
         if !MINUTES.contains(&self.minutes) {
             return usage("--minutes must be 0.1 to 720".into());
+        }
+        if !(0.1..=1000.0).contains(&self.arrivals) {
+            return usage("--arrivals must be 0.1 to 1000".into());
         }
         if !(1.0..=1000.0).contains(&self.speed) {
             return usage("--speed must be 1 to 1000".into());
@@ -205,6 +214,7 @@ impl Args {
             named,
             net: self.net,
             partitions: self.partitions,
+            arrivals: self.arrivals,
             riders: self.riders.into(),
             cars: self.cars.into(),
             speed: self.speed,

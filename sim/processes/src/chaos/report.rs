@@ -16,6 +16,7 @@ use crate::chaos::invariants;
 use crate::report::Report;
 use crate::stats::Distribution;
 use serde::Serialize;
+use sim_harness::checker::liveness::arrivals::ArrivalStats;
 use sim_harness::checker::liveness::availability::Availability;
 use sim_harness::clients::counters::ClientCounters;
 use std::collections::BTreeMap;
@@ -78,7 +79,9 @@ pub struct RunStats {
     pub wall_s: f64,
     /// Number of faults.
     pub faults: usize,
-    /// How many bookings got an offer in time.
+    /// How many of all riders got an offer in time.
+    pub arrivals: ArrivalStats,
+    /// The bookings to which the liveness invariant for faults applied.
     pub availability: Availability,
     /// Requests begun.
     pub requested: u64,
@@ -165,6 +168,7 @@ pub(super) struct ChaosReportInputs<'a> {
     pub(super) unexpected_exits: Vec<String>,
     pub(super) panics: Vec<String>,
     pub(super) unrecovered: bool,
+    pub(super) arrivals: ArrivalStats,
     pub(super) availability: Availability,
     /// Violations that the run has found by itself.
     pub(super) found: Vec<Violation>,
@@ -225,6 +229,7 @@ impl ChaosReport {
         let figures = RunStats {
             wall_s,
             faults,
+            arrivals: sources.arrivals,
             availability: sources.availability,
             requested: requested.0,
             settled: requested.1,

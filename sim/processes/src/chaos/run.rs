@@ -29,14 +29,15 @@ use crate::report::{
 use crate::scheduler_delay::SchedulerDelay;
 use proto::units::Clock;
 use sim_harness::checker::incidents::check_incidents;
+use sim_harness::checker::liveness::arrivals::ArrivalStats;
 use sim_harness::checker::liveness::availability;
 use sim_harness::checker::payments::check_payments;
 use sim_harness::checker::{self, liveness};
 use sim_harness::city::clock::CityMs;
 use sim_harness::city::{City, synthetic};
+use sim_harness::clients::arrivals::{Arrivals, Rate};
 use sim_harness::clients::client::Client;
-use sim_harness::clients::constant_load::ConstantLoad;
-use sim_harness::clients::context::{Habits, WorkloadError};
+use sim_harness::clients::context::{Habits, Silences, WorkloadError};
 use sim_harness::clients::counters::ClientCounters;
 use sim_harness::clients::honest_rides;
 use sim_harness::clients::payments::{CASH, SHORT_NOTICE_FLAG, read_payments};
@@ -46,6 +47,7 @@ use sim_harness::clients::stall_probe;
 use sim_harness::clients::workload::{People, Workload, WorkloadOutcome};
 use sim_harness::history::History;
 use sim_harness::payments::Faults;
+use sim_harness::policy::ScaledPolicy;
 use sim_harness::random::SeededRng;
 use sim_harness::rounding::saturating_round;
 use sim_harness::sos::Emergencies;
@@ -61,6 +63,10 @@ use tokio::sync::watch;
 /// The nodes' `--replace-after-ms`. It is longer than most nodes are down. The default of a minute
 /// is right where an operator may only have unplugged a node.
 const REPLACE_AFTER_MS: u64 = 15_000;
+/// The gain for which a booking changes its driver, in city milliseconds.
+const REASSIGN_GAIN_MS: u64 = 45_000;
+/// At any time, about one phone in thirty is silent.
+const SILENCES: Silences = Silences { gap_max_ms: 600_000, duration_max_ms: 20_000 };
 /// Number of requests that riders use in turn.
 const REQUESTS: usize = 20_000;
 /// One rider in this many pays from a wallet.
@@ -73,10 +79,11 @@ const HONEST_RIDES_NORTH: f64 = 0.047;
 impl Settings {
     fn habits(&self) -> Habits {
         let usual = Habits::usual(self.speed);
-        let least_ms = saturating_round(availability::BOOKING_TTL_MS as f64 * self.speed);
+        let least_ms = saturating_round(f64::from(availability::BOOKING_TTL_MS) * self.speed);
         Habits {
             sharing: 0.3,
             races_for_bills: true,
+            silences: (!self.kinds.is_empty()).then_some(SILENCES),
             patience_ms: usual.patience_ms.max(least_ms),
             ..usual
         }
@@ -91,8 +98,9 @@ impl Settings {
 
     pub(super) fn plan(&self, directory: &Path) -> ClusterSpec {
         let city = self.city();
+        let policy = ScaledPolicy::for_habits(&self.habits(), &city.roads);
         let mut flags =
-            flags::eager_flags(&self.habits(), city.roads.assumption(), &city.busy_cells());
+            flags::flags(&policy.with_small_gains(REASSIGN_GAIN_MS), &city.busy_cells());
         let mut flag = |name: &str, value: String| flags.extend([name.to_owned(), value]);
         flag("--partitions", self.partitions.to_string());
         flag("--replace-after-ms", REPLACE_AFTER_MS.to_string());
@@ -119,11 +127,12 @@ impl Settings {
         let minutes = self.lasts.as_secs_f64() / 60.0;
         let command = format!(
             "hansom chaos --minutes {minutes} --nodes {} --rate {} --seed {} --partitions {} \
-             --riders {} --cars {} --speed {} --net {}{kinds} --report DIR",
+             --arrivals {} --riders {} --cars {} --speed {} --net {}{kinds} --report DIR",
             self.nodes,
             self.rate,
             self.seed,
             self.partitions,
+            self.arrivals,
             self.riders,
             self.cars,
             self.speed,
@@ -160,7 +169,8 @@ impl Settings {
         let city = self.city();
         let counters = Arc::new(ClientCounters::new(self.nodes));
         let history = Arc::new(History::begin(Arc::clone(clock)));
-        let load = ConstantLoad { riders: self.riders, operations: self.rate };
+        let rate = Arc::new(Rate::default());
+        rate.set(self.arrivals);
         let workload = Workload::new(
             injector.addresses(),
             Arc::clone(&history),
@@ -169,7 +179,7 @@ impl Settings {
             habits,
             seed,
         )?
-        .steady(Some(load))
+        .with_arrivals(Arrivals { riders: self.riders, rate, operations: Some(self.rate) })
         .in_cities(synthetic::town_of)
         .with_trip_backups(true)
         .with_notifications()
@@ -192,7 +202,7 @@ impl Settings {
             seeded: self.seeded_bug.clone(),
         };
         let emergencies = self.set_up_emergencies(injector, &history, clock)?;
-        let limits = flags::limits(&habits, &city.roads);
+        let limits = ScaledPolicy::for_habits(&habits, &city.roads).limits();
         let open = workload.open(city, &people).await?;
         let board = RunState::new(Arc::clone(clock), self.lasts);
         let addresses = injector.addresses();
@@ -369,6 +379,7 @@ impl Settings {
             panics,
             unrecovered: board.cannot_recover(),
             availability,
+            arrivals: ArrivalStats::of(&seen),
             found,
             notification_after_ms: journal.delays(&event_times),
             journal,

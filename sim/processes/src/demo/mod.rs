@@ -64,6 +64,7 @@ use sim_harness::clients::stall_probe;
 use sim_harness::clients::workload::Workload;
 use sim_harness::history::History;
 use sim_harness::payments::{Faults, ProviderServer};
+use sim_harness::policy::ScaledPolicy;
 use sim_harness::random::SeededRng;
 use sim_harness::sos::centre::CentreServer;
 use stay::Town;
@@ -276,7 +277,8 @@ impl Settings {
             split_cells: split.iter().map(ToString::to_string).collect(),
             seeded: self.seeded_bug.clone(),
         };
-        let mut flags = flags::flags(&self.habits, assumption, &split);
+        let mut flags =
+            flags::flags(&ScaledPolicy::for_habits(&self.habits, &self.city.roads), &split);
         if let Some(roads) = self.city.roads.roads() {
             // Nodes use wall time, in which cars are faster by this factor.
             let file = run_dir.path.join("city.roads");
@@ -356,7 +358,7 @@ impl Settings {
         timeline: &Timeline,
         consumer: Option<&EventConsumer>,
     ) -> Result<(Report, Arc<History>, Town), Failure> {
-        let limits = flags::limits(&self.habits, &self.city.roads);
+        let limits = ScaledPolicy::for_habits(&self.habits, &self.city.roads).limits();
         let Self {
             city,
             two_towns,

@@ -44,6 +44,7 @@ use sim_harness::clients::region::ActiveRegion;
 use sim_harness::clients::stall_probe;
 use sim_harness::clients::workload::Workload;
 use sim_harness::history::{History, Observation, Operation};
+use sim_harness::policy::ScaledPolicy;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -150,7 +151,7 @@ pub(super) async fn run(
     }
     let city = &settings.city;
     let split = city.busy_cells();
-    let mut flags = flags::flags(&settings.habits, city.roads.assumption(), &split);
+    let mut flags = flags::flags(&ScaledPolicy::for_habits(&settings.habits, &city.roads), &split);
     flags.extend(["--partitions".to_owned(), PARTITIONS.to_string()]);
     if let Some(fault) = &settings.seeded_bug {
         flags.extend(["--seeded-bug".to_owned(), fault.clone()]);
@@ -236,7 +237,7 @@ async fn run_scenario(
     let references = city.references.clone();
     let town =
         Town { city: city.clone(), people: people.clone(), habits, seed, services: (None, None) };
-    let limits = flags::limits(&habits, &city.roads);
+    let limits = ScaledPolicy::for_habits(&habits, &city.roads).limits();
     let open = workload.open(city, &people).await?;
     let riders = Some(run.requests as u64);
     let mut progress = Progress::new(riders, Arc::clone(&counters), client.clone(), nodes);

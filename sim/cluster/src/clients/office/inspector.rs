@@ -13,7 +13,6 @@ use sim_harness::checker::lists::{self, Checked, WholeList};
 use sim_harness::history::{Observation, Operation, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use tokio::time::sleep;
 
 /// The name of the invariant about lists.
 const LISTS: &str = "a whole list has each live booking once";
@@ -55,7 +54,7 @@ pub(super) async fn run(city: &City) -> InspectorFindings {
         observed.look_at_cars(city, &mut phone, &mut parked).await;
         observed.rate(city).await;
         let pause = phone.rng().ms(PAUSE_MS);
-        sleep(pause).await;
+        city.pause(pause).await;
     }
     observed
 }

@@ -19,7 +19,7 @@ use std::ops::{AddAssign, Range};
 /// The time limit during faults.
 pub const WITHIN_MS: u64 = 15_000;
 /// A `booking_ttl_ms` with which a booking outlives the limit. A shorter one hides violations.
-pub const BOOKING_TTL_MS: u64 = 20_000;
+pub const BOOKING_TTL_MS: u32 = 20_000;
 
 /// A period in which the same faults were active.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +34,8 @@ pub struct FaultPeriod {
     pub has_majority: bool,
 }
 
-/// All bookings of a run, by the outcome of the wait for their first offer.
+/// All bookings of a run, by the outcome of the wait for their first offer. This shows how much
+/// evidence the invariant had. [`super::arrivals`] measures how available the service was.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Availability {
     /// Got it within the limit, from when a car was first available.
@@ -74,12 +75,12 @@ impl Availability {
         let Self { in_time, late, during_faults, no_majority, no_car, car_left, ended_early, shed } =
             *self;
         let counted = in_time + late;
-        let share = in_time as f64 * 100.0 / counted.max(1) as f64;
         [
             [
-                format!("offer within {} s", WITHIN_MS / 1_000),
+                "bookings with a majority and a free car".to_owned(),
                 format!(
-                    "{share:.3} %: {in_time} of {counted} bookings, {during_faults} of them during faults"
+                    "{counted}, {during_faults} of them during faults; {late} had no offer within {} s",
+                    WITHIN_MS / 1_000
                 ),
             ],
             [

@@ -1,9 +1,12 @@
+use super::arrivals::ArrivalStats;
 use super::availability::Availability;
 use super::*;
 use crate::history::dispatch::EndedOffer;
 use crate::history::{DriverAtEnd, Read};
-use DispatchObservation::{Parked, Reporting, Stalled, Unavailable, WaitEnded};
-use proto::{OfferId, Slot, WallMs};
+use DispatchObservation::{
+    Arrived, OfferPending, Parked, Reporting, Stalled, Unavailable, WaitEnded,
+};
+use proto::{OfferId, RiderId, Slot, WallMs};
 
 fn driver() -> DriverId {
     DriverId::from_raw(1)
@@ -62,6 +65,11 @@ impl Town {
 
     fn waits(self, number: u64, Range { start, end }: Range<u64>, offers: &[EndedOffer]) -> Self {
         self.polls(number, start..start, offers).polls(number, end..end, offers)
+    }
+
+    fn observes(mut self, at_ms: u64, operation: Operation) -> Self {
+        self.seen.push(Observation { at_ms, operation });
+        self
     }
 
     /// Lets the driver see an offer of another booking.
@@ -278,4 +286,58 @@ fn each_excluded_booking_is_counted_with_its_reason() {
         1,
         "the majority is back"
     );
+}
+
+#[test]
+fn each_silent_car_may_delay_a_rider_by_one_offer() {
+    let undelivered_until = |sent_ms| {
+        let silent = DriverId::from_raw(2);
+        Town::with_car(5.0)
+            .at(0, Reporting { driver: silent, is_on: true, node: None })
+            .at(99_000, Reporting { driver: silent, is_on: false, node: None })
+            .polls(1, 100_000..100_000, &[])
+            .at(sent_ms, OfferPending { booking: booking(1), drivers: vec![silent; 2], sent_ms })
+    };
+    assert!(!undelivered_until(118_999).breaks_invariant());
+    assert!(undelivered_until(119_000).breaks_invariant());
+}
+
+#[test]
+fn availability_counts_the_riders_who_arrive_during_an_outage() {
+    const OUTAGE_MS: Range<u64> = 60_000..90_000;
+    let mut town = Town::with_car(1.0);
+    for second in 0..120 {
+        let rider = RiderId::from_raw(second);
+        let booking = booking(second);
+        let sent_ms = second * 1_000;
+        let at_ms = if OUTAGE_MS.contains(&sent_ms) { OUTAGE_MS.end } else { sent_ms };
+        town = town
+            .at(sent_ms, Arrived { rider: Some(rider), planned_ms: sent_ms })
+            .observes(at_ms, Operation::BookingAcked { booking, rider, sent_ms })
+            .observes(
+                at_ms,
+                Operation::OfferSeen { offer: offer(second), booking, driver: driver() },
+            );
+    }
+    town.finish();
+    let stats = ArrivalStats::of(&town.seen);
+    assert_eq!(stats, ArrivalStats { total: 120, offered: 104, late: 16, ..Default::default() });
+    assert!(stats.percent() <= 90.0);
+}
+
+#[test]
+fn availability_leaves_out_only_riders_who_cancel_before_the_limit() {
+    let cancels_at = |at_ms| {
+        let rider = RiderId::from_raw(1);
+        let town = Town::with_car(1.0)
+            .at(0, Arrived { rider: None, planned_ms: 0 })
+            .at(0, Arrived { rider: Some(RiderId::from_raw(2)), planned_ms: 0 })
+            .at(5_000, Arrived { rider: Some(rider), planned_ms: 0 })
+            .observes(5_000, Operation::BookingAcked { booking: booking(1), rider, sent_ms: 5_000 })
+            .observes(at_ms, Operation::CancelRequested { booking: booking(1) });
+        ArrivalStats::of(&town.seen)
+    };
+    let others = ArrivalStats { total: 3, not_booked: 2, ..Default::default() };
+    assert_eq!(cancels_at(14_999), ArrivalStats { cancelled: 1, ..others });
+    assert_eq!(cancels_at(15_000), ArrivalStats { late: 1, ..others });
 }

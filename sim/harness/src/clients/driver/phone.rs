@@ -4,13 +4,14 @@
 
 use super::DriverState;
 use super::arrival::arrive;
+use super::silence::{self, Signal};
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
 use crate::clients::network::Connection;
 use crate::history::dispatch::{DispatchObservation, STALL_MS};
 use crate::history::{IncidentObservation, ObservedState, Operation, Step};
 use crate::random::SeededRng;
-use api::{DriverMessage, Fix, Offer, Trip};
+use api::{DriverMessage, DriverStatus, Fix, Offer, Trip};
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use proto::TripId;
 use proto::units::Point;
@@ -57,6 +58,7 @@ pub(in crate::clients::driver) async fn run_phone(
     let mut region = context.region.number();
     let mut refused: u32 = 0;
     loop {
+        me.wait_for_signal().await;
         if context.region.number() != region {
             region = context.region.number();
             Box::pin(arrive(&context, &me, &mut rng, &jobs)).await;
@@ -135,6 +137,16 @@ async fn run_socket(
     let mut frame = String::new();
     let mut silent = Duration::ZERO;
     loop {
+        match me.signal() {
+            Signal::Online { .. } => {}
+            Signal::Disconnected => return,
+            Signal::Frozen => {
+                let address = Some(context.addresses.at(node));
+                note_reporting(context, me, address, false);
+                me.wait_for_signal().await;
+                note_reporting(context, me, address, true);
+            }
+        }
         tokio::select! {
             received = socket.next().inspect(|_| silent = Duration::ZERO) => match received {
                 Some(Ok(Message::Text(text))) => {
@@ -211,6 +223,9 @@ fn handle_message(
         DriverMessage::Error { code, detail: _ } => {
             context.counters.count_outcome(&format!("socket error {code}"))
         }
+        DriverMessage::OffDuty { .. } if silence::may_end_duty(context) => {
+            silence::resume_duty(context, me, rng.fork());
+        }
         DriverMessage::OffDuty { .. } => {
             context.history.note_dispatch(DispatchObservation::Unavailable { driver: me.id });
         }
@@ -243,6 +258,10 @@ pub(super) async fn poll(
             region = context.region.number();
             Box::pin(arrive(&context, &me, &mut rng, &jobs)).await;
         }
+        if !matches!(me.signal(), Signal::Online { .. }) && std::mem::take(&mut is_reporting) {
+            note_reporting(&context, &me, None, false);
+        }
+        me.wait_for_signal().await;
         let fix = Fix::at(me.position(context.city_clock.now()), context.city_clock.wall());
         let (applied, offers, driver) = tokio::join!(
             api.ping(me.id, fix).within_ms(within_ms).into_future(),
@@ -252,6 +271,10 @@ pub(super) async fn poll(
         if applied.is_ok() != is_reporting {
             is_reporting = applied.is_ok();
             note_reporting(&context, &me, None, is_reporting);
+        }
+        let is_off_duty = driver.as_ref().is_ok_and(|it| it.status == DriverStatus::Offline);
+        if is_off_duty && silence::may_end_duty(&context) {
+            silence::resume_duty(&context, &me, rng.fork());
         }
         if let Some(trip) = driver.ok().and_then(|driver| driver.current_trip_id) {
             on_trip(&context, &me, trip, &mut rng, &jobs);
@@ -275,7 +298,9 @@ fn on_offer(
         return;
     }
     context.counters.offers.inc();
-    let way_ms = context.city_clock.wall().0.saturating_sub(offer.created_at_ms);
+    // The time in which the phone was silent is no delay of the cluster.
+    let online_ms = if let Signal::Online { since_ms } = me.signal() { since_ms } else { 0 };
+    let way_ms = context.city_clock.wall().0.saturating_sub(offer.created_at_ms.max(online_ms));
     context.counters.offer_delivery.add(way_ms);
     // A stalled disk delays offers, but no read.
     if way_ms >= STALL_MS {
@@ -333,6 +358,7 @@ async fn respond(
     let think_s = rng.between(least_ms as f64, most_ms as f64) / 1000.0 / habits.speed;
     let came_at = client.mono();
     tokio::time::sleep(Duration::from_secs_f64(think_s)).await;
+    me.wait_for_signal().await;
     let id = offer.offer_id;
     // A response is useless once the offer has expired.
     let left_ms = offer.expires_in_ms.saturating_sub(client.mono().since(came_at));

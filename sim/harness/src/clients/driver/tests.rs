@@ -109,6 +109,7 @@ async fn all_end_in_the_next_region(trips: &[Trip], meanwhile: impl FnOnce(&Driv
         habits: Habits::usual(1.0),
         routes: Routes::straight(10.0, 1.0),
         try_ms: 10_000,
+        poll_ms: 400,
         provider: None,
         loses_region: true,
     })

@@ -149,6 +149,7 @@ async fn serve_stop(
 }
 
 async fn cancel(context: &ClientContext, me: &DriverState, trip: &Trip, rng: &mut SeededRng) {
+    me.wait_for_signal().await;
     let booking = trip.booking_id;
     context.history.note(Operation::CancelRequested { booking });
     let call = context.client.api.cancel_trip(Party::Driver(me.id), trip.trip_id, "a flat tyre");
@@ -240,6 +241,7 @@ pub(super) async fn step(
     step: Step,
     rng: &mut SeededRng,
 ) -> Result<(), MissedStop> {
+    me.wait_for_signal().await;
     let driver = me.id;
     let api = &context.client.api;
     // Where riders pay, the trail must cover the ride. These cars go far between two live positions.

@@ -114,6 +114,7 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
             format!("p99 {:.0} ms, max {:.0} ms", figures.stall_ms.p99, figures.stall_ms.max),
         ),
     ];
+    rows.extend(report.figures.arrivals.rows());
     rows.extend(report.figures.availability.rows());
     rows.extend(city.liveness.map(|coverage| coverage.row()));
     rows.extend(city.payments.iter().flat_map(PaymentStats::rows));

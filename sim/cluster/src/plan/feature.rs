@@ -1,0 +1,122 @@
+//! Swarm testing (Groce et al., 2012): each run has a random subset of all features.
+//!
+//! Bugs hide where features meet, so every feature is drawn independently of the others. Leaving
+//! features out matters too, because one can keep another from ever reaching its rare states.
+
+use crate::plan::fault::Kind;
+use crate::random::SeededRng;
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// Something that a run has or lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Feature {
+    /// Riders pay by card, in cash and from wallets; with backups and an event sink
+    Payments,
+    /// Most riders share their car
+    SharedRides,
+    /// Two cities, whose operators change prices and offer bookings to drivers
+    Office,
+    /// Riders call for help, and the dispatch centre fails now and then
+    Emergencies,
+    /// An operator opens the live map
+    LiveMap,
+    /// Drivers are hailed in the street
+    Hails,
+    /// Actors panic before a message or after a commit
+    ActorPanics,
+    /// Drivers' phones fall silent, and return
+    SilentPhones,
+    /// Staff take some bookings, half of them for later
+    DeskBookings,
+    /// Nodes split cells at the smallest load
+    SplitCells,
+    /// A small gain suffices for a next ride or a change of driver
+    SmallGains,
+    /// There are more cars than riders
+    SpareCars,
+    /// The town lies within one ring key, so no other node can hide a failing owner
+    OneRingKey,
+    /// Cars drive half as fast as nodes estimate
+    SlowCars,
+    /// One fault of 40 s instead of many short ones
+    LongFault,
+    /// The default policy in real time, for five minutes on three nodes
+    Unscaled,
+    /// The first of two regions loses all machines and disks
+    TwoRegions,
+}
+
+/// What a feature cannot be combined with. The feature takes precedence.
+#[derive(Debug)]
+pub struct Exclusion {
+    pub feature: Feature,
+    pub features: &'static [Feature],
+    pub faults: &'static [Kind],
+    pub reason: &'static str,
+}
+
+/// All combinations that no run has.
+pub const EXCLUSIONS: &[Exclusion] = &[
+    Exclusion {
+        feature: Feature::TwoRegions,
+        features: &[
+            Feature::Payments,
+            Feature::SharedRides,
+            Feature::Office,
+            Feature::Emergencies,
+            Feature::LiveMap,
+            Feature::Hails,
+            Feature::ActorPanics,
+            Feature::SilentPhones,
+            Feature::DeskBookings,
+            Feature::SmallGains,
+            Feature::LongFault,
+            Feature::Unscaled,
+        ],
+        faults: &[],
+        reason: "simulated regions copy nothing to each other, and only plain rides are checked",
+    },
+    Exclusion {
+        feature: Feature::TwoRegions,
+        features: &[],
+        faults: &[Kind::ClockJump, Kind::ClockAtStart],
+        reason: "the times in their ids decide which of a rider's trips goes on",
+    },
+];
+
+impl Feature {
+    pub fn all() -> impl Iterator<Item = Self> + Clone {
+        Self::value_variants().iter().copied()
+    }
+
+    /// Returns the features that every other run has. A search must reach each pair of them.
+    pub fn common() -> impl Iterator<Item = Self> + Clone {
+        Self::all().filter(|feature| feature.one_in() == Some(2))
+    }
+
+    /// Whether the run with this seed has the feature. Each feature has its own generator, so a new
+    /// one changes no other choice.
+    pub fn is_drawn(self, seed: u64) -> bool {
+        self.one_in().is_some_and(|n| SeededRng::of(seed, &self.to_string()).one_of(0..n) == 0)
+    }
+
+    /// `None` if a run has the feature only on request.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a feature is common by default")]
+    const fn one_in(self) -> Option<usize> {
+        match self {
+            Self::SlowCars | Self::LongFault => Some(4),
+            Self::Unscaled => Some(8),
+            Self::TwoRegions => None,
+            _ => Some(2),
+        }
+    }
+}
+
+impl fmt::Display for Feature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
