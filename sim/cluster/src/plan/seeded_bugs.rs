@@ -22,7 +22,7 @@ pub const ALL: &[SeededBug] = &[
     bug(
         "vote-overtakes",
         "a vote is sent before earlier entries are synced",
-        "--plain --nodes 3 --only slow-disk,crash-unsynced,isolate",
+        "--plain --nodes 3 --only slow-disk,isolate,flap,crash-unsynced,power-loss",
     ),
     bug(
         "wiped-is-known",
