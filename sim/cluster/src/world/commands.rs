@@ -51,7 +51,7 @@ impl CommandCounter {
         self.0.lock().is_fault_active = is_active;
     }
 
-    /// Returns the counts by [`proto::record::Command::name`], without commands that never
+    /// Returns the counts by [`proto::record::command::Command::name`], without commands that never
     /// occurred.
     pub fn counts(&self) -> BTreeMap<String, CommandCounts> {
         self.0.lock().by_name.iter().map(|(name, counts)| ((*name).to_owned(), *counts)).collect()
