@@ -701,8 +701,8 @@ Actors(ActorRequest) {
         driver: DriverId,
         session: Session,
     } -> (), |request| Route::Slot(request.driver.slot());
-    /// Copies the last positions of drivers to a new replica of their cells. Unlike [`Pings`], it is
-    /// no sign that their phones are alive. Release 0.1.0 does not know it.
+    /// Copies the last positions of drivers to a new replica of their cells. Unlike [`Pings`], it
+    /// is no sign that their phones are alive. Release 0.1.0 does not know it.
     CopyPositions {
         node: NodeId,
         pings: PingBatch,
