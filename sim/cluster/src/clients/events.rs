@@ -6,7 +6,7 @@ use crate::world::libc_overrides;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The last events must arrive this long after the last fault.
+/// The last events must arrive within this time after the last fault.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(62);
 
 /// Waits for the last events, and compares what the consumer has taken with the records at the end.

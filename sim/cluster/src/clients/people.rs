@@ -38,7 +38,7 @@ use tokio::time::sleep;
 pub const RIDES: usize = 2;
 /// The speed of cars in quiet runs and rush hours, in m/s. A ride then takes about a second.
 const FAST_MPS: f64 = 600.0;
-/// How many times as fast as nodes estimate the cars of an unscaled run are. That is 86 km/h, so a
+/// In an unscaled run, cars drive this many times as fast as nodes estimate. That is 86 km/h, so a
 /// driver completes several rides in five minutes.
 const UNSCALED_CAR_SPEEDUP: f64 = 4.0;
 /// The mean pause between two polls of a rider, in milliseconds.
@@ -74,7 +74,7 @@ pub(super) fn population(
     Population::new(setup).expect("it has a transport")
 }
 
-/// All times of these habits are simulated times, and no city times.
+/// Returns how riders and drivers behave. Unlike the policy's times, these are not scaled.
 fn habits(plan: &Schedule, workload: Workload) -> Habits {
     let slowdown = u64::from(plan.slowdown());
     let pays = plan.has(Feature::Payments);

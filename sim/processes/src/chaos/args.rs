@@ -66,8 +66,8 @@ pub struct Args {
     #[arg(long, default_value_t = 12, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub partitions: u16,
 
-    /// Riders who arrive each second, whether or not earlier ones were served. At the default
-    /// speed, each of them needs about 30 cars. With fewer than 15, bookings compete for cars.
+    /// Riders who arrive each second, whether or not earlier ones were served. The default cars
+    /// suffice for the default rate. At 15 riders a second, bookings compete for cars.
     #[arg(long, default_value_t = 5.0, value_name = "N")]
     pub arrivals: f64,
 
