@@ -20,6 +20,10 @@ const HOT_HALF_M: f64 = 750.0;
 pub(super) const STEP_M: f64 = 40.0;
 /// Length of a degree of latitude, in metres.
 const METRES_PER_DEGREE: f64 = 111_195.0;
+/// How far the phones' clocks are behind, in milliseconds. After a stall, a connection sends
+/// several rounds within a millisecond, and each round needs a later time. A node would correct
+/// times in its future to the present, and then take all rounds but the first for repeats.
+const CLOCK_LAG_MS: u64 = 1_000;
 /// Number of cars, and steps of each, that are simulated to estimate how many pings change the
 /// cell.
 const SAMPLED_CARS: usize = 2_000;
@@ -176,7 +180,7 @@ impl CarGroup {
     pub(super) fn put(&mut self, count: usize, now: WallMs, to: &mut Vec<u8>) {
         for _ in 0..count {
             if self.next == 0 {
-                self.at = now.max(self.at.plus_ms(1));
+                self.at = WallMs(now.0.saturating_sub(CLOCK_LAG_MS)).max(self.at.plus_ms(1));
             }
             let Some(car) = self.cars.get_mut(self.next) else { return };
             if self.moves {
@@ -258,8 +262,8 @@ mod tests {
         let car_group = &mut car_groups[0];
         let mut first = Vec::new();
         let mut second = Vec::new();
-        car_group.put(10, WallMs(1_000), &mut first);
-        car_group.put(10, WallMs(1_000), &mut second);
+        car_group.put(10, WallMs(2_000), &mut first);
+        car_group.put(10, WallMs(2_000), &mut second);
         assert_eq!(first.len(), 10 * PING_BYTES);
         for (before, after) in pings::each(&first).zip(pings::each(&second)) {
             let before = before.unwrap();
@@ -269,6 +273,14 @@ mod tests {
             let gone = at(before.point).distance_m(at(after.point));
             assert!((gone - STEP_M).abs() < 0.5, "{gone}");
         }
+    }
+
+    #[test]
+    fn a_burst_of_rounds_has_no_time_in_the_future() {
+        let mut car_group = CarGroup::spread(&drivers(10), 1, 0, 1).remove(0);
+        let now = WallMs(1_700_000_000_000);
+        car_group.put(10 * 500, now, &mut Vec::new());
+        assert!(car_group.at() <= now);
     }
 
     #[test]
