@@ -5,6 +5,7 @@
 //! * The phone numbers each entry and keeps it. It is the last copy if the nodes lose theirs.
 //! * A listener that does not respond in time is not waited for: the next one gets the entries too.
 //! * As long as a single disk has the entries, the next request goes to another listener.
+//! * After support has closed the incident, a further tap begins a new one, with a new log.
 //! * If no listener accepts the entries, the phone never gives up. Its pauses grow with the outage.
 
 pub(crate) mod support;
@@ -126,10 +127,14 @@ impl SosLog {
         self.receipt.as_ref()
     }
 
-    /// Returns true if support has closed the incident.
+    /// Returns true if the last response says that support has closed the incident.
+    pub fn has_seen_closing(&self) -> bool {
+        self.receipt.as_ref().is_some_and(|receipt| receipt.state == IncidentState::Closed)
+    }
+
+    /// Returns true if support has closed the incident, and nothing is left to send.
     pub fn is_closed(&self) -> bool {
-        let closed = |receipt: &SosReceipt| receipt.state == IncidentState::Closed;
-        self.unsent.is_empty() && self.receipt.as_ref().is_some_and(closed)
+        self.unsent.is_empty() && self.has_seen_closing()
     }
 
     /// Returns true if the phone may forget the incident: it is closed, and two disks have all of
@@ -151,6 +156,10 @@ impl SosLog {
     }
 
     /// Adds a tap on the emergency button.
+    ///
+    /// Once the phone [has seen the closing](Self::has_seen_closing), put the tap into a new log
+    /// with a new id. A node that missed the closing would take this incident for reported, and
+    /// would not alert the dispatch centre again.
     pub fn tap(&mut self, at: WallMs, raised: SosRaised, now: MonoMs) -> &SosEntry {
         self.first_tap.get_or_insert(now);
         // A tap is sent at once, whatever the phone waits for.

@@ -153,7 +153,8 @@ async fn call(city: Rc<City>, number: usize, bits: u64) {
             Step::Send(request) => {
                 // Phones know listeners by host name, so they also reach a machine that has replaced a lost one.
                 let nodes = city.lines.known_nodes();
-                responses.push(send(nodes[request.listener % nodes.len()], incident, request));
+                let node = nodes[request.listener % nodes.len()];
+                responses.push(send(node, caller.incident(), request));
             }
             Step::Wait(wait_ms) => tokio::select! {
                 Some((request, response)) = responses.next() => {

@@ -64,9 +64,8 @@ const POLL_LAG_MS: u64 = 2_000;
 /// What clients saw of an incident.
 #[derive(Debug, Default)]
 struct Timeline {
-    /// When each tap was first sent, and whether it opened a closed incident, by the number of its
-    /// entry.
-    taps: BTreeMap<u32, (u64, bool)>,
+    /// When each tap was first sent, by the number of its entry.
+    taps: BTreeMap<u32, u64>,
     /// When each tap got its first response.
     responded: BTreeMap<u32, u64>,
     /// What two disks had when the phone broke.
@@ -131,8 +130,8 @@ fn build_timelines(observations: &[Observation], found: &mut Violations) -> Time
         let Operation::Incident(what) = operation else { continue };
         let at_ms = *at_ms;
         match what {
-            IncidentObservation::Tapped { incident, entry, reopens } => {
-                of(&mut timelines, incident).taps.entry(*entry).or_insert((at_ms, *reopens));
+            IncidentObservation::Tapped { incident, entry } => {
+                of(&mut timelines, incident).taps.entry(*entry).or_insert(at_ms);
             }
             IncidentObservation::TapAcked { incident, entry } => {
                 of(&mut timelines, incident).responded.entry(*entry).or_insert(at_ms);
@@ -164,7 +163,7 @@ fn taps_get_responses(
     at_end: &IncidentsAtEnd,
     found: &mut Violations,
 ) {
-    for (entry, (sent_ms, _)) in &timeline.taps {
+    for (entry, sent_ms) in &timeline.taps {
         let Some(due_ms) = at_end.reach.first_after(*sent_ms, ACCEPT_DEADLINE_MS) else { continue };
         let responded_ms = timeline.responded.get(entry);
         if responded_ms.is_none_or(|at| *at > due_ms) {
@@ -178,35 +177,28 @@ fn taps_get_responses(
     }
 }
 
-/// Checks each tap that opened the incident: the first one, and those after a closing.
+/// Checks the tap that began the incident. A phone that has seen a closing begins a new incident.
 fn the_centre_is_informed(
     incident: IncidentId,
     timeline: &Timeline,
     at_end: &IncidentsAtEnd,
     found: &mut Violations,
 ) {
-    for (before, (sent_ms, reopens)) in (0u32..).zip(timeline.taps.values()) {
-        if before > 0 && !reopens {
-            continue;
-        }
-        let due_ms = at_end.reach.first_after(*sent_ms, DELIVERY_DEADLINE_MS);
-        let Some(due_ms) = due_ms else { continue };
-        let ends_before = |(taps, at): (&u32, &u64)| *taps > before && *at < due_ms;
-        if timeline.close_requested.iter().any(ends_before) {
-            continue;
-        }
-        let mut alarms = at_end.alarms.iter();
-        let informed = alarms.any(|alarm| {
-            alarm.incident == incident && alarm.round == before && alarm.at_ms <= due_ms
-        });
-        let seen_by = *sent_ms..=due_ms + POLL_LAG_MS;
-        if !informed && !timeline.shown.iter().any(|at| seen_by.contains(at)) {
-            let what = format!(
-                "{incident}: after the tap at {sent_ms} ms, neither the dispatch centre nor agents \
-                 had it at {due_ms} ms"
-            );
-            found.add(IncidentInvariant::Delivered, what);
-        }
+    let Some(sent_ms) = timeline.taps.values().next() else { return };
+    let Some(due_ms) = at_end.reach.first_after(*sent_ms, DELIVERY_DEADLINE_MS) else { return };
+    if timeline.close_requested.values().any(|at_ms| *at_ms < due_ms) {
+        return;
+    }
+    let mut alarms = at_end.alarms.iter();
+    let informed =
+        alarms.any(|alarm| alarm.incident == incident && alarm.round == 0 && alarm.at_ms <= due_ms);
+    let seen_by = *sent_ms..=due_ms + POLL_LAG_MS;
+    if !informed && !timeline.shown.iter().any(|at| seen_by.contains(at)) {
+        let what = format!(
+            "{incident}: after the tap at {sent_ms} ms, neither the dispatch centre nor agents \
+             had it at {due_ms} ms"
+        );
+        found.add(IncidentInvariant::Delivered, what);
     }
 }
 

@@ -291,9 +291,6 @@ pub enum IncidentObservation {
         incident: IncidentId,
         /// The number of the tap's entry.
         entry: u32,
-        /// Whether the phone's last response said that support has closed the incident, and came
-        /// from a node that reaches another one.
-        reopens: bool,
     },
     /// A request with a tap got its first response.
     TapAcked {

@@ -3,7 +3,7 @@
 
 use crate::history::IncidentObservation;
 use api::client::{SosLog, SosRequest};
-use api::{IncidentState, SosCaller, SosRaised, SosReceipt};
+use api::{SosCaller, SosRaised, SosReceipt};
 use proto::units::{MonoMs, Point, WallMs};
 use proto::{IncidentId, TripId};
 use std::collections::BTreeSet;
@@ -65,6 +65,8 @@ pub enum Step {
 #[derive(Debug)]
 pub struct Caller {
     log: SosLog,
+    /// The number of listeners, and the one that a new emergency is sent to first.
+    listeners: (usize, usize),
     plan: CallerPlan,
     trip: Option<TripId>,
     at: Point,
@@ -90,6 +92,7 @@ impl Caller {
     ) -> Self {
         Self {
             log: SosLog::new(incident, listeners, first),
+            listeners: (listeners, first),
             plan,
             trip,
             at,
@@ -102,7 +105,7 @@ impl Caller {
         }
     }
 
-    /// The incident.
+    /// The current incident. A tap after its closing begins another one.
     pub const fn incident(&self) -> IncidentId {
         self.log.incident()
     }
@@ -131,9 +134,16 @@ impl Caller {
             return Step::Done;
         }
         let gone_ms = now.since(self.began);
-        let is_again = self.plan.again_ms.is_some_and(|at| gone_ms >= at);
+        // A closed incident is finished first, so that the checker knows all of its entries.
+        let is_again = self.plan.again_ms.is_some_and(|at| gone_ms >= at)
+            && (self.log.is_finished() || !self.log.has_seen_closing());
         if is_again {
             self.plan.again_ms = None;
+        }
+        if is_again && self.log.is_finished() {
+            self.forget();
+            let next = IncidentId::from_raw(self.incident().to_raw().wrapping_add(1));
+            self.log = SosLog::new(next, self.listeners.0, self.listeners.1);
         }
         if is_again || self.log.entries().is_empty() {
             self.tap(now, wall);
@@ -145,9 +155,7 @@ impl Caller {
             self.log.position(wall, self.at.into());
         }
         if self.log.is_finished() && !self.is_active(now) {
-            let incident = self.incident();
-            let entries = u32::try_from(self.log.entries().len()).unwrap_or(u32::MAX);
-            self.seen.push(IncidentObservation::Forgot { incident, entries });
+            self.forget();
             // Nothing follows.
             self.broke = true;
             return Step::Done;
@@ -176,16 +184,14 @@ impl Caller {
             ..SosCaller::named("a simulated caller", CALLER_PHONE)
         };
         let raised = SosRaised { caller: Some(caller), ..SosRaised::at(self.at) };
-        let closed =
-            |response: &SosReceipt| response.state == IncidentState::Closed && response.copies >= 2;
-        let reopens = self.log.receipt().is_some_and(closed);
         let entry = self.log.tap(wall, raised, now).n;
         self.waiting.insert(entry);
-        self.seen.push(IncidentObservation::Tapped {
-            incident: self.log.incident(),
-            entry,
-            reopens,
-        });
+        self.seen.push(IncidentObservation::Tapped { incident: self.incident(), entry });
+    }
+
+    fn forget(&mut self) {
+        let entries = u32::try_from(self.log.entries().len()).unwrap_or(u32::MAX);
+        self.seen.push(IncidentObservation::Forgot { incident: self.incident(), entries });
     }
 
     /// Moves a few metres north.
@@ -206,6 +212,9 @@ impl Caller {
             Err(sent_ms) => return self.log.failed(sent_ms),
         };
         let incident = self.incident();
+        if receipt.incident_id != incident {
+            return; // a late response about the incident before
+        }
         let entries: Vec<u32> = request.upload.entries.iter().map(|entry| entry.n).collect();
         for entry in &entries {
             if self.waiting.remove(entry) {
@@ -223,6 +232,7 @@ impl Caller {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::IncidentState;
 
     const INCIDENT: IncidentId = IncidentId::from_raw(7);
 
@@ -243,7 +253,9 @@ mod tests {
             match caller.step(now, WallMs(now.0)) {
                 Step::Send(request) => {
                     sent.extend(request.upload.entries.iter().map(|entry| entry.n));
-                    caller.handle_response(&request, response.clone());
+                    let incident_id = caller.incident();
+                    let response = response.clone().map(|it| SosReceipt { incident_id, ..it });
+                    caller.handle_response(&request, response);
                 }
                 Step::Wait(ms) => now = now.plus_ms(ms),
                 Step::Done => break,
@@ -254,21 +266,33 @@ mod tests {
 
     #[test]
     fn a_phone_sends_two_positions_a_second_and_forgets_them_when_support_has_closed() {
-        let mut caller =
-            caller(CallerPlan { moves_ms: 10_000, again_ms: Some(9_500), breaks: false });
+        let mut caller = caller(CallerPlan { moves_ms: 10_000, again_ms: None, breaks: false });
         let sent = act(&mut caller, 60_000, &receipt(2, IncidentState::Closed));
         let numbers: BTreeSet<u32> = sent.iter().copied().collect();
-        assert!(numbers.iter().copied().eq(0..22), "two taps and 20 positions: {sent:?}");
-        let seen = caller.take_seen();
+        assert!(numbers.iter().copied().eq(0..21), "a tap and 20 positions: {sent:?}");
         let incident = INCIDENT;
-        assert_eq!(seen[0], IncidentObservation::Tapped { incident, entry: 0, reopens: false });
-        assert_eq!(seen[1], IncidentObservation::TapAcked { incident, entry: 0 });
-        let taps =
-            seen.iter().filter(|it| matches!(it, IncidentObservation::Tapped { .. })).count();
-        assert_eq!(
-            (taps, seen.last()),
-            (2, Some(&IncidentObservation::Forgot { incident, entries: 22 }))
-        );
+        let expected = [
+            IncidentObservation::Tapped { incident, entry: 0 },
+            IncidentObservation::TapAcked { incident, entry: 0 },
+            IncidentObservation::Forgot { incident, entries: 21 },
+        ];
+        assert_eq!(caller.take_seen(), expected);
+    }
+
+    #[test]
+    fn a_second_tap_begins_a_new_incident_only_after_the_closing() {
+        let tapped = |state| {
+            let plan = CallerPlan { moves_ms: 10_000, again_ms: Some(9_500), breaks: false };
+            let mut caller = caller(plan);
+            act(&mut caller, 60_000, &receipt(2, state));
+            let incident = |seen| {
+                let IncidentObservation::Tapped { incident, .. } = seen else { return None };
+                Some(incident.to_raw())
+            };
+            caller.take_seen().into_iter().filter_map(incident).collect::<Vec<_>>()
+        };
+        assert_eq!(tapped(IncidentState::Acknowledged), [7, 7]);
+        assert_eq!(tapped(IncidentState::Closed), [7, 8]);
     }
 
     #[test]

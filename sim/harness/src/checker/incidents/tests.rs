@@ -22,17 +22,9 @@ impl Run {
         self.seen.sort_by_key(|seen| seen.at_ms);
     }
 
-    /// Adds a tap that gets its response after 50 ms. The phone knows of all earlier closings.
+    /// Adds a tap that gets its response after 50 ms.
     fn tap(&mut self, incident: IncidentId, entry: u32, at_ms: u64) {
-        let reopens = self.seen.iter().any(|Observation { at_ms: earlier_ms, operation }| {
-            let Operation::Incident(IncidentObservation::CloseAcked { incident: closed, .. }) =
-                operation
-            else {
-                return false;
-            };
-            *closed == incident && *earlier_ms < at_ms
-        });
-        self.observe(at_ms, IncidentObservation::Tapped { incident, entry, reopens });
+        self.observe(at_ms, IncidentObservation::Tapped { incident, entry });
         self.observe(at_ms + 50, IncidentObservation::TapAcked { incident, entry });
     }
 
@@ -150,12 +142,11 @@ fn the_centre_gets_an_emergency_or_agents_call() {
 }
 
 #[test]
-fn a_tap_after_the_closing_informs_the_centre_again_and_nothing_else_does() {
+fn the_centre_gets_an_emergency_again_only_after_a_closing() {
     let mut run = clean();
     run.tap(id(1), 2, 20_000);
     run.close(id(1), 2, 40_000);
     NODES.iter().for_each(|node| run.shows(node, id(1), 2, &[0, 1, 2]));
-    run.is_guilty_of(IncidentInvariant::Delivered, &["at 20000 ms", "27000 ms"]);
     run.alarm(id(1), 1, 20_100);
     assert_eq!(run.verdict(), [""; 0]);
     run.alarm(id(2), 3, 20_200);
