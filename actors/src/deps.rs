@@ -5,6 +5,7 @@ use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::Refusal;
 use proto::envelope::{Subject, decode_response};
+use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
 use proto::record::notifications::{Device, EmergencyContact};
 use proto::record::people::party::{PIN_COUNT, Pin};
@@ -156,6 +157,14 @@ pub trait Vault: Send + Sync + 'static {
     fn count_check(&self, driver: DriverId, app: &str, found: BackupStatus);
     /// Counts a restoration.
     fn count_restoration(&self, result: Restoration);
+}
+
+/// Keeps a region from acting on rides that another region may have taken over. See
+/// [`domain::rides::fence`].
+pub trait Fencing: Send + Sync + 'static {
+    /// Returns the check that a command must pass before it is proposed. The check may take the
+    /// replacement booking out of the command. `None` if the command cannot concern a stale ride.
+    fn check<'a>(&'a self, command: &'a mut Command) -> Option<BoxFuture<'a, Result<(), Refusal>>>;
 }
 
 /// Creates ids. Randomness comes from outside, so that a simulation can replay it.

@@ -2,8 +2,8 @@
 
 use crate::counters::Counters;
 use crate::deps::{
-    Alarms, CityPredicate, Context, Explanations, Notifications, RandomSource, RecoveredAt, Router,
-    Sockets, Vault,
+    Alarms, CityPredicate, Context, Explanations, Fencing, Notifications, RandomSource,
+    RecoveredAt, Router, Sockets, Vault,
 };
 use crate::dispatch::Dispatcher;
 use crate::dispatch::candidates::Matcher;
@@ -99,6 +99,8 @@ pub struct RuntimeDeps {
     pub recovered_at: RecoveredAt,
     /// Returns true if this region serves a city.
     pub serves: CityPredicate,
+    /// Checks commands about rides from before an outage of this region.
+    pub fencing: Arc<dyn Fencing>,
     /// Returns the figures of this node that the actors do not have, for the live map.
     pub figures: Arc<dyn Fn() -> NodeStats + Send + Sync>,
     /// Seeded bugs. None are set outside tests.
@@ -232,6 +234,7 @@ fn build_infra(deps: &RuntimeDeps) -> Infra {
         env: env.clone(),
         partitions: deps.partitions.clone(),
         notifications: deps.notifications.clone(),
+        fencing: deps.fencing.clone(),
         fail_points: FailPoints::default(),
     });
     let peers = Arc::new(Peers {

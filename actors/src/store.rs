@@ -1,6 +1,6 @@
 //! The ledger's interface for the actors: typed commands, typed entities, and one kind of refusal.
 
-use crate::deps::Notifications;
+use crate::deps::{Fencing, Notifications};
 use crate::env::Env;
 use crate::supervisor::{FailPoint, FailPoints};
 use domain::admin::{desk, listing};
@@ -107,6 +107,7 @@ pub(crate) struct Store {
     pub(crate) env: Arc<Env>,
     pub(crate) partitions: Partitions,
     pub(crate) notifications: Arc<dyn Notifications>,
+    pub(crate) fencing: Arc<dyn Fencing>,
     pub(crate) fail_points: FailPoints,
 }
 
@@ -125,8 +126,11 @@ impl Store {
     pub(crate) async fn commit(
         &self,
         idempotency: Option<Idempotency>,
-        command: Command,
+        mut command: Command,
     ) -> Result<Entity, Refusal> {
+        if let Some(check) = self.fencing.check(&mut command) {
+            check.await?;
+        }
         let partitions = &self.partitions;
         let group = partitions.group(command.subject().slot());
         let mut proposal = Proposal::new(idempotency, command);

@@ -1,5 +1,6 @@
 //! Regions: clusters that can take over each other's cities.
 
+use crate::schema::api_enum;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -77,16 +78,39 @@ pub struct Regions {
     pub cities: BTreeMap<u16, Vec<u16>>,
     /// Who serves each of these cities now.
     pub serving: BTreeMap<u16, ServedCity>,
+    /// The fences, by city and region: the epoch of the last move that the region missed. That
+    /// region does not decide alone about its rides from before the epoch. Left out if it is empty.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub fences: BTreeMap<u16, BTreeMap<u16, u64>>,
     /// The last drill of this region. `null` if there was none.
     pub drill: Option<Drill>,
-    /// The other regions of a city that did not respond when this region took it. Left out in all
-    /// other responses.
+    /// The other regions of a city that were down when this region took it. Left out in all other
+    /// responses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent: Vec<u16>,
+    /// The state of other regions, after a takeover or with `probe=true`. Left out otherwise.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub health: BTreeMap<u16, RegionHealth>,
     /// What riders have in their wallets in the city's other regions, when this region took it. That money pays for
     /// no ride here. Left out in all other responses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub wallets: Vec<RegionWallets>,
+}
+
+api_enum! {
+    /// The result of probing another region.
+    #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+    pub enum RegionHealth {
+        /// All of its partitions respond. Without seal keys, it is enough that one node responds.
+        Up,
+        /// It does not respond, or has a partition without a majority.
+        Down,
+        /// It refuses the probe, because the regions differ in their seal keys, files or clocks.
+        Misconfigured,
+        /// A state that this version does not know.
+        #[serde(other, skip_serializing)]
+        Unknown,
+    }
 }
 
 /// The sum of all wallets of one currency in a region.

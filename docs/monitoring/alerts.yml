@@ -380,6 +380,15 @@ groups:
 
   - name: hansom-regions
     rules:
+      - alert: HansomRegionDown
+        expr: max by (job, region, other) (hansom_region_down_cities) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: Another region is down, and this one could take its cities
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomregiondown
+          action: Find out whether riders still reach that region. If not, run `hansom region take` here for each of its cities.
+
       - alert: HansomDrillFailed
         expr: >
           sum by (job, region) (increase(hansom_drill_trips_total{result=~"refused|unreadable|unanswered"}[2h]))

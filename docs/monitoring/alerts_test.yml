@@ -86,6 +86,8 @@ tests:
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="missing"}', values: 0x230 60x250 }
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="silent"}', values: 0x230 500x250 }
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="unreadable"}', values: 0x480 }
+      # The other region restarts all of its nodes, which takes half a minute.
+      - { series: 'hansom_region_down_cities{job="hansom",instance="a",other="2"}', values: 0x457 1x2 0x20 }
       # A new region gets all people within five minutes. The first of them registered a year ago.
       - { series: 'hansom_region_lag_seconds{job="hansom",instance="a",other="2",of="people"}', values: 0x445 3e7x20 2x15 }
     promql_expr_test:
@@ -165,6 +167,7 @@ tests:
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="unreadable"}', values: 0x230 4x250 }
       - { series: 'hansom_drill_trips_total{job="hansom",instance="a",result="silent"}', values: 0x230 20000x250 }
       - { series: 'hansom_region_lag_seconds{job="hansom",instance="a",other="2",of="people"}', values: 0+15x480 }
+      - { series: 'hansom_region_down_cities{job="hansom",instance="a",other="2"}', values: 0x450 1x30 }
       - { series: 'hansom_segments_damaged{job="hansom",instance="a"}', values: 2x480 }
       - { series: 'hansom_replicas_differing{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'hansom_set_aside_folders{job="hansom",instance="a"}', values: 1x480 }
@@ -218,6 +221,7 @@ tests:
           - { labels: '{alertname="HansomPingsLost"}', value: 1 }
           - { labels: '{alertname="HansomPushesDropped"}', value: 1 }
           - { labels: '{alertname="HansomRegionBehind"}', value: 1 }
+          - { labels: '{alertname="HansomRegionDown"}', value: 1 }
           - { labels: '{alertname="HansomReloadFailed"}', value: 1 }
           - { labels: '{alertname="HansomRequestsSlow"}', value: 1 }
           - { labels: '{alertname="HansomRestarts"}', value: 1 }

@@ -76,6 +76,8 @@ pub enum SeededBug {
     BillNotChecked,
     /// Each bill has its payer's whole daily allowance.
     AllowanceNotCounted,
+    /// A region that returns after a takeover acts on the rides that it remembers.
+    FenceIgnored,
 }
 
 /// The seeded bugs.
@@ -119,6 +121,7 @@ impl SeededBugs {
         ("step-age-ignored", SeededBug::StepAgeIgnored),
         ("bill-not-checked", SeededBug::BillNotChecked),
         ("allowance-not-counted", SeededBug::AllowanceNotCounted),
+        ("fence-ignored", SeededBug::FenceIgnored),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

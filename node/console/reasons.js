@@ -48,7 +48,7 @@ const ACTORS = { RIDER: 'rider', DRIVER: 'driver', SYSTEM: 'operator or cluster'
 const OWN_REASONS = {
     REASSIGNED: 'a nearer driver came instead',
     RESTORED: "a driver's phone brought back another ride",
-    OUTDATED: "the driver's phone brought the ride back too late",
+    OUTDATED: 'it was lost in the outage of a region',
     ABANDONED: 'nobody ended the trip within a day',
     ERASED: 'the rider was erased',
     NO_SHOW: 'the passenger did not come',

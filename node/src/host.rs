@@ -3,6 +3,7 @@
 use crate::App;
 use crate::admin::cluster::ClusterInfo;
 use crate::documents::Documents;
+use crate::regions::RegionService;
 use crate::telemetry::metrics::{HttpLabels, Metrics, PathLabels};
 use crate::telemetry::traces::otlp::{KeyValue, SERVER, Status};
 use crate::telemetry::traces::{Traces, span};
@@ -35,6 +36,7 @@ impl Gate for App {
 pub(crate) struct NodeHost {
     pub(crate) cluster_info: ClusterInfo,
     pub(crate) documents: Documents,
+    pub(crate) regions: Arc<RegionService>,
     pub(crate) metrics: Arc<Metrics>,
     /// `None` without a collector.
     pub(crate) traces: Option<Arc<Traces>>,
@@ -45,6 +47,10 @@ pub(crate) struct NodeHost {
 impl Host for NodeHost {
     fn check_serving(&self) -> Result<(), String> {
         self.cluster_info.check_serving()
+    }
+
+    fn check_not_standing_down(&self) -> Result<(), Refusal> {
+        self.regions.check_not_standing_down()
     }
 
     fn check_tenants_known(&self) -> Result<(), Refusal> {

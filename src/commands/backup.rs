@@ -3,10 +3,12 @@
 //! * `repository`: the files in a folder or bucket.
 //! * `create`: pulls a backup from the cluster, and deletes old ones.
 //! * `restore`: writes the data directory of one node.
+//! * `rides`: `hansom region recover`, which gives another region the rides for later.
 
 mod create;
 mod repository;
 mod restore;
+pub(super) mod rides;
 
 use super::ledger::StorageKeysFile;
 use super::token::{SigningKeys, TokenError};
@@ -79,14 +81,14 @@ pub(crate) enum BackupCommand {
 }
 
 /// Where the backups of one cluster are.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(crate) struct RepositoryArgs {
     /// A folder, or s3://BUCKET/PREFIX. Each cluster needs its own.
     url: String,
 }
 
 /// One backup.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(crate) struct BackupSelector {
     #[command(flatten)]
     place: RepositoryArgs,
@@ -112,6 +114,8 @@ enum BackupError {
     Node(#[from] ToolError),
     #[error(transparent)]
     Repository(#[from] object_store::Error),
+    #[error(transparent)]
+    Recovery(#[from] node::regions::recovery::RecoveryError),
     #[error("cannot write the data directory: {0}")]
     Directory(#[from] ledger::DirectoryError),
 }

@@ -1,8 +1,9 @@
 //! `hansom region`: shows and moves cities between regions, and runs the drill.
 
+use super::backup::rides::{self, RecoverArgs};
 use super::documents::{ago, now};
 use super::{QueryOptions, ToolError, exchange, finish, request};
-use api::{Drill, PhoneBackup, Regions, RegionsFile, ServedCity};
+use api::{Drill, PhoneBackup, RegionHealth, Regions, RegionsFile, ServedCity};
 use api::{UrlPath, url_path};
 use node::print;
 use proto::record::pricing::fare::{Currency, money};
@@ -48,7 +49,11 @@ Examples:
   Region 1 has failed, or you want to stop it: region 2 takes city 1
     hansom region take 1 --node http://127.0.0.1:8101
 
-  Would that work now? This changes no ride. It needs rides under way, for example this one
+  Region 1 will not return soon: region 2 gets its rides for later of the next 12 hours
+    hansom region recover /var/backups/one --city 1 --seal-keys seal.json \\
+        --node http://127.0.0.1:8101
+
+  Would a takeover work now? This changes no ride. It needs rides under way, for example this one
     hansom client drive --name dee --at 40.7580,-73.9855 --accept --step 90 --phone phones
     hansom client ride --name ada --from 40.7585,-73.9850 --to 40.7128,-74.0060
     hansom region drill
@@ -66,7 +71,7 @@ pub(crate) struct RegionArgs {
 /// The subcommands of `hansom region`.
 #[derive(Debug, Clone, clap::Subcommand)]
 enum RegionAction {
-    /// Show which region serves which city, and the last drill.
+    /// Show which regions are up, which of them serves each city, the fences and the last drill.
     Status {
         /// Show instead which rides this driver's phone has a copy of (drv_...).
         #[arg(long, value_name = "ID")]
@@ -83,12 +88,15 @@ enum RegionAction {
     },
     /// Let the region of --node serve a city from now on. New bookings go there within seconds, and those without
     /// a driver follow. Rides under way stay where they are, unless their region has failed. Riders' wallets stay too.
+    /// A region that is down is fenced, so that it does no harm when it returns.
     Take {
         /// Number of the city in the regions file.
         city: u16,
         #[command(flatten)]
         options: QueryOptions,
     },
+    /// Give the region of --node the rides for later in the backup of a lost region.
+    Recover(RecoverArgs),
     /// Check whether the next region could go on with all rides under way. It changes no ride. The
     /// cluster does the same each hour.
     Drill {
@@ -122,7 +130,8 @@ enum RegionError {
 pub(crate) async fn run_region_command(args: RegionArgs) -> ExitCode {
     match args.action {
         RegionAction::Status { driver: None, options } => {
-            let found: Result<Regions, _> = request(&options.target, PATH, &[]).await;
+            let query = [("probe", "true")];
+            let found: Result<Regions, _> = request(&options.target, PATH, &query).await;
             finish("hansom region status", &options, found, |view| status(view, now()))
         }
         RegionAction::Status { driver: Some(driver), options } => {
@@ -140,6 +149,7 @@ pub(crate) async fn run_region_command(args: RegionArgs) -> ExitCode {
                 exchange(&options.target, Method::POST, &path, &[], None).await;
             finish("hansom region take", &options, taken, |view| takeover_message(view, city))
         }
+        RegionAction::Recover(args) => Box::pin(rides::run(&args)).await,
         RegionAction::Drill { within_s, load, options } => {
             let done = run_drill(&options, within_s, load).await;
             let failed = done.as_ref().is_ok_and(|drill| !is_success(drill));
@@ -215,26 +225,50 @@ fn result(drill: &Drill) -> String {
 /// Returns what follows after a region has taken a city, and what is left to do.
 fn takeover_message(view: &Regions, city: u16) -> String {
     let region = view.this;
+    let epoch = view.serving.get(&city).map(|served| &served.epoch);
+    let is_fenced = |other: &u16| view.fences.get(&city).and_then(|all| all.get(other)) == epoch;
     let silent = view.silent.iter().map(|silent| {
+        if is_fenced(silent) {
+            format!(
+                "region {silent} is down, and is now fenced: when it returns, it leaves its old \
+                 rides to this region\n\
+                 its rides for later wait until then; to get them sooner, see `hansom region \
+                 recover --help`"
+            )
+        } else {
+            format!(
+                "region {silent} is down, and is NOT fenced, because that needs feature level 2 \
+                 and --seal-keys\n\
+                 stop its nodes that still run; when it returns, cancel its waiting bookings"
+            )
+        }
+    });
+    let refusing = view.health.iter().filter(|(_, health)| **health == RegionHealth::Misconfigured);
+    let refusing = refusing.map(|(other, _)| {
         format!(
-            "region {silent} does not respond; when it returns, check there with `hansom region \
-             status` that region {region} serves the city\n"
+            "region {other} refuses this one, so it sends nothing and is NOT fenced; compare their \
+             --seal-keys, regions files and clocks, or stop it and take the city again"
         )
     });
     let wallets = view.wallets.iter().filter_map(|wallets| {
         let currency: Currency = wallets.currency.parse().ok()?;
         Some(format!(
             "riders have {} {currency} in wallets of region {}, which pay for no ride here; \
-             their rides for later are paid by card, or in cash\n",
+             their rides for later are paid by card, or in cash",
             money(wallets.balance_minor.unsigned_abs(), currency.decimals()),
             wallets.region
         ))
     });
-    format!(
-        "region {region} serves city {city}; the others know it within seconds, and send its waiting bookings\n{}\
-         if one of them has failed, stop its nodes that still run: apps stay while it responds",
-        wallets.chain(silent).collect::<String>()
-    )
+    let served = format!(
+        "region {region} serves city {city}; regions that are up know it within seconds, and send \
+         its waiting bookings"
+    );
+    std::iter::once(served)
+        .chain(wallets)
+        .chain(silent)
+        .chain(refusing)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 fn status(view: &Regions, now: WallMs) -> String {
@@ -244,19 +278,29 @@ fn status(view: &Regions, now: WallMs) -> String {
     }
     let text = |regions: &[u16]| regions.iter().map(u16::to_string).collect::<Vec<_>>().join(" ");
     let regions = view.regions.iter().map(|(number, place)| {
-        let own = if *number == this { "this one" } else { "" };
+        let state = match view.health.get(number) {
+            _ if *number == this => "this one",
+            Some(RegionHealth::Up) => "up",
+            Some(RegionHealth::Down) => "DOWN",
+            Some(RegionHealth::Misconfigured) => "other seal keys, file or time",
+            Some(RegionHealth::Unknown) | None => "",
+        };
         let phones = if place.phones.is_empty() { &place.nodes } else { &place.phones };
-        [number.to_string(), own.to_owned(), place.nodes.join(" "), phones.join(" ")]
+        [number.to_string(), state.to_owned(), place.nodes.join(" "), phones.join(" ")]
     });
-    let regions = print::list(["region", "", "for other regions", "for apps"], regions);
+    let regions = print::list(["region", "state", "for other regions", "for apps"], regions);
     let cities = view.cities.iter().map(|(city, list)| {
         let served = view.serving.get(city);
         let region = served.map_or_else(String::new, |served| format!("region {}", served.region));
         let taken = served.filter(|served| served.epoch > 0);
         let taken = taken.map_or_else(String::new, |ServedCity { epoch, .. }| ago(*epoch, now));
-        [city.to_string(), region, text(list.as_slice()), taken]
+        let fences = view.fences.get(city).into_iter().flatten();
+        let fences = fences.map(|(region, epoch)| format!("region {region} {}", ago(*epoch, now)));
+        let fences = fences.collect::<Vec<_>>().join(", ");
+        [city.to_string(), region, text(list.as_slice()), taken, fences]
     });
-    let cities = print::list(["city", "served by", "regions, best first", "moved"], cities);
+    let cities =
+        print::list(["city", "served by", "regions, best first", "moved", "fenced"], cities);
     let drill = match &view.drill {
         None => "no drill yet; one starts each hour, or now with `hansom region drill`".to_owned(),
         Some(drill) if !drill.done => "a drill is running".to_owned(),
@@ -296,14 +340,18 @@ mod tests {
     }
 
     #[test]
-    fn an_operator_who_takes_a_city_hears_of_nodes_that_would_keep_its_phones() {
-        let mut view = Regions { this: 2, ..Regions::default() };
+    fn an_operator_who_takes_a_city_hears_which_regions_are_fenced() {
+        let serving = BTreeMap::from([(7, ServedCity { epoch: 9, region: 2 })]);
+        let mut view = Regions { this: 2, serving, ..Regions::default() };
         let text = takeover_message(&view, 7);
-        assert!(text.starts_with("region 2 serves city 7;") && text.contains("stop its nodes"));
-        assert!(!text.contains("does not respond"), "{text}");
+        assert!(text.starts_with("region 2 serves city 7;") && !text.contains('\n'), "{text}");
         view.silent = vec![1, 3];
+        view.fences = BTreeMap::from([(7, BTreeMap::from([(1, 9), (3, 4)]))]);
         let text = takeover_message(&view, 7);
-        assert!(text.contains("\nregion 1 does not") && text.contains("\nregion 3 does not"));
+        assert!(text.contains("\nregion 1 is down, and is now fenced"), "{text}");
+        assert!(text.contains("\nregion 3 is down, and is NOT fenced"), "{text}");
+        view.health = BTreeMap::from([(4, RegionHealth::Misconfigured)]);
+        assert!(takeover_message(&view, 7).contains("\nregion 4 refuses this one"));
     }
 
     #[test]

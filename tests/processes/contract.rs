@@ -24,7 +24,8 @@ use testkit::{LatLng, Request, SQUARE, booking_body, north_of, now_ms, unknown};
 const SHORT_OFFER_FLAGS: [&str; 2] =
     ["--set=policy.offer_ttl_ms=6000", "--set=policy.offer_shown_ms=2000"];
 /// Codes that any endpoint may return. The tests of these codes reach them.
-const COMMON_CODES: [&str; 10] = [
+const COMMON_CODES: [&str; 11] = [
+    "WRONG_REGION",
     "BAD_REQUEST",
     "TOO_LARGE",
     "UNSUPPORTED_ENCODING",

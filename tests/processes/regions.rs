@@ -3,6 +3,7 @@
 
 mod copies;
 mod moves;
+mod returns;
 
 use crate::restore::contains;
 use crate::support::commands::run;
@@ -178,7 +179,7 @@ async fn a_region_keeps_a_city_that_it_took_while_the_region_before_it_was_down(
     regions.two.kill(1);
     regions.one.restart(1).await;
     let (status, out, stderr) = regions.run(&regions.one, &["take", "1"]).await;
-    assert!(status == 0 && out.contains("region 2 does not respond"), "{out}{stderr}");
+    assert!(status == 0 && out.contains("region 2 is down"), "{out}{stderr}");
 
     regions.two.restart(1).await;
     wait_for_takeover(&regions.two, 1).await;

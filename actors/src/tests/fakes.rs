@@ -283,6 +283,15 @@ impl Alarms for Fakes {
     }
 }
 
+impl crate::deps::Fencing for Fakes {
+    fn check<'a>(
+        &'a self,
+        _: &'a mut proto::record::command::Command,
+    ) -> Option<BoxFuture<'a, Result<(), Refusal>>> {
+        None
+    }
+}
+
 impl Vault for Fakes {
     fn has_keys(&self) -> bool {
         unimplemented!()

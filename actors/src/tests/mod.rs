@@ -89,6 +89,7 @@ impl World {
             may_have_left: Arc::new(|_| false),
             recovered_at: Arc::new(|| None),
             serves: Arc::new(|_| true),
+            fencing: fakes.clone(),
             figures: Arc::new(Default::default),
             seeded_bugs: Default::default(),
             panic_injector: Some(Arc::new(move |kind, point| {

@@ -8,6 +8,7 @@
 //! | a booking has a driver, or another one | the rider | push, SMS |
 //! | the driver has arrived or started | the rider | push |
 //! | no driver was found | the rider | push; SMS if there was one before, or staff have booked |
+//! | a search was lost in the outage of a region | the rider | the same |
 //! | a dispatcher has booked for later, or edited a ride | the rider | push, SMS |
 //! | a booking for later opens, or has no driver at its time | the rider | push |
 //! | a booking for later ends without a driver | the rider | push, SMS |
@@ -28,7 +29,7 @@
 pub mod contact;
 
 use crate::policy::country::Country;
-use crate::rides::trip;
+use crate::rides::{fence, trip};
 use proto::record::Reason;
 use proto::record::command::Command;
 use proto::record::events::event::{Event, EventKind};
@@ -219,6 +220,8 @@ messages! {
     PassengerChanged = "passenger_changed", ["digits"];
     /// The way, the note or the price of a driver's job has changed.
     JobChanged = "job_changed", [];
+    /// A search was lost in the outage of a region. The node adds the local time of the booking.
+    Lost = "lost", ["time"];
 }
 
 impl Message {
@@ -457,11 +460,12 @@ pub fn notifications(event: &Event, records: &Records, country: Country) -> Vec<
             with_sms(to_rider(trip, Message::Reassigned, RIDE_TTL_MS).with_driver(trip))
         }
         (_, EventKind::BookingExpired, Records::Booking(booking)) => {
-            let draft = about_search(booking, Message::Expired);
-            let is_expected = booking.replaces.is_some()
-                || booking.schedule.is_some()
-                || booking.origin.is_call();
-            if is_expected { with_sms(draft) } else { vec![draft] }
+            end_of_search(booking, Message::Expired)
+        }
+        (_, EventKind::BookingCancelled { .. }, Records::Booking(booking))
+            if fence::is_lost(booking) =>
+        {
+            end_of_search(booking, Message::Lost)
         }
         (_, EventKind::BookingOpened, Records::Booking(booking)) if booking.schedule.is_some() => {
             vec![about_search(booking, Message::Opened)]
@@ -618,6 +622,14 @@ fn about_search(booking: &Booking, message: Message) -> Draft {
     draft.topic = Some(booking.id.to_string());
     draft.ids.insert("booking_id", booking.id.to_string());
     draft
+}
+
+/// Tells a rider that no car will come. Those who count on a car, or have no app, also get an SMS.
+fn end_of_search(booking: &Booking, message: Message) -> Vec<Draft> {
+    let draft = about_search(booking, message);
+    let is_expected =
+        booking.replaces.is_some() || booking.schedule.is_some() || booking.origin.is_call();
+    if is_expected { with_sms(draft) } else { vec![draft] }
 }
 
 /// Returns the push that tells a rider who now gets the messages about their ride.

@@ -2,6 +2,7 @@
 
 use super::*;
 use proto::record::payments::Failure;
+use proto::record::rides::booking::Origin;
 
 const DECLINED: PaymentState = PaymentState::Failed(Failure::CardDeclined);
 
@@ -127,4 +128,20 @@ fn each_message_has_a_name_of_its_own() {
     let names: std::collections::BTreeSet<_> =
         Message::ALL.iter().map(|message| message.name()).collect();
     assert_eq!(names.len(), Message::ALL.len());
+}
+
+#[test]
+fn a_search_that_was_lost_in_an_outage_is_reported_and_a_caller_gets_an_sms() {
+    let by = Initiator::System;
+    let told = |reason, origin| {
+        let state = BookingState::Cancelled { by, reason: Some(reason) };
+        let booking = Booking { origin, ..samples::booking(state) };
+        let (subject, records) = (Key::Booking(booking.id), Records::Booking(Box::new(booking)));
+        let all = drafts(subject, EventKind::BookingCancelled { by }, &records);
+        all.into_iter().map(|draft| (draft.message, draft.medium)).collect::<Vec<_>>()
+    };
+    let [push, sms] = [Medium::Push, Medium::Sms].map(|medium| (Message::Lost, medium));
+    assert_eq!(told(Reason::Outdated, Origin::App), [push]);
+    assert_eq!(told(Reason::Outdated, Origin::Desk), [push, sms]);
+    assert_eq!(told(Reason::Restored, Origin::Desk), []);
 }

@@ -3,6 +3,7 @@
 
 pub mod booking;
 pub mod driver;
+pub mod fence;
 pub mod history;
 pub mod itinerary;
 pub mod recovery;

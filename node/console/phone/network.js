@@ -14,6 +14,8 @@ const SILENCE_MS = 10_000;
 const PROBE_MS = 3_000;
 /** How long `patiently` repeats a request. A partition has a new leader after a second. */
 const PATIENCE_MS = 12_000;
+/** For how long after a move the page does not follow a circular referral back. */
+const RECENT_MS = 120_000;
 /** Paths about one trip, booking, offer or payment. These stay in the region where they began. */
 const OF_ONE_RIDE = /\/(trp|bkg|off|pay)_/;
 
@@ -30,6 +32,8 @@ let silentSince = null;
 let probeAt = 0;
 /** The region that this page has left because it was silent, until it returns there. @type {number | null} */
 let lost = null;
+/** The region that this page has left last, and when. @type {{ region: number, at: number } | null} */
+let lastMove = null;
 
 /** Returns the origin of an address, which may be `host:port`. @param {string} address */
 export const originOf = (address) => new URL(address.includes('://') ? address : `http://${address}`).origin;
@@ -86,6 +90,7 @@ export function setSilent(silent) {
 
 /** @param {number} number */
 function move(number) {
+    lastMove = { region, at: Date.now() };
     region = number;
     if (lost === number) lost = null;
     setSilent(false);
@@ -120,18 +125,28 @@ async function lookAround() {
 }
 
 /**
- * Throws the failure of a request that the current region has referred to another one. If that one is lost, the ride is
- * not found, so that nothing waits for it. A change of a booking stays retryable: a driver's phone may yet bring it here.
+ * Throws the failure of a request that the region `asked` has referred to the region `named`. If
+ * that one is lost, the ride is not found, so that nothing waits for it. A change of a booking stays
+ * retryable: a driver's phone may yet bring it here.
+ *
+ * Two regions refer to each other if one has lost its majority, and the other lacks the ride. The
+ * page then moves, unless it has just come from there.
  * @param {unknown} error
- * @param {number} named
+ * @param {{ asked: number, named: number }} regions
  * @param {string} method
  * @param {Url} path
  * @returns {never}
  */
-function unlessLost(error, named, method, path) {
+function unlessLost(error, { asked, named }, method, path) {
+    const isCircular = error instanceof Refusal && error.problem.region === asked;
+    const hasJustLeft = lastMove?.region === named && Date.now() - lastMove.at < RECENT_MS;
+    const isLost = isCircular ? hasJustLeft : named === lost && isNoResponse(error);
     const isBooking = String(path).includes('/bkg_');
-    if (named !== lost || !isNoResponse(error) || (isBooking && method !== 'GET')) throw error;
-    throw new Refusal({ status: 404, code: isBooking ? 'BOOKING_NOT_FOUND' : 'TRIP_NOT_FOUND' });
+    if (isLost && (!isBooking || method === 'GET'))
+        throw new Refusal({ status: 404, code: isBooking ? 'BOOKING_NOT_FOUND' : 'TRIP_NOT_FOUND' });
+    if (!isCircular) throw error;
+    if (!isLost && asked === region) move(named);
+    throw new Refusal({ ...error.problem, retryable: true });
 }
 
 /**
@@ -154,7 +169,7 @@ export async function call(method, path, options) {
         const named = error.problem.code === 'WRONG_REGION' ? error.problem.region : null;
         if (!named || !origin(named)) throw error;
         if (OF_ONE_RIDE.test(String(path)))
-            return send(named).catch((next) => unlessLost(next, named, method, path));
+            return send(named).catch((next) => unlessLost(next, { asked, named }, method, path));
         if (asked === region) move(named);
         throw new Refusal({ ...error.problem, retryable: true });
     }

@@ -81,6 +81,8 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
             return Ok(endpoint.run(request, state).await);
         }
         if !access.before_ready {
+            // This comes first, because a `NOT_READY` would keep apps in this region.
+            guard::check_region(http, &principal)?;
             guard::check_serving(http)?;
         }
         let _own =

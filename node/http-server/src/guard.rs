@@ -2,6 +2,7 @@
 //! timeout, error bodies and metrics.
 
 use super::origin_check;
+use super::principal::Principal;
 use super::problem::Problem;
 use super::state::{CompletedRequest, HttpState};
 use crate::auth::Identity;
@@ -137,6 +138,11 @@ pub async fn admit_sheddable(http: &HttpState) -> Result<Option<ReadPermit>, Pro
 /// still serves.
 pub fn check_serving(http: &HttpState) -> Result<(), Problem> {
     http.host.check_serving().map_err(|why| refusal(Code::NotReady, &why))
+}
+
+/// Refuses a rider or driver while this node stands down. Staff stay, to repair the cluster.
+pub(crate) fn check_region(http: &HttpState, caller: &Principal) -> Result<(), Refusal> {
+    caller.identity().party().map_or(Ok(()), |_| http.host.check_not_standing_down())
 }
 
 /// Adds the headers with the node that the client reached, and with the trace id. Proxies must not

@@ -65,7 +65,7 @@ pub struct PartyHeaders {
 }
 
 /// The codes that every endpoint may return.
-const COMMON_CODES: [Code; 10] = [
+const COMMON_CODES: [Code; 11] = [
     Code::BadRequest,
     Code::Unauthenticated,
     Code::Forbidden,
@@ -76,6 +76,7 @@ const COMMON_CODES: [Code; 10] = [
     Code::Retry,
     Code::NotOwner,
     Code::NotReady,
+    Code::WrongRegion,
 ];
 
 /// The responses of an endpoint by status.

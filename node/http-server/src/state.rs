@@ -48,6 +48,8 @@ pub struct HttpState {
 pub trait Host: Send + Sync {
     /// Fails with the reason until the node has seen enough of its cluster to serve.
     fn check_serving(&self) -> Result<(), String>;
+    /// Fails with `WRONG_REGION` while the node sends all riders and drivers to another region.
+    fn check_not_standing_down(&self) -> Result<(), Refusal>;
     /// Fails with `NOT_READY` until the node has read the list of tenants.
     fn check_tenants_known(&self) -> Result<(), Refusal>;
     fn tenant_name(&self, tenant: Scope) -> Option<String>;

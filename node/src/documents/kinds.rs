@@ -11,6 +11,7 @@ use crate::documents::texts::{self, Texts};
 use crate::documents::vehicles::{self, Catalog};
 use crate::input::language::Language;
 use api::input::{Check, Name, PhoneNumber};
+use api::{Regions, ServedCity};
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use domain::notifications::Message;
 use domain::policy::city::{Cities, City};
@@ -205,6 +206,18 @@ impl CurrentDocuments {
     /// Returns the regions, and who serves which city. It is empty if no regions file is set.
     pub(crate) fn regions(&self) -> Arc<RegionTable> {
         self.regions.load_full()
+    }
+
+    /// Merges the moves and fences of another region into this node's memory. Returns the moves
+    /// that are new.
+    pub(crate) fn merge_regions(&self, theirs: &Regions) -> BTreeMap<u16, ServedCity> {
+        let mut moves = BTreeMap::new();
+        self.regions.rcu(|known| {
+            let mut table = RegionTable::clone(known);
+            moves = table.merge(theirs);
+            table
+        });
+        moves
     }
 
     /// Returns the last drill with other regions.
@@ -605,7 +618,13 @@ fn apply_regions(
     _: &str,
     body: Value,
 ) -> Result<(), serde_json::Error> {
-    current.regions.store(Arc::new(serde_json::from_value(body)?));
+    let stored: RegionTable = serde_json::from_value(body)?;
+    // The node may have learned moves and fences that the leader has yet to store.
+    current.regions.rcu(|known| {
+        let mut table = stored.clone();
+        table.merge(&known.view(current.region));
+        table
+    });
     Ok(())
 }
 

@@ -5,8 +5,13 @@
 //! its time, and greater than all known ones. If two regions differ, the greater pair of epoch and
 //! region wins. So the last move wins, also if its region was down during the ones before. A new
 //! order in the file moves no city.
+//!
+//! A move also [fences](domain::rides::fence) the regions that are down. While the file lists a
+//! city, its moves and fences only grow, and merge by their maximum. So any node may learn them
+//! from any region, without consensus.
 
 use api::{RegionPlace, Regions, RegionsFile, ServedCity};
+use domain::rides::fence::Fence;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use proto::{RegionId, WallMs};
@@ -85,6 +90,11 @@ pub(crate) struct RegionTable {
     /// have moved. Epoch 0 means that only the file has changed.
     #[serde(default)]
     moved: BTreeMap<u16, ServedCity>,
+    /// The epoch of the last move that a region missed, by city and region. A fence outlives later
+    /// moves, because the region may still have stale rides when its city comes back. Release 0.1.0
+    /// refuses the field, so it is left out while it is empty.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    fences: BTreeMap<u16, BTreeMap<u16, u64>>,
     /// The round after the last move of a city.
     #[serde(default)]
     round: Option<DrillRound>,
@@ -145,6 +155,14 @@ impl RegionTable {
         Ok(())
     }
 
+    /// Returns the table of the region that has sent this view.
+    pub(crate) fn from_view(view: &Regions) -> Self {
+        let Regions { regions, cities, .. } = view.clone();
+        let mut table = Self { regions, cities, ..Self::default() };
+        table.merge(view);
+        table
+    }
+
     /// Returns true if a regions file is set.
     pub(crate) fn is_set(&self) -> bool {
         !self.regions.is_empty()
@@ -169,6 +187,11 @@ impl RegionTable {
     /// Returns where a region is. `None` if the file does not list it.
     pub(crate) fn place(&self, region: RegionId) -> Option<&RegionPlace> {
         self.regions.get(&region.get())
+    }
+    /// Returns true if `to` may store a person whom the region `from` has. A person without a
+    /// `home`, or whose home has left the file, counts as one of `from`.
+    pub(crate) fn may_send(&self, home: Option<RegionId>, from: RegionId, to: RegionId) -> bool {
+        self.may_copy(home.filter(|home| self.place(*home).is_some()).unwrap_or(from), to)
     }
     /// Returns true if the region `to` may store the people who were registered in `home`.
     pub(crate) fn may_copy(&self, home: RegionId, to: RegionId) -> bool {
@@ -218,12 +241,41 @@ impl RegionTable {
         all.filter_map(RegionId::new).filter(|region| *region != own).collect()
     }
 
+    /// Returns the fence of a region for a city. `None` if it has missed no move.
+    pub(crate) fn fence(&self, region: RegionId, city: CityId) -> Option<Fence> {
+        self.fences.get(&city.0)?.get(&region.get()).map(|epoch| Fence(WallMs(*epoch)))
+    }
+    /// Returns the newest fence of a region for any city.
+    pub(crate) fn newest_fence(&self, region: RegionId) -> Option<Fence> {
+        self.fences.keys().filter_map(|city| self.fence(region, CityId(*city))).max()
+    }
+    /// Returns true if `region` knows more about a city's stale rides than `other`, because only
+    /// `other` is fenced, or was fenced later. No two regions outrank each other.
+    pub(crate) fn outranks(&self, region: RegionId, other: RegionId, city: CityId) -> bool {
+        self.fence(region, city) < self.fence(other, city)
+    }
+    /// Returns the region that has replaced this one, if this one is fenced and serves no listed
+    /// city.
+    pub(crate) fn successor(&self, own: RegionId) -> Option<RegionId> {
+        let cities = || self.cities.keys().copied().map(CityId);
+        let fenced = cities().find(|city| self.fence(own, *city).is_some())?;
+        let serves_none = cities().all(|city| self.other_serving_region(own, city).is_some());
+        self.other_serving_region(own, fenced).filter(|_| serves_none)
+    }
+    /// Returns how many cities `other` serves that this region could take.
+    pub(crate) fn count_cities_to_take(&self, own: RegionId, other: RegionId) -> usize {
+        let listed = self.cities.iter().filter(|(_, list)| list.contains(&own.get()));
+        listed
+            .filter(|(city, _)| self.other_serving_region(own, CityId(**city)) == Some(other))
+            .count()
+    }
+
     /// Returns the regions as clients see them, without the last drill.
     pub(crate) fn view(&self, own: RegionId) -> Regions {
-        let Self { regions, cities, .. } = self.clone();
+        let Self { regions, cities, fences, .. } = self.clone();
         let served = |city: &u16| Some((*city, self.served_by(*city)?));
         let serving = cities.keys().filter_map(served).collect();
-        Regions { this: own.get(), regions, cities, serving, ..Regions::default() }
+        Regions { this: own.get(), regions, cities, serving, fences, ..Regions::default() }
     }
 
     /// Sets the regions file. All cities stay where they are, if the file allows it. Otherwise two
@@ -236,16 +288,18 @@ impl RegionTable {
             (served.epoch > 0 || is_later).then_some((*city, served))
         };
         self.moved = cities.iter().filter_map(stays).collect();
+        self.fences.retain(|city, _| cities.contains_key(city));
         self.regions = regions;
         self.cities = cities;
     }
 
-    /// Lets this region serve a city from now on. The leaders then also query the next region for
-    /// which of their trips have ended there.
+    /// Lets this region serve a city from now on, and fences the regions in `down`. The leaders
+    /// then also query the next region for which of their trips have ended there.
     pub(crate) fn take_over_city(
         &mut self,
         own: RegionId,
         city: u16,
+        down: &[RegionId],
         now: WallMs,
     ) -> Result<(), Refusal> {
         let list = self.cities.get(&city);
@@ -259,12 +313,25 @@ impl RegionTable {
         let known = self.moved.get(&city).map_or(0, |moved| moved.epoch);
         let epoch = known.saturating_add(1).max(now.0);
         self.moved.insert(city, ServedCity { epoch, region: own.get() });
+        down.iter().for_each(|region| self.raise_fence(city, region.get(), epoch));
         self.round = Some(DrillRound { began_at: now, phones_ms: 0, load: false });
         Ok(())
     }
 
-    /// Takes over what another region knows of moved cities, if it is newer. Returns these cities.
-    pub(crate) fn merge_moves(&mut self, theirs: &Regions) -> BTreeMap<u16, ServedCity> {
+    fn raise_fence(&mut self, city: u16, region: u16, epoch: u64) {
+        let known = self.fences.entry(city).or_default().entry(region).or_default();
+        *known = epoch.max(*known);
+    }
+
+    /// Merges the moves and fences that another region knows. Returns the moves that are new.
+    pub(crate) fn merge(&mut self, theirs: &Regions) -> BTreeMap<u16, ServedCity> {
+        for (city, fences) in &theirs.fences {
+            for (region, epoch) in fences {
+                if self.cities.get(city).is_some_and(|list| list.contains(region)) {
+                    self.raise_fence(*city, *region, *epoch);
+                }
+            }
+        }
         let mut newer = BTreeMap::new();
         for (city, served) in &theirs.serving {
             // The other region may have another file. What this one does not list cannot be served.
@@ -410,7 +477,7 @@ mod tests {
             None,
             "every region serves other cities"
         );
-        table.take_over_city(two(), 1, NOW).unwrap();
+        table.take_over_city(two(), 1, &[], NOW).unwrap();
         assert_eq!(
             (table.other_serving_region(ONE, city), table.other_serving_region(two(), city)),
             (Some(two()), None)
@@ -418,7 +485,7 @@ mod tests {
         assert_eq!(table.round(), Some(DrillRound { began_at: NOW, phones_ms: 0, load: false }));
         for unlisted in [5, 1] {
             let three = RegionId::new(3).unwrap();
-            let refused = table.take_over_city(three, unlisted, NOW).unwrap_err();
+            let refused = table.take_over_city(three, unlisted, &[], NOW).unwrap_err();
             assert_eq!(refused.code, Code::DocumentNotFound);
         }
         assert_eq!(
@@ -437,23 +504,23 @@ mod tests {
     fn regions_agree_after_they_have_read_each_other_in_any_order() {
         let mut one = table();
         let mut other = table();
-        one.take_over_city(ONE, 1, NOW).unwrap();
-        other.take_over_city(two(), 1, NOW).unwrap();
+        one.take_over_city(ONE, 1, &[], NOW).unwrap();
+        other.take_over_city(two(), 1, &[], NOW).unwrap();
         let both = [one.view(ONE), other.view(two())];
         let moved = ServedCity { epoch: NOW.0, region: 2 };
-        assert_eq!(one.merge_moves(&both[1]), BTreeMap::from([(1, moved)]));
-        assert_eq!(other.merge_moves(&both[0]), BTreeMap::new());
+        assert_eq!(one.merge(&both[1]), BTreeMap::from([(1, moved)]));
+        assert_eq!(other.merge(&both[0]), BTreeMap::new());
         assert_eq!(one.view(ONE).serving, other.view(ONE).serving);
         // The region that takes the city last wins, also with a smaller number.
-        one.take_over_city(ONE, 1, NOW).unwrap();
-        assert_eq!(one.merge_moves(&other.view(two())), BTreeMap::new());
-        assert_eq!(other.merge_moves(&one.view(ONE)).len(), 1);
+        one.take_over_city(ONE, 1, &[], NOW).unwrap();
+        assert_eq!(one.merge(&other.view(two())), BTreeMap::new());
+        assert_eq!(other.merge(&one.view(ONE)).len(), 1);
         assert_eq!(other.other_serving_region(two(), CityId(1)), Some(ONE));
         // The order in another file moves no city.
         let mut file = file();
         file.cities.insert(7, vec![3, 1, 2]);
         other.set_file(file);
-        assert_eq!(one.merge_moves(&other.view(two())), BTreeMap::new());
+        assert_eq!(one.merge(&other.view(two())), BTreeMap::new());
         assert!(!one.has_same_file(&other.view(two())));
     }
 
@@ -462,18 +529,51 @@ mod tests {
         let mut one = table();
         let mut other = table();
         // Region 1 is down, while the city moves several times.
-        other.take_over_city(two(), 1, NOW).unwrap();
-        other.take_over_city(two(), 1, NOW.plus_ms(1)).unwrap();
+        other.take_over_city(two(), 1, &[], NOW).unwrap();
+        other.take_over_city(two(), 1, &[], NOW.plus_ms(1)).unwrap();
         // Region 2 is down, when region 1 returns.
-        one.take_over_city(ONE, 1, NOW.plus_ms(60_000)).unwrap();
-        assert_eq!(one.merge_moves(&other.view(two())), BTreeMap::new());
-        assert_eq!(other.merge_moves(&one.view(ONE)).len(), 1);
+        one.take_over_city(ONE, 1, &[], NOW.plus_ms(60_000)).unwrap();
+        assert_eq!(one.merge(&other.view(two())), BTreeMap::new());
+        assert_eq!(other.merge(&one.view(ONE)).len(), 1);
         for table in [&one, &other] {
             assert_eq!(table.other_serving_region(two(), CityId(1)), Some(ONE));
         }
         // A clock that is behind does not matter if the regions know each other's moves.
-        other.take_over_city(two(), 1, NOW).unwrap();
-        assert_eq!(one.merge_moves(&other.view(two())).len(), 1);
+        other.take_over_city(two(), 1, &[], NOW).unwrap();
+        assert_eq!(one.merge(&other.view(two())).len(), 1);
+    }
+
+    #[test]
+    fn a_fence_reaches_all_regions_and_outlives_the_return_of_its_city() {
+        let (mut one, mut other, city) = (table(), table(), CityId(1));
+        assert!(!serde_json::to_string(&one).unwrap().contains("fences"), "0.1.0 would refuse it");
+        other.take_over_city(two(), 1, &[ONE], NOW).unwrap();
+        one.merge(&public(other.view(two())));
+        assert_eq!((one.fence(ONE, city), one.fence(two(), city)), (Some(Fence(NOW)), None));
+        assert_eq!((one.successor(ONE), one.successor(two())), (Some(two()), None));
+
+        one.take_over_city(ONE, 1, &[], NOW.plus_ms(5)).unwrap();
+        one.set_file(file());
+        assert_eq!((one.newest_fence(ONE), one.successor(ONE)), (Some(Fence(NOW)), None));
+        assert!(one.outranks(two(), ONE, city) && !one.outranks(ONE, two(), city));
+
+        // Region 2 fails in turn, and the newer fence decides.
+        one.take_over_city(ONE, 1, &[two()], NOW.plus_ms(9)).unwrap();
+        one.merge(&other.view(two()));
+        assert!(one.outranks(ONE, two(), city) && !one.outranks(two(), ONE, city));
+        assert_eq!(one.successor(two()), None, "it still serves city 7");
+        one.set_file(RegionsFile::default());
+        assert_eq!(one.newest_fence(ONE), None);
+    }
+
+    #[test]
+    fn a_region_counts_only_the_cities_that_it_could_take() {
+        let (mut table, three) = (table(), RegionId::new(3).unwrap());
+        assert_eq!(table.count_cities_to_take(two(), ONE), 1);
+        assert_eq!(table.count_cities_to_take(three, ONE), 0, "city 1 does not list it");
+        table.take_over_city(two(), 1, &[ONE], NOW).unwrap();
+        assert_eq!(table.count_cities_to_take(two(), ONE), 0);
+        assert_eq!(table.count_cities_to_take(ONE, two()), 2);
     }
 
     #[test]

@@ -8,11 +8,12 @@
 //!    and drivers whose phones never return become free.
 //! 4. The leader of group 0 adds the counts of all nodes, and stores the result.
 
-use super::neighbours::RegionCallError;
+use super::neighbours::{Failover, RegionCallError};
 use super::phones::PhoneCopy;
+use super::poll::SHORT_POLL_TIMEOUT;
 use super::rehearsal::TRIPS_PER_REQUEST_MAX;
 use super::sealed::{Message as _, TripQuery, TripResult, TripsRequest, TripsResponse};
-use super::{RegionService, SYSTEM_AUTHOR, TAKEOVER_POLL_TIMEOUT};
+use super::{RegionService, SYSTEM_AUTHOR};
 use crate::documents::drill::LastDrill;
 use crate::documents::regions::{DrillRound, RegionTable};
 use actors::deps::{RandomSource as _, Vault as _};
@@ -184,9 +185,9 @@ impl RegionService {
         }
     }
 
-    /// Ends the trips of moved cities that have ended in another region, as long as the node runs.
-    /// A driver who goes off duty there does not return here. Without this, their rider could not
-    /// book here before the next drill.
+    /// Ends the trips that have ended in another region, as long as the node runs: stale trips, and
+    /// those of cities that have moved lately. A driver who goes off duty there does not return
+    /// here. Without this, their rider could not book here before the next drill.
     pub(crate) async fn reconcile_moved_trips(self: Arc<Self>) {
         let mut ticks = interval(RECONCILE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -194,16 +195,23 @@ impl RegionService {
             ticks.tick().await;
             let table = self.store.table();
             let moving = table.recently_moved(self.clock.wall());
-            if moving.is_empty() || !self.seal_keys.has_keys() {
+            let is_fenced = table.newest_fence(self.region).is_some();
+            if moving.is_empty() && !is_fenced || !self.seal_keys.has_keys() {
                 continue;
             }
-            let others = self.read_regions(TAKEOVER_POLL_TIMEOUT).await;
-            let responds = |region: &RegionId| others.get(region).is_some_and(Option::is_some);
+            let mut trips = self.active_trips().await;
+            trips.retain(|(_, city, trip)| {
+                moving.contains(city)
+                    || self.own_fence(&table, *city).is_some_and(|fence| fence.covers_trip(*trip))
+            });
+            if trips.is_empty() {
+                continue;
+            }
+            let responding = self.read_regions(SHORT_POLL_TIMEOUT).await;
             let mut by_region: BTreeMap<RegionId, Vec<TripQuery>> = BTreeMap::new();
-            let trips = self.active_trips().await.into_iter();
-            for (driver, city, trip) in trips.filter(|(_, city, _)| moving.contains(city)) {
-                for region in table.fallback_regions(self.region, city).into_iter().filter(responds)
-                {
+            for (driver, city, trip) in trips {
+                let regions = table.fallback_regions(self.region, city).into_iter();
+                for region in regions.filter(|region| responding.contains(region)) {
                     let named = TripQuery { driver, trip, copy: None };
                     by_region.entry(region).or_default().push(named);
                 }
@@ -319,7 +327,7 @@ impl RegionService {
         to @ (region, _): Target,
         trips: &[TripQuery],
     ) -> Result<u32, &'static str> {
-        let fates = match self.request(table, to, trips).await {
+        let fates = match self.request(table, to, trips, Failover::Sequential).await {
             Ok(fates) => fates,
             Err(error) => {
                 tracing::warn!(%region, %error, "failover drill request to remote region failed");
@@ -331,8 +339,8 @@ impl RegionService {
         for (named, trip_result) in trips.iter().zip(fates) {
             let has_copy = named.copy.is_some();
             let result = match trip_result {
-                TripResult::Over { ended, region } => {
-                    self.end_trip_locally(SettleTrip { ended, region }).await;
+                TripResult::Over { ended, region: ended_in } => {
+                    self.end_trip_locally(region, SettleTrip { ended, region: ended_in }).await;
                     "over"
                 }
                 TripResult::UnderWay | TripResult::Restored if has_copy => "restored",
@@ -354,32 +362,43 @@ impl RegionService {
         Ok(restored)
     }
 
-    async fn end_trip_locally(&self, request: SettleTrip) {
+    /// Ends a trip that is over in the region `from`, unless that region had no right to end it.
+    async fn end_trip_locally(&self, from: RegionId, request: SettleTrip) {
         let trip = request.ended.trip;
-        match self.router.send(request, self.context()).await.result {
-            Ok(_) => tracing::info!(%trip, "closed trip that ended in another region"),
-            // The next drill tries it again.
-            Err(refusal) => {
+        let settled = match self.is_stale_cancellation(from, &request).await {
+            Ok(true) => {
                 tracing::warn!(
-                    %trip, error = %refusal,
-                    "failed to close trip that ended in another region; will retry"
-                )
+                    %trip, region = %from,
+                    "trip diverged between two regions; it goes on here, so refund any fee there"
+                );
+                Ok(())
             }
+            Ok(false) => self.settle(request).await,
+            Err(refusal) => Err(refusal),
+        };
+        if let Err(refusal) = settled {
+            tracing::warn!(
+                %trip, error = %refusal,
+                "failed to close trip that ended in another region; will retry"
+            );
         }
     }
 
-    /// Returns what the other regions say about a trip. Each has only a moment: if one is lost, thousands of phones
-    /// wait for this to bring their trips back.
-    pub(super) async fn results_elsewhere(
+    /// Returns what those of these regions say about a trip that respond. Each has only a moment:
+    /// if one is lost, thousands of phones wait for this to bring their trips back.
+    pub(super) async fn results_in(
         &self,
+        regions: &[RegionId],
         driver: DriverId,
         trip: TripId,
     ) -> Vec<(RegionId, TripResult)> {
         let table = &self.store.table();
         let named = &[TripQuery { driver, trip, copy: None }];
-        let requests = table.others(self.region).map(|(region, _)| async move {
-            let response =
-                timeout(TRIP_STATUS_TIMEOUT, self.request(table, (region, false), named));
+        let requests = regions.iter().copied().map(|region| async move {
+            let response = timeout(
+                TRIP_STATUS_TIMEOUT,
+                self.request(table, (region, false), named, Failover::Hedged),
+            );
             Some((region, response.await.ok()?.ok()?.pop()?))
         });
         join_all(requests).await.into_iter().flatten().collect()
@@ -391,6 +410,7 @@ impl RegionService {
         table: &RegionTable,
         (region, load): Target,
         trips: &[TripQuery],
+        failover: Failover,
     ) -> Result<Vec<TripResult>, RegionCallError> {
         let place = table.others(self.region).find(|(known, _)| *known == region);
         let unlisted = || RegionCallError::Unreachable("it is not in the regions file".to_owned());
@@ -399,7 +419,7 @@ impl RegionService {
         let at = self.clock.wall();
         let request = TripsRequest { number, at, to: region, trips: trips.to_vec(), load };
         let sealed = request.seal(&self.seal_keys).ok_or(RegionCallError::KeyMismatch)?;
-        let response = self.neighbours.send(place, &sealed).await?;
+        let response = self.neighbours.send(place, &sealed, failover).await?;
         let response =
             TripsResponse::open(&self.seal_keys, &response).ok_or(RegionCallError::KeyMismatch)?;
         match response.number == number && response.results.len() == trips.len() {

@@ -5,15 +5,17 @@ use crate::documents::regions::public;
 use crate::http::openapi;
 use actors::deps::Context;
 use api::{Regions, RegionsFile};
-use axum::extract::{Request, State};
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{Query, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
-use http_server::access;
+use http_server::access::OPERATOR;
 use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext, read_body};
 use http_server::gate::optional_principal;
 use http_server::problem::Problem;
 use http_server::request_trace::Trace;
 use http_server::response::{Json, Reply};
+use http_server::{Principal, access};
 use proto::Scope;
 use proto::envelope::Subject;
 use serde::Deserialize;
@@ -25,6 +27,14 @@ const COLLECTION_RANGE_S: RangeInclusive<u16> = 1..=600;
 /// How long the restoration of some trips may take, in milliseconds. The other region waits 10 s.
 const REHEARSE_TIMEOUT_MS: u32 = 5_000;
 
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct RegionsQuery {
+    /// With `true`, the response has `health`. That takes up to 3 s if a region is down. It is
+    /// ignored without the token of an operator.
+    probe: Option<bool>,
+}
+
 access!(regions: public);
 /// Returns the regions, and which of them serves each city.
 ///
@@ -35,14 +45,24 @@ access!(regions: public);
     get,
     path = "/v1/regions",
     tag = "regions",
+    params(RegionsQuery),
     responses((status = 200, description = "The regions", body = Regions)),
     security(()),
 )]
-pub(crate) async fn regions(State(app): State<App>, headers: HeaderMap) -> Json<Regions> {
-    let all = app.regions.view();
+pub(crate) async fn regions(
+    State(app): State<App>,
+    query: Result<Query<RegionsQuery>, QueryRejection>,
+    headers: HeaderMap,
+) -> Json<Regions> {
+    let mut all = app.regions.view();
     let principal = optional_principal(&app.http, &headers).await;
-    let may_see_cluster = principal.is_some_and(|it| it.may_see_cluster());
-    Json(if may_see_cluster { all } else { public(all) })
+    let Some(principal) = principal.filter(Principal::may_see_cluster) else {
+        return Json(public(all));
+    };
+    if query.is_ok_and(|query| query.probe == Some(true)) && principal.has_role(OPERATOR) {
+        all.health = app.regions.health().await;
+    }
+    Json(all)
 }
 
 access!(set_regions: OPERATOR, Platform, before_ready);
@@ -71,6 +91,10 @@ access!(take_city: OPERATOR, Platform, before_ready);
 /// For operators. Other regions learn it within seconds, and then refuse new bookings there with
 /// `WRONG_REGION`. Their trips under way go on. Their bookings for later move to this region, and keep their ids.
 /// Riders' wallets stay: see `wallets`.
+///
+/// A region that fails a probe for 3 s is listed in `silent`, and gets an entry in `fences`. When
+/// it returns, it cancels its old searches, and leaves its old trips to this region. Fences need
+/// feature level 2 and seal keys.
 #[utoipa::path(
     post,
     path = "/v1/regions/cities/{city_id}/take",

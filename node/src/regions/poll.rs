@@ -1,18 +1,32 @@
-//! Reads which cities an operator has moved in other regions. Only the leader of group 0 does it.
+//! Reads the moves and fences of other regions, and checks whether those regions are up.
+//!
+//! Usually only the leader of group 0 polls, and the other nodes get what it stores. But a node
+//! without that leader would never learn that its region was replaced. So it polls for itself, as
+//! each node does at its start, and keeps the result in memory.
 
 use super::neighbours::RegionCallError;
 use super::{RegionService, SYSTEM_AUTHOR};
 use crate::documents::regions::RegionTable;
-use api::Regions;
-use futures_util::future::join_all;
-use proto::RegionId;
-use std::collections::BTreeMap;
+use api::{RegionHealth, Regions, ServedCity};
+use futures_util::future::{join, join_all};
+use ledger::replicated::CLUSTER_GROUP;
+use proto::{RegionId, WallMs};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// The interval between two reads. So the idle region of a city stops within some seconds.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long an operator's request or a starting node waits for each other region, which may be
+/// down.
+pub(super) const SHORT_POLL_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a node may have no leader of group 0 before it polls for itself, in milliseconds.
+const LEADERLESS_MAX_MS: u64 = 2_000;
+
+/// How far the clock of another region may be ahead without an error in the log, in milliseconds.
+const CLOCK_SKEW_MAX_MS: u64 = 60_000;
 
 /// The result of polling a remote region.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,68 +46,85 @@ impl RegionService {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            if self.leads_group_zero() {
-                self.sync_moved_cities().await;
+            if self.leads_group_zero() && self.store.table().is_set() {
+                let syncing = async {
+                    self.read_regions(POLL_INTERVAL).await;
+                    self.store_moves().await;
+                };
+                join(syncing, self.report_outages()).await;
+            } else {
+                // Otherwise the page of a former leader would never end.
+                self.metrics.regions.set_down_cities([]);
+                if !self.follows_group_zero() {
+                    self.read_regions(POLL_INTERVAL).await;
+                }
             }
         }
     }
 
-    /// Reads the other regions, and waits so long for each of them. `None` for those that do not
-    /// respond.
-    pub(super) async fn read_regions(
-        &self,
-        within: Duration,
-    ) -> BTreeMap<RegionId, Option<Regions>> {
+    /// Reads the other regions before this node serves anything.
+    pub(crate) async fn poll_at_start(&self) {
+        self.read_regions(SHORT_POLL_TIMEOUT).await;
+    }
+
+    fn follows_group_zero(&self) -> bool {
+        let replicas = self.ledger.progress();
+        replicas.iter().any(|it| it.group == CLUSTER_GROUP && it.leaderless_ms <= LEADERLESS_MAX_MS)
+    }
+
+    /// Exports how many cities wait for a takeover by this region.
+    async fn report_outages(&self) {
+        let probes = self.probe_all(&self.other_regions()).await;
         let table = self.store.table();
+        self.metrics.regions.set_down_cities(probes.into_iter().map(|(other, probe)| {
+            let is_down = probe.health == RegionHealth::Down;
+            (other, if is_down { table.count_cities_to_take(self.region, other) } else { 0 })
+        }));
+    }
+
+    /// Reads the other regions, and merges their moves and fences into this node's memory. Returns
+    /// the regions that have responded `within` the time.
+    pub(super) async fn read_regions(&self, within: Duration) -> BTreeSet<RegionId> {
+        let table = &self.store.table();
         let reads = table.others(self.region).map(|(region, place)| async move {
             let response = timeout(within, self.neighbours.read(region, place)).await;
             let late = |_| Err(RegionCallError::Unreachable(format!("not within {within:?}")));
-            (region, response.unwrap_or_else(late))
+            let response = response.unwrap_or_else(late);
+            self.log_poll_result(region, response.as_ref().map(|it| table.has_same_file(it)));
+            self.merge_view(response.ok()?);
+            Some(region)
         });
-        let mut responses = BTreeMap::new();
-        for (region, response) in join_all(reads).await {
-            self.log_poll_result(
-                region,
-                response.as_ref().map(|theirs| table.has_same_file(theirs)),
-            );
-            responses.insert(region, response.ok());
-        }
-        responses
+        join_all(reads).await.into_iter().flatten().collect()
     }
 
-    /// Reads the other regions, and takes over what is newer there.
-    async fn sync_moved_cities(&self) {
-        let responses = self.read_regions(POLL_INTERVAL).await;
-        let responses: Vec<Regions> = responses.into_values().flatten().collect();
-        let mut newer = BTreeMap::new();
-        let mut next = (*self.store.table()).clone();
-        responses.iter().for_each(|theirs| newer.extend(next.merge_moves(theirs)));
-        if newer.is_empty() {
-            return;
+    fn merge_view(&self, mut theirs: Regions) {
+        if !self.can_store_fences() {
+            theirs.fences.clear();
         }
-        let why = "another region has moved a city";
-        let change = self.store.change(SYSTEM_AUTHOR, why, |table: &mut RegionTable| {
-            responses.iter().for_each(|theirs| drop(table.merge_moves(theirs)));
+        for (city, served) in self.store.documents().current().merge_regions(&theirs) {
+            let ServedCity { region, epoch } = served;
+            tracing::info!(city, region, epoch, "city moved to a different region");
+            if WallMs(epoch).since(self.clock.wall()) > CLOCK_SKEW_MAX_MS {
+                tracing::error!(
+                    city,
+                    epoch,
+                    "a city's epoch is in the future, and its fences have no effect until then; \
+                     compare the clocks of the regions"
+                );
+            }
+        }
+    }
+
+    /// Stores the moves and fences that only this node's memory has, if there are any.
+    async fn store_moves(&self) {
+        let known = self.store.table().view(self.region);
+        let merge = |stored: &mut RegionTable| {
+            stored.merge(&known);
             Ok(())
-        });
-        match change.await {
-            Ok(_) => {
-                for (city, served) in newer {
-                    let region = served.region;
-                    tracing::info!(
-                        city,
-                        region,
-                        epoch = served.epoch,
-                        "city moved to a different region"
-                    );
-                }
-            }
-            Err(refusal) => {
-                tracing::warn!(
-                    error = %refusal,
-                    "failed to store the new region of a city; will retry"
-                )
-            }
+        };
+        let stored = self.store.change(SYSTEM_AUTHOR, "another region has moved a city", merge);
+        if let Err(refusal) = stored.await {
+            tracing::warn!(error = %refusal, "failed to store the new region of a city; will retry");
         }
     }
 

@@ -1,14 +1,13 @@
 //! Requests that another region serves. They are refused with `WRONG_REGION` and that region.
 
+use super::RideId;
 use crate::App;
-use crate::documents::Documents;
 use crate::documents::regions::wrong_region;
 use actors::deps::Context;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use domain::rides::booking::transfer;
-use forwarding::router::NodeRouter;
 use http_server::extractors::REQUEST_TIMEOUT_MS;
 use http_server::problem::Problem;
 use proto::code::{Code, Refusal};
@@ -16,20 +15,26 @@ use proto::record::Reason;
 use proto::record::{Booking, CityId, Trip};
 use proto::rpc::{GetBooking, GetDriver};
 use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
-use std::sync::Arc;
 
-/// Serves a request. If its booking, trip or payment is unknown here and another region made it, names
-/// that region. It does the same for a change of a booking that has moved.
-pub(crate) async fn serve(
-    State((documents, router)): State<(Documents, Arc<NodeRouter>)>,
-    request: Request,
-    next: Next,
-) -> Response {
+/// Serves a request, and names another region in three cases: that region made the request's
+/// booking, trip or payment, which is unknown here; the booking has moved there; or the request
+/// reads a stale copy of a trip that goes on there.
+pub(crate) async fn serve(State(app): State<App>, request: Request, next: Next) -> Response {
+    let (documents, router) = (&app.documents, &app.router);
     let table = documents.current().regions();
-    let made_in = if table.is_set() { origin_region(request.uri().path()) } else { None };
-    let booking =
-        made_in.and_then(|_| request.uri().path().split('/').find_map(|it| it.parse().ok()));
+    if !table.is_set() {
+        return next.run(request).await;
+    }
+    let made_in = origin_region(request.uri().path());
+    let ride = RideId::in_path(request.uri().path());
+    let is_read = request.method().is_safe();
     let mut response = next.run(request).await;
+    // The handler runs first, so that only those who may read a ride cause calls to other regions.
+    if let Some(ride) = ride.filter(|_| is_read && response.status().is_success())
+        && let Err(refusal) = Box::pin(app.regions.check_read(ride)).await
+    {
+        return Problem::from(refusal).into_response();
+    }
     let own = documents.current().region();
     let maker = made_in.filter(|region| table.others(own).any(|(other, _)| other == *region));
     if let Some(region) = maker
@@ -42,7 +47,7 @@ pub(crate) async fn serve(
         let detail = format!("region {region} made this id, and this region does not know it");
         problem.refusal = wrong_region(region, detail);
     }
-    if let Some(booking) = booking
+    if let Some(RideId::Booking(booking)) = ride
         && let Some(problem) = response.extensions_mut().get_mut::<Problem>()
         && problem.refusal.code == Code::BookingEnded
         && let context = router.internal_context(REQUEST_TIMEOUT_MS)
@@ -73,8 +78,9 @@ fn origin_region(path: &str) -> Option<RegionId> {
     })
 }
 
-/// Refuses a free driver whose city another region serves. `city` is what the caller knows of the
-/// driver. So the record is read only once, unless another region serves the city.
+/// Refuses a driver whose city another region serves, unless they have a trip that goes on here.
+/// `city` is what the caller knows of the driver. So the record is read only once, unless another
+/// region serves the city.
 pub(crate) async fn check_driver_region(
     app: &App,
     context: Context,
@@ -86,10 +92,16 @@ pub(crate) async fn check_driver_region(
     if !current.regions().is_set() || city.is_some_and(is_served) {
         return Ok(());
     }
+    app.regions.check_not_standing_down()?;
     match app.router.send(GetDriver { driver }, context).await.result {
         Ok(record) => {
             *city = Some(record.city);
-            // A trip that is under way here goes on.
+            for trip in record.trips() {
+                match app.regions.check_read(RideId::Trip(trip)).await {
+                    Err(refusal) if refusal.code == Code::WrongRegion => return Err(refusal),
+                    Ok(()) | Err(_) => {}
+                }
+            }
             if record.jobs.is_empty() { current.check_serves_city(record.city) } else { Ok(()) }
         }
         // The request itself will tell what is wrong.

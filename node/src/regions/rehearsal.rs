@@ -30,6 +30,8 @@ impl RegionService {
         sealed: &[u8],
         context: Context,
     ) -> Result<Vec<u8>, Refusal> {
+        // A dead node would give no answer either, and the other region takes the trip from its phone.
+        self.check_not_standing_down()?;
         let bad = |what: &str| Refusal::new(Code::BadRequest, format!("body: {what}"));
         let Some(request) = TripsRequest::open(&self.seal_keys, sealed) else {
             return Err(bad("is not sealed with a key that this region has; see --seal-keys"));

@@ -7,10 +7,9 @@
 use super::RegionService;
 use super::neighbours::RegionCallError;
 use super::sealed::{
-    Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _, PEOPLE_PER_REQUEST_MAX,
+    Copies, CopiesRequest, CopiesResponse, ExportedPerson, PEOPLE_PER_REQUEST_MAX,
 };
-use crate::telemetry::metrics::regions::COPIES_PATH;
-use actors::deps::RandomSource as _;
+use actors::deps::{RandomSource as _, Vault as _};
 use domain::machine::{Machine, system};
 use domain::people::erasure::TOMBSTONE_TTL_MS;
 use futures_util::future::{join, join_all, pending};
@@ -135,18 +134,15 @@ impl RegionService {
     /// Copies people and documents as long as the node runs. Each region has its own loops, so one that
     /// is down delays no other.
     pub(crate) async fn replicate(self: Arc<Self>) {
-        let others = || -> Vec<RegionId> {
-            self.store.table().others(self.region).map(|(region, _)| region).collect()
-        };
         loop {
-            let regions = others();
+            let regions = self.other_regions();
             let copying = async {
                 let both = |region| join(self.send_people(region), self.fetch_documents(region));
                 join_all(regions.iter().copied().map(both)).await;
                 pending::<()>().await;
             };
             let waiting = async {
-                while others() == regions {
+                while self.other_regions() == regions {
                     if !regions.is_empty() {
                         self.retry_deferred_merges().await;
                     }
@@ -172,15 +168,17 @@ impl RegionService {
         to: RegionId,
         copies: Copies,
     ) -> Result<CopiesResponse, ReplicationError> {
-        let (number, at) = (self.rng.random(), self.clock.wall());
-        let request = CopiesRequest { number, at, from: self.region, to, copies };
-        let sealed = request.seal(&self.seal_keys).ok_or(ReplicationError::NoKeys)?;
+        if !self.seal_keys.has_keys() {
+            return Err(ReplicationError::NoKeys);
+        }
         let place = self.store.table().place(to).cloned().unwrap_or_default();
-        let response = self.neighbours.post(&place, COPIES_PATH, &sealed).await?;
-        let response = CopiesResponse::open(&self.seal_keys, &response);
-        Ok(response
-            .filter(|response| response.number == number)
-            .ok_or(RegionCallError::KeyMismatch)?)
+        let request = self.copies_request(to, copies);
+        Ok(self.neighbours.exchange(&place, &self.seal_keys, &request).await?)
+    }
+
+    pub(super) fn copies_request(&self, to: RegionId, copies: Copies) -> CopiesRequest {
+        let (number, at) = (self.rng.random(), self.clock.wall());
+        CopiesRequest { number, at, from: self.region, to, copies }
     }
 
     async fn fetch_documents(&self, from: RegionId) {
@@ -328,19 +326,13 @@ impl RegionService {
     /// Returns what a region may get of a person. Each one gets erasures, because it may have the person
     /// from a driver's phone, or from a time before `copies_to` excluded it.
     fn export_person(&self, mut copy: PersonCopy, to: RegionId) -> Option<ExportedPerson> {
-        if !self.may_store(to, *copy.home.get_or_insert(self.region)) {
+        copy.home.get_or_insert(self.region);
+        if !self.store.table().may_send(copy.home, self.region, to) {
             copy.parts.clear();
         }
         let tenant = self.tenant_of(copy.person);
         (copy.erasure.is_some() || !copy.parts.is_empty())
             .then_some(ExportedPerson { tenant, copy })
-    }
-
-    /// Returns true if a region may store the people who were registered in `home`.
-    pub(super) fn may_store(&self, region: RegionId, home: RegionId) -> bool {
-        let table = self.store.table();
-        // The people of a region that has left the file count as those of this one.
-        table.may_copy(if table.place(home).is_some() { home } else { self.region }, region)
     }
 
     /// Proposes the copies again that wait for the end of a ride.

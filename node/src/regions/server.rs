@@ -151,7 +151,8 @@ impl RegionServer {
             if !under_way().any(opens) || self.may_have_trip(*trip, context).await {
                 continue;
             }
-            let results = self.service.results_elsewhere(request.driver, *trip).await;
+            let others = self.service.other_regions();
+            let results = self.service.results_in(&others, request.driver, *trip).await;
             if results.iter().any(|(_, result)| matches!(result, TripResult::Over { .. })) {
                 ended.extend(under_way().map(|(key, _)| key.clone()));
             } else if let Some((region, _)) =

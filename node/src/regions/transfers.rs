@@ -1,13 +1,16 @@
 //! Moves bookings without a driver to the region that now serves their city, by the rules of [`transfer`]. The leader of each
 //! partition sends its own. Each step is stored and can be repeated, so the next leader continues where one has died.
+//! The same scan cancels the searches that a [fence] has made stale.
 
 use super::RegionService;
 use super::replication::{ReplicationError, log_transition};
 use super::sealed::{BOOKINGS_PER_REQUEST_MAX, Copies};
 use crate::documents::regions::RegionTable;
 use domain::rides::booking::{schedule, transfer};
+use domain::rides::fence::{self, Action, Verdict};
 use futures_util::future::join_all;
-use ledger::Ledger as _;
+use futures_util::{StreamExt as _, stream};
+use ledger::{Ledger as _, LiveRecords};
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::logins::Person;
@@ -15,7 +18,7 @@ use proto::record::people::party::Party;
 use proto::record::regions::Stamps;
 use proto::record::{Booking, Key};
 use proto::rpc::GetBooking;
-use proto::{BookingId, MonoMs, RegionId, codec};
+use proto::{BookingId, MonoMs, RegionId, WallMs, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,15 +31,34 @@ const IDLE_SCAN_INTERVAL_MS: u64 = 30_000;
 /// How long after a move the scans stay frequent, in milliseconds. A booking may be created while the news spreads, or
 /// lose its driver during the last rides.
 const AFTER_MOVE_MS: u64 = 30 * 60 * 1_000;
+/// How long they stay frequent after this node has learned of a move, or has started. It may yet
+/// become the leader of partitions.
+const AFTER_NEWS_MS: u64 = 60_000;
+/// How many stale searches a node cancels at once.
+const CONCURRENT_CANCELLATIONS_MAX: usize = 32;
 /// If a region has taken no booking for so many milliseconds and no longer serves the city, it counts as lost.
 const GIVE_UP_AFTER_MS: u64 = 60_000;
+
+/// The bookings that cannot stay as they are.
+#[derive(Debug, Default)]
+struct Scan {
+    backlogs: BTreeMap<RegionId, Backlog>,
+    stale_searches: Vec<BookingId>,
+}
 
 /// The bookings that wait for one region.
 #[derive(Debug, Default)]
 struct Backlog {
+    /// The most urgent first.
     bookings: Vec<Booking>,
-    /// How many more must stay, because the region may not store their riders.
-    withheld: usize,
+    /// Further ones that must stay, because the region may not store their riders.
+    withheld: Vec<BookingId>,
+}
+
+impl Backlog {
+    fn ids(&self) -> impl Iterator<Item = BookingId> {
+        self.bookings.iter().map(|booking| booking.id).chain(self.withheld.iter().copied())
+    }
 }
 
 /// Since when bookings wait for a region, and why.
@@ -72,22 +94,45 @@ pub(super) const fn rider_of(booking: &Booking) -> Person {
     Person::Party(Party::Rider(booking.rider))
 }
 
+/// Returns the bookings among the live records of a partition.
+pub(super) fn bookings(live: &LiveRecords) -> impl Iterator<Item = Booking> {
+    let records = live.starting_at(Key::Booking(BookingId::from_raw(0)).to_bytes());
+    let records =
+        records.take_while(|(key, _)| matches!(Key::from_bytes(key), Ok(Key::Booking(_))));
+    records.filter_map(|(_, record)| codec::decode(record).ok())
+}
+
+/// Returns the region in which the rider of a booking was registered, if the record names one.
+pub(super) fn home_of(live: &LiveRecords, booking: &Booking) -> Option<RegionId> {
+    let stamps = live.get(&Key::Stamps(rider_of(booking)).to_bytes())?;
+    codec::decode::<Stamps>(stamps).ok()?.home
+}
+
 impl RegionService {
     /// Transfers bookings as long as the node runs.
     pub(crate) async fn transfer_bookings(self: Arc<Self>) {
         let mut delays: BTreeMap<RegionId, Delay> = BTreeMap::new();
         let mut scanned_at = self.clock.mono();
+        let (mut last_move, mut learned_at) = (WallMs(0), None);
         loop {
             sleep(SCAN_INTERVAL).await;
             let (table, now) = (self.store.table(), self.clock.mono());
+            if last_move != table.last_move() {
+                (last_move, learned_at) = (table.last_move(), Some(now));
+            }
             let is_due = now.since(scanned_at) >= IDLE_SCAN_INTERVAL_MS && table.is_set()
-                || self.clock.wall().since(table.last_move()) < AFTER_MOVE_MS;
+                || self.clock.wall().since(last_move) < AFTER_MOVE_MS
+                || learned_at.is_some_and(|at| now.since(at) < AFTER_NEWS_MS);
             let is_new = |delay: &Delay| now.since(delay.since) < GIVE_UP_AFTER_MS;
             if !is_due && !delays.values().any(is_new) {
                 continue;
             }
             scanned_at = now;
-            let backlogs = self.backlogs(&table).await;
+            let Scan { backlogs, stale_searches } = self.scan(&table).await;
+            let cancel = |booking| self.cancel_stale_search(booking);
+            stream::iter(stale_searches)
+                .for_each_concurrent(CONCURRENT_CANCELLATIONS_MAX, cancel)
+                .await;
             for (to, _) in delays.extract_if(.., |to, _| !backlogs.contains_key(to)) {
                 self.metrics.regions.set_lag(to, "bookings", 0);
             }
@@ -102,34 +147,37 @@ impl RegionService {
                     self.give_up(*to, &backlog.bookings).await;
                 }
             }
+            let stuck = backlogs.iter().filter(|(to, _)| !delays.get(to).is_some_and(is_new));
+            *self.stuck_bookings.lock() = stuck.flat_map(|(_, backlog)| backlog.ids()).collect();
         }
     }
 
-    /// Returns the bookings that must leave the partitions which this node leads, the most urgent first.
-    async fn backlogs(&self, table: &RegionTable) -> BTreeMap<RegionId, Backlog> {
-        let mut backlogs: BTreeMap<RegionId, Backlog> = BTreeMap::new();
+    /// Reads the bookings in the partitions that this node leads.
+    async fn scan(&self, table: &RegionTable) -> Scan {
+        let Scan { mut backlogs, mut stale_searches } = Scan::default();
         for group in self.led_partitions() {
             let Ok(live) = self.ledger.live(group).await else { continue };
-            let records = live.starting_at(Key::Booking(BookingId::from_raw(0)).to_bytes());
-            let records =
-                records.take_while(|(key, _)| matches!(Key::from_bytes(key), Ok(Key::Booking(_))));
-            for booking in records.filter_map(|(_, record)| codec::decode::<Booking>(record).ok()) {
+            for booking in bookings(&live) {
+                let stale = self.stale_booking(table, &booking);
+                if stale.is_some_and(|it| fence::decide(it, Action::Dispatch) == Verdict::Cancel) {
+                    stale_searches.push(booking.id);
+                    continue;
+                }
                 let serving = table.other_serving_region(self.region, booking.need.city);
                 let serving = serving.filter(|_| transfer::can_leave(&booking));
                 let Some(to) = transfer::leaving_to(&booking).or(serving) else { continue };
-                let stamps = live.get(&Key::Stamps(rider_of(&booking)).to_bytes());
-                let home = stamps.and_then(|it| codec::decode::<Stamps>(it).ok()?.home);
                 let backlog = backlogs.entry(to).or_default();
                 // One that is leaving may be there already, so its transfer must come to an end.
                 let is_leaving = transfer::leaving_to(&booking).is_some();
-                match is_leaving || self.may_store(to, home.unwrap_or(self.region)) {
-                    true => backlog.bookings.push(booking),
-                    false => backlog.withheld += 1,
+                if is_leaving || table.may_send(home_of(&live, &booking), self.region, to) {
+                    backlog.bookings.push(booking);
+                } else {
+                    backlog.withheld.push(booking.id);
                 }
             }
         }
         backlogs.values_mut().for_each(|it| it.bookings.sort_by_key(schedule::due));
-        backlogs
+        Scan { backlogs, stale_searches }
     }
 
     async fn send_backlog(
@@ -159,7 +207,7 @@ impl RegionService {
                 tracing::info!(region = %to, bookings = ended.len(), "transferred bookings");
             }
         }
-        match (refused, not_begun, backlog.withheld) {
+        match (refused, not_begun, backlog.withheld.len()) {
             (0, None, 0) => Ok(()),
             (0, None, _) => Err(ReplicationError::BookingsWithheld),
             (0, Some(refusal), _) => Err(ReplicationError::Local(refusal)),

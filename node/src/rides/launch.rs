@@ -9,6 +9,7 @@ use crate::http::app_version::AppVersion;
 use crate::http::openapi;
 use crate::input::place;
 use crate::pricing::quotes::{CarsQuery, PricedOption, cars_near, price_options, tier_of};
+use crate::regions::RideId;
 use crate::rides::views;
 use crate::{App, people};
 use actors::deps::Context;
@@ -100,6 +101,9 @@ pub(crate) async fn launch(
     if rider.as_ref().is_ok_and(|rider| rider.active.is_none()) {
         version.check(&app, city)?;
         city.map_or(Ok(()), |city| app.documents.current().check_serves_city(city))?;
+    }
+    if let Some(booking) = rider.as_ref().ok().and_then(|rider| rider.active) {
+        Box::pin(app.regions.check_read(RideId::Booking(booking))).await?;
     }
     let languages = headers.get(header::ACCEPT_LANGUAGE);
     let error_view = |refusal: Refusal| {

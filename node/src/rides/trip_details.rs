@@ -5,7 +5,7 @@ use crate::http::openapi;
 use crate::http::stale::{self, Freshness};
 use crate::payments::charges;
 use crate::people::eligibility;
-use crate::regions::redirect;
+use crate::regions::{RideId, redirect};
 use crate::rides::car::Approach;
 use crate::rides::itinerary::{self, DriverTrips};
 use crate::rides::validate::{ValidPositions, recorded};
@@ -235,6 +235,9 @@ pub(crate) async fn active(State(app): State<App>, call: RequestContext) -> Repl
     };
     let is_active = |trip: &Trip| !trip.state.is_over() || awaits_cash(trip);
     let served = served.and_then(|trip| or_no_active_trip(Some(trip).filter(is_active)));
+    if let Ok(trip) = &served.result {
+        Box::pin(app.regions.check_read(RideId::Trip(trip.id))).await?;
+    }
     let details = TripDetails { approach: car_approach(&app, &call, &served).await, payment: None };
     call.respond(StatusCode::OK, served, |reader, trip| views::trip_with(reader, trip, &details))
 }

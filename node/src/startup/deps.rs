@@ -2,6 +2,7 @@
 //! provides its own.
 
 use super::StartError;
+use crate::regions::RegionTransport;
 use crate::startup::threads::PriorityThreads;
 use connectors::events::ConfiguredSink;
 use connectors::notifications::Channel;
@@ -32,6 +33,8 @@ pub struct NodeDeps {
     pub provider: Option<Arc<dyn Provider>>,
     /// Takes the messages of the emergency service. `None` to send them to the configured services.
     pub channel: Option<Arc<dyn Channel>>,
+    /// Carries requests to other regions. `None` for real HTTP connections.
+    pub region_transport: Option<Arc<dyn RegionTransport>>,
     /// Sinks of events, besides those in the configured file.
     pub sinks: Vec<ConfiguredSink>,
     /// Gets the tasks that end although the node needs them. The node then fails.
@@ -80,6 +83,7 @@ impl NodeDeps {
             provider: None,
             panic_injector: None,
             channel: None,
+            region_transport: None,
             sinks: Vec::new(),
             monitor: TaskMonitor::default(),
         })

@@ -109,6 +109,8 @@ impl NodeParts {
         self.router.set_partitions(partitions.clone());
         // The first decisions must already follow the current documents.
         tokio::join!(self.wait_for_leaders(&partitions), self.documents.wait_until_current());
+        // Another region may have taken the cities while this node was down.
+        self.regions.poll_at_start().await;
         let ledger = self.ledger.clone();
         let metrics = Arc::clone(&self.metrics);
         let config = Arc::clone(&self.config);
@@ -146,6 +148,7 @@ impl NodeParts {
                 let documents = documents.clone();
                 move |city| documents.current().check_serves_city(city).is_ok()
             }),
+            fencing: Arc::clone(&self.regions) as Arc<dyn actors::deps::Fencing>,
             may_have_left: Arc::new(move |city| {
                 documents.current().drivers_may_be_elsewhere(city, clock.wall())
             }),
@@ -237,6 +240,7 @@ impl NodeParts {
             host: Box::new(NodeHost {
                 cluster_info: self.cluster_info(),
                 documents: self.documents.clone(),
+                regions: Arc::clone(&self.regions),
                 metrics: Arc::clone(&self.metrics),
                 traces: self.traces.clone(),
                 clock: Arc::clone(clock),

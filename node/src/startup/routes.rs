@@ -64,8 +64,7 @@ pub(crate) fn endpoints(
     mut site: Site,
     web_origins: &[WebOrigin],
 ) -> Router {
-    let for_redirects = (app.documents.clone(), Arc::clone(&app.router));
-    let api = routes().into_router().layer(from_fn_with_state(for_redirects, redirect::serve));
+    let api = routes().into_router().layer(from_fn_with_state(app.clone(), redirect::serve));
     let emergencies = emergency::endpoints::routes().into_router().with_state(emergencies);
     let documents = app.documents.clone();
     site.documents = Box::new(move || Some(documents.clone()));

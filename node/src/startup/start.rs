@@ -16,7 +16,7 @@ use crate::notifications::{NotificationQueue, Notifier, NotifierDeps, Receipts};
 use crate::positions::pings::Ingest;
 use crate::positions::{edge, splits};
 use crate::pricing::surge::SurgeTables;
-use crate::regions::{RegionDeps, RegionService};
+use crate::regions::{RegionDeps, RegionService, RegionTransport};
 use crate::rides::sessions::SocketRegistry;
 use crate::rides::sessions::refresh::SessionRefresher;
 use crate::rides::streams::{self, Streams};
@@ -60,7 +60,8 @@ pub(super) async fn start(
 ) -> Result<Node, StartError> {
     let NodeDeps { net, clock, rng, mut storage, threads, channel, sinks, monitor, .. } =
         environment;
-    let overrides = (environment.provider, environment.panic_injector);
+    let NodeDeps { provider, panic_injector, region_transport, .. } = environment;
+    let overrides = Overrides { provider, panic_injector, region_transport };
     let config = Arc::new(config);
     let data_dir = matches!(storage, Storage::Directory).then(|| config.data_dir.clone());
     let metrics = Arc::new(Metrics::default());
@@ -164,6 +165,13 @@ struct CommonDeps {
     firm: Arc<NodeFirm>,
 }
 
+/// What a simulation replaces or adds; see [`NodeDeps`].
+struct Overrides {
+    provider: Option<Arc<dyn Provider>>,
+    panic_injector: Option<actors::PanicInjector>,
+    region_transport: Option<Arc<dyn RegionTransport>>,
+}
+
 /// What the files in the configuration contain.
 struct LoadedFiles {
     reloadable: Reloadable,
@@ -217,7 +225,7 @@ fn assemble(
     discovery: Arc<Discovery>,
     emergencies: SosApp,
     explanations: Arc<ExplanationStore>,
-    (provider, panic_injector): (Option<Arc<dyn Provider>>, Option<actors::PanicInjector>),
+    Overrides { provider, panic_injector, region_transport }: Overrides,
 ) -> Result<(Arc<NodeParts>, JoinSet<()>), StartError> {
     let documents =
         Documents::new(ledger.clone(), config.policy.clone(), config.region, config.tenancy);
@@ -260,6 +268,7 @@ fn assemble(
         membership: membership.clone(),
         router: Arc::clone(&router),
         seal_keys: Arc::clone(seal_keys),
+        transport: region_transport,
         clock: Arc::clone(&clock),
         rng: Arc::clone(&rng),
         metrics: Arc::clone(&metrics),

@@ -148,6 +148,7 @@ pub(crate) fn environment(disks: &Disks, generation: u64) -> NodeDeps {
         provider: None,
         panic_injector: None,
         channel: None,
+        region_transport: None,
         sinks: Vec::new(),
         monitor: TaskMonitor::default(),
     }

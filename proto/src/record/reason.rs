@@ -71,7 +71,7 @@ reasons! {
         RestOfSeries => "REST_OF_SERIES",
         /// A phone brought back another trip of the rider, which takes the place of this ride.
         Restored => "RESTORED",
-        /// A phone brought this trip back too late.
+        /// A phone brought this trip back too late, or this search was lost in a region's outage.
         Outdated => "OUTDATED",
         /// Another region had already ended the trip.
         Settled => "SETTLED",

@@ -22,6 +22,7 @@ use proto::codec;
 use proto::record::command::{Command, Proposal};
 use proto::record::{Key, Trip};
 use proto::units::Clock as _;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::pin::pin;
@@ -29,11 +30,16 @@ use std::pin::pin;
 const TEMP_LOG_DIR: &str = "log.draft";
 
 /// Reads the objects of one backup.
-struct BackupReader<'a> {
-    repository: &'a Repository,
-    keys: &'a StorageKeys,
-    manifest: &'a Manifest,
-    bar: &'a ProgressBar,
+pub(super) struct BackupReader<'a> {
+    pub(super) repository: &'a Repository,
+    pub(super) keys: &'a StorageKeys,
+    pub(super) manifest: &'a Manifest,
+    pub(super) bar: &'a ProgressBar,
+}
+
+/// Returns the group that an object belongs to: the third part of its name.
+fn group_of(name: &str) -> Option<u16> {
+    name.split('/').nth(2)?.parse().ok()
 }
 
 impl BackupReader<'_> {
@@ -44,15 +50,19 @@ impl BackupReader<'_> {
         group: Option<u16>,
     ) -> impl Stream<Item = Result<Vec<u8>, BackupError>> {
         let names = self.manifest.objects.iter().filter(move |name| {
-            let is_of =
-                |group| name.split('/').nth(2).and_then(|it| it.parse().ok()) == Some(group);
-            name.starts_with(folder) && group.is_none_or(is_of)
+            name.starts_with(folder) && group.is_none_or(|group| group_of(name) == Some(group))
         });
         let read = stream::iter(names).map(|name| self.repository.open_object(name, self.keys));
         read.buffered(CONCURRENCY).inspect(|_| self.bar.inc(1))
     }
 
-    async fn read_image(&self, group: u16) -> Result<Image, BackupError> {
+    /// Returns the numbers of all groups.
+    pub(super) fn groups(&self) -> BTreeSet<u16> {
+        let states = self.manifest.objects.iter().filter(|name| name.starts_with("states/"));
+        states.filter_map(|name| group_of(name)).collect()
+    }
+
+    pub(super) async fn read_image(&self, group: u16) -> Result<Image, BackupError> {
         Ok(Image::assemble(self.objects("states/", Some(group)).try_collect().await?)?)
     }
 }

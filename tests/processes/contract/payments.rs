@@ -7,8 +7,8 @@ use serde_json::json;
 use testkit::{Request, booking_body, eventually, unknown};
 
 /// Codes that need months, a slow provider, another currency or a second region. Other tests reach them.
-pub(super) const CODES_TESTED_ELSEWHERE: [&str; 4] =
-    ["AMOUNT_NOT_ROUND", "REFUND_TOO_LATE", "REFUND_PROCESSING", "WRONG_REGION"];
+pub(super) const CODES_TESTED_ELSEWHERE: [&str; 3] =
+    ["AMOUNT_NOT_ROUND", "REFUND_TOO_LATE", "REFUND_PROCESSING"];
 
 /// The body of a request for a Checkout page.
 fn checkout_body() -> serde_json::Value {

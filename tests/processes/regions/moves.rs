@@ -20,7 +20,7 @@ const CARS: usize = 20;
 const LEAD_MS: u64 = 1_200_000;
 
 /// Returns a booking whose search begins in so many milliseconds.
-fn opening_in(ms: u64, payment_method: &str) -> Value {
+pub(super) fn opening_in(ms: u64, payment_method: &str) -> Value {
     let at = jiff::Timestamp::from_millisecond((now_ms() + LEAD_MS + ms).cast_signed()).unwrap();
     merged(
         booking_body(SQUARE),
@@ -28,7 +28,7 @@ fn opening_in(ms: u64, payment_method: &str) -> Value {
     )
 }
 
-async fn allow_rides_for_later(region: &Cluster) {
+pub(super) async fn allow_rides_for_later(region: &Cluster) {
     region
         .set_policy(json!({ "schedule_lead_ms": LEAD_MS, "payment_methods": ["CASH", "WALLET"] }))
         .await;

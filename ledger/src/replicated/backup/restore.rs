@@ -5,7 +5,7 @@ use super::Content;
 use crate::contract::LiveRecords;
 use crate::replicated::Origin;
 use crate::replicated::bootstrap::{ClusterId, InitialSet, Layout, MemberRecord};
-use crate::replicated::cluster::documents::NewDocument;
+use crate::replicated::cluster::documents::{self, Document, NewDocument};
 use crate::replicated::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster, Recovery};
 use crate::replicated::raft::log::StoredLog;
 use crate::replicated::recovery::recovery_entries;
@@ -92,6 +92,11 @@ impl Image {
     /// Returns the live records.
     pub fn live(&self) -> LiveRecords {
         LiveRecords(self.snapshot.values.clone())
+    }
+
+    /// Returns a document, if this is the image of group 0 and the document was set.
+    pub fn document(&self, name: &str) -> Result<Option<Document>, RestoreError> {
+        Ok(self.live().get(&documents::key(name)).map(codec::decode).transpose()?)
     }
 }
 

@@ -247,6 +247,10 @@ const fn english(message: Message) -> [&'static str; 2] {
             "Another passenger",
             "Our office now sends the messages about your ride to the number ending in {digits}. Call us if you did not ask for that.",
         ],
+        Message::Lost => [
+            "Booking lost",
+            "Your booking of {time} was lost in an outage. Please book again if you have not done so.",
+        ],
         Message::JobChanged => [
             "Your job has changed",
             "The way, the note or the price is new. Open the app when it is safe.",
@@ -387,6 +391,10 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         Message::PassengerChanged => [
             "दूसरा यात्री",
             "हमारा ऑफ़िस अब आपकी राइड के संदेश {digits} पर खत्म होने वाले नंबर पर भेजेगा। अगर आपने यह नहीं कहा था, तो हमें फ़ोन करें।",
+        ],
+        Message::Lost => [
+            "बुकिंग खो गई",
+            "{time} बजे की आपकी बुकिंग सेवा में रुकावट के कारण खो गई। अगर आपने दोबारा बुक नहीं किया है, तो कृपया फिर से बुक करें।",
         ],
         Message::JobChanged => {
             ["आपकी राइड में बदलाव", "रास्ता, नोट या किराया बदल गया है। सुरक्षित होने पर ऐप खोलें।"]
@@ -566,6 +574,10 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
         Message::PassengerChanged => [
             "Outro passageiro",
             "A central envia agora as mensagens da sua viagem para o número terminado em {digits}. Ligue-nos se não o pediu.",
+        ],
+        Message::Lost => [
+            "Pedido perdido",
+            "O seu pedido das {time} perdeu-se numa falha do serviço. Peça de novo, se ainda não o fez.",
         ],
         Message::JobChanged => [
             "O seu serviço foi alterado",

@@ -1,5 +1,6 @@
 //! Metrics of the requests between regions, and of their drills.
 
+use forwarding::metrics::gauge;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -43,6 +44,12 @@ struct LagLabels {
     of: &'static str,
 }
 
+/// The label of another region.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OtherLabels {
+    other: u16,
+}
+
 /// The label of a result.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ResultLabels {
@@ -57,6 +64,7 @@ pub struct RegionMetrics {
     trips: Family<ResultLabels, Counter>,
     bytes: Family<BytesLabels, Counter>,
     lags: Family<LagLabels, Gauge<f64, AtomicU64>>,
+    down_cities: Family<OtherLabels, Gauge>,
 }
 
 impl Default for RegionMetrics {
@@ -73,7 +81,13 @@ impl Default for RegionMetrics {
         {
             drop(bytes.get_or_create(&BytesLabels { path, direction }));
         }
-        Self { seconds: Gauge::default(), trips, bytes, lags: Family::default() }
+        Self {
+            seconds: Gauge::default(),
+            trips,
+            bytes,
+            lags: Family::default(),
+            down_cities: Family::default(),
+        }
     }
 }
 
@@ -86,6 +100,16 @@ impl RegionMetrics {
         r.register("region_bytes", "Bodies of requests and responses between regions", bytes);
         let lags = self.lags.clone();
         r.register("region_lag_seconds", "How far the copying between regions is behind", lags);
+        let help = "Cities that this region could take from a region that is down";
+        r.register("region_down_cities", help, self.down_cities.clone());
+    }
+
+    /// Replaces the numbers of cities that wait for a takeover, by the region that serves them.
+    pub(crate) fn set_down_cities(&self, counts: impl IntoIterator<Item = (RegionId, usize)>) {
+        self.down_cities.clear();
+        for (other, cities) in counts {
+            self.down_cities.get_or_create(&OtherLabels { other: other.get() }).set(gauge(cities));
+        }
     }
 
     /// Sets the lag of the people or bookings that go to a region, or of the documents that come from it.

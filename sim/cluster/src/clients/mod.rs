@@ -15,6 +15,7 @@ pub mod phone;
 pub mod position_probe;
 pub mod prices;
 pub mod read_probe;
+pub mod regions;
 pub mod rush;
 pub mod wallets;
 pub mod write_probe;
@@ -23,6 +24,7 @@ use crate::clients::incidents::Emergencies;
 use crate::clients::office::Office;
 use crate::clients::people::{drive, ride, ride_from_outskirts};
 use crate::clients::phone::{ClientContext, Party, Phone, Refused, RetryMode, get_once};
+use crate::clients::regions::Regions;
 use crate::invariants::Violation;
 use crate::invariants::converged::{self, PendingWork};
 use crate::invariants::located::{self, Probe};
@@ -130,6 +132,8 @@ pub struct City {
     pub office: Office,
     /// What phones and support do about emergencies.
     pub emergencies: Emergencies,
+    /// What has become of the first of two regions.
+    pub regions: Regions,
     /// Number of pictures that the live map has shown.
     pub pictures: Cell<usize>,
     /// Number of hails that their driver accepted.
@@ -202,6 +206,7 @@ impl City {
             history,
             office: Office::default(),
             emergencies: Emergencies::default(),
+            regions: Regions::default(),
             pictures: Cell::default(),
             hailed_rides: Cell::default(),
             waiting_bills: Cell::default(),
@@ -233,21 +238,20 @@ impl City {
         self.closed.get()
     }
 
-    /// Registers a user in each region, with the same id. Real regions copy their people, but only
-    /// through real sockets, which the simulation does not have.
+    /// Registers a user. If there is a next region, waits until it has a copy.
     pub async fn register(&self, phone: &mut Phone, path: &str, body: Value) -> Value {
-        let next = self.cluster.next_region();
-        if !next.is_empty() {
-            let lines = ClientContext::to(next, self.lines.until, self.lines.rules);
-            let rng = SeededRng::of(self.seed, &format!("elsewhere {}", body["external_id"]));
-            let mut elsewhere = Phone::new(Party::Nobody, rng, lines);
-            expect_success("registering elsewhere", elsewhere.post(path, body.clone()).await);
+        let uncopied = &self.regions.uncopied_people;
+        uncopied.update(|people| people + 1);
+        let person = expect_success("registering", phone.post(path, body).await);
+        if let Some(node) = self.cluster.next_region().first() {
+            let id = person["driver_id"].as_str().or(person["rider_id"].as_str());
+            regions::wait_for_copy(*node, &format!("{path}/{}", id.expect("an id"))).await;
         }
-        expect_success("registering", phone.post(path, body).await)
+        uncopied.update(|people| people - 1);
+        person
     }
 
-    /// Lets all clients use the next region from now on. Every region serves the city, because
-    /// nodes read a regions file only through real sockets.
+    /// Lets all clients use the next region from now on.
     pub fn move_on(&self) {
         self.people.move_on(&NodeAddresses::new(
             self.cluster.surviving_machines().into_iter().map(http).collect(),
@@ -333,6 +337,9 @@ impl City {
             rush::run_rush_hour(&self).await;
             return Ok(());
         }
+        if self.plan.has(Feature::TwoRegions) {
+            regions::set_file([0, 1].map(|region| self.cluster.first_of(region))).await;
+        }
         if self.plan.has(Feature::Payments) {
             people::accept_payments(&self).await;
         }
@@ -376,6 +383,7 @@ impl City {
         if self.plan.has(Feature::Office) {
             office::check_cities(&self, &at_end).await;
         }
+        self.report_violations(regions::check_return(&self, &at_end).await);
         *self.at_end.borrow_mut() = at_end;
         if let Some(payments) = self.people.settle_payments(&self.drivers()).await {
             self.waiting_bills.set(WaitingBillStats::of(&self.history.read(), &payments));
@@ -422,6 +430,7 @@ impl City {
             tasks.push(spawn_local(actor_load::cycle_queue(city())));
             tasks.push(spawn_local(actor_load::upload_trails(city())));
         }
+        tasks.extend(has(Feature::TwoRegions).then(|| spawn_local(regions::take_over(city()))));
         tasks.extend(has(Feature::Hails).then(|| spawn_local(people::hail(city()))));
         tasks.extend(has(Feature::Payments).then(|| spawn_local(backups::run(city()))));
         tasks.extend(has(Feature::LiveMap).then(|| spawn_local(live_map::run(city()))));

@@ -1,9 +1,9 @@
 //! The network of the clients. It carries the requests of the shipped client over turmoil's streams,
-//! and checks every response on the way. Each request has a connection of its own, so HTTP/1.1 takes
-//! only a few lines.
+//! and checks every response on the way.
 
 use crate::invariants::Violation;
 use crate::invariants::responses::{self, ResponseClass};
+use crate::world::http::exchange;
 use crate::world::libc_overrides;
 use api::client::{NoResponse, Stream, Transport};
 use bytes::Bytes;
@@ -16,7 +16,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use turmoil::net::TcpStream;
 
 /// What all clients of a run have sent and received.
@@ -118,32 +117,4 @@ impl Network for ClientNetwork {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Connection>>> {
         Box::pin(async move { Ok(Box::new(TcpStream::connect(to).await?) as Box<dyn Connection>) })
     }
-}
-
-/// Sends a request to the address in its URI, and reads the whole response.
-pub async fn exchange(request: Request<Bytes>) -> Result<Response<Bytes>, NoResponse> {
-    let (parts, body) = request.into_parts();
-    let host = parts.uri.authority().and_then(|host| host.as_str().parse::<SocketAddr>().ok());
-    let (host, path) = host.zip(parts.uri.path_and_query()).ok_or(NoResponse::NoAddress)?;
-    let mut head =
-        format!("{} {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n", parts.method);
-    for (name, value) in &parts.headers {
-        head += &format!("{name}: {}\r\n", value.to_str().unwrap_or_default());
-    }
-    head += &format!("content-length: {}\r\n\r\n", body.len());
-    let mut stream = TcpStream::connect(host).await.map_err(|_| NoResponse::NoConnection)?;
-    stream.write_all(&[head.as_bytes(), &body].concat()).await.map_err(|_| NoResponse::Lost)?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text).await.map_err(|_| NoResponse::Lost)?;
-    parse(&text).ok_or(NoResponse::Lost)
-}
-
-/// Parses a response. `None` if it is incomplete.
-fn parse(text: &str) -> Option<Response<Bytes>> {
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let start = Response::builder().status(head.split(' ').nth(1)?);
-    let headers = head.lines().skip(1).filter_map(|line| line.split_once(": "));
-    let response = headers.fold(start, |response, (name, value)| response.header(name, value));
-    let response = response.body(Bytes::from(body.to_owned())).ok()?;
-    (*response.headers().get("content-length")? == body.len().to_string()).then_some(response)
 }

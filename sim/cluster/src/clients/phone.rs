@@ -1,11 +1,12 @@
 //! A client for any JSON request, for the operators, probes and adversaries of a run. Its retries are
 //! those of the shipped client. It can also send a request to one node once.
 
-use super::network::{self, ClientNetwork, Traffic};
+use super::network::{ClientNetwork, Traffic};
 use crate::invariants::responses::ResponseClass;
 use crate::random::SeededRng;
 use crate::world::clock::TrueClock;
 use crate::world::hosts::{MACHINES_MAX, http, sos};
+use crate::world::http::exchange;
 use crate::world::libc_overrides;
 use api::client::{Client, Config, Failure, Key, RetryPolicy, Routing, Token};
 use bytes::Bytes;
@@ -254,7 +255,7 @@ pub async fn get_once(node: usize, path: &str) -> io::Result<(u16, Value)> {
 /// Returns the metrics of one node.
 pub async fn fetch_metrics(node: usize) -> io::Result<Counters> {
     let request = request(&Party::Nobody, http(node), ("GET", "/metrics", None), "");
-    let response = network::exchange(request).await.map_err(io::Error::other)?;
+    let response = exchange(request).await.map_err(io::Error::other)?;
     Ok(Counters::parse(&String::from_utf8_lossy(response.body())))
 }
 
@@ -278,7 +279,7 @@ pub async fn sos_once_as(
 }
 
 async fn send_once(within: Duration, request: http::Request<Bytes>) -> io::Result<(u16, Value)> {
-    let response = timeout(within, network::exchange(request)).await?.map_err(io::Error::other)?;
+    let response = timeout(within, exchange(request)).await?.map_err(io::Error::other)?;
     Ok((response.status().as_u16(), json(response.body())))
 }
 

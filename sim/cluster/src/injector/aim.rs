@@ -2,7 +2,8 @@
 //! fault.
 
 use super::{FaultInjector, FaultTargets};
-use crate::plan::fault::{Fault, NodeSelector};
+use crate::clients::regions;
+use crate::plan::fault::{Fault, Kind, NodeSelector};
 use crate::world::hosts::MACHINES_MAX;
 use crate::world::replicas::Replicas;
 use proto::GroupId;
@@ -48,7 +49,7 @@ impl FaultInjector {
         match (what, what.target_node()) {
             (_, Some(whom)) => Ok(vec![self.choose_victim(targets, replicas, whom)?]),
             (Fault::PowerLoss(_), None) => Ok(on),
-            (Fault::RegionLoss, None) => Ok(targets.cluster.surviving_machines()),
+            (Fault::RegionLoss { .. }, None) => Ok(targets.cluster.surviving_machines()),
             (Fault::MajorityLoss(_), None) => {
                 let most = targets.cluster.surviving_machines().len() / 2 + 1;
                 Ok(on.into_iter().take(most).collect())
@@ -67,11 +68,16 @@ impl FaultInjector {
         victims: &[usize],
     ) -> Result<(), String> {
         let cluster = targets.cluster;
-        if self.active.iter().any(|active| active.what == Fault::RegionLoss) {
+        if self.active.iter().any(|active| active.what.kind() == Kind::RegionLoss) {
             return Err("no region is in use".into());
         }
-        if what == Fault::RegionLoss && !targets.city.opened.get() {
-            return Err("not all nodes have been ready yet".into());
+        // Simulated phones cannot follow a trip back to the first region. So nothing may delay
+        // them until they have brought their trips to the next one.
+        if self.returning.is_some() {
+            return Err("the lost region has yet to return".into());
+        }
+        if what.kind() == Kind::RegionLoss {
+            regions::check_ready_for_loss(targets.city)?;
         }
         if let Fault::Crash(_, loss) = what
             && !cluster.is_at(victims[0], loss.disk_state)

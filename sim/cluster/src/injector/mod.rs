@@ -31,6 +31,9 @@ const INVARIANTS_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval at which a flapping link changes.
 const FLAP_INTERVAL: Duration = Duration::from_millis(200);
 
+/// How long after its clients have left a lost region returns.
+const RETURN_DELAY: Duration = Duration::from_secs(3);
+
 /// A fault that has begun and not ended.
 #[derive(Debug)]
 struct ActiveFault {
@@ -54,6 +57,8 @@ pub struct FaultInjector {
     /// Nodes that still ran when their failed disk was repaired, each with its fault and that time.
     /// They may have seen a sync fail, and may still stop.
     stopping: BTreeMap<usize, (usize, Duration)>,
+    /// When a lost region returns, and its machines.
+    returning: Option<(Duration, Vec<usize>)>,
     last_poll: Duration,
     last_invariants_check: Duration,
     /// When a fault last began or ended.
@@ -102,6 +107,7 @@ impl FaultInjector {
             active: Vec::new(),
             happened: BTreeMap::new(),
             stopping: BTreeMap::new(),
+            returning: None,
             last_poll: Duration::ZERO,
             last_invariants_check: Duration::ZERO,
             last_change: Duration::ZERO,
@@ -136,6 +142,11 @@ impl FaultInjector {
         for at in over {
             let active = self.active.swap_remove(at);
             self.end(targets, active);
+        }
+        if let Some((_, machines)) = self.returning.take_if(|(at, _)| *at <= now) {
+            tracing::info!(target: "sim_cluster::fault", "the lost region returns");
+            machines.iter().for_each(|index| cluster.restart(targets.sim, *index));
+            city.regions.returned.replace(machines);
         }
         let is_poll_due = now >= self.last_poll + POLL_INTERVAL;
         for fault in self.waiting.clone() {
@@ -249,14 +260,7 @@ impl FaultInjector {
                 targets.city.emergencies.note_lost_disk();
                 targets.city.lines.set_known(victims[0], false);
             }
-            Fault::RegionLoss => {
-                while let Some(active) = self.active.pop() {
-                    self.end(targets, active);
-                }
-                // One of them may have replaced a lost machine just now.
-                victims = cluster.surviving_machines();
-                victims.iter().for_each(|index| cluster.lose(targets.sim, *index));
-            }
+            Fault::RegionLoss { returns } => victims = self.fail_region(targets, returns),
         }
         let whom = names(victims.iter().copied());
         tracing::info!(
@@ -282,6 +286,25 @@ impl FaultInjector {
         }
         self.apply_network_changes(targets, fault);
         Ok(())
+    }
+
+    /// Ends all other faults, and stops the machines of the region in use, which it returns. They
+    /// keep their disks if the region `returns`.
+    fn fail_region(&mut self, targets: &mut FaultTargets<'_, '_>, returns: bool) -> Vec<usize> {
+        while let Some(active) = self.active.pop() {
+            self.end(targets, active);
+        }
+        // One of those faults may have replaced a lost machine just now.
+        let machines = targets.cluster.surviving_machines();
+        for index in &machines {
+            if returns {
+                self.forgotten += targets.cluster.crash(targets.sim, *index, 0);
+            } else {
+                targets.cluster.lose(targets.sim, *index);
+            }
+        }
+        targets.city.regions.is_lost.set(true);
+        machines
     }
 
     /// Restarts all machines but one, which it returns. `victim` starts with a wrong clock.
@@ -407,7 +430,8 @@ impl FaultInjector {
                 let index = Self::join(targets);
                 self.append_note(fault, &format!("replaced by {}", name(index)));
             }
-            Fault::RegionLoss => {
+            Fault::RegionLoss { returns } => {
+                self.returning = returns.then_some((targets.now + RETURN_DELAY, victims));
                 cluster.leave_region();
                 self.equality.forget();
                 targets.city.move_on();

@@ -22,6 +22,18 @@ pub fn check(observations: &[Observation], at_end: &AtEnd) -> (Vec<Violation>, u
     (found, lost.restored.len())
 }
 
+/// Whether a driver has a trip whose rider is not aboard yet. Such a trip cannot end while no region
+/// serves, so it goes on in the next one.
+pub fn has_trip_before_pickup(observations: &[Observation]) -> bool {
+    let mut trips = must_go_on(observations);
+    for Observation { operation, .. } in observations {
+        if let Operation::StepRequested { trip, step: Step::Start, .. } = operation {
+            trips.remove(trip);
+        }
+    }
+    !trips.is_empty()
+}
+
 /// Returns the trips that must go on in the next region if a phone has a copy.
 ///
 /// Others may be over: because their driver had sent a request to end them, or a client one to

@@ -35,7 +35,9 @@ pub fn classify(request: &str, status: u16, body: &Value) -> Result<ResponseClas
 /// late, or that the price or a debt needs the rider's attention.
 pub fn of_honest_client(path: &str, problem: &Value, moved: bool) -> Option<Violation> {
     const LATE: [&str; 4] = ["OFFER_EXPIRED", "OFFER_TAKEN", "BOOKING_ENDED", "TRIP_CANCELLED"];
-    const LOST: [&str; 3] = ["BOOKING_NOT_FOUND", "OFFER_NOT_FOUND", "TRIP_NOT_FOUND"];
+    // The next region names the lost one for a ride that it lacks.
+    const LOST: [&str; 4] =
+        ["BOOKING_NOT_FOUND", "OFFER_NOT_FOUND", "TRIP_NOT_FOUND", "WRONG_REGION"];
     let code = problem["code"].as_str().unwrap_or_default();
     let is_expected = match path.rsplit('/').next().unwrap_or_default() {
         // A node that has just started may lack a city. After the loss of a region, an earlier ride

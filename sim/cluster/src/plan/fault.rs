@@ -99,8 +99,9 @@ pub enum Fault {
     /// A machine loses its disks, and starts again with the same flags. It must join under a new
     /// id.
     Blank(NodeSelector),
-    /// The region in use loses all machines and disks. At the end, all clients use the next one.
-    RegionLoss,
+    /// The region in use loses all machines, and an operator takes its city in the next one. At the
+    /// end, all clients go there. If the region `returns`, it does so a little later, with its disks.
+    RegionLoss { returns: bool },
 }
 
 /// The kind of a fault, for counts and flags.
@@ -205,7 +206,7 @@ impl Fault {
             Self::Drain(_) => Kind::Drain,
             Self::Wipe(_) => Kind::Wipe,
             Self::Blank(_) => Kind::Blank,
-            Self::RegionLoss => Kind::RegionLoss,
+            Self::RegionLoss { .. } => Kind::RegionLoss,
         }
     }
 
@@ -238,7 +239,7 @@ impl Fault {
             | Self::MajorityLoss(_)
             | Self::Cut(CutShape::Ring)
             | Self::Join
-            | Self::RegionLoss => None,
+            | Self::RegionLoss { .. } => None,
         }
     }
 }

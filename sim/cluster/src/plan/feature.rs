@@ -45,7 +45,7 @@ pub enum Feature {
     LongFault,
     /// The default policy in real time, for five minutes on three nodes
     Unscaled,
-    /// The first of two regions loses all machines and disks
+    /// The first of two regions fails, and may return after the second has taken its city
     TwoRegions,
 }
 
@@ -77,7 +77,7 @@ pub const EXCLUSIONS: &[Exclusion] = &[
             Feature::Unscaled,
         ],
         faults: &[],
-        reason: "simulated regions copy nothing to each other, and only plain rides are checked",
+        reason: "the checks of a lost region know only plain rides",
     },
     Exclusion {
         feature: Feature::TwoRegions,
@@ -94,23 +94,21 @@ impl Feature {
 
     /// Returns the features that every other run has. A search must reach each pair of them.
     pub fn common() -> impl Iterator<Item = Self> + Clone {
-        Self::all().filter(|feature| feature.one_in() == Some(2))
+        Self::all().filter(|feature| feature.one_in() == 2)
     }
 
     /// Whether the run with this seed has the feature. Each feature has its own generator, so a new
     /// one changes no other choice.
     pub fn is_drawn(self, seed: u64) -> bool {
-        self.one_in().is_some_and(|n| SeededRng::of(seed, &self.to_string()).one_of(0..n) == 0)
+        SeededRng::of(seed, &self.to_string()).one_of(0..self.one_in()) == 0
     }
 
-    /// `None` if a run has the feature only on request.
     #[expect(clippy::wildcard_enum_match_arm, reason = "a feature is common by default")]
-    const fn one_in(self) -> Option<usize> {
+    const fn one_in(self) -> usize {
         match self {
-            Self::SlowCars | Self::LongFault => Some(4),
-            Self::Unscaled => Some(8),
-            Self::TwoRegions => None,
-            _ => Some(2),
+            Self::SlowCars | Self::LongFault => 4,
+            Self::Unscaled | Self::TwoRegions => 8,
+            _ => 2,
         }
     }
 }

@@ -251,7 +251,12 @@ fn unscaled(at: Duration) -> Duration {
 }
 
 fn draw_features(seed: u64, options: &Options) -> BTreeSet<Feature> {
-    let drawn = Feature::all().filter(|it| !options.plain && it.is_drawn(seed));
+    let excludes_wanted = |feature| {
+        let mut own = EXCLUSIONS.iter().filter(|it| it.feature == feature);
+        own.any(|it| it.features.iter().any(|other| options.with.contains(other)))
+    };
+    let drawn =
+        Feature::all().filter(|it| !options.plain && it.is_drawn(seed) && !excludes_wanted(*it));
     let mut features: BTreeSet<Feature> = drawn.chain(options.with.iter().copied()).collect();
     features.retain(|feature| !options.without.contains(feature));
     for exclusion in EXCLUSIONS {
@@ -348,7 +353,8 @@ fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
         Kind::Drain => (Fault::Drain(whom), 4_000..10_000),
         Kind::Wipe => (Fault::Wipe(whom), 200..2_000),
         Kind::Blank => (Fault::Blank(whom), 1_000..5_000),
-        Kind::RegionLoss => (Fault::RegionLoss, 1_000..4_000),
+        // The takeover probes the lost region for 3 s.
+        Kind::RegionLoss => (Fault::RegionLoss { returns: rng.percent(50) }, 3_000..4_000),
     };
     (fault, rng.ms(lasts))
 }

@@ -79,6 +79,11 @@ pub const ALL: &[SeededBug] = &[
         "--plain --with two-regions,slow-cars --only slow-link",
     ),
     bug(
+        "fence-ignored",
+        "a region that returns sends on the bookings of riders who have booked again",
+        "--plain --with two-regions,slow-cars --only slow-link",
+    ),
+    bug(
         "view-shows-moved",
         "the live map shows a car in two cells",
         "--plain --nodes 3 --with live-map --only slow-link,lossy-link,isolate",

@@ -54,10 +54,6 @@ const FEATURE_FLAGS: &[(Feature, &[&str])] = &[
     (Feature::Emergencies, &["--set", SETTINGS]),
     (Feature::ActorPanics, &[actor_load::QUEUE_ZONE_FLAG]),
     (Feature::SplitCells, &["--split-above=1", "--split-every-ms=1000"]),
-    (
-        Feature::TwoRegions,
-        &["--seal-keys", concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/seal_keys.json")],
-    ),
 ];
 
 /// One run to execute.

@@ -5,6 +5,7 @@ pub mod centre;
 pub mod clock;
 pub mod commands;
 pub mod hosts;
+pub mod http;
 pub mod libc_overrides;
 pub mod links;
 pub mod mtu;

@@ -9,6 +9,7 @@ use crate::world::clock::{ClockOffset, WrongClock};
 use crate::world::commands::CommandCounter;
 use crate::world::hosts::{MACHINES_MAX, PEER_PORT, ip};
 pub use crate::world::hosts::{http, name};
+use crate::world::http::RegionLink;
 use crate::world::libc_overrides::{self, EPOCH};
 use crate::world::mtu::MtuBlackHoles;
 use crate::world::net::SimulatedNetwork;
@@ -45,6 +46,9 @@ const RETENTION: Retention = Retention {
     segment_bytes: 2_000,
     snapshot_entries: 60,
 };
+
+/// The keys that regions share.
+const SEAL_KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/seal_keys.json");
 
 #[derive(Parser)]
 struct CommandLine {
@@ -98,6 +102,9 @@ fn config(index: usize, region: usize, plan: &ClusterSpec, seeds: &[usize]) -> C
     // Regions do not trust each other's nodes.
     let key = format!("known to all who read this{}", "!".repeat(region));
     words.extend(["--cluster-key".into(), key, "--region".into(), (region + 1).to_string()]);
+    if plan.regions > 1 {
+        words.extend(["--seal-keys".into(), SEAL_KEYS.into()]);
+    }
     if !plan.flags.iter().any(|flag| flag == "--auth-keys") {
         words.push("--insecure-dev-auth".into());
     }
@@ -185,6 +192,7 @@ impl Machine {
             threads: PriorityThreads::shared(),
             provider: self.plan.provider.clone().map(|provider| provider as Arc<dyn Provider>),
             channel: self.plan.centre.clone().map(|centre| centre as Arc<dyn Channel>),
+            region_transport: Some(Arc::new(RegionLink)),
             sinks: self.plan.sink.clone().map(SimulatedSink::target).into_iter().collect(),
             monitor: TaskMonitor::default(),
             panic_injector: self.plan.actor_panics.clone().map(ActorPanics::injector),
@@ -258,7 +266,7 @@ impl Cluster {
     }
 
     /// The machines that bootstrap the cluster of a region.
-    fn first_of(&self, region: usize) -> Vec<usize> {
+    pub fn first_of(&self, region: usize) -> Vec<usize> {
         (region * self.plan.initial_nodes..(region + 1) * self.plan.initial_nodes).collect()
     }
 

@@ -2,55 +2,24 @@
 //! failure.
 
 use crate::gray::{expect_warning, is_ready};
+use crate::story::{self, Faults};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, get_once};
 use sim_cluster::clients::{expect_success, open, poll_until};
 use sim_cluster::random::SeededRng;
-use sim_cluster::run::{quiet_plan, visit_plan};
+use sim_cluster::run::quiet_plan;
 use sim_cluster::world::hosts::name;
-use sim_cluster::world::nodes::{Cluster, ClusterSpec};
-use std::sync::mpsc;
+use sim_cluster::world::nodes::ClusterSpec;
 use std::time::Duration;
 use tokio::time::sleep;
 
 const LONGEST: Duration = Duration::from_mins(2);
 const NEW_FARE: u64 = 5_432;
 
-type Fault = Box<dyn FnOnce(&mut turmoil::Sim<'_>, &Cluster) + Send>;
-
-/// Lets a story cause faults, which only the simulation's outer loop can do.
-struct Faults(mpsc::SyncSender<Fault>);
-
-impl Faults {
-    async fn inject(&self, fault: impl FnOnce(&mut turmoil::Sim<'_>, &Cluster) + Send + 'static) {
-        self.0.try_send(Box::new(fault)).expect("at most one fault for each node at once");
-        sleep(Duration::from_millis(5)).await;
-    }
-
-    async fn crash(&self, node: usize) {
-        self.inject(move |sim, cluster| _ = cluster.crash(sim, node, 0)).await;
-    }
-
-    async fn restart(&self, node: usize) {
-        self.inject(move |sim, cluster| cluster.restart(sim, node)).await;
-    }
-}
-
 fn simulate(nodes: usize, flags: &[&str], story: impl AsyncFnOnce(Faults) + Send + 'static) {
-    let (faults, queued) = mpsc::sync_channel::<Fault>(nodes);
-    visit_plan(
-        ClusterSpec { initial_nodes: nodes, partitions: 3, ..quiet_plan(1, flags) },
-        LONGEST,
-        move |sim, cluster| queued.try_iter().for_each(|fault| fault(sim, cluster)),
-        move || {
-            Box::pin(async move {
-                open(&Vec::from_iter(0..nodes)).await;
-                story(Faults(faults)).await;
-                Ok(())
-            })
-        },
-    );
+    let spec = ClusterSpec { initial_nodes: nodes, partitions: 3, ..quiet_plan(1, flags) };
+    story::simulate(spec, LONGEST, story);
 }
 
 fn operator(node: usize) -> Phone {

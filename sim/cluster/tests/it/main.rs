@@ -22,6 +22,7 @@ mod regions;
 mod rush;
 mod scale;
 mod silence;
+mod story;
 mod surge;
 mod swarm;
 

@@ -1,0 +1,103 @@
+//! The operator of two regions. They set the regions file, and take the city when the first region
+//! fails. If that region returns, they check what it has done with the searches that it remembers.
+
+use super::phone::{ClientContext, Party, Phone, RetryMode, get_once};
+use super::{City, expect_success, poll_until};
+use crate::invariants::Violation;
+use crate::invariants::regions::has_trip_before_pickup;
+use crate::random::SeededRng;
+use crate::world::hosts::http;
+use proto::RegionId;
+use serde_json::json;
+use sim_harness::history::AtEnd;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const INVARIANT: &str = "no stale search goes on";
+/// How soon the operator notices the failure.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// No run is as long as the operator's patience.
+const PATIENCE: Duration = Duration::from_mins(10);
+
+/// What has become of the first region.
+#[derive(Debug, Default)]
+pub struct Regions {
+    /// Number of people who are registering, and whom the next region may not have yet.
+    pub uncopied_people: Cell<usize>,
+    pub is_lost: Cell<bool>,
+    /// Its machines, once they have returned.
+    pub returned: RefCell<Vec<usize>>,
+}
+
+/// Returns the phone of an operator who knows these nodes.
+pub fn operator(nodes: Vec<usize>) -> Phone {
+    let lines = ClientContext::to(nodes, PATIENCE, RetryMode::UntilEndOfRun);
+    Phone::new(Party::Nobody, SeededRng::of(0, "operator of regions"), lines)
+}
+
+/// Tells two regions, by their machines, of each other. The first one serves city 1.
+pub async fn set_file(regions: [Vec<usize>; 2]) {
+    let [one, two] = regions.clone().map(|nodes| Vec::from_iter(nodes.into_iter().map(http)));
+    let file = json!({
+        "regions": { "1": { "nodes": one }, "2": { "nodes": two } },
+        "cities": { "1": [1, 2] },
+    });
+    for nodes in regions {
+        let set = operator(nodes).put("/v1/regions", file.clone()).await;
+        expect_success("setting the regions file", set);
+    }
+}
+
+/// Waits until the region of a node has the person at this path.
+pub async fn wait_for_copy(node: usize, path: &str) {
+    let is_copied = async || matches!(get_once(node, path).await, Ok((200, _))).then_some(());
+    poll_until("the next region has the person", is_copied).await;
+}
+
+/// Checks that the loss of the first region would prove something now. The error says why not.
+pub fn check_ready_for_loss(city: &City) -> Result<(), String> {
+    if !city.opened.get() || city.regions.uncopied_people.get() > 0 {
+        return Err("the next region does not have all people yet".into());
+    }
+    if !has_trip_before_pickup(&city.history.read()) {
+        return Err("no driver is on the way to a rider".into());
+    }
+    Ok(())
+}
+
+/// Takes the city in the second region as soon as the first one is lost.
+pub async fn take_over(city: Rc<City>) {
+    while !city.regions.is_lost.get() {
+        if city.is_closed() {
+            return;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    let mut operator = operator(city.cluster.first_of(1));
+    expect_success("taking the city", operator.post("/v1/regions/cities/1/take", json!({})).await);
+}
+
+/// Checks that a region which has returned neither continues its old searches nor has sent them on.
+/// Their riders have booked again. `at_end` has the records of the second region.
+pub async fn check_return(city: &City, at_end: &AtEnd) -> Vec<Violation> {
+    let machines = city.regions.returned.take();
+    if machines.is_empty() {
+        return Vec::new();
+    }
+    let mut operator = operator(machines);
+    let mut violations = Vec::new();
+    for (id, copy) in at_end.bookings.iter().filter(|(id, _)| id.region() == RegionId::FIRST) {
+        if copy.is().is_some_and(|copy| copy.trip.is_none()) {
+            violations
+                .push(Violation::new(INVARIANT, format!("{id} has come to the second region")));
+        }
+        if let Ok(booking) = operator.get(&format!("/v1/bookings/{id}")).await
+            && booking["status"] == "PENDING"
+        {
+            violations.push(Violation::new(INVARIANT, format!("{id} still searches: {booking}")));
+        }
+    }
+    violations
+}
