@@ -259,10 +259,7 @@ fn takeover_message(view: &Regions, city: u16) -> String {
             wallets.region
         ))
     });
-    let served = format!(
-        "region {region} serves city {city}; regions that are up know it within seconds, and send \
-         its waiting bookings"
-    );
+    let served = format!("region {region} serves city {city}");
     std::iter::once(served)
         .chain(wallets)
         .chain(silent)
@@ -295,12 +292,13 @@ fn status(view: &Regions, now: WallMs) -> String {
         let taken = served.filter(|served| served.epoch > 0);
         let taken = taken.map_or_else(String::new, |ServedCity { epoch, .. }| ago(*epoch, now));
         let fences = view.fences.get(city).into_iter().flatten();
-        let fences = fences.map(|(region, epoch)| format!("region {region} {}", ago(*epoch, now)));
+        let fences =
+            fences.map(|(region, epoch)| format!("region {region} ({})", ago(*epoch, now)));
         let fences = fences.collect::<Vec<_>>().join(", ");
         [city.to_string(), region, text(list.as_slice()), taken, fences]
     });
     let cities =
-        print::list(["city", "served by", "regions, best first", "moved", "fenced"], cities);
+        print::list(["city", "served by", "regions, best first", "moved", "missed a move"], cities);
     let drill = match &view.drill {
         None => "no drill yet; one starts each hour, or now with `hansom region drill`".to_owned(),
         Some(drill) if !drill.done => "a drill is running".to_owned(),
@@ -344,7 +342,7 @@ mod tests {
         let serving = BTreeMap::from([(7, ServedCity { epoch: 9, region: 2 })]);
         let mut view = Regions { this: 2, serving, ..Regions::default() };
         let text = takeover_message(&view, 7);
-        assert!(text.starts_with("region 2 serves city 7;") && !text.contains('\n'), "{text}");
+        assert_eq!(text, "region 2 serves city 7");
         view.silent = vec![1, 3];
         view.fences = BTreeMap::from([(7, BTreeMap::from([(1, 9), (3, 4)]))]);
         let text = takeover_message(&view, 7);

@@ -82,7 +82,7 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
         }
         if !access.before_ready {
             // This comes first, because a `NOT_READY` would keep apps in this region.
-            guard::check_region(http, &principal)?;
+            guard::check_region(http, &principal, roles)?;
             guard::check_serving(http)?;
         }
         let _own =

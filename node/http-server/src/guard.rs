@@ -1,6 +1,7 @@
 //! Middleware around every request: trace id, load shedding (limits on requests in progress),
 //! timeout, error bodies and metrics.
 
+use super::access::{DRIVER, RIDER, Roles};
 use super::origin_check;
 use super::principal::Principal;
 use super::problem::Problem;
@@ -141,8 +142,22 @@ pub fn check_serving(http: &HttpState) -> Result<(), Problem> {
 }
 
 /// Refuses a rider or driver while this node stands down. Staff stay, to repair the cluster.
-pub(crate) fn check_region(http: &HttpState, caller: &Principal) -> Result<(), Refusal> {
-    caller.identity().party().map_or(Ok(()), |_| http.host.check_not_standing_down())
+///
+/// A gateway, and any client of a node without tokens, need not say for whom it reads. It counts as
+/// an app if riders or drivers are among the `roles` of the endpoint.
+pub(crate) fn check_region(
+    http: &HttpState,
+    caller: &Principal,
+    roles: Roles,
+) -> Result<(), Refusal> {
+    let identity = caller.identity();
+    let may_be_app = matches!(identity, Identity::AuthDisabled | Identity::Gateway)
+        && (roles.contains(RIDER) || roles.contains(DRIVER));
+    if identity.party().is_some() || may_be_app {
+        http.host.check_not_standing_down()
+    } else {
+        Ok(())
+    }
 }
 
 /// Adds the headers with the node that the client reached, and with the trace id. Proxies must not

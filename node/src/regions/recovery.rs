@@ -43,7 +43,7 @@ pub enum RecoveryError {
     Tenants(String),
     #[error("--seal-keys: {0}")]
     SealKeys(String),
-    #[error("failed to send the rides: {0}; some may have arrived, and a repeat does no harm")]
+    #[error("failed to send the rides: {0}. Repeating the command does no harm")]
     Send(String),
 }
 

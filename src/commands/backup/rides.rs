@@ -15,6 +15,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use node::print;
 use node::regions::recovery::{Destination, Recovery, Ride, Status};
+use proto::record::Place;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -109,7 +110,9 @@ fn report(RecoverArgs { city, hours, .. }: &RecoverArgs, backup: &str, rides: &[
     format!(
         "Recovered {recovered} of {} rides from the backup {backup}.\n{}\n\
          Let the desk confirm each ride: cancellations, changes and new bookings since the backup \
-         are missing.",
+         are missing.\n\
+         Rides beyond {hours} hours are left out. If you book a ride again, cancel its original when \
+         that region returns.",
         rides.len(),
         print::list(["pickup", "booking", "phone", "from", "result"], rides.iter().map(row)),
     )
@@ -119,6 +122,7 @@ fn row(Ride { booking, phone, status }: &Ride) -> [String; 5] {
     let at =
         booking.pickup_at().and_then(|at| Timestamp::from_millisecond(at.0.cast_signed()).ok());
     let at = at.map(|at| at.to_zoned(TimeZone::system()).strftime("%F %R %Z").to_string());
+    let Place { address, point, .. } = &booking.pickup;
     let result = match status {
         Status::Recovered => "recovered",
         Status::NotStored => "NOT STORED: its rider may be unknown here; book it again",
@@ -131,7 +135,11 @@ fn row(Ride { booking, phone, status }: &Ride) -> [String; 5] {
         at.unwrap_or_default(),
         booking.id.to_string(),
         phone.as_ref().map(|phone| phone.0.clone()).unwrap_or_default(),
-        booking.pickup.address.clone(),
+        if address.is_empty() {
+            format!("{:.5},{:.5}", point.lat(), point.lng())
+        } else {
+            address.clone()
+        },
         result.to_owned(),
     ]
 }

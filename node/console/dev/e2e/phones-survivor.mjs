@@ -10,7 +10,11 @@ const settings = (stage) => ({ web_origins: [stage.url] });
 await scenario({ nodes: 3, secondRegion: true, settings }, async (stage) => {
     const { second } = stage;
     await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] });
-    const [ada, bob, dee] = [await stage.rider(), await stage.rider({ name: 'Bo Berg' }), await stage.driver()];
+    const [ada, bob, dee] = [
+        await stage.rider(),
+        await stage.rider({ name: 'Bo Berg' }),
+        await stage.driver(),
+    ];
     const book = async (person) => {
         const page = await openPhone(stage, person, PLACES.hotel);
         await page.click('Where to?');

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use utoipa::openapi::path::{Operation, PathItem};
 use utoipa::openapi::schema::{
-    AnyOfBuilder, ArrayItems, KnownFormat, Object, SchemaFormat, SchemaType, Type,
+    AdditionalProperties, AnyOfBuilder, ArrayItems, KnownFormat, Object, SchemaFormat, SchemaType,
+    Type,
 };
 use utoipa::openapi::{OpenApi, RefOr, Required, Schema};
 
@@ -122,6 +123,11 @@ fn complete_schema(schema: &mut RefOr<Schema>, ids: &IdSchemas) {
                 object.property_names = None;
             }
             object.properties.values_mut().for_each(|property| complete_schema(property, ids));
+            if let Some(AdditionalProperties::RefOr(values)) =
+                object.additional_properties.as_deref_mut()
+            {
+                complete_schema(values, ids);
+            }
         }
         Schema::Array(array) => {
             if let ArrayItems::RefOrSchema(items) = &mut array.items {

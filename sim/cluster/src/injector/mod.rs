@@ -31,7 +31,7 @@ const INVARIANTS_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval at which a flapping link changes.
 const FLAP_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long after its clients have left a lost region returns.
+/// How long after its clients have left a lost region returns at the earliest.
 const RETURN_DELAY: Duration = Duration::from_secs(3);
 
 /// A fault that has begun and not ended.
@@ -143,7 +143,8 @@ impl FaultInjector {
             let active = self.active.swap_remove(at);
             self.end(targets, active);
         }
-        if let Some((_, machines)) = self.returning.take_if(|(at, _)| *at <= now) {
+        let may_return = city.regions.may_return.get();
+        if let Some((_, machines)) = self.returning.take_if(|(at, _)| may_return && *at <= now) {
             tracing::info!(target: "sim_cluster::fault", "the lost region returns");
             machines.iter().for_each(|index| cluster.restart(targets.sim, *index));
             city.regions.returned.replace(machines);

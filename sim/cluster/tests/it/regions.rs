@@ -117,7 +117,9 @@ fn a_survivor_without_a_majority_sends_apps_on_also_after_a_restart() {
         assert_eq!(poll_until("the survivor stands down", redirect).await, 2);
         assert!(ms() - failed_at_ms < 20_000, "after {} ms", ms() - failed_at_ms);
         assert_eq!(driver.step(one, &trip, "arrive").await.redirect(), Some(2));
+        assert_eq!(one.get(&path).await.redirect(), Some(2), "without tokens, apps name nobody");
         one.get("/v1/sos").await.ok();
+        one.get("/v1/regions").await.ok();
         driver.back_up(two).await;
         driver.drive(two, &trip, &["start", "end"]).await;
 
@@ -199,6 +201,26 @@ fn a_false_alarm_loses_no_trip_and_doubles_no_bill() {
         rider.get(one, &format!("/v1/bookings/{booking}")).await.ok();
         driver.drive(one, &trip, &["start"]).await;
         world.set_link(true);
+        driver.step(one, &trip, "end").await.ok();
+        assert!(one.has_billed(&trip).await);
+        driver.back_up(two).await;
+        assert_eq!(two.trip(&trip).await.redirect(), Some(1), "region 2 never had it");
+    });
+}
+
+#[test]
+fn a_phone_that_comes_only_after_the_return_is_sent_back_and_ends_its_trip_there() {
+    simulate(1, async |world| {
+        let World { one, two, .. } = world;
+        let Ride { rider, driver, booking, trip } = world.assigned_ride().await;
+        world.fail_over().await;
+        world.restart(one).await;
+        let refused = driver.try_back_up(two).await.unwrap_err().to_string();
+        assert!(refused.contains("region 1 still serves"), "{refused}");
+        let path = format!("/v1/bookings/{booking}");
+        assert_eq!(rider.get(two, &path).await.redirect(), Some(1));
+        rider.get(one, &path).await.ok();
+        driver.drive(one, &trip, &["arrive", "start"]).await;
         driver.step(one, &trip, "end").await.ok();
         assert!(one.has_billed(&trip).await);
         driver.back_up(two).await;

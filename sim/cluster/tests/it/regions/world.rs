@@ -1,7 +1,7 @@
 //! Two regions, and riders and drivers who go exactly where a story sends them.
 
 use crate::story::{self, Faults};
-use api::client::{Client, Config, InMemory};
+use api::client::{BackupError, Client, Config, InMemory};
 use proto::slot::frozen_hash;
 use serde_json::{Value, json};
 use sim_cluster::clients::network::ClientNetwork;
@@ -281,12 +281,16 @@ impl Driver {
 
     /// Exchanges the phone's copies with a region. That brings its trip there if it is missing.
     pub(super) async fn back_up(&self, node: Node) {
+        self.try_back_up(node).await.expect("the exchange succeeds");
+    }
+
+    pub(super) async fn try_back_up(&self, node: Node) -> Result<(), BackupError> {
         let config = Config {
             transport: Some(Arc::new(ClientNetwork::default())),
             ..Config::new(NodeAddresses::new(vec![http(node.0)]), now_ms().into())
         };
         let client = Client::new(config, Arc::new(TrueClock)).expect("it has a transport");
         let id = self.id.parse().expect("a driver's id");
-        client.back_up(id, "test/1", &self.copies).await.expect("the exchange succeeds");
+        client.back_up(id, "test/1", &self.copies).await.map(drop)
     }
 }
