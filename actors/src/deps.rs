@@ -190,5 +190,8 @@ pub trait RandomSource: Send + Sync + 'static {
 /// Returns when the cluster was last restored from a backup, or recovered with losses.
 pub type RecoveredAt = Arc<dyn Fn() -> Option<WallMs> + Send + Sync>;
 
+/// Returns the feature level of the cluster, as this node knows it.
+pub type ClusterLevel = Arc<dyn Fn() -> proto::machine::Level + Send + Sync>;
+
 /// A condition on a city that may change while the node runs.
 pub type CityPredicate = Arc<dyn Fn(CityId) -> bool + Send + Sync>;

@@ -10,6 +10,7 @@ use domain::policy::rulebook::Rulebook;
 use parking_lot::RwLock;
 use proto::record::CityId;
 use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
+use proto::record::positions::cell::CarPosition;
 use proto::units::Clock;
 use proto::{Point, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +24,7 @@ pub const LEARNED_ETA_SWITCH: &str = "learned-eta";
 pub trait Eta: Send + Sync + 'static {
     /// Returns the time from each of these cars to one stop, in their order. A car can be on any street, but a
     /// stop is never on a motorway or in a tunnel.
-    fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64>;
+    fn to_one(&self, policy: &Policy, from: &[CarPosition], to: Point) -> Vec<u64>;
     /// Returns the time for each pair of indices into `places`, from the first to the second. A place to which
     /// no pair leads is a car.
     fn between(&self, policy: &Policy, places: &[Point], pairs: &[(usize, usize)]) -> Vec<u64> {
@@ -53,8 +54,8 @@ pub trait Eta: Send + Sync + 'static {
 pub struct StraightLine;
 
 impl Eta for StraightLine {
-    fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
-        from.iter().map(|place| self.drive(policy, *place, to).ms).collect()
+    fn to_one(&self, policy: &Policy, from: &[CarPosition], to: Point) -> Vec<u64> {
+        from.iter().map(|car| self.drive(policy, car.point, to).ms).collect()
     }
 
     fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive {
@@ -150,10 +151,16 @@ impl Estimates<'_> {
         }
     }
 
-    /// Returns the time from each of these places to one, in their order.
-    pub fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
-        let plain = self.plain.to_one(policy, from, to).into_iter().zip(from);
-        plain.map(|(ms, from)| self.corrected_ms(policy, [*from, to], ms)).collect()
+    /// Returns the time from each of these cars or places to one stop, in their order.
+    pub fn to_one(
+        &self,
+        policy: &Policy,
+        from: &[impl Into<CarPosition> + Copy],
+        to: Point,
+    ) -> Vec<u64> {
+        let from: Vec<CarPosition> = from.iter().map(|car| (*car).into()).collect();
+        let plain = self.plain.to_one(policy, &from, to).into_iter().zip(from);
+        plain.map(|(ms, car)| self.corrected_ms(policy, [car.point, to], ms)).collect()
     }
 
     /// Returns the time for each pair of indices into `places`, from the first to the second.

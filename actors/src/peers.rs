@@ -12,7 +12,8 @@ use membership::Membership;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::envelope::{Route, Subject};
-use proto::rpc::{ActorRequest, LastPosition, OneWay, Request, Rpc};
+use proto::record::Trip;
+use proto::rpc::{ActorRequest, GetTrip, LastPosition, OneWay, Request, Rpc};
 use proto::{DriverId, NodeId, Scope, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -85,6 +86,17 @@ impl Peers {
 
     pub(crate) async fn last_position(&self, driver: DriverId) -> Option<LastPosition> {
         self.locate([driver]).await.remove(&driver)
+    }
+
+    /// Returns true if the trip that this one follows has ended. The read is safe, because an ended
+    /// trip never begins again. A trip that was lost with its region counts as over.
+    pub(crate) async fn has_earlier_trip_ended(&self, trip: &Trip) -> Result<bool, Refusal> {
+        let Some(earlier) = trip.after else { return Ok(true) };
+        match self.request(GetTrip { trip: earlier }).await {
+            Ok(earlier) => Ok(earlier.state.is_over()),
+            Err(refusal) if refusal.code == Code::TripNotFound => Ok(true),
+            Err(refusal) => Err(refusal),
+        }
     }
 
     /// Sends a request soon, once. The caller must not depend on its effect.

@@ -2,8 +2,8 @@
 
 use crate::counters::Counters;
 use crate::deps::{
-    Alarms, CityPredicate, Context, Explanations, Fencing, Notifications, RandomSource,
-    RecoveredAt, Router, Sockets, Vault,
+    Alarms, CityPredicate, ClusterLevel, Context, Explanations, Fencing, Notifications,
+    RandomSource, RecoveredAt, Router, Sockets, Vault,
 };
 use crate::dispatch::Dispatcher;
 use crate::dispatch::candidates::Matcher;
@@ -97,6 +97,7 @@ pub struct RuntimeDeps {
     pub may_have_left: CityPredicate,
     /// Returns when the cluster was last restored from a backup, or recovered with losses.
     pub recovered_at: RecoveredAt,
+    pub level: ClusterLevel,
     /// Returns true if this region serves a city.
     pub serves: CityPredicate,
     /// Checks commands about rides from before an outage of this region.
@@ -225,6 +226,8 @@ fn build_infra(deps: &RuntimeDeps) -> Infra {
         eta: deps.eta.clone(),
         policy: deps.policy.clone(),
         off: deps.off.clone(),
+        level: deps.level.clone(),
+        recovered_at: deps.recovered_at.clone(),
         stages: deps.stages.clone(),
         seeded_bugs: deps.seeded_bugs,
         counters: Counters::default(),
@@ -255,7 +258,7 @@ fn build_services(
     infra: &Infra,
     cells: Arc<Cells>,
 ) -> (Arc<Handlers>, Arc<Matcher>) {
-    let RuntimeDeps { provider, recovered_at, explanations, serves, alarms, .. } = deps.clone();
+    let RuntimeDeps { provider, explanations, serves, alarms, .. } = deps.clone();
     let shedder = Arc::new(LoadShedder {
         env: infra.env.clone(),
         store: infra.store.clone(),
@@ -265,7 +268,7 @@ fn build_services(
     let searcher = Searcher::new(infra, &cells, deps.round_trip_max_ms);
     let matcher = Matcher::new(infra, &searcher, &shedder);
     let drivers = Drivers::new(infra, &cells.topology, deps.may_have_left.clone());
-    let payments = Payments::new(infra, outbox.clone(), provider, recovered_at);
+    let payments = Payments::new(infra, outbox.clone(), provider);
 
     // Dispatch and trips send each other messages, so one direction is a weak reference.
     let weak_trips = Arc::new(OnceLock::<Weak<Trips>>::new());

@@ -17,6 +17,7 @@ use crate::routing::query::{Endpoint, Streets};
 use crate::routing::route::{Leg, Route};
 use proto::Point;
 use proto::record::admin::map::MapBox;
+use proto::record::positions::cell::CarPosition;
 use std::path::Path;
 use std::sync::OnceLock;
 
@@ -178,8 +179,9 @@ impl Roads {
     }
 
     /// Returns the streets that a car may be on. These include motorways, bridges and tunnels.
-    pub fn snap_car(&self, car: Point) -> Result<Snap, SnapError> {
-        self.index.snap_car(&self.network, car)
+    /// For a car with a course, they are the near streets that lead in its direction.
+    pub fn snap_car(&self, car: impl Into<CarPosition>) -> Result<Snap, SnapError> {
+        self.index.snap_car(&self.network, car.into())
     }
 
     /// Returns the streets where a car stops for a pickup, a stop or a destination.
@@ -307,16 +309,17 @@ impl Roads {
 /// without streets is a straight line.
 pub fn line_through(
     roads: Option<&Roads>,
-    car: Option<Point>,
+    car: Option<CarPosition>,
     stops: &[Point],
 ) -> (Vec<Point>, bool) {
-    let places = [car.as_slice(), stops].concat();
+    let places = [car.map(|car| car.point).as_slice(), stops].concat();
     let mut points = Vec::from_iter(places.first().copied());
     let mut on_roads = true;
     for leg in places.windows(2) {
-        let snap = if car == Some(leg[0]) { Roads::snap_car } else { Roads::snap };
+        let car = car.filter(|car| car.point == leg[0]);
         let line = roads.and_then(|roads| {
-            Some(roads.line_between(&snap(roads, leg[0]).ok()?, &roads.snap(leg[1]).ok()?))
+            let from = car.map_or_else(|| roads.snap(leg[0]), |car| roads.snap_car(car));
+            Some(roads.line_between(&from.ok()?, &roads.snap(leg[1]).ok()?))
         });
         on_roads &= line.is_some();
         points.extend(line.unwrap_or_default());

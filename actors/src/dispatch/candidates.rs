@@ -18,22 +18,25 @@ use domain::matching::dispatch::{
     CANDIDATES_MAX, Findings, Outlook, Prospect, SEARCH_RADII_M, WIDEST_RADIUS_M, cost,
 };
 use domain::matching::empty_nodes::{EmptyNodes, SearchKey};
-use domain::matching::reassign::CheckResult;
+use domain::matching::reassign::Sighting;
 use domain::policy::Policy;
 use futures_util::future::join;
 use parking_lot::Mutex;
-use proto::record::Booking;
 use proto::record::matching::explain::SearchedNode;
 use proto::record::positions::cell::{Candidate, Competition, Demand, StatusFilter};
 use proto::record::positions::is_coarse;
 use proto::record::rides::booking::Need;
-use proto::rpc::{Found, LastPosition, Search};
+use proto::record::{Booking, Trip};
+use proto::rpc::{Found, Search};
 use proto::{DriverId, NodeId, Point, Scope};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Number of drivers in a search for a better one: those next to the pickup, some of whom were asked before.
 const REASSIGN_CANDIDATES: u16 = 16;
+
+/// A car that stands this near to a pickup has arrived, in straight metres.
+const AT_PICKUP_M: u32 = 100;
 
 /// Number of drivers in the first search for a quote. Only the best one counts.
 const QUOTE_CANDIDATES: u16 = 8;
@@ -146,7 +149,7 @@ impl Matcher {
             let queued =
                 queue::apply_queue_order(policy, (scope, pickup), turn, false, &mut nearby);
             for car in nearby.candidates.iter_mut().chain(&mut nearby.busy) {
-                car.point = blur_position(car.point);
+                *car = car.moved_to(blur_position(car.point));
             }
             let mut findings = self.add_driving_times(policy, wanted, nearby, queued);
             // The time that a ride still takes reveals no place, so only the way from its end is blurred.
@@ -155,7 +158,6 @@ impl Matcher {
                 car.eta_ms = self.env.eta.of(need.city).to_one(policy, &[end], pickup)[0];
             }
             findings.candidates.extend(&shared);
-            findings.competition.recent += 1; // the booking itself
             outlook = Outlook::of(&of_booking, attempt, findings);
             if outlook.pickup_s().is_some() {
                 break;
@@ -164,25 +166,36 @@ impl Matcher {
         outlook
     }
 
-    /// Returns how long a booking's driver still takes, and which free drivers are nearer to the
-    /// pickup.
+    /// Returns where the driver of an assigned trip is. `None` if their earlier trip is unreadable.
+    pub(super) async fn locate_driver(&self, booking: &Booking, trip: &Trip) -> Option<Sighting> {
+        let (car, has_ended) =
+            join(self.peers.last_position(trip.driver), self.peers.has_earlier_trip_ended(trip))
+                .await;
+        let (policy, eta) =
+            (self.env.policy.load().of(booking), self.env.eta.of(booking.need.city));
+        // A coarse fix does not prove that the driver is far away.
+        let car = car.filter(|car| !is_coarse(car.accuracy_m));
+        let pickup = booking.pickup.point;
+        let drive_ms = car.map(|car| {
+            // A car that stands just past the pin on a one-way street need not drive round.
+            let waits = car.course.is_none() && distance_m(car.point, pickup) <= AT_PICKUP_M;
+            if waits { 0 } else { eta.to_one(&policy, &[car], pickup)[0] }
+        });
+        Some(Sighting { drive_ms, is_on_earlier_trip: !has_ended.ok()? })
+    }
+
+    /// Returns the free drivers around the pickup of a booking that has a driver.
     pub(super) async fn find_alternative_drivers(
         &self,
-        driver: DriverId,
         booking: &Booking,
-    ) -> Option<CheckResult> {
+        radius_m: u32,
+    ) -> Vec<Prospect> {
         let Env { policy, eta, clock, .. } = &*self.env;
-        let policy = policy.load().of(booking);
-        let pickup = booking.pickup.point;
-        // A coarse fix does not prove that the driver is far away.
-        let LastPosition { point, .. } =
-            self.peers.last_position(driver).await.filter(|car| !is_coarse(car.accuracy_m))?;
-        let eta = eta.of(booking.need.city);
-        let left_ms = eta.to_one(&policy, &[point], pickup)[0];
-        let scope = self.env.scope_of(booking.id.slot());
+        let (policy, eta) = (policy.load().of(booking), eta.of(booking.need.city));
+        let (pickup, scope) = (booking.pickup.point, self.env.scope_of(booking.id.slot()));
         let wanted = NearbyQuery {
             center: pickup,
-            radius_m: distance_m(pickup, point).clamp(1, WIDEST_RADIUS_M),
+            radius_m,
             need: Some(booking.need),
             seek: StatusFilter::Free,
             max: REASSIGN_CANDIDATES,
@@ -193,14 +206,11 @@ impl Matcher {
         let mut near = self.searcher.nearby_at_owners(wanted).await.candidates;
         // Drivers in a queue zone are offered in queue order.
         near.retain(|car| policy.queue_zones.at(scope, car.point).is_none());
-        let places: Vec<Point> = near.iter().map(|car| car.point).collect();
-        let etas_ms = eta.to_one(&policy, &places, pickup);
+        let etas_ms = eta.to_one(&policy, &near, pickup);
         let now = clock.wall();
         let near = near.into_iter().zip(etas_ms);
-        let near = near
-            .map(|(car, eta_ms)| Prospect::free(car, eta_ms, now).with_inaccuracy(&policy))
-            .collect();
-        Some(CheckResult { left_ms, near })
+        near.map(|(car, eta_ms)| Prospect::free(car, eta_ms, now).with_inaccuracy(&policy))
+            .collect()
     }
 
     /// Queries the owners of the cells, and returns their cars and what each one was asked. A far search queries all
@@ -297,8 +307,7 @@ impl Matcher {
             mut candidates, mut ending, busy, partial, dropped, competition, ..
         } = nearby;
         candidates.truncate(max.into());
-        let places: Vec<Point> = candidates.iter().map(|candidate| candidate.point).collect();
-        let etas_ms = self.env.eta.of(need.city).to_one(policy, &places, pickup);
+        let etas_ms = self.env.eta.of(need.city).to_one(policy, &candidates, pickup);
         let now = self.env.clock.wall();
         let prospects = candidates.into_iter().zip(etas_ms);
         let mut candidates: Vec<Prospect> = prospects
@@ -334,8 +343,7 @@ impl Matcher {
             |car: &Candidate| eta_ms(car.distance_m, policy.speed_cms, policy.detour_pct);
         let mut etas_ms: Vec<u64> = cars.iter().map(straight_ms).collect();
         if etas_ms.iter().all(|ms| *ms > cap_ms) {
-            let places: Vec<Point> = cars.iter().map(|car| car.point).collect();
-            etas_ms = eta.to_one(policy, &places, wanted.pickup);
+            etas_ms = eta.to_one(policy, &cars, wanted.pickup);
         }
         let near = cars.into_iter().zip(etas_ms).filter(|(_, ms)| *ms <= cap_ms);
         near.map(|(car, _)| car.driver).collect()

@@ -116,9 +116,9 @@ impl Offers {
         }
         can_accept(&record, now)?;
         let seen = self.peers.last_position(driver).await;
-        let LastPosition { point, .. } = seen.ok_or(Code::DriverNotSeen)?;
+        let car @ LastPosition { point, .. } = seen.ok_or(Code::DriverNotSeen)?;
         let pickup = booking.pickup.point;
-        let eta_ms = eta.of(booking.need.city).to_one(&policy.load(), &[point], pickup)[0];
+        let eta_ms = eta.of(booking.need.city).to_one(&policy.load(), &[car], pickup)[0];
         Ok(RankedCandidate {
             driver,
             rank: None,

@@ -275,7 +275,7 @@ impl DispatchActor {
             return; // Drivers in a queue zone are offered in queue order.
         }
         let eta = eta.of(booking.need.city);
-        let eta_ms = eta.to_one(&policy.load(), &[car.point], booking.pickup.point)[0];
+        let eta_ms = eta.to_one(&policy.load(), &[car], booking.pickup.point)[0];
         let prospect = Prospect::free(car, eta_ms, clock.wall()).with_inaccuracy(&policy.load());
         self.step(ctx, Event::Woken(prospect)).await;
     }

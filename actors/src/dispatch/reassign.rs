@@ -1,12 +1,12 @@
 //! The reassign actor, for a booking whose driver is on the way. It carries out what the core decides
 //! about a better driver.
 //!
-//! It runs while the policy allows a change and the driver has not arrived, and searches once every
-//! few seconds. Its state is soft, except for the offer in progress, which the record contains.
+//! It runs until the driver arrives. Most drivers are near and punctual, so their bookings never get
+//! this actor: the scan for open work starts it only when they are overdue. Its state is soft,
+//! except for the offer in progress, which the record contains.
 //!
 //! # Not done
-//! * After a change of its partition's leader, a booking is watched only if it had an offer in
-//!   progress.
+//! * With a new leader of its partition, a driver who has stalled gets their whole patience again.
 //! * The gain is computed when the better driver is asked, not when they accept.
 
 use super::candidates::Matcher;
@@ -17,22 +17,20 @@ use crate::infra::Infra;
 use crate::retry::RETRY_DELAY;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
-use domain::matching::dispatch::RankedCandidate;
-use domain::matching::reassign::{Effect, Event, ReassignSearch, Start, is_protected};
+use domain::matching::dispatch::cost::BookingFactors;
+use domain::matching::dispatch::{Origin, RankedCandidate};
+use domain::matching::reassign::{
+    Effect, Event, ReassignSearch, Start, grace_ms, may_gain, may_replace, window_ms,
+};
 use domain::policy::Policy;
-use domain::rides::booking::{accepted_offer, pending, reassign};
+use domain::rides::booking::{accepted_offer, pending, reassign, schedule};
 use ledger::Partitions;
 use proto::record::command::Command;
-use proto::record::rides::itinerary::Company;
 use proto::record::{Booking, BookingState, Key, Trip, TripState};
-use proto::{BookingId, Code, DriverId, GroupId, TripId};
+use proto::{BookingId, Code, GroupId, TripId};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;
-
-/// Priority of a claim on a better driver, in milliseconds. It is below that of every booking
-/// without a driver, however long the ride that counts against it.
-const PRIORITY_MS: i64 = -24 * 60 * 60 * 1_000;
 
 pub(crate) enum Message {
     /// Read the record and continue from it.
@@ -67,7 +65,6 @@ pub(crate) struct ReassignActor {
 struct ActiveSearch {
     /// The booking when the watch began.
     booking: Booking,
-    driver: DriverId,
     trip: TripId,
     search: ReassignSearch,
 }
@@ -161,20 +158,37 @@ impl ReassignActor {
             return ctx.stop_when_drained();
         };
         let Env { clock, policy, .. } = &*self.env;
-        let policy = Policy::clone(&policy.load().of(&booking));
-        let (won, scope) = (accepted_offer(&booking), self.env.scope_of(self.id.slot()));
+        let (policy, now) = (Policy::clone(&policy.load().of(&booking)), clock.wall());
+        let won = accepted_offer(&booking);
+        // The driver of a ride for later has accepted with time to spare, so there is no gain.
+        let is_for_now = booking.pickup_at().is_none();
+        // One who is overdue already is judged by their progress.
+        let on_time = won.filter(|offer| is_for_now && now < offer.spec.pickup_by);
+        let driven_ms = on_time.map_or(u64::MAX, |offer| now.since(offer.created_at));
+        let is_next =
+            self.store.applied(Key::Trip(trip)).is_some_and(|it: Trip| it.after.is_some());
+        let is_scheduled = schedule::is_booked_ahead(&booking);
         let start = Start {
+            may_replace: may_replace(&policy, self.env.scope_of(self.id.slot()), &booking),
             changes: u16::try_from(reassign::changes(&booking)).unwrap_or(u16::MAX),
             attempt: booking.attempt,
             passed_over: reassign::passed_over(&booking).collect(),
             pending: pending(&booking).next().cloned(),
-            driven_ms: won.map_or(0, |offer| clock.wall().since(offer.created_at)),
-            is_protected: won.is_none_or(|offer| is_protected(&policy, scope, &booking, offer)),
+            window_ms: window_ms(&policy, driven_ms),
+            is_next: is_next && is_for_now,
+            due_in_ms: won.map_or(0, |offer| offer.spec.pickup_by.since(now)),
+            grace_ms: grace_ms(&policy, &booking),
+            factors: BookingFactors {
+                age_ms: u32::try_from(now.since(booking.opened_at)).unwrap_or(u32::MAX),
+                ride_ms: booking.quote.estimate.map_or(0, |it| u64::from(it.duration_s) * 1_000),
+                origin: Origin { is_scheduled, ..Origin::default() },
+                ..BookingFactors::default()
+            },
         };
         let mut effects = Vec::new();
         debug!(%driver, "reassignment search started");
         let search = ReassignSearch::begin(clock.mono(), policy, start, &mut effects);
-        self.running = Some(ActiveSearch { booking, driver, trip, search });
+        self.running = Some(ActiveSearch { booking, trip, search });
         self.perform_effects(ctx, effects).await;
     }
 
@@ -190,14 +204,20 @@ impl ReassignActor {
         for effect in effects {
             let Some(running) = &self.running else { return };
             match effect {
-                Effect::Look => self.search(ctx, running),
-                // Always as contended, so that bookings without a driver come first.
-                Effect::Claim(candidate) => {
-                    let claim = (self.id, candidate);
-                    self.offers.spawn_claim(ctx, claim, PRIORITY_MS, true, Event::Claimed);
+                Effect::Locate => self.locate_driver(ctx, running),
+                Effect::Search { radius_m } => {
+                    let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
+                    ctx.pipe_to_self(async move {
+                        Event::Found(matcher.find_alternative_drivers(&booking, radius_m).await)
+                    });
                 }
-                Effect::Start(candidate, attempt) => {
-                    self.record_offer(ctx, running, candidate, attempt);
+                // Always as contended, so that bookings without a driver can come first.
+                Effect::Claim { candidate, priority_ms } => {
+                    let claim = (self.id, candidate);
+                    self.offers.spawn_claim(ctx, claim, priority_ms, true, Event::Claimed);
+                }
+                Effect::Start { candidate, attempt, changes_max } => {
+                    self.record_offer(ctx, running, candidate, attempt, changes_max);
                 }
                 Effect::Hold(offer) => self.offers.spawn_send(ctx, *offer, Event::Held),
                 Effect::EndOffer(offer, cause) => {
@@ -221,12 +241,21 @@ impl ReassignActor {
         }
     }
 
-    fn search(&self, ctx: &Context<Self>, running: &ActiveSearch) {
+    fn locate_driver(&self, ctx: &Context<Self>, running: &ActiveSearch) {
+        let trip = self.store.applied::<Trip>(Key::Trip(running.trip));
+        let Some(trip) = trip.filter(|trip| trip.state == TripState::Assigned) else {
+            // This actor has missed the message, and would otherwise watch for ever.
+            ctx.send(Message::TripAdvanced(running.trip));
+            return;
+        };
+        if is_abandoned(&self.env, &trip) {
+            ctx.send(Event::Kept);
+            return;
+        }
         let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
-        let driver = running.driver;
-        ctx.pipe_to_self(async move {
-            Event::Looked(matcher.find_alternative_drivers(driver, &booking).await)
-        });
+        ctx.pipe_to_self(
+            async move { Event::Located(matcher.locate_driver(&booking, &trip).await) },
+        );
     }
 
     /// Records the offer before the driver is held.
@@ -236,11 +265,10 @@ impl ReassignActor {
         running: &ActiveSearch,
         candidate: RankedCandidate,
         attempt: u16,
+        max: u16,
     ) {
         let offer = self.offers.create(&running.booking, candidate, attempt);
-        let policy = self.env.policy.load().of(&running.booking);
-        let max = policy.reassign_max;
-        let rest_ms = policy.reassign_rest_ms;
+        let rest_ms = self.env.policy.load().of(&running.booking).reassign_rest_ms;
         let command = Command::Reassign { offer: offer.clone(), max, rest_ms };
         self.offers.spawn_record(ctx, offer, command, move |_, ctx, recorded| match recorded {
             Err(code) if code.retryable() => recover_later(ctx), // It may have been recorded.
@@ -258,28 +286,43 @@ fn driver_kept_event(moved: TripId, current: Option<TripId>) -> Option<Event> {
     (current == Some(moved)).then_some(Event::Kept)
 }
 
+/// Returns true if the rider of an assigned trip may have left long ago, so that another car would
+/// drive in vain. A trip from a restored backup may even have been driven.
+fn is_abandoned(env: &Env, trip: &Trip) -> bool {
+    env.clock.wall().since(trip.spec.pickup_by) > env.policy.load().desk_ttl_ms.into()
+        || (env.recovered_at)().is_some_and(|at| trip.id.created_at() < at)
+}
+
 /// Reads the record again after a pause, because the outcome of a command is unknown.
 fn recover_later(ctx: &Context<ReassignActor>) {
     ctx.send_after(RETRY_DELAY, Message::Recover);
 }
 
 impl Dispatcher {
-    /// Starts to watch for a better driver, if the policy allows a change. Called when a trip was
-    /// created, and when its driver repeats the accept.
-    pub(crate) fn trip_assigned(&self, trip: &Trip) {
-        let message = Message::Assigned(trip.id);
-        if trip.state != TripState::Assigned {
+    /// Watches that the driver of a trip comes, if they could be replaced now. Called when the trip
+    /// was created, when its driver repeats the accept, and by each scan for open work.
+    pub(crate) fn watch_pickup(&self, trip: &Trip) {
+        let message = || Message::Assigned(trip.id);
+        if trip.state != TripState::Assigned
+            || self.reassigns.send_if_running(trip.booking, message())
+        {
             return;
         }
-        let is_private = trip.spec.company == Company::Alone && trip.pickup_at.is_none();
         let Env { policy, clock, .. } = &*self.env;
-        let policy = policy.load();
-        // Most drivers are so near that no other can gain enough. Their bookings need no actor.
-        let may_gain = trip.spec.pickup_by.since(clock.wall()) >= policy.reassign_gain_ms.into();
-        if is_private && trip.after.is_none() && policy.reassign_max > 0 && may_gain {
-            self.reassigns.send(trip.booking, message);
-        } else {
-            self.reassigns.send_if_running(trip.booking, message);
+        let (book, due_in_ms) = (policy.load(), trip.spec.pickup_by.since(clock.wall()));
+        // Most drivers are so near that no other can gain enough.
+        let may_gain = trip.after.is_some() || may_gain(&book, due_in_ms);
+        let may_replace = |booking: Booking| {
+            may_replace(&book.of(&booking), self.env.scope_of(booking.id.slot()), &booking)
+        };
+        // A driver next door is overdue as soon as they have read the offer.
+        let has_had_time = clock.wall().since(trip.id.created_at()) >= book.reassign_rest_ms.into();
+        let is_overdue = due_in_ms == 0 && has_had_time;
+        if (is_overdue || may_gain && trip.pickup_at.is_none())
+            && !is_abandoned(&self.env, trip)
+            && self.store.applied(Key::Booking(trip.booking)).is_some_and(may_replace)
+        {
+            self.reassigns.send(trip.booking, message());
         }
     }
 
@@ -295,14 +338,6 @@ impl Dispatcher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use domain::matching::dispatch::cost::{self, BookingFactors};
-
-    #[test]
-    fn a_booking_without_a_driver_comes_first_even_with_a_long_ride() {
-        let factors = BookingFactors { ride_ms: 4 * 60 * 60 * 1_000, ..BookingFactors::default() };
-        let policy = Policy { ride_weight_pct: 100, ..Policy::default() };
-        assert!(cost::priority_ms(&policy, factors) > PRIORITY_MS);
-    }
 
     #[test]
     fn the_end_of_a_trip_releases_nobody_if_another_driver_has_the_booking() {

@@ -281,7 +281,7 @@ impl Processor {
     ) -> Result<Option<Intent>, ProviderError> {
         // A trip with a date in the future began under a wrong clock, perhaps before the restore.
         let created_at = self.id.created_at();
-        let is_restored = (self.recovered_at)()
+        let is_restored = (self.env.recovered_at)()
             .is_some_and(|at| created_at <= at || self.env.clock.wall() < created_at);
         if !is_restored && payment.review.is_none() && self.id.region() == self.env.region {
             return Ok(None);

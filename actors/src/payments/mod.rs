@@ -16,7 +16,6 @@ mod collect;
 mod refund;
 
 use crate::IN_FLIGHT_MAX;
-use crate::deps::RecoveredAt;
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::outbox::Outbox;
@@ -112,7 +111,6 @@ struct Processor {
     store: Arc<Store>,
     outbox: Arc<Outbox>,
     provider: Arc<dyn Provider>,
-    recovered_at: RecoveredAt,
     in_flight: Arc<InFlight>,
 }
 
@@ -344,7 +342,6 @@ impl Payments {
         infra: &Infra,
         outbox: Arc<Outbox>,
         provider: Arc<dyn Provider>,
-        recovered_at: RecoveredAt,
     ) -> Arc<Self> {
         let in_flight = Arc::new(InFlight::new());
         let actors = infra.mailboxes({
@@ -358,7 +355,6 @@ impl Payments {
                     store: infra.store.clone(),
                     outbox: outbox.clone(),
                     provider: provider.clone(),
-                    recovered_at: recovered_at.clone(),
                     in_flight: in_flight.clone(),
                 },
             }

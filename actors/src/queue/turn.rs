@@ -95,6 +95,7 @@ impl QueueActor {
             rating_gap: 0,
             idle_since,
             has_missed_offer: false,
+            course: None,
         }
     }
 }

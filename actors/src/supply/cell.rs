@@ -6,7 +6,7 @@ use super::ownership::Ownership;
 use domain::geo;
 use domain::policy::Policy;
 use domain::positions::board::{Board, WAITING_MAX, WOKEN_BOOKINGS_MAX};
-use domain::positions::demand::{DemandCounts, NEW_BOOKING_MS};
+use domain::positions::demand::{DemandCounts, NEW_BOOKING_MS, Rivals};
 use domain::positions::index::{AreaCounts, AvailabilityChange, Hits, PingOutcome, Query, Supply};
 use domain::positions::recent::{RecentRiders, Rider};
 use h3o::{CellIndex, Resolution};
@@ -15,6 +15,7 @@ use proto::record::VehicleType;
 use proto::record::positions::cell::{
     Candidate, Demand, Ping, PingCounts, PingResult, Sharing, SharingQuery,
 };
+use proto::record::rides::booking::Need;
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{AreaCount, LastPosition};
 use proto::{BookingId, DriverId, MonoMs, Point, Scope, Slot, Tenancy};
@@ -188,26 +189,19 @@ impl Cell {
     pub(crate) fn waiting_near(
         &self,
         scope: Scope,
-        (center, radius_m): (Point, u32),
+        circle: (Point, u32),
+        need: Need,
         except: Option<BookingId>,
         now: MonoMs,
     ) -> u32 {
-        let count = |it: &Market| it.board.waiting_near(center, radius_m, except, WAITING_MAX, now);
+        let count = |it: &Market| it.board.waiting_near(circle, need, except, WAITING_MAX, now);
         self.state.lock().markets(scope).map(count).sum()
     }
 
-    /// Returns how many bookings were made in this cell's part of a circle in the last five minutes.
-    pub(crate) fn recent_near(
-        &self,
-        scope: Scope,
-        (center, radius_m): (Point, u32),
-        now: MonoMs,
-    ) -> u32 {
-        self.state
-            .lock()
-            .markets(scope)
-            .map(|it| it.pressure.count_near(center, radius_m, now))
-            .sum()
+    /// Returns this cell's part of [`DemandCounts::count_rivals`].
+    pub(crate) fn recent_rivals(&self, scope: Scope, rivals: &Rivals, now: MonoMs) -> u32 {
+        let count = |it: &Market| it.pressure.count_rivals(rivals, now);
+        self.state.lock().markets(scope).map(count).sum()
     }
 
     /// Returns the r7 cell of a place, or `None` if the place does not belong to this ring key.
@@ -273,9 +267,33 @@ impl Cell {
         if !state.supply.is_fresh(car.driver, now, policy.fresh_ms.into()) {
             return Vec::new();
         }
+        self.bookings_to_wake(&mut state, &car, availability, policy, now)
+    }
+
+    /// Returns the bookings to wake for each free driver whose phone is back after a silence.
+    pub(super) fn take_returned(
+        &self,
+        policy: &Policy,
+        now: MonoMs,
+    ) -> Vec<Vec<(BookingId, Candidate)>> {
+        let mut state = self.state.lock();
+        let returned = state.supply.take_returned().into_iter();
+        returned
+            .map(|(car, it)| self.bookings_to_wake(&mut state, &car, &it, policy, now))
+            .collect()
+    }
+
+    fn bookings_to_wake(
+        &self,
+        state: &mut State,
+        car: &Candidate,
+        availability: &DriverAvailability,
+        policy: &Policy,
+        now: MonoMs,
+    ) -> Vec<(BookingId, Candidate)> {
         let eta_ms = |distance_m| geo::eta_ms(distance_m, policy.speed_cms, policy.detour_pct);
-        let board = &self.market(&mut state, car.driver.slot()).board;
-        board.wake(&car, availability, eta_ms, WOKEN_BOOKINGS_MAX, now)
+        let board = &self.market(state, car.driver.slot()).board;
+        board.wake(car, availability, eta_ms, WOKEN_BOOKINGS_MAX, now)
     }
 
     /// Returns the last known positions of those drivers who are in this cell.

@@ -37,6 +37,7 @@ use domain::positions::index::Supply;
 use ledger::Partitions;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::positions::cell::{Candidate, Sighting};
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{LastPosition, Wake};
@@ -200,7 +201,13 @@ impl SupplyActor {
 
     fn tick(&mut self, ctx: &Context<Self>) {
         let now = self.env.clock.mono();
+        for woken in self.cell.take_returned(&self.env.policy.load(), now) {
+            self.wake(ctx, woken);
+        }
         let mut state = self.cell.state.lock();
+        if (self.env.level)() >= Level::SECOND {
+            state.supply.keep_courses();
+        }
         state.supply.expire(now, DRIVER_EVICTION_AGE_MS, DRIVERS_PER_TICK_MAX);
         for market in state.markets.values_mut() {
             market.board.expire(now);

@@ -17,7 +17,7 @@ use domain::geo::SEARCH_RADIUS_MAX_M;
 use domain::matching::dispatch::Prospect;
 use domain::matching::hedge::Hedge;
 use domain::policy::Policy;
-use domain::positions::index::{BUSY_CARS_MAX, ENDING_RIDES_MAX, Query};
+use domain::positions::index::{BUSY_CARS_MAX, ENDING_RIDES_MAX, Hits, Query};
 use futures_util::future::{FusedFuture, join_all};
 use futures_util::{FutureExt, future};
 use membership::NearbyKey;
@@ -210,12 +210,12 @@ impl Searcher {
 
     /// Returns the nearest drivers in this node's cells and warm copies, apart from those `searched` already. It visits
     /// only cells that exist, so empty land costs nothing.
-    pub(crate) fn search_far(&self, query: Query, searched: &BTreeSet<u64>, now: MonoMs) -> Found {
+    pub(crate) fn search_far(&self, query: Query, searched: &BTreeSet<u64>, now: MonoMs) -> Hits {
         let placement = self.topology.placement();
         let is_owned = |key| placement.view.cell_owner(key) == Some(self.env.node);
         let is_left = |key| !searched.contains(&key);
         let mut query = Query { ending_m: 0, ..query };
-        let mut found = Found::default();
+        let mut found = Hits::default();
         for (nearest_m, cell) in self.cells.table.by_distance(query.center, is_left) {
             if nearest_m > query.radius_m + query.margin_m() {
                 break;
@@ -241,8 +241,8 @@ impl Searcher {
         let eta = self.env.eta.of(city);
         let ends: Vec<Point> = ending.iter().map(|it| it.ends).collect();
         let prospect = |(it, eta_ms): (Ending, u64)| {
-            let free_in_ms = eta.to_one(policy, &[it.car.point], it.ends)[0];
-            let car = Candidate { point: it.ends, ..it.car };
+            let free_in_ms = eta.to_one(policy, &[it.car], it.ends)[0];
+            let car = it.car.moved_to(it.ends);
             Prospect::ending(car, eta_ms, free_in_ms).with_inaccuracy(policy)
         };
         ending.into_iter().zip(eta.to_one(policy, &ends, pickup)).map(prospect).collect()

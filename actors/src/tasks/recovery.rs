@@ -11,7 +11,7 @@ use crate::requests::phone_backup::PhoneBackups;
 use crate::store::Store;
 use crate::supervisor::Supervisor;
 use crate::trip::Trips;
-use crate::{driver, queue, trip};
+use crate::{driver, queue};
 use futures_util::stream;
 use futures_util::stream::StreamExt;
 use ledger::Leadership;
@@ -146,7 +146,7 @@ impl Recovery {
             Ok(Key::Due(at, id)) if is_due(at) => self.dispatcher.open_scheduled(id),
             Ok(Key::PaymentDue(at, id)) if is_due(at) => self.payments.resume(id),
             Ok(Key::Driver(id)) => self.drivers.actors.send(id, driver::Message::Recover),
-            Ok(Key::Trip(id)) => self.trips.actors.send(id, trip::Message::Recover),
+            Ok(Key::Trip(id)) => self.trips.recover(id),
             Ok(Key::Queue(id)) => self.queues.actors.send(id, queue::Message::Poll),
             Ok(Key::Rider(id)) => self.outbox.flush(id),
             Ok(Key::Payment(id) | Key::Refunds(id)) => self.payments.resume(id),

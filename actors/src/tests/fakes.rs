@@ -22,7 +22,7 @@ use proto::{
 };
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -60,6 +60,8 @@ pub(super) struct Fakes {
     pub(super) charges: AtomicU64,
     /// The response of another node to the next search.
     pub(super) found_by_peer: Mutex<Option<Found>>,
+    /// While it is false, the periodic scan finds nothing, so only the supervisor can resume work.
+    pub(super) lists_open_work: AtomicBool,
     machine: Mutex<Machine>,
     archive: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
     sequence: AtomicU64,
@@ -75,6 +77,7 @@ impl Fakes {
             ),
             charges: AtomicU64::new(0),
             found_by_peer: Mutex::default(),
+            lists_open_work: AtomicBool::new(false),
             machine: Mutex::default(),
             archive: Mutex::default(),
             sequence: AtomicU64::new(1),
@@ -126,8 +129,8 @@ impl Ledger for Fakes {
         unimplemented!()
     }
     fn open_work(&self, _: GroupId) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Refused>> {
-        // The periodic scan finds nothing, so only the supervisor can resume work.
-        ok(Vec::new())
+        let is_listed = self.lists_open_work.load(Relaxed);
+        ok(if is_listed { self.machine.lock().open_work() } else { Vec::new() })
     }
     fn event_page(
         &self,

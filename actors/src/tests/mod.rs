@@ -3,8 +3,10 @@
 mod fakes;
 mod fixes;
 mod panics;
+mod pickups;
 mod rides;
 mod supervisor;
+mod villages;
 
 use crate::deps::Context;
 use crate::eta::{Estimator, StraightLine};
@@ -39,6 +41,13 @@ async fn advance(ms: u64) {
 fn offset(north: i32, east: i32) -> Point {
     let (lat, lng) = point().to_e7();
     Point::from_e7(lat + north * 10_000, lng + east * 10_000).unwrap()
+}
+
+/// Returns the place from which a car needs this long to the sample pickup, in seconds.
+fn away(drive_s: u64) -> Point {
+    // By default, a car gets 4.6 m nearer in a second, which is 415 ten-millionths of a degree.
+    let (lat, lng) = point().to_e7();
+    Point::from_e7(lat + i32::try_from(drive_s * 415).unwrap(), lng).unwrap()
 }
 
 /// The actors of one node, with the rider `ada`.
@@ -88,6 +97,7 @@ impl World {
             monitor: Default::default(),
             may_have_left: Arc::new(|_| false),
             recovered_at: Arc::new(|| None),
+            level: Arc::new(|| proto::machine::Level::KNOWN),
             serves: Arc::new(|_| true),
             fencing: fakes.clone(),
             figures: Arc::new(Default::default),

@@ -27,7 +27,7 @@ use ledger::Partitions;
 use live_positions::ActiveTrips;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
-use proto::record::{Key, Trip};
+use proto::record::{Key, Trip, TripState};
 use proto::rpc::{LastPosition, ReleaseDriver, Request, Rpc};
 use proto::{BookingId, GroupId, PaymentId, TripId, WallMs};
 use safety::Checks;
@@ -274,12 +274,26 @@ impl Trips {
         })
     }
 
-    /// Returns true if an open trip needs no recovery. A trip in progress needs no actor, but one that has
-    /// ended does until its driver is released.
+    /// Starts the actors that an open trip needs and lacks. A trip in progress needs none, but one
+    /// that has ended does until its driver is released.
+    pub(crate) fn recover(&self, id: TripId) {
+        let needs_actor = match self.store.applied::<Trip>(Key::Trip(id)) {
+            Some(trip) if trip.state == TripState::Assigned => {
+                self.dispatcher.watch_pickup(&trip);
+                trip.after.is_some() && !self.actors.contains(id)
+            }
+            Some(trip) => trip.release_due || !self.live.has(id),
+            None => true,
+        };
+        if needs_actor {
+            self.actors.send(id, Message::Recover);
+        }
+    }
+
+    /// Returns true if a trip's own actor attends to all of its open work.
     pub(crate) fn is_attended(&self, id: TripId) -> bool {
-        let is_release_due =
-            || self.store.applied(Key::Trip(id)).is_none_or(|trip: Trip| trip.release_due);
-        self.actors.contains(id) || self.live.has(id) && !is_release_due()
+        let is_assigned = |trip: Trip| trip.state == TripState::Assigned;
+        self.actors.contains(id) && !self.store.applied(Key::Trip(id)).is_some_and(is_assigned)
     }
 
     /// Returns the age of the oldest trip under way, in milliseconds. 0 if there is none.

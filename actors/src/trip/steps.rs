@@ -12,7 +12,7 @@ use proto::record::command::{
 };
 use proto::record::rides::itinerary::Company;
 use proto::record::{Booking, Initiator, Key, Trip, TripState};
-use proto::rpc::{AssignBooking, GetTrip, LastPosition};
+use proto::rpc::{AssignBooking, LastPosition};
 use proto::{BookingId, TripId};
 
 impl Trips {
@@ -22,7 +22,7 @@ impl Trips {
         let (trip, rules) = (self.env.trip_id(booking.slot()), self.rules_for(booking));
         let command = Command::Assign { booking, offer, driver, trip, card, after, rules };
         let trip: Trip = self.store.propose(None, command).await?;
-        self.dispatcher.trip_assigned(&trip);
+        self.dispatcher.watch_pickup(&trip);
         if trip.after.is_some() {
             // Its actor makes sure that it does not wait for the earlier trip for ever.
             self.actors.send(trip.id, Message::Recover);
@@ -77,7 +77,7 @@ impl Trips {
         };
         let is_clear = begins
             && (trip.state != TripState::Assigned
-                || has_earlier_trip_ended(&self.peers, &trip).await?);
+                || self.peers.has_earlier_trip_ended(&trip).await?);
         let may_charge = matches!(step, TripStep::Start { .. })
             && domain::rides::trip::waiting::is_past_free_time(&trip, self.env.clock.wall());
         let needs_car = has_place || may_charge || cancels && trip.state == TripState::Arrived;
@@ -129,17 +129,6 @@ impl Trips {
 pub(super) async fn last_position(peers: &Peers, trip: &Trip) -> Option<LastPosition> {
     let driver = Some(trip.driver).filter(|_| trip.top_speed_kmh > 0)?;
     peers.last_position(driver).await
-}
-
-/// Returns true if the trip that this one follows has ended. The read is safe, because an ended trip
-/// never begins again. A trip that was lost with its region counts as over.
-pub(super) async fn has_earlier_trip_ended(peers: &Peers, trip: &Trip) -> Result<bool, Refusal> {
-    let Some(earlier) = trip.after else { return Ok(true) };
-    match peers.request(GetTrip { trip: earlier }).await {
-        Ok(earlier) => Ok(earlier.state.is_over()),
-        Err(refusal) if refusal.code == Code::TripNotFound => Ok(true),
-        Err(refusal) => Err(refusal),
-    }
 }
 
 /// Returns the command for a step. If it leaves the rider without a driver, it names their next booking.

@@ -4,7 +4,7 @@
 //! * The car of a driver who [waits](domain::rides::trip::waiting) is looked up twice a minute. This is soft
 //!   state: with a new leader, or after a step of the clock, the wait begins again.
 
-use super::steps::{has_earlier_trip_ended, last_position, step_command};
+use super::steps::{last_position, step_command};
 use super::{Message, TripActor};
 use crate::supervisor::Context;
 use domain::pricing::meter;
@@ -111,7 +111,7 @@ impl TripActor {
         ctx.spawn(async move {
             if waiting::place(&trip).is_some() && trip.top_speed_kmh > 0 {
                 actor.send(Message::CarLocated(now, last_position(&peers, &trip).await));
-            } else if is_overdue && has_earlier_trip_ended(&peers, &trip).await == Ok(false) {
+            } else if is_overdue && peers.has_earlier_trip_ended(&trip).await == Ok(false) {
                 let car = CarLocation::default();
                 let initiator =
                     StepInitiator { by: Initiator::System, driver: None, rider: None, car };

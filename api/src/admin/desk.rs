@@ -62,7 +62,8 @@ pub struct LiveJob {
     pub since_ms: u64,
     /// When a job that waits for a car becomes late: `booking_ttl_ms` after the start of its search, and at the
     /// latest at the time of its pickup. A job is late at once if its promised driver refuses it.
-    /// Absent unless it is `SEARCHING` or `SCHEDULED`.
+    /// An `ASSIGNED` job is late some minutes after the arrival that its driver has promised.
+    /// Absent in all later states.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_at_ms: Option<u64>,
     /// When the rider booked.

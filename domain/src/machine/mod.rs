@@ -45,6 +45,7 @@ use crate::rides::trip::{self, Stamp};
 use crate::rides::{driver, history, rider};
 use crate::seeded_bugs::{SeededBug, SeededBugs};
 use proto::cipher::Secret;
+use proto::machine::Level;
 use proto::record::Reason;
 use proto::record::command::{Command, Entity, Outcome, Proposal};
 use proto::record::events::event::{Event, EventKind};
@@ -127,6 +128,8 @@ pub struct Machine {
 struct Effects {
     /// The time of the command.
     time: LogTime,
+    /// The feature level with which its log entry is stamped.
+    level: Level,
     changes: ChangeSet,
     events: Vec<Event>,
     archived: Vec<Archived>,
@@ -389,12 +392,11 @@ impl Machine {
                 let has_pending = booking::pending(booking).next().is_some();
                 booking.state.is_searching() || has_pending
             }),
-            // The leader adds live positions to the distance of a trip that is under way.
-            // A next ride waits for its driver only for a limited time.
+            // The leader watches that the driver comes, and then adds live positions to the way.
             Key::Trip(id) => self.trips.get(&id).is_some_and(|trip| {
-                let is_under_way = matches!(trip.state, TripState::InProgress | TripState::Paused);
-                let is_next = trip.after.is_some() && trip.state == TripState::Assigned;
-                is_under_way || is_next || trip.release_due && !payment::awaits_cash(trip)
+                use TripState::{Assigned, InProgress, Paused};
+                matches!(trip.state, Assigned | InProgress | Paused)
+                    || trip.release_due && !payment::awaits_cash(trip)
             }),
             Key::Driver(id) => self.drivers.get(&id).is_some_and(driver::has_open_work),
             Key::Queue(id) => self.queues.contains_key(&id),

@@ -195,12 +195,13 @@ impl Machine {
         } else {
             Err(Code::WrongRegion)
         };
+        let level = effects.level;
         let (card, was_scheduled) = (rider.card.clone(), booking.state == BookingState::Scheduled);
         let outcome = self.update_booking(at, id, effects, |booking, events| {
             if was_scheduled {
                 booking.card = card;
             }
-            schedule::process_due(booking, admission, at, events);
+            schedule::process_due(booking, admission, at, level, events);
             Ok(())
         })?;
         if let Some(booking) =

@@ -72,8 +72,14 @@ impl StateMachine for Machine {
         Self::check_invariants(self);
     }
 
-    fn execute(&mut self, time: LogTime, _: Level, command: &[u8], wants_outcome: bool) -> Applied {
-        let mut effects = Effects { time, ..Effects::default() };
+    fn execute(
+        &mut self,
+        time: LogTime,
+        level: Level,
+        command: &[u8],
+        wants_outcome: bool,
+    ) -> Applied {
+        let mut effects = Effects { time, level, ..Effects::default() };
         let outcome = match codec::decode::<Proposal>(command) {
             Ok(proposal) => self.propose(proposal, &mut effects),
             Err(_) => Err(Code::BadRequest),
@@ -221,8 +227,8 @@ impl StateMachine for Machine {
         erasure::open(key, archived, |party| self.secrets.cloned(&party))
     }
 
-    fn sweep(&mut self, time: LogTime, _: Level) -> Applied {
-        let mut effects = Effects { time, ..Effects::default() };
+    fn sweep(&mut self, time: LogTime, level: Level) -> Applied {
+        let mut effects = Effects { time, level, ..Effects::default() };
         self.sweep_expired(&mut effects);
         self.applied(Vec::new(), effects)
     }

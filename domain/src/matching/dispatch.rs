@@ -385,10 +385,9 @@ impl Dispatch {
     /// Returns the radius of a far search in metres, if one is due.
     fn begin_far_search(&mut self, now: MonoMs) -> Option<u32> {
         let (age_ms, is_late) = (self.age_ms(now), self.is_late(now));
-        let interval_ms = match (self.market, self.no_cars_since) {
-            (Market::Shortage, None) => SHORTAGE_FAR_SEARCH_INTERVAL_MS,
-            _ => FAR_SEARCH_INTERVAL_MS,
-        };
+        let is_shortage = self.market.lacks_cars() && self.no_cars_since.is_none();
+        let interval_ms =
+            if is_shortage { SHORTAGE_FAR_SEARCH_INTERVAL_MS } else { FAR_SEARCH_INTERVAL_MS };
         let due_ms = self.far_search_age_ms.map_or(0, |ms| ms.saturating_add(interval_ms));
         if !self.exhausted || age_ms < due_ms {
             return None;

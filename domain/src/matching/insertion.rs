@@ -390,6 +390,7 @@ mod tests {
                     rating_gap: 0,
                     idle_since: WallMs(0),
                     has_missed_offer: false,
+                    course: None,
                 },
                 stops: way[1..].iter().map(stop).collect(),
                 way_m: 0,

@@ -92,7 +92,8 @@ pub struct Policy {
     /// than a free one, because the end of their trip is only an estimate.
     pub next_gain_ms: u32,
     /// How long after its planned pickup a next ride waits for the driver's earlier trip to end, in
-    /// milliseconds. Then another booking replaces it, for free drivers only.
+    /// milliseconds. Then another booking replaces it, for free drivers only. It is also the
+    /// shortest [grace](crate::matching::reassign::grace_ms) of any driver.
     pub next_patience_ms: u32,
     /// How much longer than the direct ride a shared ride or a delivery may take, in milliseconds.
     pub detour_max_ms: u32,
@@ -258,7 +259,7 @@ impl Default for Policy {
             claim_window_ms: 300,
             claim_reserve_ms: 500,
             pickup_cap_ms: 1_200_000,
-            age_weight_pct: 20,
+            age_weight_pct: 15,
             ride_weight_pct: 10,
             next_within_ms: 600_000,
             next_gain_ms: 120_000,

@@ -97,6 +97,7 @@ impl Rulebook {
             let test = rule.conditions.test(&base.queue_zones).map_err(named)?;
             let own = apply_settings(&base, &rule.set).map_err(named)?;
             common.next_within_ms = common.next_within_ms.max(own.next_within_ms);
+            common.rider_wait_ms = common.rider_wait_ms.max(own.rider_wait_ms);
             common.reassign_max = common.reassign_max.max(own.reassign_max);
             common.reassign_gain_ms = common.reassign_gain_ms.min(own.reassign_gain_ms);
             tests.push((test, rule.set.clone()));

@@ -14,6 +14,7 @@
 use super::{meets, spare_capabilities};
 use crate::geo::FlatProjection;
 use proto::record::positions::cell::{Candidate, Demand};
+use proto::record::rides::booking::Need;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus};
 use proto::{BookingId, MonoMs, Point};
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,20 +98,26 @@ impl Board {
 
     /// Returns how many other bookings than `booking` wait within `radius_m` of `center`, at most
     /// `max`.
+    ///
+    /// Only those count that any car for this `need` could serve too. All others together count as
+    /// one, because they may still claim the same driver.
     pub fn waiting_near(
         &self,
-        center: Point,
-        radius_m: u32,
+        (center, radius_m): (Point, u32),
+        need: Need,
         booking: Option<BookingId>,
         max: usize,
         now: MonoMs,
     ) -> u32 {
         let flat = FlatProjection::around(center);
-        let others = self.unexpired(now).filter(|post| Some(post.demand.booking) != booking);
-        let near = others
-            .filter(|post| flat.distance_within(post.demand.pickup, radius_m).is_some())
-            .take(max)
-            .count();
+        let is_near = |other: &&Demand| flat.distance_within(other.pickup, radius_m).is_some();
+        let is_rival = |other: &&Demand| {
+            other.need.kind == need.kind && need.capabilities.cover(other.need.capabilities)
+        };
+        let others = || self.waiting(now).filter(|other| Some(other.booking) != booking);
+        let rivals = others().filter(is_rival).filter(is_near);
+        let rest = others().filter(|other| !is_rival(other)).filter(is_near).take(1);
+        let near = rivals.chain(rest).take(max).count();
         u32::try_from(near).expect("at most BOOKINGS_PER_BOARD_MAX")
     }
 

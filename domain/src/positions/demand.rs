@@ -1,8 +1,8 @@
 //! Counts of recent bookings by r7 cell and vehicle type. Pricing and operators compare this demand
 //! with the supply, and dispatch tells a quiet place from a busy one by it.
 
-use crate::geo::{FlatProjection, center_of};
-use h3o::CellIndex;
+use crate::geo::{FlatProjection, cell_of, center_of};
+use h3o::{CellIndex, Resolution};
 use proto::record::VehicleType;
 use proto::{MonoMs, Point};
 use std::collections::BTreeMap;
@@ -18,6 +18,10 @@ const BIN_MS: u64 = 15_000;
 const BINS_PER_WINDOW: usize = 20;
 /// Maximum number of counted pairs of area and vehicle type. A ring key has seven areas.
 const AREAS_MAX: usize = 64;
+/// An area is next to a pickup if its centre is within this distance, in metres.
+const NEIGHBOURHOOD_M: u32 = 1_500;
+/// So many bookings next to a pickup count as one elsewhere.
+const NEIGHBOURS_PER_RIVAL: u32 = 3;
 
 /// Booking counts by area and vehicle type. See the module's text.
 #[derive(Debug, Default)]
@@ -51,12 +55,38 @@ impl DemandCounts {
         counts.filter(|(_, count)| *count > 0)
     }
 
-    /// Returns the sum of the counts of the areas whose centres are within a circle.
-    pub fn count_near(&self, center: Point, radius_m: u32, now: MonoMs) -> u32 {
-        let flat = FlatProjection::around(center);
-        let near =
-            self.windows.values().filter(|it| flat.distance_within(it.center, radius_m).is_some());
-        near.map(|window| window.sum(now)).sum()
+    /// Returns the weighted number of such bookings in the last [`WINDOW_MS`].
+    pub fn count_rivals(&self, rivals: &Rivals, now: MonoMs) -> u32 {
+        let (mut elsewhere, mut neighbours) = (0, 0);
+        for ((area, _), window) in self.windows.iter().filter(|((_, of), _)| *of == rivals.kind) {
+            match rivals.flat.distance_within(window.center, rivals.radius_m) {
+                _ if Some(*area) == rivals.own_area => neighbours += window.sum(now),
+                Some(..=NEIGHBOURHOOD_M) => neighbours += window.sum(now),
+                Some(_) => elsewhere += window.sum(now),
+                None => {}
+            }
+        }
+        elsewhere + neighbours / NEIGHBOURS_PER_RIVAL
+    }
+}
+
+/// The new bookings for which a car might be kept from a rider: those for the same vehicle type in a
+/// circle around the pickup.
+///
+/// The rider's neighbours count less, because a car that drives to this rider is as near to them
+/// afterwards. So a group that leaves a village inn holds back no car, but a busy little town does.
+#[derive(Debug)]
+pub struct Rivals {
+    flat: FlatProjection,
+    radius_m: u32,
+    own_area: Option<CellIndex>,
+    kind: VehicleType,
+}
+
+impl Rivals {
+    pub fn around(pickup: Point, radius_m: u32, kind: VehicleType) -> Self {
+        let own_area = cell_of(pickup).parent(Resolution::Seven);
+        Self { flat: FlatProjection::around(pickup), radius_m, own_area, kind }
     }
 }
 
@@ -90,12 +120,11 @@ fn bin_index(bin: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::geo::cell_of;
     use proptest::prelude::*;
 
     fn area() -> CellIndex {
         let here = cell_of(Point::from_degrees(40.7, -74.0).unwrap());
-        here.parent(h3o::Resolution::Seven).unwrap()
+        here.parent(Resolution::Seven).unwrap()
     }
 
     proptest! {
@@ -117,6 +146,21 @@ mod tests {
                 pressure.count(area(), VehicleType::SUV, now);
                 list.push(now.0);
             }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn one_neighbour_and_another_type_are_no_rivals(lat in -80.0..80.0, lng in -179.0..179.0) {
+            let pickup = Point::from_degrees(lat, lng).unwrap();
+            let own = cell_of(pickup).parent(Resolution::Seven).unwrap();
+            let far = *own.grid_disk::<Vec<_>>(2).last().unwrap();
+            let mut counts = DemandCounts::default();
+            counts.count(own, VehicleType::SEDAN, MonoMs(0));
+            counts.count(far, VehicleType::SEDAN, MonoMs(0));
+            counts.count(far, VehicleType::SUV, MonoMs(0));
+            let rivals = Rivals::around(pickup, 8_000, VehicleType::SEDAN);
+            prop_assert_eq!(counts.count_rivals(&rivals, MonoMs(0)), 1);
         }
     }
 

@@ -17,7 +17,8 @@
 //!
 //! A search returns a driver only if their availability is known. That is what
 //! the driver's partition reports: see `availability.rs`. The search is in `search.rs`, that
-//! for shared rides in `sharing.rs`, and the counts per r7 cell are in `areas.rs`.
+//! for shared rides in `sharing.rs`, and the counts per r7 cell are in `areas.rs`. `silent.rs`
+//! has what becomes of phones that fall silent, and of those that return.
 //!
 //! # Memory
 //! An entry takes 64 bytes and 12 beside it. The sweep's heap takes 16, the bucket 4, and the map by
@@ -25,7 +26,7 @@
 //! doubled. A test checks the sum. An accepted ride adds 20 to 39 bytes.
 //!
 //! # Not done
-//! * Speed and heading are dropped, so the future position of a car is not known.
+//! * The speed is dropped, so the future position of a car is not known.
 //! * There are no counts per capability. A search for a rare one checks each driver of the cells in
 //!   reach.
 
@@ -34,7 +35,7 @@ use super::recent::Recent;
 use crate::geo::{CellShape, cell_of};
 use h3o::CellIndex;
 use proto::record::VehicleType;
-use proto::record::positions::cell::{Ping, Quality, Sighting};
+use proto::record::positions::cell::{Course, Ping, Quality, Sighting};
 use proto::record::positions::is_coarse;
 use proto::record::rides::driver::{DriverStatus, NextStop};
 use proto::record::rides::itinerary::Itinerary;
@@ -43,7 +44,7 @@ use proto::{DriverId, MonoMs, Point, WallMs};
 use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 mod areas;
 mod availability;
@@ -51,14 +52,16 @@ mod batch;
 mod check;
 mod search;
 mod sharing;
+mod silent;
 mod view;
 
 pub use areas::{Area, AreaCounts, SEARCH_LOAD};
 pub use availability::{AvailabilityChange, RETRY_AFTER_MS, SCANNED_ENTRIES_MAX};
-pub use search::{BUSY_CARS_MAX, ENDING_RIDES_MAX, Hits, Query};
+pub use search::{BUSY_CARS_MAX, BusyCar, ENDING_RIDES_MAX, Hits, Query};
 pub use sharing::{SHAREABLE_CARS_MAX, best_first};
 
 use availability::IndexedAvailability;
+use silent::SilentCars;
 
 /// Maximum number of drivers and ghosts in one ring key. It allows 3,600 for each of the 36 square
 /// kilometres of an r6 cell, more than its streets hold. At 190 bytes each they take 25 MB, which
@@ -79,6 +82,9 @@ pub const TRACKER_FRESH_MS: u64 = 30_000;
 /// This [`Entry::reorder_ms`] marks the ping of a tracker app. No next ping then counts as late, which
 /// is right because such an app sends one at a time, seconds apart.
 const FROM_TRACKER: u16 = u16::MAX;
+
+/// Below this speed, the heading of a phone is mostly noise, in centimetres a second: 10 km/h.
+const MOVING_MIN_CMS: u16 = 278;
 
 /// The result of a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,8 +143,10 @@ struct Entry {
     reorder_ms: u16,
     /// Index in `buckets`, or [`NO_BUCKET`].
     bucket: u16,
-    /// Index in the bucket's `slots`.
-    place: u32,
+    /// Index in the bucket's `slots`, in three little-endian bytes. See [`Entry::place`].
+    place: [u8; 3],
+    /// Half the heading of a moving car, in degrees, 1 to 180. 0 if there is none.
+    half_heading: u8,
 }
 
 #[derive(Debug)]
@@ -157,6 +165,8 @@ struct Bucket {
 pub struct Supply {
     /// How long an availability is valid before it is requested again, in milliseconds.
     verify_ms: u64,
+    /// See [`Supply::keep_courses`].
+    keeps_courses: bool,
     /// The hash needs no secret. Ids are hashes themselves, and a client that invents ids fills one
     /// ring key at most. No code iterates over the map.
     slot_of: FxHashMap<DriverId, u32>,
@@ -184,6 +194,10 @@ pub struct Supply {
     itineraries: FxHashMap<u32, Itinerary>,
     /// The r7 cell and the vehicle type of drivers who went off duty.
     left: Recent<DriverId, (CellIndex, VehicleType)>,
+    /// Drivers with a ride whom the sweep has removed.
+    silent: SilentCars,
+    /// The slots of drivers who have sent a ping after a silence, since [`Supply::take_returned`].
+    returned: BTreeSet<u32>,
     /// The vehicle types that were seen here, the built-in ones first. A driver's entry has the place of theirs.
     kinds: Vec<VehicleType>,
     /// The slot that [`Supply::drivers_to_verify`] checks next.
@@ -198,6 +212,7 @@ impl Supply {
     pub fn new(verify_ms: u64) -> Self {
         Self {
             verify_ms,
+            keeps_courses: false,
             slot_of: FxHashMap::default(),
             entries: Vec::new(),
             idle_since_s: Vec::new(),
@@ -211,11 +226,19 @@ impl Supply {
             stops: FxHashMap::default(),
             itineraries: FxHashMap::default(),
             left: Recent::default(),
+            silent: SilentCars::default(),
+            returned: BTreeSet::new(),
             kinds: VehicleType::BUILT_IN.to_vec(),
             verify_cursor: 0,
             len: 0,
             counts: Counts::default(),
         }
+    }
+
+    /// Keeps the courses of moving cars from now on, and returns them with their positions. Call it
+    /// at feature level 2, because a node of release 0.1.0 cannot read such a response.
+    pub const fn keep_courses(&mut self) {
+        self.keeps_courses = true;
     }
 
     /// Applies a ping from a cell of this ring key, received at `now`.
@@ -249,6 +272,7 @@ impl Supply {
     /// phone time `at`. Returns false if the driver is not here, or has a newer position here. Only
     /// a ping that is not older adds the driver again.
     pub fn forget(&mut self, driver: DriverId, at: Option<WallMs>) -> bool {
+        self.silent.remove(driver);
         let Some(slot) = self.slot_of.get(&driver).copied() else { return false };
         let entry = &mut self.entries[slot as usize];
         if at.is_some_and(|at| at < entry.at) {
@@ -272,6 +296,7 @@ impl Supply {
     /// one who went off duty, because an app may end without a message.
     pub fn expire(&mut self, now: MonoMs, older_than_ms: u64, max: usize) -> Vec<DriverId> {
         self.left.expire(now);
+        self.silent.expire(now);
         let mut gone = Vec::new();
         for _ in 0..max {
             let Some(mut oldest) = self.by_seen.peek_mut() else { break };
@@ -285,6 +310,9 @@ impl Supply {
                 continue;
             }
             PeekMut::pop(oldest);
+            if let Some(stop) = self.stops.get(&slot) {
+                self.silent.insert(self.entries[slot as usize], *stop);
+            }
             if self.make_ghost(slot) {
                 self.counts.expired += 1;
                 gone.push(driver);
@@ -327,9 +355,9 @@ impl Supply {
         self.len
     }
 
-    /// Returns true if there is no driver.
+    /// Returns true if there is no driver, not even a silent one with a ride.
     pub fn is_empty(&self) -> bool {
-        self.len == 0
+        self.len == 0 && self.silent.is_empty()
     }
 
     /// Returns the counters since the start.
@@ -390,6 +418,9 @@ impl Supply {
             *request_at = entry.seen; // the driver's partition defends a good fix against other cells
         }
         entry.point = ping.point;
+        let has_course = self.keeps_courses && ping.speed_cms >= MOVING_MIN_CMS;
+        let heading_deg = if has_course { ping.heading_deg } else { 0 };
+        entry.half_heading = u8::try_from(heading_deg.div_ceil(2)).unwrap_or(0);
         entry.set_last_ping(ping.at, ping.quality(), ping.from_tracker);
         self.counts.applied += 1;
         let is_due = entry.known.is_none() && *request_at <= entry.seen;
@@ -401,6 +432,7 @@ impl Supply {
 
     /// Refreshes the time of receipt of a driver, and keeps the position.
     fn refresh_last_seen(&mut self, slot: u32, now: MonoMs) {
+        self.note_return(slot, now);
         let entry = &mut self.entries[slot as usize];
         let now = now.max(entry.seen); // callers read the clock before the lock
         let bucket = &mut self.buckets[entry.bucket as usize];
@@ -436,6 +468,7 @@ impl Supply {
         if old_bucket == bucket {
             return self.update_in_place(slot, ping, now);
         }
+        self.note_return(slot, now);
         self.leave_bucket(slot);
         let entry = &mut self.entries[slot as usize];
         let now = now.max(entry.seen);
@@ -453,11 +486,21 @@ impl Supply {
     fn allocate_slot(&mut self, ping: &Ping, now: MonoMs) -> Option<u32> {
         let Ping { driver, point, at, .. } = *ping;
         let bucket = NO_BUCKET;
-        let place = 0;
+        let (place, half_heading) = ([0; 3], 0);
         let known = None;
         let quality = ping.quality();
-        let entry =
-            Entry { driver, point, at, seen: now, known, quality, reorder_ms: 0, bucket, place };
+        let entry = Entry {
+            driver,
+            point,
+            at,
+            seen: now,
+            known,
+            quality,
+            reorder_ms: 0,
+            bucket,
+            place,
+            half_heading,
+        };
         let slot = if let Some(slot) = self.vacant.pop() {
             self.entries[slot as usize] = entry;
             slot
@@ -471,6 +514,7 @@ impl Supply {
             return None;
         };
         self.slot_of.insert(driver, slot);
+        self.silent.remove(driver);
         self.by_seen.push(Reverse((now, slot)));
         Some(slot)
     }
@@ -502,7 +546,8 @@ impl Supply {
         let Bucket { slots, area, .. } = &mut self.buckets[bucket as usize];
         slots.push(slot);
         let entry = &mut self.entries[slot as usize];
-        (entry.bucket, entry.place) = (bucket, index(slots.len() - 1));
+        entry.bucket = bucket;
+        entry.set_place(slots.len() - 1);
         if let Some(known) = entry.known {
             self.areas[*area as usize].add_driver(known, entry.seen);
         }
@@ -510,14 +555,14 @@ impl Supply {
     }
 
     fn leave_bucket(&mut self, slot: u32) {
-        let Entry { bucket, place, known, seen, .. } = self.entries[slot as usize];
+        let entry @ Entry { bucket, known, seen, .. } = self.entries[slot as usize];
         let Some(bucket) = self.buckets.get_mut(bucket as usize) else { return }; // a ghost
         if let Some(known) = known {
             self.areas[bucket.area as usize].remove_driver(known, seen);
         }
-        bucket.slots.swap_remove(place as usize);
-        if let Some(filler) = bucket.slots.get(place as usize) {
-            self.entries[*filler as usize].place = place;
+        bucket.slots.swap_remove(entry.place());
+        if let Some(filler) = bucket.slots.get(entry.place()) {
+            self.entries[*filler as usize].place = entry.place;
         }
         self.entries[slot as usize].bucket = NO_BUCKET;
         self.counts.bucket_writes += 1;
@@ -525,6 +570,24 @@ impl Supply {
 }
 
 impl Entry {
+    const fn place(&self) -> usize {
+        let [low, middle, high] = self.place;
+        u32::from_le_bytes([low, middle, high, 0]) as usize
+    }
+
+    fn set_place(&mut self, place: usize) {
+        const { assert!(DRIVERS_MAX <= 1 << 24) };
+        let [low, middle, high, _] = index(place).to_le_bytes();
+        self.place = [low, middle, high];
+    }
+
+    fn course(&self) -> Option<Course> {
+        let (heading_deg, accuracy_m) =
+            (u16::from(self.half_heading) * 2 % 360, self.quality.accuracy_m);
+        (self.half_heading > 0 && !is_coarse(accuracy_m))
+            .then_some(Course { heading_deg, accuracy_m })
+    }
+
     fn is_fresh(&self, now: MonoMs, fresh_ms: u64) -> bool {
         let silent_ms = now.since(self.seen);
         silent_ms <= fresh_ms || self.is_from_tracker() && silent_ms <= TRACKER_FRESH_MS
@@ -547,7 +610,14 @@ impl Entry {
     fn last_position(&self) -> LastPosition {
         let Self { driver, point, at: pinged_at, quality, .. } = *self;
         let at = WallMs(pinged_at.0.saturating_sub(quality.age_ms.into()));
-        LastPosition { driver, point, at, pinged_at, accuracy_m: quality.accuracy_m }
+        LastPosition {
+            driver,
+            point,
+            at,
+            pinged_at,
+            accuracy_m: quality.accuracy_m,
+            course: self.course(),
+        }
     }
 
     /// Returns the pings from which another replica builds this entry: one with the fix, and a coarse

@@ -85,7 +85,7 @@ export class Jobs {
     }
 }
 
-/** Returns true if a job has been without a car for too long. @param {LiveJob} job @param {number} now */
+/** Returns true if a job has waited too long for a car, or for its car to arrive. @param {LiveJob} job @param {number} now */
 export const isLate = ({ status, late_at_ms }, now) =>
     status === 'EXPIRED' || now >= (late_at_ms ?? Infinity);
 

@@ -1,4 +1,4 @@
-// Jobs that have been without a car for too long. Each sounds once, and says why no car fits.
+// Jobs that have waited for a car for too long. Each sounds once, and says why no car fits.
 
 /** @import { Jobs } from './jobs.js' */
 
@@ -45,12 +45,13 @@ export class LateJobs {
         const ids = late.map(({ booking_id }) => booking_id);
         const first = late.find(({ booking_id }) => !sounded.has(booking_id));
         if (first) {
-            say(`${nameIn(first)} has no car.`);
+            say(first.car ? `The car for ${nameIn(first)} is late.` : `${nameIn(first)} has no car.`);
             sound();
         }
         sounded = new Set(partial ? [...sounded, ...ids] : ids);
         for (const id of this.#reasons.keys()) if (!sounded.has(id)) this.#reasons.delete(id);
-        if (!this.#isReading) void this.#read(ids, now);
+        const withoutCar = late.filter(({ car }) => !car).map(({ booking_id }) => booking_id);
+        if (!this.#isReading) void this.#read(withoutCar, now);
     }
 
     /** Reads the reasons that are missing, and then the oldest. @param {string[]} ids @param {number} now */

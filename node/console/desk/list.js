@@ -98,7 +98,8 @@ export class JobList {
         const rows = new Map();
         const rowOf = (/** @type {LiveJob} */ job) => {
             const { booking_id: id } = job;
-            const why = isLate(job, now) ? reason(id) || 'No car yet.' : '';
+            const lack = job.car ? 'The car is late. Call the driver.' : reason(id) || 'No car yet.';
+            const why = isLate(job, now) ? lack : '';
             const source = JSON.stringify([job, why, age(job, now), zoneOf(job.city_id)]);
             const known = this.#rows.get(id);
             const row = known?.row ?? h('div', { id, key: id, role: 'option', 'aria-selected': 'false' });

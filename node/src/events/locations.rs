@@ -201,7 +201,14 @@ mod tests {
             let driver = DriverId::from_raw(raw);
             (
                 GroupId(partition),
-                LastPosition { driver, point, at: WallMs(9), pinged_at: WallMs(9), accuracy_m: 8 },
+                LastPosition {
+                    driver,
+                    point,
+                    at: WallMs(9),
+                    pinged_at: WallMs(9),
+                    accuracy_m: 8,
+                    course: None,
+                },
             )
         };
         let mut queue: Queue = [(1, 1), (1, 2), (1, 3), (2, 4)].map(waiting).into();

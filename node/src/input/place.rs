@@ -71,10 +71,12 @@ impl RawPosition<'_> {
         if self.accuracy_m.is_some_and(|accuracy_m| accuracy_m < 0.0) {
             return Err(Problem::bad_request("accuracy_m", "is below 0, so the place is invalid"));
         }
+        let heading_deg = self.heading_deg.filter(|deg| *deg >= 0.0);
         let ping = Ping {
             driver,
             point,
-            heading_deg: quantize(self.heading_deg, 1.0) % 360,
+            // In a ping, 0 means unknown, so due north becomes 1 degree.
+            heading_deg: heading_deg.map_or(0, |deg| (quantize(Some(deg), 1.0) % 360).max(1)),
             // km/h to cm/s
             speed_cms: quantize(self.speed_kmh, 100.0 / 3.6),
             accuracy_m: quantize(self.accuracy_m, 1.0),
@@ -213,6 +215,7 @@ mod tests {
     fn a_position_is_refused_only_for_its_place_or_time() {
         let unknown = fix(",\"speed_kmh\":-1,\"heading_deg\":-1,\"altitude\":7").unwrap();
         assert_eq!((unknown.speed_cms, unknown.heading_deg), (0, 0));
+        assert_eq!(fix(",\"heading_deg\":0").unwrap().heading_deg, 1, "north is not unknown");
         assert!(fix(",\"accuracy_m\":-1").is_err());
         let ages = ["", ",\"fix_age_ms\":-1", ",\"fix_age_ms\":7200000.5"];
         assert_eq!(ages.map(|age| fix(age).unwrap().fix_age_ms), [0, 0, 7_200_000]);

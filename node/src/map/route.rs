@@ -14,13 +14,14 @@ use http_server::reader::{DataKind, Reader};
 use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::Trip;
+use proto::record::positions::cell::CarPosition;
 use proto::record::rides::itinerary::Stage;
 use proto::record::rides::trip::StopState;
 use proto::rpc::GetRide;
 use proto::{BookingId, Point};
 
 /// Returns the fastest way from a car through stops, in their order. A leg without streets is a straight line.
-pub(crate) fn line(app: &App, car: Option<Point>, stops: &[Point]) -> RouteLine {
+pub(crate) fn line(app: &App, car: Option<CarPosition>, stops: &[Point]) -> RouteLine {
     let (points, on_roads) = roads::line_through(app.roads.as_deref(), car, stops);
     RouteLine { line: points.into_iter().map(Into::into).collect(), on_roads }
 }
@@ -73,14 +74,14 @@ pub(crate) async fn route(
 }
 
 /// Returns where the car of a trip is, if that is known and the reader may see it.
-async fn visible_car(app: &App, reader: Reader, trip: &Trip) -> Option<Point> {
+async fn visible_car(app: &App, reader: Reader, trip: &Trip) -> Option<CarPosition> {
     trip.heading()?;
     let car = Car::new(trip, app.streams.last_position(trip.driver).await?);
     let others = match car.may_be_hidden_from(reader) {
         true => other_stops(app, (trip.driver, trip.id)).await,
         false => None,
     };
-    Some(car.position(reader, others.as_ref())?.point)
+    Some(car.position(reader, others.as_ref())?.into())
 }
 
 /// Returns the places that a trip has not reached yet.

@@ -8,6 +8,7 @@ use domain::geo::Drive;
 use domain::matching::travel_times::Basis;
 use domain::policy::Policy;
 use proto::Point;
+use proto::record::positions::cell::CarPosition;
 use proto::units::Clock;
 use roads::{FileError, Roads, Snap};
 use std::collections::BTreeMap;
@@ -40,14 +41,14 @@ struct RoadEstimator {
 }
 
 impl Eta for RoadEstimator {
-    fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
+    fn to_one(&self, policy: &Policy, from: &[CarPosition], to: Point) -> Vec<u64> {
         let mut estimates = StraightLine.to_one(policy, from, to);
         // `from` is usually empty where drivers are scarce.
         if from.is_empty() || !policy.roads_eta {
             return estimates;
         }
         let Ok(to) = self.roads.snap(to) else { return estimates };
-        let snapped = from.iter().map(|place| self.roads.snap_car(*place).ok());
+        let snapped = from.iter().map(|car| self.roads.snap_car(*car).ok());
         let (places, on): (Vec<usize>, Vec<Snap>) =
             snapped.enumerate().filter_map(|(place, snap)| Some((place, snap?))).unzip();
         for (place, ms) in places.into_iter().zip(self.roads.many_to_one(&on, &to)) {
@@ -127,7 +128,8 @@ impl Eta for RoadEstimator {
 mod tests {
     use super::*;
     use proto::WallMs;
-    use roads::{BuildInput, Settings, build};
+    use proto::record::positions::cell::Course;
+    use roads::{BuildInput, Map, Road, Settings, build};
 
     /// Returns the roads of the fictional town of the crate `roads`. The map file has a plan of it.
     fn town() -> RoadEstimator {
@@ -145,6 +147,29 @@ mod tests {
     }
 
     #[test]
+    fn a_moving_car_is_on_the_carriageway_that_leads_in_its_direction() {
+        // An avenue has two carriageways 14 m apart, and turning places 4 km apart.
+        let at = |east_m: i32, north_m: i32| Point::from_e7(north_m * 90, east_m * 90).unwrap();
+        let junctions = vec![at(-2_000, 0), at(2_000, 0), at(2_000, 14), at(-2_000, 14)];
+        let road = |(from, metres)| Road { from, to: (from + 1) % 4, metres, ms: metres * 72 };
+        let map = Map::new(junctions, (0..).zip([4_000, 14, 4_000, 14]).map(road).collect());
+        let roads = Arc::new(Roads::of_map(&map.unwrap(), &Settings::default()).unwrap());
+        let avenue = RoadEstimator { roads };
+        let drive_s = |point, heading_deg: Option<u16>| {
+            let course = heading_deg.map(|heading_deg| Course { heading_deg, accuracy_m: 10 });
+            avenue.to_one(&Policy::default(), &[CarPosition { point, course }], at(200, 0))[0]
+                / 1_000
+        };
+        let other_car_s = drive_s(at(-1_300, 0), None);
+        // Each of these positions is 8 m off, towards the other carriageway.
+        let (eastbound, westbound) = (at(0, 8), at(0, 6));
+        assert_eq!(drive_s(eastbound, Some(90)), 14);
+        assert!(drive_s(westbound, Some(270)) > other_car_s);
+        assert!(drive_s(eastbound, None) > other_car_s, "without a heading, the nearest counts");
+        assert_eq!(drive_s(westbound, Some(180)), 14, "so it does if no street leads that way");
+    }
+
+    #[test]
     fn drives_go_by_road_and_straight_where_there_is_none() {
         let town = town();
         let policy = Policy::default();
@@ -153,13 +178,13 @@ mod tests {
         let near = xy(0.5, 0.0);
         let passed = xy(2.5, 0.0);
         let astray = xy(40.0, 0.0);
-        let times = town.to_one(&policy, &[near, astray, passed], goal);
-        let straight = StraightLine.to_one(&policy, &[near, astray, passed], goal);
+        let times = town.to_one(&policy, &[near, astray, passed].map(Into::into), goal);
+        let straight = StraightLine.to_one(&policy, &[near, astray, passed].map(Into::into), goal);
         assert_eq!(times[1], straight[1]);
         assert!(times[0] < times[2] / 3, "{times:?}");
         assert_eq!(
-            town.to_one(&policy, &[near], astray),
-            StraightLine.to_one(&policy, &[near], astray)
+            town.to_one(&policy, &[near.into()], astray),
+            StraightLine.to_one(&policy, &[near.into()], astray)
         );
         let pairs = [(1, 0), (2, 0), (3, 0), (0, 1), (0, 3), (1, 3)];
         let places = [goal, near, astray, passed];
@@ -181,9 +206,9 @@ mod tests {
         let to = xy(1.5, 0.0);
         let straight = StraightLine.drive(&off, from, to);
         assert_eq!(town.drive(&off, from, to), straight);
-        assert_eq!(town.to_one(&off, &[from], to), [straight.ms]);
+        assert_eq!(town.to_one(&off, &[from.into()], to), [straight.ms]);
         assert_ne!(town.drive(&on, from, to), straight);
-        assert_ne!(town.to_one(&on, &[from], to), [straight.ms]);
+        assert_ne!(town.to_one(&on, &[from.into()], to), [straight.ms]);
     }
 
     #[test]

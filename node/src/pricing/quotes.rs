@@ -352,6 +352,7 @@ mod tests {
             rating_gap: 0,
             idle_since: WallMs(0),
             has_missed_offer: false,
+            course: None,
         }
     }
 

@@ -119,6 +119,10 @@ impl RegionService {
         }
         match fence::decide(ride, action) {
             Verdict::Serve => Ok(()),
+            // Its proposer would repeat it for as long as the trip stays stale.
+            Verdict::Defer if matches!(command, Command::Reassign { .. }) => {
+                Err(Code::OfferExpired.into())
+            }
             Verdict::Defer | Verdict::Cancel => Err(deferred()),
             Verdict::EndOffer => {
                 let (offer, fate) = (offer.ok_or_else(deferred)?, OfferEndCause::Expired);

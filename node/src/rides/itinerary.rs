@@ -22,6 +22,7 @@ use http_server::reader::{DataKind, Reader};
 use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::people::party::Party;
+use proto::record::positions::cell::CarPosition;
 use proto::record::rides::itinerary::{Action, Stage, Stop};
 use proto::record::rides::trip::StopState;
 use proto::record::{BookingState, Driver, Job, Place, Trip};
@@ -78,15 +79,15 @@ impl DriverTrips {
     /// Returns the same, and the stops of an offer among them.
     fn itinerary_with_offer(&self, app: &App, offer: Option<OfferId>) -> Itinerary {
         let book = app.documents.current().policy.load();
-        let mut car = self.car.map(|car| (car.point, 0_u64));
+        let mut car = self.car.map(|car| (CarPosition::from(car), 0_u64));
         let mut eta_sec = |to: Point| {
             let (from, leaves_ms) = car?;
             let eta = app.eta.of(self.driver.city);
             let arrives_ms: u64 = match leaves_ms {
                 0 => eta.to_one(&book, &[from], to)[0],
-                _ => leaves_ms.saturating_add(eta.between_stops(&book, from, to)),
+                _ => leaves_ms.saturating_add(eta.between_stops(&book, from.point, to)),
             };
-            car = Some((to, arrives_ms.saturating_add(book.stop_ms.into())));
+            car = Some((to.into(), arrives_ms.saturating_add(book.stop_ms.into())));
             u32::try_from(arrives_ms.div_ceil(1_000)).ok()
         };
         let mut stops = Vec::new();
@@ -229,7 +230,7 @@ pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approa
     let book = app.documents.current().policy.load_full();
     let scope = book.scope_of(trip.id.slot());
     let city = book.cities().of_ride(scope, trip.pickup.point, trip.destination_point());
-    let eta_sec = car.zip(trip.heading()).map(|(car, to)| app.streams.eta_s(city, car.point, to));
+    let eta_sec = car.zip(trip.heading()).map(|(car, to)| app.streams.eta_s(city, car, to));
     Approach { car: car.map(|position| Car::new(trip, position)), eta_sec, others: None }
 }
 

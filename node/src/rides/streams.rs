@@ -421,7 +421,7 @@ impl Streams {
     }
 
     /// Returns the estimated duration of a drive, in seconds, rounded up.
-    pub(crate) fn eta_s(&self, city: Option<CityId>, from: Point, to: Point) -> u32 {
+    pub(crate) fn eta_s(&self, city: Option<CityId>, from: LastPosition, to: Point) -> u32 {
         let StreamDeps { eta, policy, .. } = &self.deps;
         let ms = eta.of(city).to_one(&policy.load(), &[from], to)[0];
         u32::try_from(ms.div_ceil(1_000)).unwrap_or(u32::MAX)

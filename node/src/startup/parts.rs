@@ -152,6 +152,10 @@ impl NodeParts {
             may_have_left: Arc::new(move |city| {
                 documents.current().drivers_may_be_elsewhere(city, clock.wall())
             }),
+            level: Arc::new({
+                let known = self.ledger.watch_cluster_info();
+                move || known.borrow().cluster.level
+            }),
             recovered_at: Arc::new({
                 let known = self.ledger.watch_cluster_info();
                 move || known.borrow().cluster.recovery.map(|recovery| recovery.at)

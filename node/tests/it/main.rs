@@ -39,6 +39,7 @@ mod payment_link;
 mod payments;
 mod peers;
 mod phone_backup;
+mod pickups;
 mod prices;
 mod promises;
 mod quotas;

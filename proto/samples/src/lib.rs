@@ -450,6 +450,7 @@ pub fn candidate(driver: DriverId) -> Candidate {
         rating_gap: 0,
         idle_since: WallMs(0),
         has_missed_offer: false,
+        course: None,
     }
 }
 

@@ -8,7 +8,7 @@ pub use crate::record::events::event::Mark;
 use crate::record::events::sink::DeadLetter;
 use crate::record::matching::explain::Dropped;
 use crate::record::payments::PastAdjustment;
-use crate::record::positions::cell::{Candidate, Competition, Ending};
+use crate::record::positions::cell::{Candidate, CarPosition, Competition, Course, Ending};
 use crate::record::rides::driver::{DriverAvailability, OfferEnd};
 use crate::record::rides::trip::{PastTrip, TripState};
 use crate::record::{Booking, CityId, Driver, Offer, Payment, Refunds, Trip, VehicleType};
@@ -149,7 +149,8 @@ pub struct Found {
     pub candidates: Vec<Candidate>,
     /// Drivers whose rides end soon, if requested. The shortest way to the pickup comes first.
     pub ending: Vec<Ending>,
-    /// A few near drivers who would fit if they had no job. Only the widest search returns them.
+    /// A few near drivers who would fit if they had no job, each at the place where they come free
+    /// if that is known. Only the widest search returns them.
     pub busy: Vec<Candidate>,
     /// Ineligible drivers, if a booking searches; at most
     /// [`DROPPED_MAX`](crate::record::matching::explain::DROPPED_MAX).
@@ -254,6 +255,14 @@ pub struct LastPosition {
     pub pinged_at: WallMs,
     /// The accuracy in metres; 0 if the phone sends none.
     pub accuracy_m: u16,
+    /// `None` below feature level 2.
+    pub course: Option<Course>,
+}
+
+impl From<LastPosition> for CarPosition {
+    fn from(LastPosition { point, course, .. }: LastPosition) -> Self {
+        Self { point, course }
+    }
 }
 
 /// The areas whose supply and demand a node returns.

@@ -7,6 +7,7 @@
 use crate::geometry::{Plane, length_m, metres, share_along, whole};
 use crate::network::{EDGE_UNITS, EdgeId, Network, Stopping};
 use proto::Point;
+use proto::record::positions::cell::{CarPosition, Course};
 use rstar::RTree;
 use rstar::primitives::{GeomWithData, Line};
 
@@ -18,6 +19,11 @@ const SNAP_TIE_DISTANCE_M: f32 = 1.0;
 const NO_STOPPING_RADIUS_M: f32 = 25.0;
 /// A car that seems to be in a tunnel may also be on a street within this distance, in metres.
 const ABOVE_TUNNEL_RADIUS_M: u32 = 50;
+/// The least and the greatest distance at which a moving car may be on a street, in metres. Between
+/// them, it is twice the accuracy of the position.
+const COURSE_RADIUS_M: (u16, u16) = (15, 30);
+/// The cosine of the widest angle between a car's heading and its street, which is 60 degrees.
+const COURSE_COSINE_MIN: f32 = 0.5;
 /// Maximum number of streets that a place can be on.
 const SNAPPED_STREETS_MAX: usize = 8;
 
@@ -100,7 +106,42 @@ impl Index {
     }
 
     /// Returns the edges that a car may be on.
-    pub(crate) fn snap_car(&self, network: &Network, car: Point) -> Result<Snap, SnapError> {
+    pub(crate) fn snap_car(&self, network: &Network, car: CarPosition) -> Result<Snap, SnapError> {
+        let along = car.course.and_then(|course| self.snap_along(network, car.point, course));
+        along.map_or_else(|| self.snap_nearest(network, car.point), Ok)
+    }
+
+    /// Returns the edges of the near streets that can be driven in the direction of a moving car.
+    ///
+    /// An error of a few metres can put a car on the other carriageway, from which its way is
+    /// kilometres longer or shorter. A two-way street keeps both directions, because a car can turn.
+    fn snap_along(&self, network: &Network, car: Point, course: Course) -> Option<Snap> {
+        let radius_m =
+            course.accuracy_m.saturating_mul(2).clamp(COURSE_RADIUS_M.0, COURSE_RADIUS_M.1);
+        let (east, north) = f32::from(course.heading_deg).to_radians().sin_cos();
+        let here = self.plane.project(car);
+        let pieces = self.tree.nearest_neighbor_iter_with_distance_2(here);
+        let near = pieces.take_while(|(_, square)| *square <= f32::from(radius_m).powi(2));
+        let (mut streets, mut on, mut off_m) = (Vec::new(), Vec::new(), None);
+        for (piece, square) in near {
+            let ((street, at), Line { from, to }) = (piece.data, piece.geom());
+            let (x, y) = (to[0] - from[0], to[1] - from[1]);
+            let cosine = x.mul_add(east, y * north) / x.hypot(y);
+            let [forward, backward] = self.edges[street as usize];
+            let is_along = forward.is_some() && cosine >= COURSE_COSINE_MIN
+                || backward.is_some() && cosine <= -COURSE_COSINE_MIN;
+            if is_along && !streets.contains(&street) && streets.len() < SNAPPED_STREETS_MAX {
+                streets.push(street);
+                off_m.get_or_insert_with(|| whole(f64::from(square.sqrt())));
+                let at = position_along_street(network, street, at, here, piece.geom());
+                self.add(network, street, at, &mut on);
+            }
+        }
+        Some(Snap { on, off_m: off_m? })
+    }
+
+    /// Returns the edges of the nearest street that a car may be on, and of one above it.
+    fn snap_nearest(&self, network: &Network, car: Point) -> Result<Snap, SnapError> {
         let is_possible = |street, off_m| off_m <= NO_STOPPING_RADIUS_M || network.may_stop(street);
         let is_below = |street: u32| network.stopping[street as usize] == Stopping::Underground;
         let mut snap = self.snap_to(network, car, is_possible)?;

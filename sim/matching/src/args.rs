@@ -12,6 +12,7 @@ const EXAMPLES: &str = "\
 What is compared, with the same riders, cars and random draws:
   batch     every N seconds, the assignment that serves the most riders with the least driving; also
             every 2 s, where riders wait for a decision about as long as with ours
+  lookahead like batch every 2 s, but it also plans with cars that come free within ten minutes
   nearest   the nearest idle car, at once or never
   ours      the shipped cores with their default policy, in a virtual city: dispatch, claims at drivers,
             cells and demand boards; the same for every fleet, unless --set changes it
@@ -47,6 +48,7 @@ lon; edges from, to, length_km, travel_time_s.
 
 Reading the table: a short wait may come from serving few riders. So compare the riders served first.
 Then compare `penalised`, the wait in which unserved riders count with their whole patience.
+A policy can also gain by dropping long rides, which `paid km` and `longest tenth` would show.
 `+-` is half a 95 % interval over paired seeds.";
 
 /// An invalid `--set`.
@@ -64,6 +66,8 @@ pub struct InvalidSetting {
 pub enum ContenderName {
     /// The optimal assignment at the intervals of --batch-s, and every 2 s.
     Batch,
+    /// The optimal assignment every 2 s, which also plans with busy cars.
+    Lookahead,
     /// The nearest car.
     Nearest,
     /// The shipped policy.
@@ -72,7 +76,7 @@ pub enum ContenderName {
 
 impl ContenderName {
     /// All contenders.
-    pub const ALL: [Self; 3] = [Self::Batch, Self::Nearest, Self::Ours];
+    pub const ALL: [Self; 4] = [Self::Batch, Self::Lookahead, Self::Nearest, Self::Ours];
 }
 
 /// Flags that the set of cities would ignore.
@@ -342,8 +346,8 @@ mod tests {
             let args = Command::try_parse_from(words).unwrap().args;
             ContenderName::ALL.map(|who| args.runs(who))
         };
-        assert_eq!(runs(""), [true; 3]);
-        assert_eq!(runs("--only ours,batch"), [true, false, true]);
-        assert_eq!(runs("--surge none,feedback --elasticity 1"), [false; 3]);
+        assert_eq!(runs(""), [true; 4]);
+        assert_eq!(runs("--only ours,batch"), [true, false, false, true]);
+        assert_eq!(runs("--surge none,feedback --elasticity 1"), [false; 4]);
     }
 }

@@ -21,7 +21,23 @@ pub enum Rule {
     /// Every so many milliseconds, the assignment of idle cars to waiting riders that serves the
     /// most riders with the least driving.
     Batch(u64),
+    /// Like `Batch`, but it also plans with the cars that come free within [`LOOKAHEAD_MS`]. A rider
+    /// who is paired with such a car waits for the next round, which solves everything again.
+    Lookahead(u64),
 }
+
+impl Rule {
+    /// Returns the interval between rounds, in milliseconds. `None` for a greedy rule.
+    const fn interval_ms(self) -> Option<u64> {
+        match self {
+            Self::AtOnce | Self::Fifo => None,
+            Self::Batch(ms) | Self::Lookahead(ms) => Some(ms),
+        }
+    }
+}
+
+/// How far [`Rule::Lookahead`] plans ahead, in milliseconds. Our next rides have the same limit.
+const LOOKAHEAD_MS: u64 = 600_000;
 
 /// A reference policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
@@ -72,7 +88,7 @@ pub fn run(
             queue.push(at_ms + 1, SimEvent::GiveUp(rider));
         }
     }
-    if let Rule::Batch(_) = policy.rule {
+    if policy.rule.interval_ms().is_some() {
         queue.push(0, SimEvent::Round);
     }
     let waiting = BTreeSet::new();
@@ -107,7 +123,7 @@ pub fn run(
                 false
             }
             SimEvent::Round => {
-                if let Rule::Batch(every_ms) = policy.rule
+                if let Some(every_ms) = policy.rule.interval_ms()
                     && (remaining_requests > 0
                         || !run.waiting.is_empty()
                         || !run.requested.is_empty())
@@ -126,13 +142,33 @@ pub fn run(
 }
 
 impl BaselineRun<'_, '_> {
-    /// Returns the estimated driving time of a pair in milliseconds; `None` if the pair is not
-    /// allowed.
-    fn estimate(&self, now_ms: u64, rider: usize, car: usize) -> Option<u64> {
-        let ms = self.draws.estimate(rider, car, self.fleet.eta_ms(car, rider));
+    /// Returns the estimated time until a car arrives that can leave in `ready_in_ms`, in
+    /// milliseconds. `None` if the pair is not allowed.
+    fn estimate_after(
+        &self,
+        now_ms: u64,
+        rider: usize,
+        car: usize,
+        ready_in_ms: u64,
+    ) -> Option<u64> {
+        let ms = self.draws.estimate(rider, car, ready_in_ms + self.fleet.eta_ms(car, rider));
         let waited_ms = now_ms - self.fleet.requests[rider].at_ms;
         let may = ms <= self.policy.cap_ms && waited_ms + ms <= self.patience_ms;
         (may && !self.declined.contains(&(rider, car))).then_some(ms)
+    }
+
+    /// Returns the same for a free car.
+    fn estimate(&self, now_ms: u64, rider: usize, car: usize) -> Option<u64> {
+        self.estimate_after(now_ms, rider, car, 0)
+    }
+
+    /// Returns in how many milliseconds a car can leave, if the policy plans with it.
+    fn ready_in_ms(&self, now_ms: u64, car: usize) -> Option<u64> {
+        if self.fleet.is_free(car) {
+            return self.is_free(car).then_some(0);
+        }
+        let looks_ahead = matches!(self.policy.rule, Rule::Lookahead(_));
+        looks_ahead.then(|| self.fleet.ready_in_ms(car, now_ms)).filter(|ms| *ms <= LOOKAHEAD_MS)
     }
 
     fn is_free(&self, car: usize) -> bool {
@@ -142,7 +178,7 @@ impl BaselineRun<'_, '_> {
     /// Assigns greedily after a request, or after a car became free. Returns false if the policy is
     /// not greedy.
     fn assign_greedily(&mut self, now_ms: u64, rider: Option<usize>, car: Option<usize>) -> bool {
-        if matches!(self.policy.rule, Rule::Batch(_)) {
+        if self.policy.rule.interval_ms().is_some() {
             return false;
         }
         if let Some(rider) = rider {
@@ -174,12 +210,16 @@ impl BaselineRun<'_, '_> {
         let requests = self.fleet.requests;
         self.waiting.retain(|rider| now_ms - requests[*rider].at_ms <= patience_ms);
         let riders: Vec<usize> = self.waiting.iter().copied().collect();
-        let cars: Vec<usize> =
-            (0..self.fleet.cars.len()).filter(|car| self.is_free(*car)).collect();
-        for (rider, car) in optimal_assignment(riders.len(), cars.len(), |rider, car| {
-            self.estimate(now_ms, riders[rider], cars[car])
-        }) {
-            self.request(now_ms, riders[rider], cars[car]);
+        let planned = |car| Some((car, self.ready_in_ms(now_ms, car)?));
+        let cars: Vec<(usize, u64)> = (0..self.fleet.cars.len()).filter_map(planned).collect();
+        if cars.iter().any(|(car, _)| self.is_free(*car)) {
+            for (rider, car) in optimal_assignment(riders.len(), cars.len(), |rider, car| {
+                self.estimate_after(now_ms, riders[rider], cars[car].0, cars[car].1)
+            }) {
+                if self.is_free(cars[car].0) {
+                    self.request(now_ms, riders[rider], cars[car].0);
+                }
+            }
         }
         !riders.is_empty()
     }

@@ -22,6 +22,8 @@ pub enum Role {
     Batch,
     /// The optimal assignment every two seconds.
     QuickBatch,
+    /// The same, with busy cars too.
+    Lookahead,
     /// The nearest car, without a cap.
     Plain,
     /// The shipped policy.
@@ -63,7 +65,7 @@ pub struct Table {
     pub cars: usize,
     /// Name of the set of disturbances.
     pub world: String,
-    /// The policies that ran, in this order: both batches, nearest, ours, and the variants of ours. Or ours with each
+    /// The policies that ran, in this order: both batches, lookahead, nearest, ours, and the variants of ours. Or ours with each
     /// rule for surge.
     pub rows: Vec<Row>,
 }
@@ -124,6 +126,9 @@ fn contenders(args: &Args, ours: &ShippedPolicy) -> Vec<(Role, Contender)> {
     if args.runs(ContenderName::Batch) {
         all.push((Role::Batch, Contender::batch(terms)));
         all.push((Role::QuickBatch, Contender::quick_batch(terms)));
+    }
+    if args.runs(ContenderName::Lookahead) {
+        all.push((Role::Lookahead, Contender::lookahead(terms)));
     }
     if args.runs(ContenderName::Nearest) {
         all.push((Role::Plain, Contender::plain(terms)));

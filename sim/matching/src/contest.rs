@@ -71,6 +71,11 @@ impl Contender {
         Self::batch(SharedSettings { batch_ms: QUICK_BATCH_MS, ..terms })
     }
 
+    /// Returns the optimal assignment that also plans with busy cars, at the same intervals.
+    pub fn lookahead(terms: SharedSettings) -> Self {
+        Self::reference("lookahead".into(), Rule::Lookahead(QUICK_BATCH_MS), terms)
+    }
+
     /// Returns the shipped policy, with so many percent of the riders willing to share.
     pub fn sharing(ours: &ShippedPolicy, share_pct: u8) -> Self {
         let name = format!("ours, {share_pct} % willing to share");

@@ -291,7 +291,8 @@ impl<'a> Fleet<'a> {
         self.jobs(car).filter(|rider| self.riders[*rider].served)
     }
 
-    fn next_arrival(&self, car: usize) -> Arrival {
+    /// Returns when a car gets to its next stop, or is free.
+    pub fn next_arrival(&self, car: usize) -> Arrival {
         let Car { ready_ms, leg, .. } = self.cars[car];
         let at_ms = self.arrivals(car).next().map_or(ready_ms, |(_, at_ms)| at_ms);
         Arrival { car, at_ms, leg }

@@ -3,7 +3,7 @@
 use crate::fleet::{DWELL_MS, Fleet, Rider};
 use crate::surge::SurgeStats;
 use serde::Serialize;
-use std::cmp::Ordering;
+use std::cmp::{Ordering, Reverse};
 
 /// A difference of one rider in ten thousand does not count.
 pub const TIE_SHARE: f64 = 1e-4;
@@ -69,6 +69,10 @@ pub struct Score {
     pub callers_share: f64,
     /// Mean wait of all callers, in seconds. Unserved callers count with an hour.
     pub callers_wait_s: f64,
+    /// Kilometres driven with a rider aboard.
+    pub paid_km: f64,
+    /// Share of the served riders among the tenth with the longest rides, 0 to 1.
+    pub longest_share: f64,
     /// What surge did. `None` if the run has no rule for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub surge: Option<SurgeStats>,
@@ -141,6 +145,8 @@ impl Score {
 
             callers_share: count(&|it| it.served && it.is_caller) / callers,
             callers_wait_s: penalised_s(&|it| it.is_caller) / callers,
+            paid_km: (fleet.driven_m - fleet.deadhead_m) as f64 / 1_000.0,
+            longest_share: longest_share(fleet),
             surge: fleet.surge,
         }
     }
@@ -175,9 +181,19 @@ impl Score {
             followers_share: of(|it| it.followers_share),
             callers_share: of(|it| it.callers_share),
             callers_wait_s: of(|it| it.callers_wait_s),
+            paid_km: of(|it| it.paid_km),
+            longest_share: of(|it| it.longest_share),
             surge: SurgeStats::mean(&runs.iter().map(|it| it.surge).collect::<Vec<_>>()),
         }
     }
+}
+
+fn longest_share(fleet: &Fleet<'_>) -> f64 {
+    let mut riders = Vec::from_iter(0..fleet.riders.len());
+    riders.sort_by_key(|rider| Reverse(fleet.ride_ms(*rider)));
+    riders.truncate(riders.len().div_ceil(10));
+    let served = riders.iter().filter(|rider| fleet.riders[**rider].served).count();
+    served as f64 / riders.len().max(1) as f64
 }
 
 /// Returns the wait of a rider who requested at `at_ms`, or their whole patience if they were not served.

@@ -66,7 +66,7 @@ impl PhoneBackups {
             let clean_up = async move { dispatcher.clean_up_cancelled(before).await };
             self.env.spawn("clean up cancelled booking", clean_up);
         }
-        self.dispatcher.trip_assigned(&trip);
+        self.dispatcher.watch_pickup(&trip);
         self.trips.actors.send(id, trip::Message::Recover);
         Ok(trip)
     }

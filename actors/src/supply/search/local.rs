@@ -1,11 +1,12 @@
 //! The receiving side of a search: reads the cells of this node.
 
 use super::{Searcher, merge};
-use domain::geo::SEARCH_RADIUS_MAX_M;
+use domain::geo::{SEARCH_RADIUS_MAX_M, distance_m, straight_drive};
 use domain::matching::dispatch::WIDEST_RADIUS_M;
-use domain::positions::index::{Hits, Query};
+use domain::positions::demand::Rivals;
+use domain::positions::index::{BUSY_CARS_MAX, BusyCar, Hits, Query};
 use proto::code::{Code, Refusal};
-use proto::record::positions::cell::{Competition, StatusFilter};
+use proto::record::positions::cell::{Candidate, Competition, StatusFilter};
 use proto::rpc::{Found, Search};
 use std::collections::BTreeSet;
 
@@ -70,20 +71,53 @@ impl Searcher {
         };
         let mut competition = Competition::default();
         let circle = (center, circle_m.min(WIDEST_RADIUS_M));
-        if (post.is_some() || is_widest)
+        if let Some(need) = need.filter(|_| post.is_some() || is_widest)
             && let Some(nearest) = owned.first().copied().and_then(cell_of)
         {
             competition.waiting =
-                nearest.waiting_near(scope, circle, post.map(|it| it.booking), now);
+                nearest.waiting_near(scope, circle, need, post.map(|it| it.booking), now);
         }
+        let rivals =
+            need.filter(|_| is_widest).map(|need| Rivals::around(center, circle.1, need.kind));
         let far = (radius_m > circle_m).then(|| self.search_far(query, &ring_keys, now));
-        let found = ring_keys.into_iter().filter_map(|ring_key| {
-            let cell = cell_of(ring_key)?;
-            let Hits { candidates, ending, busy, dropped } = cell.search(&query, post, now);
-            let recent = if is_widest { cell.recent_near(scope, circle, now) } else { 0 };
-            let competition = Competition { recent, ..competition };
-            Some(Found { candidates, ending, busy, dropped, competition })
+        let near = ring_keys.into_iter().filter_map(cell_of).map(|cell| {
+            let hits = cell.search(&query, post, now);
+            (hits, rivals.as_ref().map_or(0, |it| cell.recent_rivals(scope, it, now)))
         });
-        Ok(merge(found.chain(far).map(|found| Some(Ok(found))), max).into())
+        let mut all_busy = Vec::new();
+        let found = near.chain(far.map(|hits| (hits, 0))).map(|(hits, recent)| {
+            let Hits { candidates, ending, busy, dropped } = hits;
+            all_busy.extend(busy);
+            let competition = Competition { recent, ..competition };
+            Some(Ok(Found { candidates, ending, busy: Vec::new(), dropped, competition }))
+        });
+        let found = merge(found, max).into();
+        Ok(Found { busy: self.where_cars_come_free(&query, all_busy), ..found })
+    }
+
+    /// Returns the busy cars that come free while a rider still waits, each at the place where it
+    /// does. The caller decides whether that place is near enough.
+    ///
+    /// A full list is only a sample of many cars, and is not worth any route. Those cars stay where
+    /// they are, as does one whose rider has named no destination.
+    fn where_cars_come_free(&self, query: &Query, mut cars: Vec<BusyCar>) -> Vec<Candidate> {
+        if cars.len() >= BUSY_CARS_MAX {
+            cars.sort_unstable_by_key(|it| (it.car.distance_m, it.car.driver));
+            return cars.iter().take(BUSY_CARS_MAX).map(|it| it.car).collect();
+        }
+        let policy = self.env.policy.load();
+        let eta = self.env.eta.of(query.need.map(|need| need.city));
+        let at_stop = |BusyCar { car, stop, silent_ms }| {
+            let Some(stop) = stop else { return Some(car) };
+            let within_ms = u64::from(policy.rider_wait_ms) + silent_ms;
+            let is_in_time = straight_drive(car.point, stop, policy.speed_cms, policy.detour_pct)
+                .ms
+                <= within_ms
+                || eta.to_one(&policy, &[car], stop)[0] <= within_ms;
+            let point = query.measured_point(stop);
+            let distance_m = distance_m(query.center, point);
+            is_in_time.then(|| Candidate { distance_m, ..car.moved_to(point) })
+        };
+        cars.into_iter().filter_map(at_stop).collect()
     }
 }

@@ -7,19 +7,25 @@
 //! Chase*, 2017). So riders wait in a pool, from which a free car takes a near one, and a car is sent
 //! only if it arrives within the rider's remaining wait. A *spare* car, which no other rider is likely
 //! to want, may come from farther away. That keeps the only car of a village in reach.
+//!
+//! Holding a car back pays only if *new* riders will turn up *elsewhere*. Riders who already wait
+//! compete by their claims, so they never keep a car from each other.
 
 use super::{Origin, Prospect, WIDEST_RADIUS_M};
 use crate::policy::Policy;
 use proto::record::matching::explain::Filter;
 use proto::record::positions::cell::Competition;
 
-/// All cars are spare in a place with at most this many bookings in five minutes, the searching one
-/// included.
-const QUIET_BOOKINGS_MAX: u32 = 3;
+/// All cars are spare in a place with at most this many new [rivals](crate::positions::demand::Rivals)
+/// in five minutes.
+const QUIET_BOOKINGS_MAX: u32 = 2;
 /// A car that has waited this long is spare in any place, in milliseconds.
 const SPARE_IDLE_MS: u64 = 300_000;
+/// A car that has waited for a minute has had no nearer rider. So it may drive [`SHORTAGE_REACH_MS`]
+/// even to one whose wait is nearly over.
+const UNWANTED_IDLE_MS: u64 = 60_000;
 /// Waiting riders may outnumber free cars by this many before there is a shortage, because some of
-/// them may need another class of car.
+/// them already have an offer, or need another class of car.
 const SHORTAGE_MARGIN: usize = 2;
 /// In a shortage, a car that has just come free drives at most this long to a pickup, in
 /// milliseconds. In a dense city, a nearer rider turns up within seconds.
@@ -62,18 +68,27 @@ pub enum Market {
     Busy,
     /// More riders wait than cars are free.
     Shortage,
+    /// The same, but the fleet is small and few new riders come. So neither a nearer car nor a
+    /// nearer rider will turn up soon.
+    Backlog,
 }
 
 impl Market {
-    /// Judges the result of a search that has found `free_cars`.
-    pub const fn of(Competition { waiting, recent }: Competition, free_cars: usize) -> Self {
-        if waiting as usize > free_cars + SHORTAGE_MARGIN {
-            Self::Shortage
-        } else if recent > QUIET_BOOKINGS_MAX {
-            Self::Busy
-        } else {
-            Self::Quiet
+    /// Judges the result of a search that has found `free_cars`. `is_small_fleet` is true if it has
+    /// seen all busy cars. Only the widest search can, and only that one counts recent bookings.
+    pub const fn of(competition: Competition, free_cars: usize, is_small_fleet: bool) -> Self {
+        let lacks_cars = competition.waiting as usize > free_cars + SHORTAGE_MARGIN;
+        match (lacks_cars, competition.recent > QUIET_BOOKINGS_MAX) {
+            (true, false) if is_small_fleet => Self::Backlog,
+            (true, _) => Self::Shortage,
+            (false, true) => Self::Busy,
+            (false, false) => Self::Quiet,
         }
+    }
+
+    /// Returns true if more riders wait than cars are free.
+    pub const fn lacks_cars(self) -> bool {
+        matches!(self, Self::Shortage | Self::Backlog)
     }
 }
 
@@ -127,7 +142,7 @@ pub fn priority_ms(policy: &Policy, factors: BookingFactors) -> i64 {
 /// shortage, where a nearer rider often turns up before the car is free.
 pub fn fits(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> Result<(), Filter> {
     let may_follow = prospect.free_in_ms <= policy.next_within_ms.into()
-        && factors.market != Market::Shortage
+        && !factors.market.lacks_cars()
         && !factors.origin.is_replacement;
     if prospect.free_in_ms > 0 && !may_follow {
         return Err(Filter::Busy);
@@ -138,6 +153,9 @@ pub fn fits(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> Re
     let may_lapse = factors.origin.late_after_ms.is_none();
     if market == Market::Shortage && may_lapse && deadline_ms(policy, factors).is_some() {
         reach_ms = reach_ms.min(SHORTAGE_REACH_MS + prospect.idle_ms * SHORTAGE_REACH_GROWTH);
+    }
+    if prospect.idle_ms >= UNWANTED_IDLE_MS {
+        reach_ms = reach_ms.max(SHORTAGE_REACH_MS.min(policy.pickup_cap_ms.into()));
     }
     if arrival_ms(policy, prospect) > reach_ms { Err(Filter::PickupCap) } else { Ok(()) }
 }
@@ -156,7 +174,8 @@ pub fn reach_ms(policy: &Policy, factors: BookingFactors) -> u64 {
 /// It does not shrink for a call at the desk. That caller gets a car in the end, so passing them over
 /// for a newer booking would only make the drive longer.
 fn deadline_ms(policy: &Policy, factors: BookingFactors) -> Option<u64> {
-    let competes = factors.market != Market::Quiet && !factors.origin.is_scheduled;
+    let has_new_riders = matches!(factors.market, Market::Busy | Market::Shortage);
+    let competes = has_new_riders && !factors.origin.is_scheduled;
     let left_ms = remaining_wait_ms(policy, factors.age_ms).filter(|_| competes)?;
     Some(if factors.origin.late_after_ms.is_some() { policy.rider_wait_ms.into() } else { left_ms })
 }
@@ -178,13 +197,11 @@ pub fn next_ride_way_m(
 ) -> u32 {
     let costs_ms = free.iter().map(|car| cost_ms(policy, car).max(0).unsigned_abs());
     let best_ms = costs_ms.min().filter(|_| radius_m < WIDEST_RADIUS_M);
-    match Market::of(competition, free.len()) {
-        Market::Shortage => 0,
-        Market::Quiet | Market::Busy => {
-            let handicap_ms = u64::from(policy.stop_ms) + u64::from(policy.next_gain_ms);
-            drives_m(policy, best_ms.unwrap_or(u64::MAX).saturating_sub(handicap_ms))
-        }
+    if Market::of(competition, free.len(), false).lacks_cars() {
+        return 0;
     }
+    let handicap_ms = u64::from(policy.stop_ms) + u64::from(policy.next_gain_ms);
+    drives_m(policy, best_ms.unwrap_or(u64::MAX).saturating_sub(handicap_ms))
 }
 
 /// Returns how far a driver gets in a time, in straight metres. It is twice the distance at the

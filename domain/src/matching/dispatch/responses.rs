@@ -4,9 +4,10 @@
 use super::cost::{self, Market};
 use super::{
     CANDIDATES_MAX, Dispatch, Effect, Findings, POLL_INTERVAL_MS, Phase, Prospect, RankedCandidate,
-    SEARCH_BACKOFF_MS, far_radius_m,
+    SEARCH_BACKOFF_MS, WIDEST_RADIUS_M, far_radius_m,
 };
 use crate::matching::advice;
+use crate::positions::index::BUSY_CARS_MAX;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{CandidateOutcome, Dropped, Filter};
@@ -27,7 +28,9 @@ impl Dispatch {
         let is_free_in_reach =
             |it: &&Prospect| it.free_in_ms == 0 && it.eta_ms <= self.policy.pickup_cap_ms.into();
         let free_cars = findings.candidates.iter().filter(is_free_in_reach).count();
-        self.market = Market::of(findings.competition, free_cars);
+        let is_small_fleet =
+            radius_m >= WIDEST_RADIUS_M && !findings.partial && findings.busy.len() < BUSY_CARS_MAX;
+        self.market = Market::of(findings.competition, free_cars, is_small_fleet);
         if self.has_cars_on_duty(&findings) {
             self.no_cars_since = None;
         } else if findings.partial {

@@ -1,24 +1,41 @@
-//! The search of one booking for a better driver while its own is on the way. It is a value that
-//! takes events and returns effects.
+//! Watches one booking while its driver is on the way, and searches for a better driver whenever
+//! the assigned one may be replaced. It is a value that takes events and returns effects.
 //!
-//! Every few seconds it checks for a better driver, claims them, offers them the ride and waits for
-//! the response. At most one request is under way at a time, and at most one offer is pending.
+//! A *check* locates the assigned car, searches for a better driver, claims them, offers them the
+//! ride and waits for the response. At most one request is under way at a time, and at most one
+//! offer is pending. A driver who is on time needs no check after their first two minutes.
 //!
 //! It releases the new driver only after the booking has decided to keep the old one. Until then,
 //! an accept that is under way may still succeed.
 
-use super::{better_driver, next_check_in_ms, window_ms};
-use crate::matching::dispatch::{OFFER_GRACE_MS, Prospect, RankedCandidate, cost};
+use super::{better_driver, changes_max, check_interval_ms, may_gain, radius_m};
+use crate::matching::dispatch::cost::{self, BookingFactors};
+use crate::matching::dispatch::{OFFER_GRACE_MS, Prospect, RankedCandidate};
 use crate::policy::Policy;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{DriverId, MonoMs, OfferId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The state of the records when the search begins.
+/// The priority of a claim for a mere gain, in milliseconds. It is below that of every booking
+/// without a driver, however long the ride that counts against that booking.
+pub(super) const GAIN_PRIORITY_MS: i64 = -24 * 60 * 60 * 1_000;
+/// How much nearer a car must come to make progress, in milliseconds. Less may be noise of the GPS.
+const PROGRESS_MIN_MS: u64 = 10_000;
+/// How far away a stalled car without a good position counts, in milliseconds. So only a car that
+/// is online near the pickup replaces it. That is unlikely in a dead zone, where its driver may
+/// have started the ride offline.
+const UNSEEN_DRIVE_MS: u64 = 300_000;
+/// How many offers a silent driver gets for a ride whose driver has stalled. They may be the only
+/// other driver of a village.
+const OFFERS_IF_STALLED: u8 = 3;
+
+/// The state of the records when the search begins. Times are in milliseconds from now.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Start {
+    /// False if the driver [is never replaced](super::may_replace).
+    pub may_replace: bool,
     /// Number of driver changes so far.
     pub changes: u16,
     /// The last attempt of the booking.
@@ -27,26 +44,33 @@ pub struct Start {
     pub passed_over: BTreeSet<DriverId>,
     /// The offer that was pending when the last actor stopped.
     pub pending: Option<Offer>,
-    /// Time since the offer to the assigned driver, in milliseconds.
-    pub driven_ms: u64,
-    /// True if that driver [is never replaced](super::is_protected).
-    pub is_protected: bool,
+    /// What is left of the [time in which a mere gain suffices](super::window_ms).
+    pub window_ms: u64,
+    /// True if the driver has accepted this as their next ride.
+    pub is_next: bool,
+    /// When the driver has promised to arrive; 0 if they are overdue.
+    pub due_in_ms: u64,
+    /// See [`super::grace_ms`].
+    pub grace_ms: u64,
+    /// They give the booking its priority if the driver stalls.
+    pub factors: BookingFactors,
 }
 
-/// The result of a check.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CheckResult {
-    /// Time until the assigned driver arrives, in milliseconds.
-    pub left_ms: u64,
-    /// Drivers near the pickup.
-    pub near: Vec<Prospect>,
+/// Where the assigned driver is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Sighting {
+    /// Their driving time to the pickup, in milliseconds. `None` without a fresh, good position.
+    pub drive_ms: Option<u64>,
+    pub is_on_earlier_trip: bool,
 }
 
 /// An event for the search.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// The result of a check. `None` if it failed.
-    Looked(Option<CheckResult>),
+    /// Where the assigned driver is. `None` if the state of their earlier trip could not be read.
+    Located(Option<Sighting>),
+    /// The free drivers near the pickup.
+    Found(Vec<Prospect>),
     /// The response to a claim on a driver. `None` after a timeout.
     Claimed(DriverId, Option<ClaimResponse>),
     /// The offer to a driver was recorded. `None` if it was refused.
@@ -64,12 +88,15 @@ pub enum Event {
 /// An action for the actor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Get the assigned driver's remaining time, and the free drivers that are nearer. Response: `Looked`.
-    Look,
+    /// Locate the assigned driver. Response: `Located`.
+    Locate,
+    /// Search for free drivers around the pickup. Response: `Found`.
+    Search { radius_m: u32 },
     /// Claim a driver. Response: `Claimed`.
-    Claim(RankedCandidate),
-    /// Create and record an offer of this attempt. Response: `Started`.
-    Start(RankedCandidate, u16),
+    Claim { candidate: RankedCandidate, priority_ms: i64 },
+    /// Create an offer, and record it unless the booking has had `changes_max` drivers before.
+    /// Response: `Started`.
+    Start { candidate: RankedCandidate, attempt: u16, changes_max: u16 },
     /// Hold the driver of a recorded offer. Response: `Held`.
     Hold(Box<Offer>),
     /// Record that an offer ended.
@@ -85,23 +112,71 @@ pub enum Effect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Idle(MonoMs),
-    Checking,
+    Locating,
+    /// The assigned driver counts as this far away, in milliseconds.
+    Searching(u64),
     Claiming(RankedCandidate),
     RecordingOffer(DriverId),
-    /// An offer is pending until this time.
-    AwaitingResponse(DriverId, OfferId, MonoMs),
+    /// An offer is pending, and its driver has `ttl_ms` from when they are held.
+    AwaitingResponse {
+        driver: DriverId,
+        offer: OfferId,
+        ttl_ms: u32,
+        until: MonoMs,
+    },
     Done,
+}
+
+/// Whether an overdue driver still comes nearer.
+///
+/// It counts on the monotonic clock, from the start of this search at the earliest. After an outage
+/// of the cluster, every driver would otherwise seem late and silent.
+#[derive(Debug, Clone, Copy)]
+struct Progress {
+    /// How long a driver may make none, in milliseconds.
+    patience_ms: u64,
+    /// When they last made some, or became overdue.
+    at: MonoMs,
+    /// Their driving time at that moment, in milliseconds.
+    drive_ms: Option<u64>,
+}
+
+impl Progress {
+    /// Notes where an overdue driver is. Returns true if they have stalled.
+    fn observe(&mut self, now: MonoMs, policy: &Policy, seen: Sighting) -> bool {
+        // A car at the pickup cannot come nearer. And a car that only passes there, on its earlier
+        // trip or on the other carriageway, must be measured anew afterwards.
+        let is_near = seen.drive_ms.is_some_and(|drive_ms| !may_gain(policy, drive_ms));
+        let is_nearer = |drive_ms| self.drive_ms.is_none_or(|ms| drive_ms + PROGRESS_MIN_MS <= ms);
+        if is_near || seen.is_on_earlier_trip {
+            (self.at, self.drive_ms) = (now, None);
+        } else if seen.drive_ms.is_some_and(is_nearer) {
+            (self.at, self.drive_ms) = (now, seen.drive_ms);
+        }
+        now.since(self.at) >= self.patience_ms
+    }
 }
 
 /// The search of one booking for a better driver. See the module's text.
 #[derive(Debug)]
 pub struct ReassignSearch {
     policy: Policy,
+    factors: BookingFactors,
+    began_at: MonoMs,
     changes: u16,
     attempt: u16,
     passed_over: BTreeSet<DriverId>,
-    /// From then on, no other driver is asked.
-    deadline: MonoMs,
+    /// How often this search has asked each driver.
+    asked: BTreeMap<DriverId, u8>,
+    may_replace: bool,
+    /// Until then, a mere gain replaces the driver.
+    window_ends_at: MonoMs,
+    /// When the driver has promised to arrive.
+    due_at: MonoMs,
+    is_on_earlier_trip: bool,
+    progress: Progress,
+    /// As of the last check.
+    has_stalled: bool,
     phase: Phase,
 }
 
@@ -109,159 +184,238 @@ impl ReassignSearch {
     /// Starts the search for a booking that has just got its driver, or from the state in its
     /// record.
     pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
-        let Start { changes, attempt, passed_over, pending, driven_ms, is_protected } = start;
-        let deadline = now.plus_ms(if is_protected { 0 } else { window_ms(&policy, driven_ms) });
+        let due_at = now.plus_ms(start.due_in_ms);
         let rest_ms = policy.reassign_rest_ms.max(policy.reassign_every_ms);
-        let mut watch =
-            Self { policy, changes, attempt, passed_over, deadline, phase: Phase::Done };
-        match pending {
-            Some(offer) => watch.send_offer(now, offer, out),
-            None if changes < watch.policy.reassign_max => {
-                watch.idle_until(now.plus_ms(rest_ms.into()), out);
-            }
-            None => out.push(Effect::Finish),
+        let mut search = Self {
+            policy,
+            factors: start.factors,
+            began_at: now,
+            changes: start.changes,
+            attempt: start.attempt,
+            passed_over: start.passed_over,
+            asked: BTreeMap::new(),
+            may_replace: start.may_replace,
+            window_ends_at: now.plus_ms(start.window_ms),
+            due_at,
+            is_on_earlier_trip: start.is_next,
+            progress: Progress { patience_ms: 2 * start.grace_ms, at: due_at, drive_ms: None },
+            has_stalled: false,
+            phase: Phase::Done,
+        };
+        match start.pending {
+            Some(offer) => search.send_offer(now, offer, out),
+            None if start.due_in_ms == 0 => search.schedule_check(now, 0, out),
+            None => search.schedule_check(now, rest_ms.into(), out),
         }
-        watch
+        search
     }
 
     /// Applies an event. Late and repeated events are harmless.
     pub fn step(&mut self, now: MonoMs, event: Event, out: &mut Vec<Effect>) {
         match (self.phase, event) {
             (Phase::Done, _) => {}
-            (doing, Event::Kept) => {
-                if let Phase::AwaitingResponse(driver, offer, _) = doing {
+            (phase, Event::Kept) => {
+                if let Phase::AwaitingResponse { driver, offer, .. } = phase {
                     out.push(Effect::Release(driver, offer));
                 }
                 self.finish(out);
             }
             (Phase::Idle(until), Event::Tick) if now >= until => {
-                self.phase = Phase::Checking;
-                out.push(Effect::Look);
+                self.phase = Phase::Locating;
+                out.push(Effect::Locate);
             }
-            (Phase::Checking, Event::Looked(seen)) => self.on_check_result(now, seen, out),
+            (Phase::Locating, Event::Located(seen)) => self.on_located(now, seen, out),
+            (Phase::Searching(left_ms), Event::Found(near)) => {
+                self.on_found(now, left_ms, &near, out);
+            }
             (Phase::Claiming(candidate), Event::Claimed(driver, response))
                 if candidate.driver == driver =>
             {
-                if response == Some(ClaimResponse::Granted) {
-                    self.phase = Phase::RecordingOffer(driver);
-                    out.push(Effect::Start(candidate, self.attempt.saturating_add(1)));
-                } else {
-                    // A driver who must first unlock their phone would use up the time that they gain.
-                    if response == Some(ClaimResponse::GrantedAway) {
-                        self.passed_over.insert(driver);
-                    }
-                    self.schedule_check(now, out);
-                }
+                self.on_claimed(now, candidate, response, out);
             }
             (Phase::RecordingOffer(expected), Event::Started(driver, offer))
                 if expected == driver =>
             {
                 match offer {
                     Some(offer) => self.send_offer(now, offer, out),
-                    None => self.schedule_check(now, out),
+                    None => {
+                        // A fenced region refuses each such offer, and must not claim for ever.
+                        *self.asked.entry(driver).or_default() += 1;
+                        self.end_check(now, out);
+                    }
                 }
             }
-            (Phase::AwaitingResponse(driver, out_now, _), Event::Held(offer, response))
-                if out_now == offer =>
-            {
-                match response {
-                    Some(HoldResponse::Held) => {
-                        let until = self.offer_deadline(now);
-                        self.phase = Phase::AwaitingResponse(driver, offer, until);
-                        out.push(Effect::WakeAt(until));
-                    }
-                    Some(HoldResponse::Busy | HoldResponse::Gone) => {
-                        self.end_offer(now, offer, OfferEndCause::NotHeld, out);
-                    }
-                    None => self.end_offer(now, offer, OfferEndCause::Expired, out),
+            (
+                Phase::AwaitingResponse { driver, offer, ttl_ms, .. },
+                Event::Held(held, response),
+            ) if held == offer => match response {
+                Some(HoldResponse::Held) => self.await_response(now, driver, offer, ttl_ms, out),
+                Some(HoldResponse::Busy | HoldResponse::Gone) => {
+                    self.end_offer(now, offer, OfferEndCause::NotHeld, out);
                 }
-            }
-            (Phase::AwaitingResponse(_, out_now, _), Event::News(offer, news))
-                if out_now == offer =>
+                None => self.end_offer(now, offer, OfferEndCause::Expired, out),
+            },
+            (Phase::AwaitingResponse { driver, offer, .. }, Event::News(ended, news))
+                if ended == offer =>
             {
-                let fate = match news {
-                    OfferNews::Declined => OfferEndCause::Declined,
+                let cause = match news {
+                    OfferNews::Declined => {
+                        self.passed_over.insert(driver);
+                        OfferEndCause::Declined
+                    }
                     OfferNews::Expired => OfferEndCause::Expired,
                 };
-                self.end_offer(now, offer, fate, out);
+                self.end_offer(now, offer, cause, out);
             }
-            (Phase::AwaitingResponse(_, offer, until), Event::Tick) if now >= until => {
+            (Phase::AwaitingResponse { offer, until, .. }, Event::Tick) if now >= until => {
                 self.end_offer(now, offer, OfferEndCause::Expired, out);
             }
             (_, _) => {}
         }
     }
 
-    fn on_check_result(&mut self, now: MonoMs, seen: Option<CheckResult>, out: &mut Vec<Effect>) {
-        if now >= self.deadline {
-            return self.finish(out);
-        }
-        let Some(CheckResult { left_ms, mut near }) = seen else {
-            return self.schedule_check(now, out);
+    /// Returns true if the driver can be replaced at this time although they have not stalled.
+    fn is_gain_enough(&self, at: MonoMs) -> bool {
+        self.changes < changes_max(&self.policy, false)
+            && (at < self.window_ends_at || self.is_on_earlier_trip)
+    }
+
+    fn on_located(&mut self, now: MonoMs, seen: Option<Sighting>, out: &mut Vec<Effect>) {
+        let Some(seen) = seen else { return self.end_check(now, out) };
+        self.is_on_earlier_trip = seen.is_on_earlier_trip;
+        self.has_stalled = now >= self.due_at && self.progress.observe(now, &self.policy, seen);
+        let left_ms = if self.has_stalled {
+            seen.drive_ms.or(Some(UNSEEN_DRIVE_MS))
+        } else if !self.is_gain_enough(now) {
+            None
+        } else if seen.is_on_earlier_trip {
+            seen.drive_ms.max(Some(self.due_at.since(now)))
+        } else {
+            seen.drive_ms
         };
-        if next_check_in_ms(&self.policy, left_ms, self.changes).is_none() {
-            return self.finish(out);
-        }
-        near.retain(|it| !self.passed_over.contains(&it.candidate.driver));
-        match better_driver(&self.policy, (left_ms, self.changes), &near) {
-            Some(best) => {
-                let candidate = RankedCandidate {
-                    driver: best.candidate.driver,
-                    rank: Some(1),
-                    distance_m: best.candidate.distance_m,
-                    eta_s: u32::try_from(best.eta_ms.div_ceil(1_000)).unwrap_or(u32::MAX),
-                    cost_ms: cost::cost_ms(&self.policy, best),
-                    is_next: false,
-                    version: best.candidate.version,
-                    insertion: None,
-                    is_away: false,
-                };
-                self.phase = Phase::Claiming(candidate);
-                out.push(Effect::Claim(candidate));
+        match left_ms {
+            Some(left_ms) if may_gain(&self.policy, left_ms) => {
+                self.phase = Phase::Searching(left_ms);
+                out.push(Effect::Search { radius_m: radius_m(&self.policy, left_ms) });
             }
-            None => self.schedule_check(now, out),
+            Some(_) => {
+                // The driver has nearly arrived, so further checks are a waste until they are due.
+                self.window_ends_at = now;
+                self.end_check(now, out);
+            }
+            None => self.end_check(now, out),
         }
+    }
+
+    fn on_found(&mut self, now: MonoMs, left_ms: u64, near: &[Prospect], out: &mut Vec<Effect>) {
+        let offers_max = if self.has_stalled { OFFERS_IF_STALLED } else { 1 };
+        let may_ask = |prospect: &&Prospect| {
+            let driver = &prospect.candidate.driver;
+            !self.passed_over.contains(driver)
+                && self.asked.get(driver).is_none_or(|offers| *offers < offers_max)
+        };
+        let Some(best) = better_driver(&self.policy, left_ms, near.iter().filter(may_ask)) else {
+            return self.end_check(now, out);
+        };
+        let candidate = RankedCandidate {
+            driver: best.candidate.driver,
+            rank: Some(1),
+            distance_m: best.candidate.distance_m,
+            eta_s: u32::try_from(best.eta_ms.div_ceil(1_000)).unwrap_or(u32::MAX),
+            cost_ms: cost::cost_ms(&self.policy, best),
+            is_next: false,
+            version: best.candidate.version,
+            insertion: None,
+            is_away: false,
+        };
+        self.phase = Phase::Claiming(candidate);
+        out.push(Effect::Claim { candidate, priority_ms: self.priority_ms(now) });
+    }
+
+    /// Returns the priority of a claim. A rider whose driver has stalled waits like any other.
+    fn priority_ms(&self, now: MonoMs) -> i64 {
+        if !self.has_stalled {
+            return GAIN_PRIORITY_MS;
+        }
+        let age_ms = u64::from(self.factors.age_ms) + now.since(self.began_at);
+        let age_ms = u32::try_from(age_ms).unwrap_or(u32::MAX);
+        cost::priority_ms(&self.policy, BookingFactors { age_ms, ..self.factors })
+    }
+
+    fn on_claimed(
+        &mut self,
+        now: MonoMs,
+        candidate: RankedCandidate,
+        response: Option<ClaimResponse>,
+        out: &mut Vec<Effect>,
+    ) {
+        let is_away = match response {
+            Some(ClaimResponse::Granted) => false,
+            Some(ClaimResponse::GrantedAway) if self.has_stalled => true,
+            Some(ClaimResponse::GrantedAway) => {
+                // A driver who must first unlock their phone would use up the time that they gain.
+                self.asked.insert(candidate.driver, 1);
+                return self.end_check(now, out);
+            }
+            Some(ClaimResponse::Lost(_) | ClaimResponse::Busy(_)) | None => {
+                return self.end_check(now, out);
+            }
+        };
+        self.phase = Phase::RecordingOffer(candidate.driver);
+        out.push(Effect::Start {
+            candidate: RankedCandidate { is_away, ..candidate },
+            attempt: self.attempt.saturating_add(1),
+            changes_max: changes_max(&self.policy, self.has_stalled),
+        });
     }
 
     fn send_offer(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
-        let until = self.offer_deadline(now);
-        self.passed_over.insert(offer.driver);
-        self.attempt = self.attempt.max(offer.attempt);
-        self.phase = Phase::AwaitingResponse(offer.driver, offer.id, until);
-        out.extend([Effect::Hold(Box::new(offer)), Effect::WakeAt(until)]);
+        let Offer { id, driver, ttl_ms, attempt, .. } = offer;
+        *self.asked.entry(driver).or_default() += 1;
+        self.attempt = self.attempt.max(attempt);
+        out.push(Effect::Hold(Box::new(offer)));
+        self.await_response(now, driver, id, ttl_ms, out);
     }
 
-    /// Returns when to stop waiting for an offer's response. The driver's own timer ends earlier,
-    /// so that their response normally arrives first, even a late one.
-    fn offer_deadline(&self, now: MonoMs) -> MonoMs {
-        now.plus_ms(u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS)
+    /// Waits for an offer's response. The driver's own timer ends earlier, so that their response
+    /// normally arrives first, even a late one.
+    fn await_response(
+        &mut self,
+        now: MonoMs,
+        driver: DriverId,
+        offer: OfferId,
+        ttl_ms: u32,
+        out: &mut Vec<Effect>,
+    ) {
+        let until = now.plus_ms(u64::from(ttl_ms) + OFFER_GRACE_MS);
+        self.phase = Phase::AwaitingResponse { driver, offer, ttl_ms, until };
+        out.push(Effect::WakeAt(until));
     }
 
     fn end_offer(
         &mut self,
         now: MonoMs,
         offer: OfferId,
-        fate: OfferEndCause,
+        cause: OfferEndCause,
         out: &mut Vec<Effect>,
     ) {
-        out.push(Effect::EndOffer(offer, fate));
-        self.schedule_check(now, out);
+        out.push(Effect::EndOffer(offer, cause));
+        self.end_check(now, out);
     }
 
-    /// Waits for the next check, or stops if the booking may not change to a better driver.
-    fn schedule_check(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
-        if self.changes >= self.policy.reassign_max {
-            return self.finish(out);
-        }
-        self.idle_until(now.plus_ms(self.policy.reassign_every_ms.into()), out);
+    fn end_check(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
+        self.schedule_check(now, check_interval_ms(&self.policy, now < self.window_ends_at), out);
     }
 
-    fn idle_until(&mut self, until: MonoMs, out: &mut Vec<Effect>) {
-        if until >= self.deadline {
+    /// Waits for at least `delay_ms`, and further until a check can have any use.
+    fn schedule_check(&mut self, now: MonoMs, delay_ms: u64, out: &mut Vec<Effect>) {
+        if !self.may_replace {
             return self.finish(out);
         }
-        self.phase = Phase::Idle(until);
-        out.push(Effect::WakeAt(until));
+        let earliest = now.plus_ms(delay_ms);
+        let at = if self.is_gain_enough(earliest) { earliest } else { earliest.max(self.due_at) };
+        self.phase = Phase::Idle(at);
+        out.push(Effect::WakeAt(at));
     }
 
     fn finish(&mut self, out: &mut Vec<Effect>) {

@@ -1,9 +1,9 @@
 use super::*;
-use crate::matching::dispatch::RankedCandidate;
-use proto::record::Offer;
+use crate::matching::dispatch::cost::BookingFactors;
 use proto::record::command::OfferEndCause;
+use proto::record::{BookingState, OfferState};
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
-use proto::{DriverId, MonoMs, OfferId, WallMs};
+use proto::{DriverId, MonoMs, OfferId, TripId, WallMs};
 use samples::{SLOT, booking_id};
 
 fn prospect(driver: u64, eta_ms: u64, free_in_ms: u64) -> Prospect {
@@ -11,115 +11,170 @@ fn prospect(driver: u64, eta_ms: u64, free_in_ms: u64) -> Prospect {
     Prospect { free_in_ms, ..Prospect::free(candidate, eta_ms, WallMs(0)) }
 }
 
-fn twice() -> Policy {
-    Policy { reassign_max: 2, reassign_gain_ms: 45_000, ..Policy::default() }
-}
-
-fn never() -> Policy {
-    Policy { reassign_max: 0, ..twice() }
-}
-
 #[test]
 fn a_change_must_gain_enough_and_only_the_free_count() {
+    let policy = Policy { reassign_gain_ms: 45_000, ..Policy::default() };
     let near = [prospect(1, 75_001, 0), prospect(2, 10_000, 5_000), prospect(3, 75_000, 0)];
-    let chosen = |policy: &Policy, left_ms, changes| {
-        better_driver(policy, (left_ms, changes), &near).map(|it| it.candidate.driver.to_raw())
-    };
-    assert_eq!(chosen(&twice(), 120_000, 0), Some(3));
-    assert_eq!(chosen(&twice(), 119_999, 0), None);
-    assert_eq!(chosen(&twice(), 120_000, 2), None, "two changes are the limit");
-    assert_eq!(chosen(&never(), 120_000, 0), None, "changes are off");
+    let chosen =
+        |left_ms| better_driver(&policy, left_ms, &near).map(|it| it.candidate.driver.to_raw());
+    assert_eq!([120_000, 119_999].map(chosen), [Some(3), None]);
 }
 
 #[test]
 fn a_driver_who_is_nearly_there_keeps_the_rider() {
-    let policy = Policy { reassign_gain_ms: 1, ..twice() };
+    let policy = Policy { reassign_gain_ms: 1, ..Policy::default() };
     let next_door = [prospect(1, 0, 0)];
-    assert_eq!(better_driver(&policy, (20_000, 0), &next_door), None);
-    assert_eq!(next_check_in_ms(&policy, 20_001, 1), Some(5_000));
-    assert_eq!(next_check_in_ms(&policy, 20_000, 1), None);
+    assert_eq!(better_driver(&policy, 20_000, &next_door), None);
+    assert_eq!(better_driver(&policy, 20_001, &next_door), Some(&next_door[0]));
+}
+
+#[test]
+fn a_booking_without_a_driver_comes_before_a_mere_gain_even_with_a_long_ride() {
+    let factors = BookingFactors { ride_ms: 4 * 60 * 60 * 1_000, ..BookingFactors::default() };
+    let policy = Policy { ride_weight_pct: 100, ..Policy::default() };
+    assert!(cost::priority_ms(&policy, factors) > search::GAIN_PRIORITY_MS);
+}
+
+#[test]
+fn a_driver_is_never_replaced_if_staff_chose_them_or_the_ride_is_shared_or_changes_are_off() {
+    let may = |reassign_max, change: fn(&mut Offer)| {
+        let (mut won, trip) = (Offer { rank: Some(1), ..offer(1) }, TripId::from_raw(1));
+        change(&mut won);
+        let state = BookingState::Assigned { offer: won.id, driver: won.driver, trip };
+        let booking =
+            Booking { offers: vec![(won, OfferState::Accepted)], ..samples::booking(state) };
+        may_replace(&Policy { reassign_max, ..Policy::default() }, Scope::All, &booking)
+    };
+    assert!(may(1, |_| {}));
+    assert!(!may(0, |_| {}));
+    assert!(!may(1, |offer| offer.rank = None));
+    assert!(!may(1, |offer| offer.spec.company = Company::Riders));
 }
 
 fn offer(driver: u64) -> Offer {
     let id = OfferId::generate(SLOT, WallMs(1), driver);
-    Offer { attempt: 2, ..samples::offer(id, booking_id(1), DriverId::from_raw(driver)) }
+    let offer = samples::offer(id, booking_id(1), DriverId::from_raw(driver));
+    Offer { attempt: 2, ttl_ms: 15_000, ..offer }
 }
 
-fn seen(left_ms: u64, near: Vec<Prospect>) -> Event {
-    Event::Looked(Some(CheckResult { left_ms, near }))
+/// The driver has just accepted, and has promised to arrive in ten minutes.
+fn just_accepted() -> Start {
+    let window_ms = window_ms(&Policy::default(), 0);
+    Start {
+        may_replace: true,
+        window_ms,
+        due_in_ms: 600_000,
+        grace_ms: 300_000,
+        ..Start::default()
+    }
 }
 
-/// A search and its clock.
+const fn seen(drive_ms: Option<u64>) -> Event {
+    Event::Located(Some(Sighting { drive_ms, is_on_earlier_trip: false }))
+}
+
+/// A search with the default policy, and its clock.
 struct Run {
-    watch: ReassignSearch,
+    search: ReassignSearch,
     now: MonoMs,
+    /// The effects of the last event.
+    effects: Vec<Effect>,
 }
 
 impl Run {
-    fn begin(start: Start) -> (Self, Vec<Effect>) {
-        let now = MonoMs(0);
-        let mut out = Vec::new();
-        (Self { watch: ReassignSearch::begin(now, twice(), start, &mut out), now }, out)
+    fn begin(start: Start) -> Self {
+        let (now, mut effects) = (MonoMs(0), Vec::new());
+        let search = ReassignSearch::begin(now, Policy::default(), start, &mut effects);
+        Self { search, now, effects }
     }
 
-    fn after(&mut self, ms: u64, event: Event) -> Vec<Effect> {
+    fn after(&mut self, ms: u64, event: Event) -> &[Effect] {
         self.now = self.now.plus_ms(ms);
-        let mut out = Vec::new();
-        self.watch.step(self.now, event, &mut out);
-        out
+        self.effects.clear();
+        self.search.step(self.now, event, &mut self.effects);
+        &self.effects
     }
 
-    /// Runs a search up to the offer to this driver.
-    fn offers_to(&mut self, driver: u64) -> Vec<Effect> {
-        let id = DriverId::from_raw(driver);
-        assert_eq!(self.after(30_000, Event::Tick), [Effect::Look]);
-        let seen = seen(200_000, vec![prospect(driver, 10_000, 0)]);
-        let claim = self.after(10, seen);
-        assert!(
-            matches!(claim[..], [Effect::Claim(RankedCandidate { driver, .. })] if driver == id)
-        );
-        let start = self.after(10, Event::Claimed(id, Some(ClaimResponse::Granted)));
-        assert!(matches!(start[..], [Effect::Start(_, 1)]), "{start:?}");
-        self.after(10, Event::Started(id, Some(offer(driver))))
+    /// Returns the time of the timer that the last event has set.
+    fn timer(&self) -> MonoMs {
+        let Some(Effect::WakeAt(at)) = self.effects.last() else { panic!("{:?}", self.effects) };
+        *at
+    }
+
+    /// Runs the next check, with driver 3 next to the pickup. Returns the priority of the claim on
+    /// that driver, if there is one.
+    fn check(&mut self, seen: Event) -> Option<i64> {
+        assert_eq!(self.after(self.timer().since(self.now), Event::Tick), [Effect::Locate]);
+        if let [Effect::Search { .. }] = self.after(0, seen)
+            && let [Effect::Claim { priority_ms, .. }] =
+                self.after(0, Event::Found(vec![prospect(3, 10_000, 0)]))
+        {
+            return Some(*priority_ms);
+        }
+        None
+    }
+
+    /// Repeats a check for an hour, or until it claims driver 3. Returns the time, in seconds.
+    fn claims_after_s(&mut self, seen: &Event) -> Option<u64> {
+        while self.now < MonoMs(3_600_000) {
+            if self.check(seen.clone()).is_some() {
+                return Some(self.now.0 / 1_000);
+            }
+        }
+        None
+    }
+
+    /// Grants the claim on driver 3, and records the offer. Returns the limit of changes for it.
+    fn send_offer(&mut self) -> u16 {
+        let id = DriverId::from_raw(3);
+        let started = self.after(0, Event::Claimed(id, Some(ClaimResponse::Granted)));
+        let [Effect::Start { changes_max, .. }] = *started else { panic!("{started:?}") };
+        let sent = self.after(0, Event::Started(id, Some(offer(3))));
+        assert!(matches!(sent, [Effect::Hold(_), Effect::WakeAt(_)]), "{sent:?}");
+        changes_max
+    }
+
+    /// Begins a search, and runs it up to the offer to driver 3.
+    fn with_offer() -> Self {
+        let mut run = Self::begin(just_accepted());
+        assert_eq!(run.check(seen(Some(500_000))), Some(search::GAIN_PRIORITY_MS));
+        assert_eq!(run.send_offer(), 1);
+        run
     }
 }
 
 #[test]
-fn it_looks_claims_offers_and_waits_for_one_response_at_a_time() {
-    let (mut run, out) = Run::begin(Start::default());
-    assert_eq!(out, [Effect::WakeAt(MonoMs(30_000))], "the first driver stays for a while");
-    assert_eq!(run.after(29_999, Event::Tick), []);
-    run.now = MonoMs(0);
-    let effects = run.offers_to(3);
-    assert!(matches!(effects[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{effects:?}");
-    assert_eq!(run.after(5_000, Event::Tick), [], "only one offer at a time");
-    let id = offer(3).id;
-    let ended = run.after(1, Event::News(id, OfferNews::Declined));
-    let again = run.now.plus_ms(5_000);
-    assert_eq!(ended, [Effect::EndOffer(id, OfferEndCause::Declined), Effect::WakeAt(again)]);
-    assert_eq!(run.after(5_000, Event::Tick), [Effect::Look]);
-    let seen = seen(200_000, vec![prospect(3, 10_000, 0)]);
-    let out = run.after(1, seen);
-    assert!(matches!(out[..], [Effect::WakeAt(_)]), "driver 3 had an offer: {out:?}");
+fn it_waits_for_one_response_at_a_time_and_asks_nobody_twice_for_a_mere_gain() {
+    for (news, cause) in [
+        (OfferNews::Declined, OfferEndCause::Declined),
+        (OfferNews::Expired, OfferEndCause::Expired),
+    ] {
+        let mut run = Run::with_offer();
+        assert_eq!(run.now, MonoMs(30_000), "the first driver stays for a while");
+        assert_eq!(run.after(5_000, Event::Tick), [], "only one offer at a time");
+        let id = offer(3).id;
+        let ended = run.after(0, Event::News(id, news));
+        assert_eq!(ended, [Effect::EndOffer(id, cause), Effect::WakeAt(MonoMs(40_000))]);
+        assert_eq!(run.check(seen(Some(500_000))), None);
+    }
 }
 
 #[test]
 fn an_offer_without_a_response_ends_and_frees_nobody() {
     for response in [None, Some(HoldResponse::Busy), Some(HoldResponse::Held)] {
-        let (mut run, _) = Run::begin(Start::default());
-        run.offers_to(3);
-        let mut out = run.after(5, Event::Held(offer(3).id, response));
+        let mut run = Run::with_offer();
+        run.after(5, Event::Held(offer(3).id, response));
         if response == Some(HoldResponse::Held) {
-            out = run.after(17_000, Event::Tick);
+            run.after(17_000, Event::Tick);
         }
-        assert!(matches!(out[..], [Effect::EndOffer(..), Effect::WakeAt(_)]), "{out:?}");
+        let effects = run.effects;
+        assert!(matches!(effects[..], [Effect::EndOffer(..), Effect::WakeAt(_)]), "{effects:?}");
     }
 }
 
 #[test]
 fn only_a_booking_that_keeps_its_driver_frees_who_was_asked() {
-    let (mut run, _) = Run::begin(Start::default());
-    run.offers_to(3);
+    let mut run = Run::with_offer();
     let Offer { id, driver, .. } = offer(3);
     assert_eq!(run.after(1, Event::Kept), [Effect::Release(driver, id), Effect::Finish]);
     assert_eq!(run.after(1, Event::Tick), []);
@@ -127,35 +182,70 @@ fn only_a_booking_that_keeps_its_driver_frees_who_was_asked() {
 
 #[test]
 fn what_was_out_when_the_last_actor_died_is_put_before_its_driver_again() {
-    let start = Start { changes: 2, pending: Some(offer(3)), ..Start::default() };
-    let (_, out) = Run::begin(start);
-    assert!(matches!(out[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{out:?}");
-    let (_, out) = Run::begin(Start { changes: 2, ..Start::default() });
-    assert_eq!(out, [Effect::Finish], "no changes are left");
+    let effects = Run::begin(Start { pending: Some(offer(3)), ..Start::default() }).effects;
+    assert!(matches!(effects[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{effects:?}");
+    assert_eq!(Run::begin(Start::default()).effects, [Effect::Finish], "no changes are left");
 }
 
 #[test]
-fn a_driver_who_is_nearly_there_ends_the_watch_and_one_unseen_does_not() {
-    let (mut run, _) = Run::begin(Start::default());
-    run.after(30_000, Event::Tick);
-    assert!(matches!(run.after(1, Event::Looked(None))[..], [Effect::WakeAt(_)]));
-    run.after(5_000, Event::Tick);
-    assert_eq!(run.after(1, seen(20_000, Vec::new())), [Effect::Finish]);
+fn a_driver_who_is_nearly_there_needs_no_check_until_they_are_due_but_one_unseen_does() {
+    let mut run = Run::begin(just_accepted());
+    assert_eq!((run.check(seen(None)), run.timer()), (None, MonoMs(35_000)));
+    assert_eq!((run.check(seen(Some(20_000))), run.timer()), (None, MonoMs(600_000)));
 }
 
 #[test]
-fn a_driver_keeps_the_ride_after_two_minutes_or_if_staff_chose_them() {
-    let claims = |driven_ms, is_protected| {
-        let mut out = Vec::new();
-        let start = Start { driven_ms, is_protected, ..Start::default() };
-        let mut search = ReassignSearch::begin(MonoMs(0), Policy::default(), start, &mut out);
-        let near = vec![prospect(1, 0, 0)];
-        let seen = CheckResult { left_ms: 600_000, near };
-        search.step(MonoMs(30_000), Event::Tick, &mut out);
-        search.step(MonoMs(30_000), Event::Looked(Some(seen)), &mut out);
-        out.iter().any(|effect| matches!(effect, Effect::Claim(_)))
+fn a_mere_gain_replaces_no_driver_after_two_minutes() {
+    let first_check = |driven_ms| {
+        let window_ms = window_ms(&Policy::default(), driven_ms);
+        Run::begin(Start { window_ms, ..just_accepted() }).timer().0
     };
     // The first check comes after 30 s, and the other driver has 15 s to accept.
-    assert!(claims(74_999, false) && !claims(75_000, false));
-    assert!(!claims(0, true));
+    assert_eq!([74_999, 75_000].map(first_check), [30_000, 600_000]);
+}
+
+#[test]
+fn a_stalled_driver_is_replaced_with_priority_although_the_booking_has_used_its_change() {
+    let mut run = Run::begin(Start { changes: 1, ..just_accepted() });
+    assert_eq!(run.claims_after_s(&seen(Some(500_000))), Some(600 + 2 * 300));
+    assert!(matches!(run.effects[..], [Effect::Claim { priority_ms: 1.., .. }]));
+    assert_eq!(run.send_offer(), 2);
+}
+
+#[test]
+fn after_an_outage_a_silent_driver_has_two_whole_graces() {
+    let mut run = Run::begin(Start { window_ms: 0, due_in_ms: 0, ..just_accepted() });
+    assert_eq!(run.claims_after_s(&seen(None)), Some(2 * 300));
+}
+
+#[test]
+fn a_driver_who_waits_at_the_pickup_survives_a_gap_of_their_gps() {
+    let mut run = Run::begin(just_accepted());
+    assert_eq!(run.claims_after_s(&seen(Some(40_000))), None);
+    assert_eq!(run.check(seen(None)), None);
+}
+
+#[test]
+fn the_only_other_driver_is_asked_three_times_if_the_assigned_one_has_stalled() {
+    let mut run = Run::begin(just_accepted());
+    let mut offers = 0;
+    while run.claims_after_s(&seen(None)).is_some() {
+        run.send_offer();
+        run.after(15_000, Event::News(offer(3).id, OfferNews::Expired));
+        offers += 1;
+    }
+    assert_eq!(offers, 3);
+}
+
+#[test]
+fn a_driver_who_passes_the_pickup_does_not_seem_stalled_on_the_way_back() {
+    for (drive_ms, is_on_earlier_trip) in [(150_000, true), (43_000, false)] {
+        let mut run =
+            Run::begin(Start { window_ms: 0, due_in_ms: 0, changes: 1, ..just_accepted() });
+        let passing = Sighting { drive_ms: Some(drive_ms), is_on_earlier_trip };
+        assert_eq!(run.check(Event::Located(Some(passing))), None);
+        for drive_s in (0..900).rev().step_by(30) {
+            assert_eq!(run.check(seen(Some(drive_s * 1_000))), None);
+        }
+    }
 }

@@ -169,7 +169,8 @@ fn others_waiting_are_counted_without_oneself_and_without_the_dead() {
     board.post(demand(2, 100, 0), MonoMs(1_000));
     board.post(demand(3, 2_000, 0), MonoMs(1_000));
     let near = |radius_m, id, now| {
-        board.waiting_near(east_m(0), radius_m, Some(booking(id)), WAITING_MAX, MonoMs(now))
+        let need = demand(0, 0, 0).need;
+        board.waiting_near((east_m(0), radius_m), need, Some(booking(id)), WAITING_MAX, MonoMs(now))
     };
     assert_eq!(near(1_000, 1, 1_000), 1);
     assert_eq!(near(1_000, 9, 1_000), 2);
@@ -264,10 +265,14 @@ proptest! {
                     let except = booking(id);
                     let others = list.iter().filter(|(demand, _)| demand.booking != except);
                     let near = others
-                        .filter(|(demand, _)| distance_m(demand.pickup, centre) <= radius_m)
-                        .count();
-                    let counted = board.waiting_near(centre, radius_m, Some(except), 5, MonoMs(now));
-                    prop_assert_eq!(counted as usize, near.min(5));
+                        .filter(|(demand, _)| distance_m(demand.pickup, centre) <= radius_m);
+                    let need = Need::seat(VehicleType::SEDAN);
+                    let (rivals, rest): (Vec<_>, Vec<_>) = near
+                        .map(|(demand, _)| demand.need)
+                        .partition(|it| it.kind == need.kind && it.capabilities.0 == 0);
+                    let counted =
+                        board.waiting_near((centre, radius_m), need, Some(except), 5, MonoMs(now));
+                    prop_assert_eq!(counted as usize, (rivals.len() + rest.len().min(1)).min(5));
                 }
             }
             board.check_invariants();

@@ -48,6 +48,53 @@ pub(super) struct IndexedAvailability {
     pub(super) has_missed_offer: bool,
 }
 
+impl IndexedAvailability {
+    /// Returns the availability without the driver's times and stops. `kinds` is [`Supply::kinds`].
+    pub(super) fn expand(self, driver: DriverId, kinds: &[VehicleType]) -> DriverAvailability {
+        let Self { city, status, seats, boxes, accepts_pct, rating_gap, has_missed_offer, .. } =
+            self;
+        DriverAvailability {
+            driver,
+            status,
+            city,
+            kind: kinds[usize::from(self.kind)],
+            capabilities: Capabilities(self.capabilities.into()),
+            seats,
+            boxes,
+            version: self.version.into(),
+            accepts_pct,
+            rating_gap,
+            idle_since: WallMs(0),
+            has_missed_offer,
+            next_stop: None,
+            itinerary: None,
+            advised_at: None,
+        }
+    }
+}
+
+impl Entry {
+    /// Returns the driver as a candidate for the board, which fills in the distance.
+    pub(super) fn as_freed(&self, known: IndexedAvailability, idle_since: WallMs) -> Candidate {
+        let Self { driver, point, at, quality, .. } = *self;
+        let IndexedAvailability { status, version, rating_gap, has_missed_offer, .. } = known;
+        Candidate {
+            driver,
+            point,
+            at,
+            distance_m: 0,
+            inaccuracy_m: quality.inaccuracy_m(),
+            status,
+            version: version.into(),
+            spare: 0,
+            rating_gap,
+            idle_since,
+            has_missed_offer,
+            course: self.course(),
+        }
+    }
+}
+
 const _: () = assert!(Capabilities::NAMES.len() <= 16, "`Known` stores 16 of them");
 
 /// Converts a time that is stored in seconds.
@@ -127,6 +174,7 @@ impl Supply {
             ..
         } = *availability;
         let Some(slot) = self.slot_of.get(&driver).copied() else {
+            self.silent.update(availability);
             return AvailabilityChange::Ignored;
         };
         let Some(place) = self.kind_index(kind) else { return AvailabilityChange::Ignored };
@@ -179,24 +227,7 @@ impl Supply {
         if was_free || status != DriverStatus::Free {
             return AvailabilityChange::Noted;
         }
-        let Entry { point, at, .. } = *entry;
-        let distance_m = 0;
-        let spare = 0;
-        let idle_since = at_second(*idle_since_s);
-        let freed = Candidate {
-            driver,
-            point,
-            at,
-            distance_m,
-            inaccuracy_m: entry.quality.inaccuracy_m(),
-            status,
-            version,
-            spare,
-            rating_gap,
-            idle_since,
-            has_missed_offer,
-        };
-        AvailabilityChange::Freed(freed)
+        AvailabilityChange::Freed(entry.as_freed(known, at_second(*idle_since_s)))
     }
 
     /// Returns true if a driver is still free as they were when they became this candidate.

@@ -33,7 +33,7 @@ impl Supply {
                 let entry = &entries[*slot as usize];
                 assert_eq!(slot_of.get(&entry.driver), Some(slot), "{entry:?} is in use");
                 assert_eq!(entry.bucket, *bucket, "{entry:?} is in one bucket");
-                assert_eq!(entry.place as usize, place, "{entry:?} stores its place");
+                assert_eq!(entry.place(), place, "{entry:?} stores its place");
                 assert_eq!(cell_of(entry.point), *cell, "{entry:?} is in its cell");
                 if let Some(known) = entry.known {
                     recount[*area as usize].add_driver(known, entry.seen);

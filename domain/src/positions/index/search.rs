@@ -10,10 +10,9 @@ use crate::positions::{spare_capabilities, unmet_requirement};
 use h3o::CellIndex;
 use proto::record::VehicleType;
 use proto::record::matching::explain::{DROPPED_MAX, Dropped, Filter};
-use proto::record::people::vehicle::Capabilities;
 use proto::record::positions::cell::{Candidate, Ending, StatusFilter};
 use proto::record::rides::booking::Need;
-use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
+use proto::record::rides::driver::{DriverStatus, NextStop};
 use proto::{DriverId, MonoMs, Point, Scope, WallMs};
 
 /// A search for drivers.
@@ -47,7 +46,7 @@ impl Query {
     }
 
     /// Returns the point to which the distance of a car is measured.
-    fn measured_point(&self, exact: Point) -> Point {
+    pub fn measured_point(&self, exact: Point) -> Point {
         if self.seek == StatusFilter::FreeBlurred { blur_position(exact) } else { exact }
     }
 }
@@ -60,6 +59,17 @@ pub const ENDING_RIDES_MAX: usize = 8;
 /// some drivers have declined.
 pub const BUSY_CARS_MAX: usize = 8;
 
+/// A driver who would fit if they had no job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BusyCar {
+    /// The driver at their last position.
+    pub car: Candidate,
+    /// Where they are going, if that is known. It is never blurred.
+    pub stop: Option<Point>,
+    /// The time since their last ping, in milliseconds.
+    pub silent_ms: u64,
+}
+
 /// The result of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Hits {
@@ -69,7 +79,7 @@ pub struct Hits {
     /// to the end of the ride and from there to the centre.
     pub ending: Vec<Ending>,
     /// Drivers from the nearest cells who would fit if they had no job, at most [`BUSY_CARS_MAX`].
-    pub busy: Vec<Candidate>,
+    pub busy: Vec<BusyCar>,
     /// Checked drivers that were left out, if requested. At most [`DROPPED_MAX`].
     pub dropped: Vec<Dropped>,
 }
@@ -147,9 +157,13 @@ impl Supply {
                     Err(filter) => filter,
                 };
                 if filter == Filter::Busy && query.with_busy && busy.len() < BUSY_CARS_MAX {
-                    // A driver in a tunnel is still on duty.
-                    let any_age = Query { fresh_ms: u32::MAX, ..*query };
-                    busy.extend(entry.as_if_free(&any_age, &self.kinds, entry.point, &flat, now));
+                    busy.extend(entry.as_busy(
+                        query,
+                        &self.kinds,
+                        self.stops.get(slot),
+                        &flat,
+                        now,
+                    ));
                 }
                 if filter == Filter::Busy
                     && query.ending_m > 0
@@ -173,6 +187,12 @@ impl Supply {
                 within_m = worst.distance_m;
                 found.truncate(max);
             }
+        }
+        if query.with_busy {
+            let own = self.silent.iter().filter(|(it, _)| query.scope.owns(it.driver.slot()));
+            let silent =
+                own.filter_map(|(it, stop)| it.as_busy(query, &self.kinds, Some(stop), &flat, now));
+            busy.extend(silent.take(BUSY_CARS_MAX - busy.len()));
         }
         found.sort_unstable_by_key(nearest_first);
         keep_nearest_ending(&mut ending);
@@ -207,6 +227,21 @@ impl Entry {
         Some(Ending { car: Candidate { point: self.point, ..car }, ends, left_m })
     }
 
+    /// Returns a driver with a job, however long they have been silent: one in a tunnel is still on
+    /// duty. `None` if they are outside the circle, or do not meet the need.
+    fn as_busy(
+        &self,
+        query: &Query,
+        kinds: &[VehicleType],
+        stop: Option<&NextStop>,
+        flat: &FlatProjection,
+        now: MonoMs,
+    ) -> Option<BusyCar> {
+        let any_age = Query { fresh_ms: u32::MAX, ..*query };
+        let car = self.as_if_free(&any_age, kinds, self.point, flat, now)?;
+        Some(BusyCar { car, stop: stop.and_then(|it| it.point()), silent_ms: now.since(self.seen) })
+    }
+
     /// Returns a busy driver as the search would, if they were free at `place`.
     fn as_if_free(
         &self,
@@ -229,18 +264,7 @@ impl Entry {
         now: MonoMs,
     ) -> Result<Candidate, Filter> {
         let known = self.known.ok_or(Filter::Unknown)?;
-        let IndexedAvailability {
-            version,
-            capabilities,
-            city,
-            kind,
-            status,
-            seats,
-            boxes,
-            accepts_pct,
-            rating_gap,
-            has_missed_offer,
-        } = known;
+        let IndexedAvailability { version, status, rating_gap, has_missed_offer, .. } = known;
         let version = version.into();
         let Self { driver, point, at, .. } = *self;
         let sought = match query.seek {
@@ -260,26 +284,9 @@ impl Entry {
         }
         // The caller sets it.
         let idle_since = WallMs(0);
-        let next_stop = None;
         let mut spare = 0;
         if let Some(need) = query.need {
-            let availability = DriverAvailability {
-                driver,
-                status,
-                city,
-                kind: kinds[usize::from(kind)],
-                capabilities: Capabilities(capabilities.into()),
-                seats,
-                boxes,
-                version,
-                accepts_pct,
-                rating_gap,
-                idle_since,
-                has_missed_offer,
-                next_stop,
-                itinerary: None,
-                advised_at: None,
-            };
+            let availability = known.expand(driver, kinds);
             unmet_requirement(&availability, &need).map_or(Ok(()), Err)?;
             spare = spare_capabilities(&availability, &need);
         }
@@ -302,6 +309,7 @@ impl Entry {
             rating_gap,
             idle_since,
             has_missed_offer,
+            course: self.course(),
         })
     }
 }

@@ -190,7 +190,8 @@ fn the_newest_phone_time_wins_whatever_the_order() {
     }
     let point = around(50, 0);
     let at = WallMs(9);
-    let fix = LastPosition { driver: driver(1), point, at, pinged_at: at, accuracy_m: 5 };
+    let fix =
+        LastPosition { driver: driver(1), point, at, pinged_at: at, accuracy_m: 5, course: None };
     assert_eq!(supply.entries[0].seen, MonoMs(2));
     assert_eq!(supply.fix(driver(1)), Some(fix), "a late ping confirms the old position");
 }
@@ -304,6 +305,7 @@ fn only_the_newest_availability_counts_and_coming_free_is_told_once() {
             rating_gap: 0,
             idle_since: IDLE_SINCE,
             has_missed_offer: false,
+            course: None,
         })
     };
     assert_eq!(told(&mut supply, Free, 1), freed(1));
@@ -599,4 +601,31 @@ fn a_good_fix_outlasts_a_minute_of_coarse_pings_also_at_the_next_owner() {
         assert_eq!(after_coarse_ping(&mut supply, 160_000).point, around(2_000, 0));
         supply.check_invariants();
     }
+}
+
+#[test]
+fn only_a_moving_car_with_a_heading_has_a_course_and_only_from_level_2() {
+    let heading_deg = |is_level_2, speed_cms, heading_deg| {
+        let (mut supply, driver) = (Supply::new(1), DriverId::from_raw(1));
+        if is_level_2 {
+            supply.keep_courses();
+        }
+        let (point, at) = (samples::point(), WallMs(1));
+        let (accuracy_m, fix_age_ms, from_tracker) = (10, 0, false);
+        let ping = Ping {
+            driver,
+            point,
+            heading_deg,
+            speed_cms,
+            accuracy_m,
+            at,
+            fix_age_ms,
+            from_tracker,
+        };
+        supply.ping(&ping, MonoMs(0));
+        supply.fix(driver).unwrap().course.map(|course| course.heading_deg)
+    };
+    assert_eq!([1, 90, 359].map(|deg| heading_deg(true, 1_400, deg)), [2, 90, 0].map(Some));
+    assert_eq!([heading_deg(true, 1_400, 0), heading_deg(true, 270, 90)], [None; 2]);
+    assert_eq!(heading_deg(false, 1_400, 90), None);
 }

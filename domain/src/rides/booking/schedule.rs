@@ -7,7 +7,8 @@
 //! | before the pickup | the rider is free, whatever they owe | opens |
 //! | | the rider is on another ride, or the city has moved and the booking is yet to follow | is due again in 5 s |
 //! | | the rider is banned | is cancelled, with the code as its reason |
-//! | over 5 min after the pickup | the cluster was down, or it still waits | expires |
+//! | over 5 min after the pickup | the cluster was down, and it is a call | opens, and searches for the rest of its hour |
+//! | | otherwise | expires |
 //! | at the pickup | it searches | reports once that it is overdue |
 //!
 //! A search that a [transfer] has interrupted resumes by the same rules, and keeps its age.
@@ -15,6 +16,7 @@
 use super::transfer;
 use crate::policy::Policy;
 use crate::rides::street::HAIL_TTL_MS;
+use proto::machine::Level;
 use proto::record::events::event::EventKind;
 use proto::record::{Booking, BookingState, Initiator, Reason};
 use proto::{Code, WallMs};
@@ -85,6 +87,7 @@ pub fn process_due(
     booking: &mut Booking,
     admission: Result<(), Code>,
     at: WallMs,
+    level: Level,
     events: &mut Vec<EventKind>,
 ) {
     if due(booking).is_none_or(|due_at| at < due_at) {
@@ -92,12 +95,14 @@ pub fn process_due(
     }
     let interrupted_at = transfer::interruption(booking).map(|it| it.since);
     let wanted_at = booking.pickup_at().max(interrupted_at).unwrap_or(at);
+    // Only the policy has the deadline of a call, so the search applies it: see `policy_of`.
+    let has_own_deadline = level >= Level::SECOND && booking.origin.is_call() && admission.is_ok();
     match admission {
         _ if booking.state.is_searching() => {
             set_due(booking, None);
             events.push(EventKind::BookingOverdue);
         }
-        _ if at.since(wanted_at) >= OVERDUE_MS => {
+        _ if at.since(wanted_at) >= OVERDUE_MS && !has_own_deadline => {
             booking.state = BookingState::Expired;
             events.push(EventKind::BookingExpired);
         }
@@ -138,6 +143,18 @@ pub fn policy_for_call(own: Policy, lead_ms: u64) -> Policy {
     Policy { booking_ttl_ms: own.booking_ttl_ms.max(until_ms), ..own }
 }
 
+/// Returns the policy of a search that opened `late_ms` after its time, and so gains nothing by that.
+fn shortened_by(own: Policy, late_ms: u64) -> Policy {
+    if late_ms == 0 {
+        return own;
+    }
+    let ttl_ms = u64::from(own.booking_ttl_ms.max(own.rider_wait_ms));
+    let left_ms = u32::try_from(ttl_ms.saturating_sub(late_ms)).unwrap_or(u32::MAX);
+    let [booking_ttl_ms, rider_wait_ms] =
+        [own.booking_ttl_ms, own.rider_wait_ms].map(|ms| ms.min(left_ms));
+    Policy { booking_ttl_ms, rider_wait_ms, ..own }
+}
+
 /// Returns the age from which a booking searches its whole city, in milliseconds. That is for riders who were
 /// promised a car: by a dispatcher, or by the confirmation of a ride for later. `None` for all others.
 pub fn late_after_ms(usual: &Policy, booking: &Booking) -> Option<u32> {
@@ -159,7 +176,9 @@ pub fn policy_of(usual: &Policy, booking: &Booking) -> Policy {
     if booking.is_hail() {
         Policy { rider_wait_ms: 0, booking_ttl_ms: HAIL_TTL_MS, ..own }
     } else if booking.origin.is_call() {
-        policy_for_call(own, lead_ms)
+        let wanted_at = booking.pickup_at().max(Some(booking.created_at));
+        let late_ms = wanted_at.map_or(0, |at| booking.opened_at.since(at));
+        shortened_by(policy_for_call(own, lead_ms), late_ms)
     } else if booking.transfer.is_some() {
         Policy { booking_ttl_ms: own.booking_ttl_ms.max(own.rider_wait_ms), ..own }
     } else {
@@ -171,6 +190,27 @@ pub fn policy_of(usual: &Policy, booking: &Booking) -> Policy {
 mod tests {
     use super::*;
     use proto::RegionId;
+    use proto::record::rides::booking::{Origin, Schedule};
+
+    /// Opens a booking for minute 60 at this minute. Returns for how many minutes it then searches.
+    fn search_min(origin: Origin, minute: u64, level: Level) -> Option<u32> {
+        let at = |minute| WallMs(minute * 60_000);
+        let schedule = Some(Schedule { pickup_at: at(60), due_at: Some(at(50)) });
+        let sample = samples::booking(BookingState::Scheduled);
+        let mut booking = Booking { origin, schedule, created_at: at(0), ..sample };
+        process_due(&mut booking, Ok(()), at(minute), level, &mut Vec::new());
+        let policy = policy_of(&Policy::default(), &booking);
+        let ttl_ms = policy.booking_ttl_ms.max(policy.rider_wait_ms);
+        booking.state.is_searching().then_some(ttl_ms / 60_000)
+    }
+
+    #[test]
+    fn a_call_searches_until_an_hour_after_its_pickup_time_however_late_it_opens() {
+        let searches = [50, 62, 67, 115, 200].map(|at| search_min(Origin::Desk, at, Level::KNOWN));
+        assert_eq!(searches, [70, 58, 53, 5, 0].map(Some));
+        assert_eq!(search_min(Origin::App, 67, Level::KNOWN), None);
+        assert_eq!(search_min(Origin::Desk, 67, Level::FIRST), None, "as 0.1.0 applies the entry");
+    }
 
     #[test]
     fn a_booking_that_has_moved_waits_for_the_cars_that_follow_it() {
@@ -178,7 +218,7 @@ mod tests {
         assert_eq!(policy_of(&usual, &booking).booking_ttl_ms, 60_000);
         transfer::begin(&mut booking, RegionId::FIRST, 1, WallMs(2));
         transfer::adopt(&mut booking);
-        process_due(&mut booking, Ok(()), WallMs(3), &mut Vec::new());
+        process_due(&mut booking, Ok(()), WallMs(3), Level::KNOWN, &mut Vec::new());
         assert_eq!((due(&booking), &booking.state), (None, &BookingState::Open));
         assert_eq!(policy_of(&usual, &booking).booking_ttl_ms, 900_000);
     }

@@ -4,6 +4,7 @@ use crate::payments::views::payment_status;
 use crate::rides::views::{first_payment, place};
 use api::{JobCar, JobStatus, LiveJob, LiveJobs, PaymentStatus};
 use domain::admin::desk::{order, since};
+use domain::matching::reassign;
 use domain::policy::rulebook::Rulebook;
 use domain::rides::booking::{pending, promise};
 use proto::WallMs;
@@ -50,6 +51,8 @@ fn late_at(job: &DeskJob, book: &Rulebook) -> Option<WallMs> {
         };
         let searched = since(job).plus_ms(wait_ms.into());
         Some(booking.pickup_at().map_or(searched, |due| due.min(searched)))
+    } else if let Some(trip) = job.trip.as_ref().filter(|it| it.state == TripState::Assigned) {
+        Some(trip.spec.pickup_by.plus_ms(reassign::grace_ms(&book.of(booking), booking)))
     } else {
         booking.pickup_at().filter(|_| booking.state == BookingState::Scheduled)
     }

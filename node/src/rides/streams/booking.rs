@@ -290,6 +290,7 @@ mod tests {
                 at: WallMs(1),
                 pinged_at: WallMs(1),
                 accuracy_m,
+                course: None,
             };
             match stream.position(fix, Some(0)) {
                 Some(RiderUpdate::Position { sign, .. }) => sign,

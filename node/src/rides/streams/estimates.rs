@@ -40,7 +40,7 @@ impl ArrivalEstimates {
         &mut self,
         ways: BTreeSet<DriverDestination>,
         positions: &BTreeMap<DriverId, LastPosition>,
-        eta_s: impl Fn(CityId, Point, Point) -> u32,
+        eta_s: impl Fn(CityId, LastPosition, Point) -> u32,
     ) {
         self.0.retain(|way @ (driver, ..), estimate| {
             estimate.uses += 1;
@@ -54,10 +54,12 @@ impl ArrivalEstimates {
         let missing: Vec<_> = ways.into_iter().filter(|way| !self.0.contains_key(way)).collect();
         for batch in missing.chunks(ESTIMATES_PER_YIELD) {
             for &(driver, to, city) in batch {
-                let Some(from) = positions.get(&driver).map(|car| car.point) else { continue };
+                let Some(&car @ LastPosition { point: from, .. }) = positions.get(&driver) else {
+                    continue;
+                };
                 let valid_within_m = distance_m(from, to) / DISTANCE_DIVISOR;
                 let estimate =
-                    Estimate { eta_s: eta_s(city, from, to), from, valid_within_m, uses: 0 };
+                    Estimate { eta_s: eta_s(city, car, to), from, valid_within_m, uses: 0 };
                 self.0.insert((driver, to, city), estimate);
             }
             if batch.len() == ESTIMATES_PER_YIELD {
@@ -88,6 +90,7 @@ mod tests {
             at: WallMs(1),
             pinged_at: WallMs(1),
             accuracy_m: 0,
+            course: None,
         };
         let drivers = || (1..).take(cars).map(DriverId::from_raw);
         let ways = drivers().map(|driver| (driver, goal, CityId(1))).collect();

@@ -16,7 +16,7 @@ pub struct Ping {
     pub driver: DriverId,
     /// The position.
     pub point: Point,
-    /// Direction in degrees clockwise from north, 0 to 359.
+    /// Direction in degrees clockwise from north, 1 to 359; 0 if it is unknown.
     pub heading_deg: u16,
     /// Speed in centimetres a second.
     pub speed_cms: u16,
@@ -59,6 +59,35 @@ impl Quality {
     /// Returns what dispatch adds to the distance of the car, in metres: 0 unless the fix is coarse.
     pub const fn inaccuracy_m(self) -> u16 {
         if is_coarse(self.accuracy_m) { self.accuracy_m } else { 0 }
+    }
+}
+
+/// The direction of a moving car. It tells the carriageways of a divided road apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Course {
+    /// In degrees clockwise from north, 0 to 359.
+    pub heading_deg: u16,
+    /// The radius of uncertainty of the position, in metres; 0 if it is unknown.
+    pub accuracy_m: u16,
+}
+
+/// Where a drive begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CarPosition {
+    pub point: Point,
+    /// `None` if the car stands, or if its direction is unknown.
+    pub course: Option<Course>,
+}
+
+impl From<Point> for CarPosition {
+    fn from(point: Point) -> Self {
+        Self { point, course: None }
+    }
+}
+
+impl From<Candidate> for CarPosition {
+    fn from(Candidate { point, course, .. }: Candidate) -> Self {
+        Self { point, course }
     }
 }
 
@@ -163,9 +192,11 @@ pub struct Demand {
 /// The demand around a pickup. It tells a shortage from a quiet hour.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Competition {
-    /// Number of other bookings that wait in the circle of the search.
+    /// Number of other bookings that wait in the circle of the search. Those that need another
+    /// vehicle type or a further capability count as one together.
     pub waiting: u32,
-    /// Number of bookings that were made there in the last five minutes. Only the widest search counts them.
+    /// Number of bookings for the same vehicle type in the last five minutes, within the circle.
+    /// Those next to the pickup count less. Only the widest search counts them.
     pub recent: u32,
 }
 
@@ -226,6 +257,16 @@ pub struct Candidate {
     pub idle_since: WallMs,
     /// [`Driver::has_missed_offer`](crate::record::Driver::has_missed_offer).
     pub has_missed_offer: bool,
+    /// `None` below feature level 2.
+    pub course: Option<Course>,
+}
+
+impl Candidate {
+    /// Returns the driver at another place than their own, such as a blurred one or their next stop.
+    #[must_use]
+    pub const fn moved_to(self, point: Point) -> Self {
+        Self { point, course: None, ..self }
+    }
 }
 
 /// A driver with a rider on board who is close to the end of that ride.

@@ -8,7 +8,7 @@
 //! | 8..12 | latitude, i32 | 1e-7 degrees, -900,000,000 to 900,000,000 |
 //! | 12..16 | longitude, i32 | 1e-7 degrees, -1,800,000,000 to 1,800,000,000 |
 //! | 16..22 | time of the ping, u48 | milliseconds since 1970 (until the year 10889) |
-//! | 22..24 | heading, u16 | degrees clockwise from north, 0 to 359, plus 16,384 from a tracker app; any other value means unknown, and is read as 0 |
+//! | 22..24 | heading, u16 | degrees clockwise from north, 1 to 359, plus 16,384 from a tracker app; 0 means unknown, and any other value is read as 0 |
 //! | 24..26 | speed, u16 | centimetres per second |
 //! | 26..28 | accuracy, u16 | radius in metres |
 //! | 28..32 | age of the fix, u32 | milliseconds from the measurement to the time of the ping |

@@ -190,6 +190,15 @@ pub enum NextStop {
     Unknown,
 }
 
+impl NextStop {
+    pub const fn point(self) -> Option<Point> {
+        match self {
+            Self::Pickup(at) | Self::Dropoff { at, .. } => Some(at),
+            Self::Unknown => None,
+        }
+    }
+}
+
 /// What the cell index needs of a driver besides their position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DriverAvailability {

@@ -193,7 +193,8 @@ fn of_two_villagers_one_gets_the_far_car_at_once_although_the_city_nearby_is_bus
             statuses.push(text(&town.get(&booking).await, "status"));
         }
         statuses.sort();
-        assert_eq!(statuses, ["ASSIGNED", "PENDING"], "the other waits for the car");
+        // The car needs 19 minutes to the first rider, so the other would wait in vain.
+        assert_eq!(statuses, ["ASSIGNED", "REQUEST_EXPIRED"]);
     });
 }
 

@@ -57,6 +57,10 @@ impl Report {
             "vs batch, points",
             "penalised s",
             "vs batch, %",
+            "wait mean s",
+            "p95",
+            "paid km",
+            "longest tenth served %",
         ]);
         let mut name = "";
         for CityResults { city, cars, riders, rows } in &self.places {
@@ -72,6 +76,10 @@ impl Report {
                 format_difference(served_points, 2),
                 format!("{:.1}", mean.penalised_s),
                 format_difference(penalised_pct, 1),
+                format!("{:.1}", mean.wait_mean_s),
+                format!("{:.1}", mean.wait_p95_s),
+                format!("{:.0}", mean.paid_km),
+                format!("{:.1}", mean.longest_share * 100.0),
             ]);
         }
         // Writing to a string cannot fail.

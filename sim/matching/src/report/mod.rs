@@ -78,6 +78,8 @@ impl Report {
             "Gini",
             "swaps",
             "decision us p50/p95",
+            "paid km",
+            "longest tenth served %",
         ]);
         for row in &table.rows {
             let Row { policy, mean, share, .. } = row;
@@ -107,6 +109,8 @@ impl Report {
                 format!("{gini:.3}"),
                 format!("{swaps:.3}"),
                 format!("{:.0}/{:.0}", mean.decision_p50_us, mean.decision_p95_us),
+                format!("{:.0}", mean.paid_km),
+                format!("{:.1}", mean.longest_share * 100.0),
             ]);
         }
         let _infallible = writeln!(out, "{grid}\n");
@@ -151,7 +155,7 @@ pub(crate) fn patience_text(patience_s: Option<u64>) -> String {
 
 /// Writes how ours compares with each policy that it is compared with.
 fn write_comparison(table: &Table, ours: &Row, out: &mut String) {
-    for than in [Role::Batch, Role::QuickBatch, Role::Plain] {
+    for than in [Role::Batch, Role::QuickBatch, Role::Lookahead, Role::Plain] {
         let Some(other) = table.row(than) else { continue };
         let (share, wait) = (&ours.share[&than], &ours.penalised[&than]);
         let _infallible = writeln!(

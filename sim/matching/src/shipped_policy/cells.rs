@@ -5,7 +5,7 @@ use domain::geo::{self, FlatProjection};
 use domain::matching::dispatch::WIDEST_RADIUS_M;
 use domain::policy::Policy;
 use domain::positions::board::{Board, WAITING_MAX, WOKEN_BOOKINGS_MAX};
-use domain::positions::demand::{DemandCounts, NEW_BOOKING_MS};
+use domain::positions::demand::{DemandCounts, NEW_BOOKING_MS, Rivals};
 use domain::positions::index::{self, AvailabilityChange, ENDING_RIDES_MAX, Query, Supply};
 use h3o::{CellIndex, Resolution};
 use proto::record::people::vehicle::Capabilities;
@@ -254,7 +254,8 @@ impl Cells {
     /// Adds a booking to the demand board, and counts the others.
     pub(super) fn post_demand(&mut self, demand: Demand, now: MonoMs) -> Competition {
         let Demand { booking, pickup, radius_m, need, .. } = demand;
-        let waiting = self.board.waiting_near(pickup, radius_m, Some(booking), WAITING_MAX, now);
+        let circle = (pickup, radius_m);
+        let waiting = self.board.waiting_near(circle, need, Some(booking), WAITING_MAX, now);
         let key = self.key(pickup);
         if self.board.post(demand, now)
             && demand.age_ms < NEW_BOOKING_MS
@@ -263,11 +264,12 @@ impl Cells {
         {
             area.bookings.count(cell, need.kind, now);
         }
-        let near = self
-            .areas
-            .values()
-            .filter(|it| radius_m >= WIDEST_RADIUS_M && it.is_near(pickup, radius_m));
-        let recent = near.map(|it| it.bookings.count_near(pickup, radius_m, now)).sum();
+        if radius_m < WIDEST_RADIUS_M {
+            return Competition { waiting, recent: 0 };
+        }
+        let rivals = Rivals::around(pickup, radius_m, need.kind);
+        let near = self.areas.values().filter(|it| it.is_near(pickup, radius_m));
+        let recent = near.map(|it| it.bookings.count_rivals(&rivals, now)).sum();
         Competition { waiting, recent }
     }
 

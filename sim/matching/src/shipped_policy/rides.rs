@@ -5,10 +5,10 @@ use super::{
     DispatchActor, NODES, PING_MS, PolicyRun, REFILL_MS, SimEvent, TAKEOVER_MS, booking, car_of,
     driver,
 };
-use crate::fleet::{Arrival, ArrivalKind, DWELL_MS, Rider};
+use crate::fleet::{Arrival, ArrivalKind, Car, DWELL_MS, Rider};
 use crate::surge::{self, Cars};
 use domain::matching::dispatch::{
-    self, Event, Findings, Prospect, RankedCandidate, SEARCH_RADII_M, WIDEST_RADIUS_M, cost,
+    self, Event, Findings, Prospect, RankedCandidate, WIDEST_RADIUS_M, cost,
 };
 use domain::matching::reassign;
 use domain::positions::board::WOKEN_AT_ONCE;
@@ -51,7 +51,8 @@ impl PolicyRun<'_, '_> {
             let wait_max_ms = demand.reach_ms.min(policy.pickup_cap_ms.into());
             candidates.extend(self.cars_to_share(now_ms, rider, wait_max_ms));
         }
-        let busy = if radius_m >= WIDEST_RADIUS_M { self.busy_drivers(rider) } else { Vec::new() };
+        let busy =
+            if radius_m >= WIDEST_RADIUS_M { self.busy_drivers(now_ms, rider) } else { Vec::new() };
         Findings { candidates, busy, competition, partial, ..Findings::default() }
     }
 
@@ -70,14 +71,18 @@ impl PolicyRun<'_, '_> {
         }
     }
 
-    /// Returns some busy drivers whose last junction is within the pickup cap of a rider.
-    fn busy_drivers(&self, rider: usize) -> Vec<DriverId> {
-        let drive_ms = |car: usize| {
-            self.fleet.roads.ms(self.fleet.cars[car].at, self.fleet.requests[rider].from)
+    /// Returns some busy drivers whose next stop is within the pickup cap of a rider, and who get
+    /// there while a rider still waits.
+    fn busy_drivers(&self, now_ms: u64, rider: usize) -> Vec<DriverId> {
+        let (fleet, policy) = (&*self.fleet, &self.ours.policy);
+        let is_worth_waiting = |car: &usize| {
+            let Car { at, stops, .. } = &fleet.cars[*car];
+            let stop = stops.first().map_or(*at, |stop| fleet.junction(*stop));
+            fleet.roads.ms(stop, fleet.requests[rider].from) <= policy.pickup_cap_ms
+                && fleet.next_arrival(*car).at_ms <= now_ms + u64::from(policy.rider_wait_ms)
         };
-        let busy = (0..self.fleet.cars.len()).filter(|car| !self.is_free(*car));
-        let near = busy.filter(|car| drive_ms(*car) <= self.ours.policy.pickup_cap_ms);
-        near.take(BUSY_CARS_MAX).map(driver).collect()
+        let busy = (0..fleet.cars.len()).filter(|car| !self.is_free(*car));
+        busy.filter(is_worth_waiting).take(BUSY_CARS_MAX).map(driver).collect()
     }
 
     /// Returns a free driver with the actor's estimates.
@@ -231,6 +236,11 @@ impl PolicyRun<'_, '_> {
     pub(super) fn cancel(&mut self, now_ms: u64, rider: usize) {
         self.actors[rider].is_cancelled = true;
         self.step(now_ms, rider, Event::Settled(None));
+        self.free_of_ride(now_ms, rider);
+    }
+
+    /// Takes a rider who is not aboard yet out of the stops of their car.
+    fn free_of_ride(&mut self, now_ms: u64, rider: usize) {
         if let Some(next) = self.fleet.cancel_ride(rider, now_ms) {
             self.driver_actors[next.car].version += 1;
             self.queue.push(next.at_ms, SimEvent::Arrive(next));
@@ -247,21 +257,13 @@ impl PolicyRun<'_, '_> {
             self.publish_position(now_ms, car);
             return self.ping_at(now_ms + PING_MS, car);
         }
-        let Rider { pickup_ms, swaps, .. } = self.fleet.riders[rider];
+        let Rider { swaps, is_scheduled, .. } = self.fleet.riders[rider];
         let policy = &self.ours.policy;
-        if self.fleet.pickup_target(car) != Some(rider) {
-            return;
+        if !is_scheduled && swaps < policy.reassign_max {
+            self.actors[rider].reassign_until_ms = now_ms + reassign::window_ms(policy, 0);
+            let rest_ms = policy.reassign_every_ms.max(policy.reassign_rest_ms);
+            self.queue.push(now_ms + u64::from(rest_ms), SimEvent::Improve(rider, swaps));
         }
-        self.actors[rider].reassign_until_ms = now_ms + reassign::window_ms(policy, 0);
-        if let Some(in_ms) = reassign::next_check_in_ms(policy, pickup_ms - now_ms, swaps) {
-            let rest_ms = in_ms.max(policy.reassign_rest_ms.into());
-            self.queue.push(now_ms + rest_ms, SimEvent::Improve(rider, swaps));
-        }
-    }
-
-    /// Returns the rider that a car is on its way to, if another car may still replace it.
-    fn replaceable_for(&self, now_ms: u64, car: usize) -> Option<usize> {
-        self.fleet.pickup_target(car).filter(|rider| now_ms < self.actors[*rider].reassign_until_ms)
     }
 
     pub(in crate::shipped_policy) fn arrive(&mut self, arrival: Arrival) {
@@ -293,27 +295,34 @@ impl PolicyRun<'_, '_> {
         swaps: u16,
     ) {
         let known = self.fleet.riders[rider];
-        let Some(old) = known.car else { return };
-        if known.swaps != swaps || self.replaceable_for(now_ms, old) != Some(rider) {
+        let Some(old) = known.car.filter(|_| known.swaps == swaps && !known.served) else { return };
+        let (policy, left_ms) = (&self.ours.policy, known.pickup_ms.saturating_sub(now_ms));
+        let is_in_window = now_ms < self.actors[rider].reassign_until_ms;
+        let is_next = self.fleet.pickup_target(old) != Some(rider);
+        if !(is_in_window || is_next) || !reassign::may_gain(policy, left_ms) {
             return;
         }
-        let left_ms = known.pickup_ms.saturating_sub(now_ms);
-        let policy = &self.ours.policy;
-        let Some(in_ms) = reassign::next_check_in_ms(policy, left_ms, known.swaps) else { return };
-        let query = self.query(rider, SEARCH_RADII_M[1], REASSIGN_SEARCH_LIMIT);
+        let query = self.query(rider, reassign::radius_m(policy, left_ms), REASSIGN_SEARCH_LIMIT);
         let (near, _) = self.cells.near(&query, MonoMs(now_ms));
         let free = near.into_iter().filter(|candidate| self.is_to_be_had(now_ms, candidate));
         let prospects: Vec<Prospect> =
             free.map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
-        let better = reassign::better_driver(policy, (left_ms, known.swaps), &prospects);
+        let better = reassign::better_driver(policy, left_ms, &prospects);
         let Some(new) = better.map(|prospect| car_of(prospect.candidate.driver)) else {
+            let in_ms = reassign::check_interval_ms(policy, is_in_window);
             self.queue.push(now_ms + in_ms, SimEvent::Improve(rider, swaps));
             return;
         };
-        self.fleet.cancel_pickup(old, now_ms);
+        if is_next {
+            self.free_of_ride(now_ms, rider);
+        } else {
+            self.fleet.cancel_pickup(old, now_ms);
+        }
         self.fleet.riders[rider].swaps += 1;
         self.send(now_ms, rider, new, Insertion::default());
-        self.add_free_driver(now_ms, old);
+        if !is_next {
+            self.add_free_driver(now_ms, old);
+        }
     }
 
     /// Returns whether a driver is free and has not granted a claim.

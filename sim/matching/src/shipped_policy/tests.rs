@@ -106,6 +106,18 @@ fn riders_who_book_together_are_served_as_well_as_the_best_of_all_pairings_withi
 }
 
 #[test]
+fn lookahead_waits_for_a_car_that_ends_next_door_and_batch_sends_the_far_one() {
+    let requests = [Request::new(0, 19, 20), Request::new(45_000, 20, 40)];
+    let terms = SharedSettings { patience_ms: 900_000, is_patience_hidden: false, batch_ms: 2_000 };
+    let (network, draws) = (line(60), Draws { seed: 1, realism: Realism::NONE });
+    let longest_wait_s = |contender: Contender| {
+        contender.run((&network, &requests, &[19, 34]), terms, draws, &FrozenClock).wait_p95_s
+    };
+    assert!(longest_wait_s(Contender::batch(terms)) >= 280.0);
+    assert!(longest_wait_s(Contender::lookahead(terms)) < 40.0);
+}
+
+#[test]
 fn a_car_that_ends_next_door_gets_the_ride_instead_of_one_from_far_away() {
     let network = line(60);
     // The first rider goes from 19 to 20, and that ride is over at 80 s. The second rider requests

@@ -23,9 +23,11 @@ fn reach_min(factors: BookingFactors, idle_min: u32) -> Option<u32> {
 #[test]
 fn a_car_must_arrive_within_the_remaining_wait_unless_it_is_spare() {
     assert_eq!(reach_min(booking(0, Market::Busy), 0), Some(15));
-    assert_eq!(reach_min(booking(11, Market::Shortage), 4), Some(4));
+    assert_eq!(reach_min(booking(11, Market::Shortage), 0), Some(4));
+    assert_eq!(reach_min(booking(14, Market::Shortage), 1), Some(5), "nobody else wants this car");
     assert_eq!(reach_min(booking(11, Market::Shortage), 5), Some(20));
     assert_eq!(reach_min(booking(11, Market::Quiet), 0), Some(20));
+    assert_eq!(reach_min(booking(11, Market::Backlog), 0), Some(20));
 }
 
 #[test]
@@ -54,9 +56,11 @@ fn a_ride_for_later_keeps_its_reach_and_its_priority_in_a_shortage() {
 
 #[test]
 fn a_shortage_has_more_riders_than_cars_in_a_city_of_any_size() {
-    let market = |waiting, recent, free| Market::of(Competition { waiting, recent }, free);
-    assert_eq!([market(2, 3, 0), market(2, 4, 0)], [Market::Quiet, Market::Busy]);
-    assert_eq!([market(3, 0, 0), market(100, 900, 97)], [Market::Shortage; 2]);
+    let market = |waiting, recent, free| Market::of(Competition { waiting, recent }, free, true);
+    assert_eq!([market(2, 2, 0), market(2, 3, 0)], [Market::Quiet, Market::Busy]);
+    assert_eq!([market(3, 3, 0), market(100, 900, 97)], [Market::Shortage; 2]);
+    assert_eq!(market(100, 2, 0), Market::Backlog);
+    assert_eq!(Market::of(Competition { waiting: 3, recent: 0 }, 0, false), Market::Shortage);
     assert_eq!(market(100, 900, 98), Market::Busy);
 }
 
@@ -70,6 +74,7 @@ fn a_busy_car_fits_up_to_ten_minutes_ahead_but_neither_in_a_shortage_nor_for_a_r
     for (free_in_ms, factors) in [
         (600_001, booking(0, Market::Busy)),
         (1, booking(0, Market::Shortage)),
+        (1, booking(0, Market::Backlog)),
         (1, BookingFactors { origin, ..booking(0, Market::Quiet) }),
     ] {
         assert_eq!(fits(&policy, &ending(free_in_ms), factors), Err(Filter::Busy));
@@ -84,7 +89,7 @@ fn waiting_speaks_for_a_booking_and_a_long_ride_against_it() {
             BookingFactors { ride_ms, ..booking(age_min, Market::Busy) },
         )
     };
-    assert_eq!([priority(1, 0), priority(0, 600_000)], [12_000, -60_000]);
+    assert_eq!([priority(1, 0), priority(0, 600_000)], [9_000, -60_000]);
 }
 
 #[test]

@@ -45,7 +45,8 @@ fn who_has_a_rider_aboard_is_named_where_the_ride_ends_soon() {
     assert_eq!(named(&mut supply, &near), [0_u64; 0], "the next ride has begun");
     let busy = |supply: &mut Supply, need| {
         let query = Query { with_busy: true, need: Some(need), ..near };
-        let mut ids = ids(&supply.search_detailed(&query, MonoMs(50_000)).busy);
+        let busy = supply.search_detailed(&query, MonoMs(50_000)).busy;
+        let mut ids = ids(&Vec::from_iter(busy.iter().map(|it| it.car)));
         ids.sort_unstable();
         ids
     };

@@ -81,6 +81,7 @@ impl Oracle {
                 rating_gap: 0,
                 idle_since,
                 has_missed_offer: false,
+                course: None,
             };
             return AvailabilityChange::Freed(freed);
         }
@@ -148,6 +149,7 @@ impl Oracle {
                     rating_gap: 0,
                     idle_since,
                     has_missed_offer: false,
+                    course: None,
                 });
             }
         }
