@@ -9,7 +9,8 @@ const settings = (stage) => ({ web_origins: [stage.url] });
 
 await scenario({ nodes: 3, secondRegion: true, settings }, async (stage) => {
     const { second } = stage;
-    await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] });
+    // The waiting rider's booking must not cover the driver's page, as the offer of a next ride.
+    await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'], next_within_ms: 0 });
     const [ada, bob, dee] = [
         await stage.rider(),
         await stage.rider({ name: 'Bo Berg' }),
