@@ -21,7 +21,7 @@ pub enum Rule {
     /// Every so many milliseconds, the assignment of idle cars to waiting riders that serves the
     /// most riders with the least driving.
     Batch(u64),
-    /// Like `Batch`, but it also plans with the cars that come free within [`LOOKAHEAD_MS`]. A rider
+    /// Like `Batch`, but it also plans with the cars that come free within ten minutes. A rider
     /// who is paired with such a car waits for the next round, which solves everything again.
     Lookahead(u64),
 }
