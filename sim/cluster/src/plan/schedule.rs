@@ -393,7 +393,8 @@ mod tests {
         assert_eq!(plan(7, ""), plan(7, ""));
         assert_ne!(plan(7, ""), plan(8, ""));
         let plans: Vec<Schedule> = (0..100).map(|seed| plan(seed, "")).collect();
-        assert_eq!(plans.iter().flat_map(kinds).collect::<BTreeSet<_>>(), Kind::drawn().collect());
+        let expected = Kind::drawn().chain([Kind::RegionLoss]).collect();
+        assert_eq!(plans.iter().flat_map(kinds).collect::<BTreeSet<_>>(), expected);
         let sizes: BTreeSet<usize> = plans.iter().map(|plan| plan.initial_nodes).collect();
         assert_eq!(sizes, [3, 5, 7].into());
     }
