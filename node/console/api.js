@@ -103,20 +103,27 @@ async function renew(refused, why) {
 
 /**
  * Ends a request when nothing comes for a while. A node that hangs or has lost its network closes
- * no connection, and browsers wait for minutes.
+ * no connection, and browsers wait for minutes. Call `stop` once the body is read, because `signal`
+ * may live as long as the page, and would keep a listener for each request.
  * @param {number} ms
  * @param {AbortSignal} [signal] also ends the request
  */
-function limited(ms, signal) {
-    const silent = new AbortController();
+export function limited(ms, signal) {
+    const ended = new AbortController();
+    const forward = () => ended.abort(signal?.reason);
     let timer = 0;
-    const stop = () => clearTimeout(timer);
     const extend = () => {
-        stop();
-        timer = setTimeout(() => silent.abort(), ms);
+        clearTimeout(timer);
+        timer = setTimeout(() => ended.abort(), ms);
     };
+    const stop = () => {
+        clearTimeout(timer);
+        signal?.removeEventListener('abort', forward);
+    };
+    if (signal?.aborted) forward();
+    else signal?.addEventListener('abort', forward);
     extend();
-    return { signal: AbortSignal.any(signal ? [signal, silent.signal] : [silent.signal]), extend, stop };
+    return { signal: ended.signal, extend, stop };
 }
 
 /**
@@ -287,17 +294,21 @@ export async function* events(
     const held = token();
     headers = { Accept: 'text/event-stream', ...headers };
     const limit = limited(silence_ms, signal);
-    const pending = fetch(origin + Url.text(path), { headers, cache: 'no-store', signal: limit.signal });
-    const response = await pending.finally(limit.stop);
-    if (response.status === 401) {
-        refused?.();
-        await renew(held, (await problemOf(response)).detail ?? '');
-        return;
-    }
-    if (!response.ok || !response.body) throw new Refusal(await problemOf(response));
-    const body = response.body.pipeThrough(new TextDecoderStream()).getReader();
-    const reader = new EventReader();
+    let body;
     try {
+        const response = await fetch(origin + Url.text(path), {
+            headers,
+            cache: 'no-store',
+            signal: limit.signal,
+        });
+        if (response.status === 401) {
+            refused?.();
+            await renew(held, (await problemOf(response)).detail ?? '');
+            return;
+        }
+        if (!response.ok || !response.body) throw new Refusal(await problemOf(response));
+        body = response.body.pipeThrough(new TextDecoderStream()).getReader();
+        const reader = new EventReader();
         for (;;) {
             limit.extend();
             const { done, value } = await body.read();
@@ -307,7 +318,7 @@ export async function* events(
     } finally {
         limit.stop();
         // Closes the connection if the caller wants no more events.
-        void body.cancel().catch(() => {});
+        void body?.cancel().catch(() => {});
     }
 }
 

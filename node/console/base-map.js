@@ -7,6 +7,7 @@
 /** @import { Label } from './labels.js' */
 /** @import { MapInfo, MapTile } from './dev/types' */
 
+import { limited } from './api.js';
 import { GRAIN, seaOf } from './coast.js';
 import { h } from './dom.js';
 import { labelsOf, writeLabels } from './labels.js';
@@ -52,11 +53,14 @@ const BAND_M = 400;
 
 /** @param {Url} path @param {AbortSignal} signal */
 async function read(path, signal) {
-    const response = await fetch(String(path), {
-        signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
-    });
-    if (!response.ok) throw new Error(`${path} has status ${response.status}`);
-    return response.json();
+    const limit = limited(TIMEOUT_MS, signal);
+    try {
+        const response = await fetch(String(path), { signal: limit.signal });
+        if (!response.ok) throw new Error(`${path} has status ${response.status}`);
+        return await response.json();
+    } finally {
+        limit.stop();
+    }
 }
 
 export class BaseMap {

@@ -5,7 +5,7 @@
 /** @import { Placed } from './tiles.js' */
 /** @import { MapTile } from './dev/types' */
 
-import { outlined, palette, size } from './palette.js';
+import { outlined, palette, roundedBox, size } from './palette.js';
 
 /**
  * @typedef {object} Style
@@ -147,7 +147,7 @@ function write(context, { name, style: { colour, mark } }, { x, y, angle, shift,
     if (mark !== undefined) {
         const r = (mark ? 7 : 3) * scale;
         context.beginPath();
-        context.roundRect(-r, -r, 2 * r, 2 * r, 3 * scale);
+        roundedBox(context, -r, -r, 2 * r, 2 * r, 3 * scale);
         context.stroke();
         context.fill();
         context.fillStyle = palette.get('land');

@@ -52,6 +52,25 @@ export function outlined(context, text, x, y, colour, edge = 3.5) {
 }
 
 /**
+ * Adds a rectangle with round corners to the path. The canvas has its own only from iOS 16 on.
+ * @param {CanvasRenderingContext2D} context
+ * @param {number} x
+ * @param {number} y
+ * @param {number} width
+ * @param {number} height
+ * @param {number} top the radius of the upper corners
+ * @param {number} [bottom] the radius of the lower corners
+ */
+export function roundedBox(context, x, y, width, height, top, bottom = top) {
+    context.moveTo(x + top, y);
+    context.arcTo(x + width, y, x + width, y + height, top);
+    context.arcTo(x + width, y + height, x, y + height, bottom);
+    context.arcTo(x, y + height, x, y, bottom);
+    context.arcTo(x, y, x + width, y, top);
+    context.closePath();
+}
+
+/**
  * Writes a text on a small sign, such as the call sign of a car.
  * @param {CanvasRenderingContext2D} context
  * @param {string} text
@@ -65,7 +84,7 @@ export function sign(context, text, x, y) {
     context.textBaseline = 'middle';
     const width = context.measureText(text).width + 9 * scale;
     context.beginPath();
-    context.roundRect(x - width / 2, y - 8 * scale, width, 16 * scale, 5 * scale);
+    roundedBox(context, x - width / 2, y - 8 * scale, width, 16 * scale, 5 * scale);
     context.fillStyle = palette.get('panel');
     context.fill();
     context.lineWidth = 1;

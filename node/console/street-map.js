@@ -6,7 +6,7 @@
 import { BaseMap } from './base-map.js';
 import { h, icon } from './dom.js';
 import { latOf, lngOf, pointOf } from './geo.js';
-import { outlined, palette, sign, size } from './palette.js';
+import { outlined, palette, roundedBox, sign, size } from './palette.js';
 import { t } from './texts.js';
 import { MapView, still } from './view.js';
 
@@ -312,12 +312,12 @@ function drawCar(context, { car: { label, colour = 'ink' }, heading }, isChosen)
     }
     context.rotate(heading);
     context.beginPath();
-    context.roundRect(-6.5, -13, 13, 26, [6, 6, 4, 4]);
+    roundedBox(context, -6.5, -13, 13, 26, 6, 4);
     stroke(context, 'panel', 3.5);
     fill(context, colour);
     context.beginPath();
-    context.roundRect(-4.6, -7, 9.2, 4.6, [3, 3, 1, 1]);
-    context.roundRect(-4.2, 6, 8.4, 3, [1, 1, 2, 2]);
+    roundedBox(context, -4.6, -7, 9.2, 4.6, 3, 1);
+    roundedBox(context, -4.2, 6, 8.4, 3, 1, 2);
     fill(context, 'panel', 0.85);
     context.rotate(-heading);
     if (label) sign(context, label, 0, -26);

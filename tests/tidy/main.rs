@@ -3,6 +3,7 @@
 //! every place at once and says what to do instead.
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail it")]
 
+mod browsers;
 mod imports;
 mod monitoring;
 

@@ -1,6 +1,7 @@
 // Tests of what the page decides without a browser: `node --test node/console/dev/`.
 
 import assert from 'node:assert/strict';
+import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
 
 // Some modules watch whether the tab is visible, and which colours it has.
@@ -66,6 +67,23 @@ test('requests and streams end if their node hangs', async () => {
     };
     await assert.rejects(read(), { name: 'AbortError' });
     assert.deepEqual([seen, closed], [[7], 3]);
+});
+
+test("a caller's abort reaches an open stream, and no listener outlasts its request", async () => {
+    let sent;
+    const fetch = async (path, { signal }) => {
+        sent = signal;
+        return new Response(path === '/stream' ? 'data: 7\n\n' : '{}');
+    };
+    Object.assign(globalThis, { sessionStorage: { getItem: () => null }, fetch });
+    const caller = new AbortController();
+    const { signal } = caller;
+    await get(url('/request'), { signal });
+    for await (const _ of events(url('/stream'), { signal })) caller.abort('left');
+    assert.equal(sent.reason, 'left');
+    assert.deepEqual(getEventListeners(signal, 'abort'), []);
+    await get(url('/request'), { signal });
+    assert(sent.aborted, 'an earlier abort counts too');
 });
 
 test('a page that was left while names were read draws nothing more', async () => {

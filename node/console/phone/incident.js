@@ -1,7 +1,7 @@
 // The phone's part of an emergency, by the rules of docs/guides/apps/emergencies.md. Entries are numbered and
 // stored, and are sent until a listener has them, however long the phone is without a network.
 
-import { newKey, sleep } from '../api.js';
+import { limited, newKey, sleep } from '../api.js';
 import { emergencyAuthorization } from '../session.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
@@ -142,7 +142,7 @@ export class Incident {
                 method: 'POST',
                 headers: { ...emergencyAuthorization(), 'Content-Type': 'application/json' },
                 body: JSON.stringify({ entries }),
-                signal: AbortSignal.timeout(RESPONSE_MS),
+                signal: limited(RESPONSE_MS).signal,
             });
             if (!response.ok) throw new Error(`status ${response.status}`);
             return { listener, receipt: /** @type {SosReceipt} */ (await response.json()) };

@@ -24,7 +24,7 @@ import { button, progress, roundButton, warning } from './parts.js';
 /** How long a message is shown, in milliseconds. */
 const MESSAGE_MS = 8_000;
 /** From this width on, the sheet is a card beside the map. It is the same in `phone.css`. */
-const WIDE = matchMedia('(width >= 720px)');
+const WIDE = matchMedia('(min-width: 720px)');
 
 export const map = new StreetMap({ label: t('Map'), signal: new AbortController().signal });
 const bar = h('div', { class: 'bar' });

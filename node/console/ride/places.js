@@ -112,7 +112,7 @@ export function placesScreen(draft) {
             kind === 'stop' && roundButton('close', t('Remove stop {number}', { number: n }), remove),
         );
     };
-    const addStop = () => rearrange(fields.toSpliced(-1, 0, fieldFor(t('Stop'), null)));
+    const addStop = () => rearrange([...fields.slice(0, -1), fieldFor(t('Stop'), null), ...fields.slice(-1)]);
     const missing = fields.find(({ value }) => !value);
     const title = draft.change
         ? t('Change your route')
