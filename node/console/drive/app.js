@@ -33,10 +33,11 @@ import { t } from '../texts.js';
 import { url } from '../url.js';
 import { currentAdvice } from './advice.js';
 import { comingJobsRow } from './coming.js';
-import { canRing, duty, startDuty } from './duty.js';
+import { duty, startDuty } from './duty.js';
 import { continueHail, followHail, hailButton, isOwnOffer } from './hail.js';
 import { busyAreas, busyAreasRow } from './hotspots.js';
 import { jobScreen } from './job.js';
+import { canRing } from './ringer.js';
 import {
     applied,
     currentJob,
@@ -51,6 +52,7 @@ import {
 import { openStatement } from './statement.js';
 import { openTrackerSetup, tracker } from './tracker.js';
 import { upload } from './trail.js';
+import { isAwake } from './wake-lock.js';
 
 /** @import { Command } from '../phone/commands.js' */
 /** @import { Screen } from '../phone/shell.js' */
@@ -230,7 +232,15 @@ function alerts() {
         return h('div', { class: 'note bad lead', role: 'alert' }, text, button(t('OK'), seen, 'chip'));
     }
     if (!here.now) return warning(t('Waiting for your position. Until then, you get no offers.'));
-    if (shift.jobs.length) return null;
+    const lockNote =
+        !isAwake &&
+        tracker.age_ms === null &&
+        note(
+            t(
+                'Touch the screen to keep it on. If this note stays, turn off the automatic lock of your phone.',
+            ),
+        );
+    if (shift.jobs.length) return lockNote;
     if (Date.now() < (shift.driver?.asked_last_until_ms ?? 0)) {
         const text = h(
             'p',
@@ -241,11 +251,7 @@ function alerts() {
         return h('div', { class: 'note lead', role: 'status' }, text, back);
     }
     if (!canRing()) return note(t('Touch the screen once, so that offers can ring.'));
-    return (
-        !duty.isAwake &&
-        tracker.age_ms === null &&
-        note(t('This browser does not keep the screen on. Turn off the automatic lock of your phone.'))
-    );
+    return lockNote;
 }
 
 /** @returns {Screen} */

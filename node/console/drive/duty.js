@@ -10,6 +10,7 @@ import { asPing, here } from '../phone/position.js';
 import { render } from '../phone/shell.js';
 import { setAdvice } from './advice.js';
 import { actionOf, afterSteps } from './offline.js';
+import { allowSound, ringIf } from './ringer.js';
 import {
     backUp,
     followRoute,
@@ -25,6 +26,7 @@ import {
 } from './shift.js';
 import { checkTracker, tracker } from './tracker.js';
 import { record, upload } from './trail.js';
+import { holdScreen } from './wake-lock.js';
 
 const TICK_MS = 1_000;
 /** A driver whose last position is older gets no offers, in milliseconds. */
@@ -39,7 +41,7 @@ const EVERY = { trail: 2, poll: 3, upload: 15, exchange: 60 };
 const LAST_SENT = 'hansom.drive.sent';
 
 /** `gap_ms` is the last time without positions, until the driver has seen it. */
-export const duty = { gap_ms: 0, isAwake: true };
+export const duty = { gap_ms: 0 };
 
 /** @type {WebSocket | null} */
 let socket = null;
@@ -48,17 +50,22 @@ let heardAt = 0;
 let failures = 0;
 let ticksWithoutSocket = 0;
 let isCheckingGap = false;
-/** @type {Promise<WakeLockSentinel | null> | null} */
-let wakeLock = null;
-/** @type {AudioContext | undefined} */
-let audio;
+
+const isWorking = () => isOnDuty() && !document.hidden;
+const ringIfOffered = () => ringIf(isWorking() && !!offer && Date.now() < offer.until_ms);
 
 export function startDuty() {
     let ticks = 0;
     setInterval(() => tick((ticks += 1)), TICK_MS);
-    // Browsers allow sound only after a touch.
-    addEventListener('click', () => (audio ??= new AudioContext()).resume());
+    // Safari sends no `click` for a touch beside the controls.
+    for (const touch of ['click', 'touchend'])
+        addEventListener(touch, () => {
+            allowSound();
+            holdScreen(isWorking(), { retry: true });
+        });
     document.addEventListener('visibilitychange', () => {
+        holdScreen(isWorking(), { retry: true });
+        ringIfOffered();
         // Offers are pushed only to a driver without a socket. A hidden page may get no further tick.
         if (document.hidden) return hangUp();
         if (isOnDuty() && !socket) connect();
@@ -72,9 +79,6 @@ export function startDuty() {
     });
 }
 
-/** Returns true if an offer can ring. */
-export const canRing = () => audio?.state === 'running';
-
 /** A start or a stop counts no earlier than the last position that the cluster has, so none may overtake it. */
 const maySendPositions = () =>
     !isCheckingGap && !pendingSteps().some((step) => ['start', 'pause'].includes(actionOf(step)));
@@ -82,7 +86,8 @@ const maySendPositions = () =>
 /** @param {number} ticks */
 function tick(ticks) {
     const isDue = (/** @type {keyof typeof EVERY} */ what) => ticks % EVERY[what] === 0;
-    holdScreen();
+    holdScreen(isWorking());
+    ringIfOffered();
     if (!isOnDuty()) {
         localStorage.removeItem(LAST_SENT);
         return hangUp();
@@ -104,7 +109,6 @@ function tick(ticks) {
     if (isDue('poll') && (ticksWithoutSocket > EVERY.poll || isSilent())) readShift();
     followRoute();
     if (shift.jobs.length && isDue('exchange')) backUp();
-    if (offer && Date.now() < offer.until_ms) ring();
     render();
 }
 
@@ -163,32 +167,4 @@ function onMessage(message) {
     if (message.type === 'advice') setAdvice(message);
     if (message.type === 'offer_ended' && message.offer_id === offer?.offer_id) setOffer(null);
     takeMessage(message);
-}
-
-/** Keeps the screen on during duty. Browsers release the lock whenever the page is hidden. */
-function holdScreen() {
-    if (!isOnDuty() || document.hidden) {
-        void wakeLock?.then((lock) => lock?.release());
-        wakeLock = null;
-    } else if (!wakeLock) {
-        // A phone that saves its battery refuses, and a page on plain HTTP has no such lock.
-        wakeLock = (async () => navigator.wakeLock.request('screen'))().catch(() => null);
-        void wakeLock.then((lock) => {
-            duty.isAwake = !!lock;
-            lock?.addEventListener('release', () => (wakeLock = null));
-        });
-    }
-}
-
-/** Two rising notes, and a buzz. */
-function ring() {
-    if (!audio || !canRing()) return;
-    navigator.vibrate?.(300);
-    const now = audio.currentTime;
-    const [note, volume] = [new OscillatorNode(audio, { frequency: 660 }), new GainNode(audio)];
-    note.frequency.setValueAtTime(880, now + 0.18);
-    volume.gain.setValueAtTime(0.5, now).exponentialRampToValueAtTime(0.01, now + 0.6);
-    note.connect(volume).connect(audio.destination);
-    note.start(now);
-    note.stop(now + 0.6);
 }

@@ -34,12 +34,17 @@ export function record(trip, { lat, lng, accuracy_m, measured_ms: recorded_at_ms
     return table.set([trip, recorded_at_ms], { lat, lng, accuracy_m, recorded_at_ms }).catch(() => {});
 }
 
-/** Returns all positions of a trip, oldest first. @param {string} trip */
-export const trailOf = (trip) => table.values(range(trip));
+/**
+ * Returns the positions of a trip, oldest first. If the storage fails there are none, because the
+ * ride must still end.
+ * @param {string} trip
+ * @param {number} [after] leaves out those up to this time
+ */
+export const trailOf = (trip, after) => table.values(range(trip, after)).catch(() => []);
 
 /** Sends the positions that the region lacks. @param {string} trip */
 export async function upload(trip) {
-    const unsent = await table.values(range(trip, uploaded.get(trip)));
+    const unsent = await trailOf(trip, uploaded.get(trip));
     while (unsent.length) {
         const locations = unsent.splice(0, PIECE_MAX);
         await call('POST', url('/v1/trips/{id}/location', { id: trip }), {

@@ -12,7 +12,7 @@ import { recallCity } from './office.js';
 import { field, row } from './parts.js';
 import { watchPosition } from './position.js';
 import { ask, complain, render, say } from './shell.js';
-import { forget, openStore, recall, remember } from './store.js';
+import { chooseStore, forget, recall, remember } from './store.js';
 
 /** @import { Contacts } from '../dev/types' */
 
@@ -33,7 +33,7 @@ export async function startAccount(options) {
     const installing = installWorker().catch(() => {});
     const { person, name } = await startSession(options);
     Object.assign(me, { id: person, name, path: personUrl(person) });
-    await openStore(person);
+    chooseStore(person);
     await recallCity();
     await startNetwork();
     await startEmergencies();

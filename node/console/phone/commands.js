@@ -1,12 +1,13 @@
 // Changes that a person asks for. Each is stored with its idempotency key before it is sent, and is
 // repeated with that key until the cluster decides, also after a reload. So it is applied once.
 // A driver's steps are sent in their order, so a whole ride can wait for the network.
+// If the storage fails, a command is sent from memory, and would not survive a reload.
 
 import { newKey, Refusal } from '../api.js';
 import { t } from '../texts.js';
 import { Url } from '../url.js';
 import { backoff, call, isRetryable, isSilent } from './network.js';
-import { render, say } from './shell.js';
+import { render, unstored } from './shell.js';
 import { Table } from './store.js';
 
 /**
@@ -93,19 +94,20 @@ export async function send(name, method, path, body = {}, valid_ms = VALID_MS) {
     };
     pending.add(command);
     render();
-    try {
-        await table.set(command.key, command);
-    } catch {
-        pending.delete(command);
-        return say(t('Nothing was sent, because the storage of this phone is full.'));
-    }
-    enqueue(command);
+    const storing = table.set(command.key, command).catch(() => {
+        unstored.add(command.key);
+        render();
+    });
+    // It takes its place in the queue now, because a later step may be stored sooner.
+    enqueue(command, storing);
+    await storing;
 }
 
-/** @param {Command} command */
-function enqueue(command) {
-    if (isStep(command)) lastStep = lastStep.then(() => deliver(command)).catch(reportError);
-    else void deliver(command);
+/** @param {Command} command @param {Promise<unknown>} [storing] */
+function enqueue(command, storing = Promise.resolve()) {
+    const run = () => storing.then(() => deliver(command));
+    if (isStep(command)) lastStep = lastStep.then(run).catch(reportError);
+    else void run();
 }
 
 /** @param {Command} command */
@@ -113,7 +115,9 @@ async function deliver(command) {
     const outcome = await outcomeOf(command);
     if (outcome instanceof Refusal) await handlers.refused(command, outcome);
     else await handlers.applied(command, outcome);
-    await table.delete(command.key);
+    // If it stays stored, the next page repeats it with the same key, which changes nothing.
+    await table.delete(command.key).catch(() => {});
+    unstored.delete(command.key);
     pending.delete(command);
     isStalled &&= pendingSteps().length > 0;
     render();

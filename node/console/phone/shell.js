@@ -44,6 +44,9 @@ let messageTimer = 0;
 let framed = '';
 let isDue = false;
 
+/** The keys of the pending commands that a reload would lose. @type {Set<string>} */
+export const unstored = new Set();
+
 /** Shows the page. @param {Views} views */
 export function mount(views) {
     page = views;
@@ -67,11 +70,11 @@ function draw() {
     const before = screen?.name;
     screen = page.screen();
     const toast = message && h('p', { class: 'toast' }, message);
-    const silent =
-        isSilent() &&
-        h('p', { class: 'toast bad' }, t('No connection. What you do is saved, and sent later.'));
+    const trouble = unstored.size
+        ? t('Keep this page open. Your last step has not arrived yet, and this phone cannot save it.')
+        : isSilent() && t('No connection. What you do is saved, and sent later.');
     show(bar, ...page.bar());
-    show(notices, silent, !panel && toast);
+    show(notices, trouble && h('p', { class: 'toast bad' }, trouble), !panel && toast);
     show(sheet, h('div', { key: screen.name, class: screen.tall ? 'stack tall' : 'stack' }, ...screen.sheet));
     if (panel) {
         const head = h(

@@ -3,17 +3,40 @@
 
 const TABLES = /** @type {const} */ (['state', 'commands', 'copies', 'trail', 'emergency']);
 
-/** @type {IDBDatabase} */
-let database;
+let databaseName = '';
+/** @type {Promise<IDBDatabase> | null} */
+let connection = null;
 
-/** Opens the database of a rider or driver. Tables work afterwards. @param {string} person */
-export async function openStore(person) {
-    const opening = indexedDB.open(`hansom.${person}`, 1);
-    opening.onupgradeneeded = () => TABLES.forEach((name) => opening.result.createObjectStore(name));
-    database = await new Promise((resolve, reject) => {
+/** Chooses the database of a rider or driver. Tables work afterwards. @param {string} person */
+export function chooseStore(person) {
+    databaseName = `hansom.${person}`;
+}
+
+/** @returns {Promise<IDBDatabase>} */
+function connect() {
+    return new Promise((resolve, reject) => {
+        const opening = indexedDB.open(databaseName, 1);
+        opening.onupgradeneeded = () => TABLES.forEach((name) => opening.result.createObjectStore(name));
         opening.onsuccess = () => resolve(opening.result);
         opening.onerror = () => reject(opening.error);
     });
+}
+
+/**
+ * Opens the connection on use, and forgets it after a failure.
+ * @param {(database: IDBDatabase) => Promise<unknown>} use
+ */
+async function withDatabase(use) {
+    const own = (connection ??= connect());
+    let database;
+    try {
+        database = await own;
+        return await use(database);
+    } catch (error) {
+        if (connection === own) connection = null;
+        database?.close();
+        throw error;
+    }
 }
 
 /** A table. A change is on the disk when its promise resolves, and rejects if the disk is full. */
@@ -29,12 +52,15 @@ export class Table {
      * @returns {Promise<any>}
      */
     #run(mode, step) {
-        return new Promise((resolve, reject) => {
-            const transaction = database.transaction(this.name, mode, { durability: 'strict' });
-            const request = step(transaction.objectStore(this.name));
-            transaction.oncomplete = () => resolve(request.result);
-            transaction.onabort = () => reject(transaction.error);
-        });
+        const transact = (/** @type {IDBDatabase} */ database) =>
+            new Promise((resolve, reject) => {
+                const transaction = database.transaction(this.name, mode, { durability: 'strict' });
+                const request = step(transaction.objectStore(this.name));
+                transaction.oncomplete = () => resolve(request.result);
+                transaction.onabort = () => reject(transaction.error);
+            });
+        // Safari may close the connection of a hidden page. The second try has a new one.
+        return withDatabase(transact).catch(() => withDatabase(transact));
     }
 
     /** Returns `undefined` for an unknown key. @param {IDBValidKey} key */
