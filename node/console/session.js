@@ -124,7 +124,7 @@ export async function signOut() {
 /** The end of a link that signs a device in. @typedef {{ person?: string, code?: string, join?: string }} Link */
 
 /** Returns the invitation or the sign-up in a link. @param {string} link @returns {Link | null} */
-function parseLink(link) {
+export function parseLink(link) {
     const [, person, code, join] = /#(?:invite=([\w.-]+)\.([\w-]+)|join=([\w.-]+))$/.exec(link.trim()) ?? [];
     return join ? { join } : code ? { person, code } : null;
 }

@@ -19,6 +19,7 @@ import { button, progress, roundButton, warning } from './parts.js';
  * @property {Parameters<StreetMap['show']>[0]} [scene]
  * @property {(Point | null | undefined)[]} [frame] what the map keeps in view, until the person moves it
  * @property {boolean} [tall] true if the sheet covers the map
+ * @property {() => unknown} [back] what the browser's Back button does on the rider's page
  */
 
 /** How long a message is shown, in milliseconds. */

@@ -13,6 +13,7 @@ import { emergencyButton } from '../phone/safety.js';
 import { complain, mount, openPanel, render, say } from '../phone/shell.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
+import { syncHistory } from './back.js';
 import { bookedRide, draft, prices, readPrices, setDraft, startDraft } from './draft.js';
 import { carOf, journeyScreen } from './following.js';
 import { bookingRow, openHistory } from './history.js';
@@ -169,7 +170,11 @@ document.addEventListener('visibilitychange', refreshHome);
 void located.then(readCars);
 setInterval(refreshHome, HOME_MS);
 mount({
-    screen,
+    screen() {
+        const shown = screen();
+        syncHistory(shown);
+        return shown;
+    },
     bar: () => [
         roundButton('menu', t('Menu'), openMenu),
         office((prices.quotes ?? journey?.booking ?? rider.bookings[0])?.city_id),

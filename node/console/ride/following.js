@@ -109,15 +109,19 @@ function priceLine({ booking, trip }) {
     );
 }
 
+const goHome = () => follow(null);
+
+/** Returns true if the rider can book another ride beside this one. @param {Booking} booking */
+const mayLeave = ({ status, delivery }) => status === 'SCHEDULED' || !!delivery || hasManyRides();
+
 /** The buttons of a booking that is open. @param {Journey} journey */
 function tools(journey) {
     const { booking, trip } = journey;
-    const mayLeave = booking.status === 'SCHEDULED' || !!booking.delivery || hasManyRides();
     const { name = '', phone } = trip?.driver ?? {};
     return h(
         'div',
         { class: 'tools' },
-        mayLeave && button([icon('back'), t('Home')], () => follow(null)),
+        mayLeave(booking) && button([icon('back'), t('Home')], goHome),
         phone &&
             h(
                 'a',
@@ -306,7 +310,7 @@ function completed({ stars: given = 0, was_unpaid, payment }, trip) {
         lateTipButton(trip, trip.transitions.at(-1)?.at_ms ?? 0),
         actions(
             button([icon('receipt'), t('Receipt')], () => openReceipt(trip_id)),
-            button(t('Done'), () => follow(null), 'main'),
+            button(t('Done'), goHome, 'main'),
         ),
     ];
 }
@@ -350,10 +354,7 @@ function failed(journey) {
                 paymentText(trip),
             ),
         billNotes(),
-        actions(
-            button(t('Book again'), again),
-            button(t('Done'), () => follow(null), 'main'),
-        ),
+        actions(button(t('Book again'), again), button(t('Done'), goHome, 'main')),
     ];
 }
 
@@ -362,14 +363,22 @@ export function journeyScreen(journey, caller) {
     const { booking, trip, car } = journey;
     const line = journey.route?.line;
     const pins = pinsOf(trip ?? booking).filter(({ done }) => !done);
-    const still = { scene: { pins }, frame: pins };
+    const still = { scene: { pins }, frame: pins, back: goHome };
     if (trip?.status === 'COMPLETED') return { ...still, name: 'completed', sheet: completed(journey, trip) };
     if (!isOpen(booking) || isLost(journey)) return { ...still, name: 'failed', sheet: failed(journey) };
+    const back = mayLeave(booking) ? goHome : undefined;
     if (!trip || trip.status === 'CANCELLED')
-        return { name: 'searching', scene: { pins, route: line }, frame: pins, sheet: searching(journey) };
+        return {
+            name: 'searching',
+            back,
+            scene: { pins, route: line },
+            frame: pins,
+            sheet: searching(journey),
+        };
     const isAboard = hasBegun(trip);
     return {
         name: isAboard ? 'aboard' : 'coming',
+        back,
         scene: {
             pins: isAboard ? pins.slice(1) : pins,
             route: isAboard ? line : lineUpTo(trip.pickup, line),

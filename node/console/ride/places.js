@@ -4,7 +4,7 @@ import { h } from '../dom.js';
 import { isPending, send } from '../phone/commands.js';
 import { patiently } from '../phone/network.js';
 import { actions, button, icon, lead, roundButton } from '../phone/parts.js';
-import { here, point } from '../phone/position.js';
+import { exactPlace, here, point } from '../phone/position.js';
 import { map, render } from '../phone/shell.js';
 import { kept, placeInput } from '../place-input.js';
 import { t } from '../texts.js';
@@ -67,7 +67,11 @@ function changed(field) {
     if (field.value && document.activeElement === field.input) focusNext();
 }
 
-/** Opens the screen. Without a pickup, it takes the phone's position. @param {Omit<Draft, 'step'>} begun */
+/**
+ * Opens the screen. Without a pickup, it takes the phone's position, but only an exact one, because
+ * the car would go to the wrong place.
+ * @param {Omit<Draft, 'step'>} begun
+ */
 export function editPlaces(begun) {
     const last = begun.places.length - 1;
     fields = begun.places.map((place, n) =>
@@ -75,7 +79,8 @@ export function editPlaces(begun) {
     );
     pinned = null;
     void setDraft({ ...begun, step: 'places' });
-    if (!begun.places[0] && here.last) void fields[0]?.locate(here.last);
+    const place = exactPlace();
+    if (!begun.places[0] && place) void fields[0]?.locate(place);
     focusNext();
 }
 
@@ -119,16 +124,13 @@ export function placesScreen(draft) {
         : draft.delivery
           ? t('Send a parcel')
           : t('Your route');
+    const back = () => setDraft(null);
     return {
         name: 'places',
+        back,
         tall: true,
         sheet: [
-            h(
-                'div',
-                { class: 'titled' },
-                roundButton('back', t('Back'), () => setDraft(null)),
-                lead(title),
-            ),
+            h('div', { class: 'titled' }, roundButton('back', t('Back'), back), lead(title)),
             actions(
                 !draft.delivery &&
                     button([icon('plus'), t('Add a stop')], addStop, 'chip', {
@@ -157,14 +159,16 @@ function pinScreen(field) {
         pin(null);
         void field.locate(at);
     };
+    const back = () => pin(null);
     return {
         name: 'pin',
+        back,
         frame: [field.value ?? fields[0]?.value ?? here.last],
         sheet: [
             h('div', { class: 'crosshair' }),
             lead(title, t('Move the map under the pin.')),
             actions(
-                button(t('Back'), () => pin(null)),
+                button(t('Back'), back),
                 button(confirm, () => take(map.centre()), 'main'),
             ),
         ],

@@ -238,15 +238,17 @@ export function pricesScreen(draft) {
     const length = quotes
         ? dotted(distance(quotes.distance_m), t('about {duration}', { duration: minutes(quotes.duration_s) }))
         : t('Finding prices…');
+    const back = () => setDraft(null);
     return {
         name: 'prices',
+        back,
         scene: { pins: pinsOf(way), route: prices.route ?? [] },
         frame: [...draft.places, ...(prices.route ?? [])],
         sheet: [
             h(
                 'div',
                 { class: 'titled' },
-                roundButton('back', t('Back'), () => setDraft(null)),
+                roundButton('back', t('Back'), back),
                 lead(draft.delivery ? t('Choose a car') : t('Choose a ride'), !problem && length),
                 !draft.delivery && options,
             ),
