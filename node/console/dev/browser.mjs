@@ -1,10 +1,11 @@
 // A WebDriver client for Chromium without a GPU. Each page is a browser of its own, with its own storage.
+// It also drives WebKit, but without all that needs the Chrome DevTools Protocol or its logs.
 // `audit` needs the package `axe-core`, in a directory above this one or in `NODE_PATH`.
 
 import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { Child, eventually, freePort, Hopeless, WAIT_MS } from './processes.mjs';
+import { Child, eventually, freePort, Hopeless, scratch, WAIT_MS } from './processes.mjs';
 
 const SCREENSHOTS = new URL('../../../target/screenshots/', import.meta.url);
 const AXE_RULES = ['wcag2a', 'wcag2aa', 'wcag21aa', 'best-practice'];
@@ -51,16 +52,34 @@ const KEYS = {
 /** The address of chromedriver, once a page has needed it. */
 let driver;
 
-/** Starts chromedriver. Ends the script if there is none. */
-async function startDriver() {
-    const port = await freePort();
-    await Child.start('chromedriver', [`--port=${port}`]).catch(() => {
-        console.error('SKIPPED: there is no chromedriver on this machine');
+/** As `Child.start`, but ends the script if there is no such program. */
+function startOrSkip(program, args, variables) {
+    return Child.start(program, args, variables).catch(() => {
+        console.error(`SKIPPED: there is no ${program} on this machine`);
         process.exit(process.env.CI === 'true' ? 1 : 0);
     });
+}
+
+/** Starts a WebDriver server, and returns its address. */
+async function startDriver(program, variables) {
+    const port = await freePort();
+    await startOrSkip(program, [`--port=${port}`], variables);
     const url = `http://127.0.0.1:${port}`;
-    await eventually('chromedriver responds', () => fetch(`${url}/status`));
+    await eventually(`${program} responds`, () => fetch(`${url}/status`));
     return url;
+}
+
+/** WebKit has no headless mode, so it gets a virtual display. Its server drives one browser. */
+async function startWebKitDriver() {
+    const xvfb = await startOrSkip('Xvfb', ['-displayfd', '1']);
+    const [, display] = await eventually('Xvfb has a display', () => /^(\d+)\n/.exec(xvfb.stdout));
+    return startDriver('WebKitWebDriver', {
+        DISPLAY: `:${display}`,
+        GDK_BACKEND: 'x11',
+        HOME: scratch,
+        // This gives en-US. With C.UTF-8, the browser's language would be "C".
+        LC_ALL: 'C',
+    });
 }
 
 async function send(method, url, body) {
@@ -94,6 +113,19 @@ function locate(name, isField) {
     return first((text) => text === name) ?? first((text) => text.startsWith(name));
 }
 
+/**
+ * Runs in the page. A phone measures anew when a page begins to watch its position. Chromium's
+ * emulated fix keeps the time at which the test set it, so a later page would take it for outdated.
+ */
+function renewFixOnWatch() {
+    const watch = Geolocation.prototype.watchPosition;
+    Geolocation.prototype.watchPosition = function (found, ...rest) {
+        const began = Date.now();
+        const renew = ({ coords, timestamp }) => found({ coords, timestamp: Math.max(timestamp, began) });
+        return watch.call(this, renew, ...rest);
+    };
+}
+
 export class Page {
     /** The requests that `check` has seen, each with `method`, `url` and `headers`. */
     requests = [];
@@ -103,16 +135,19 @@ export class Page {
     #theme;
     #size;
     #watched;
+    #isWebKit;
     #faults = [];
 
     /**
      * Opens a browser. Paths are relative to `base`, and `at` is its position. With `watched: false`, it
      * does not record its requests, which costs time. `flags` are further arguments of Chromium.
+     * The function `preload` runs first in each document. With `webkit: true` the browser is
+     * WebKit, and of the other options only the size counts.
      */
     static async open(base, options = {}) {
         const { width = 1440, height = 900, theme = 'light', at, language, watched = true } = options;
         const args = [...FLAGS, ...(options.flags ?? []), ...(language ? [`--accept-lang=${language}`] : [])];
-        const url = await (driver ??= startDriver());
+        const url = await (options.webkit ? startWebKitDriver() : (driver ??= startDriver('chromedriver')));
         const alwaysMatch = {
             'goog:chromeOptions': { args },
             timeouts: { script: WAIT_MS },
@@ -123,9 +158,13 @@ export class Page {
         page.#session = `${url}/session/${sessionId}`;
         page.#base = base;
         page.#watched = watched;
+        page.#isWebKit = options.webkit;
         page.allow(base);
         await page.resize(width, height);
+        if (options.webkit) return page;
         await page.theme(theme);
+        await page.#preload(renewFixOnWatch);
+        if (options.preload) await page.#preload(options.preload);
         if (at) await page.position(at);
         return page;
     }
@@ -136,6 +175,8 @@ export class Page {
     tool = (cmd, params = {}) => this.command('/goog/cdp/execute', { cmd, params });
     /** Runs the body of a function in the page, and returns its result. It waits for a promise. */
     run = (script, ...args) => this.command('/execute/sync', { script, args });
+    /** Runs a function in each later document, before its own scripts. */
+    #preload = (script) => this.tool('Page.addScriptToEvaluateOnNewDocument', { source: `(${script})()` });
     open = (path) => this.command('/url', { url: new URL(path, this.#base).href });
     reload = () => this.command('/refresh');
     close = () => send('DELETE', this.#session);
@@ -144,6 +185,7 @@ export class Page {
 
     resize(width, height) {
         this.#size = [width, height];
+        if (this.#isWebKit) return this.command('/window/rect', { width, height });
         const metrics = { width, height, deviceScaleFactor: 1, mobile: false };
         return this.tool('Emulation.setDeviceMetricsOverride', metrics);
     }
@@ -158,9 +200,9 @@ export class Page {
         return this.tool('Emulation.setEmulatedMedia', { features });
     }
 
-    async position({ lat, lng }) {
+    async position({ lat, lng }, accuracy = 5) {
         await this.tool('Browser.setPermission', { permission: { name: 'geolocation' }, setting: 'granted' });
-        await this.tool('Emulation.setGeolocationOverride', { latitude: lat, longitude: lng, accuracy: 5 });
+        await this.tool('Emulation.setGeolocationOverride', { latitude: lat, longitude: lng, accuracy });
     }
 
     async offline(offline) {
@@ -242,6 +284,10 @@ export class Page {
                 const option = await this.run(script, element, value);
                 assert(option, `"${label}" has no option "${value}"`);
                 await this.command(`/element/${option[ELEMENT]}/click`);
+            } else if (this.#isWebKit) {
+                // Its driver would keep Control down for the whole text.
+                await this.command(`${path}/clear`);
+                await this.command(`${path}/value`, { text: value });
             } else {
                 // Control+A selects the old text, and U+E000 releases Control.
                 const erase = type === 'file' ? '' : `${KEYS.Control}a\uE000${KEYS.Backspace}`;
@@ -271,7 +317,9 @@ export class Page {
 
     /** Writes `target/screenshots/NAME.png`. */
     async screenshot(name) {
-        const { data } = await this.tool('Page.captureScreenshot', { optimizeForSpeed: true });
+        const { data } = this.#isWebKit
+            ? { data: await send('GET', `${this.#session}/screenshot`) }
+            : await this.tool('Page.captureScreenshot', { optimizeForSpeed: true });
         await mkdir(SCREENSHOTS, { recursive: true });
         await writeFile(new URL(`${name}.png`, SCREENSHOTS), data, 'base64');
     }
@@ -333,6 +381,7 @@ export class Page {
     }
 
     async #check(type) {
+        if (this.#isWebKit) return;
         for (const { source, message } of await this.command('/se/log', { type })) {
             // A request that fails is no fault of the page.
             if (type === 'browser' && source !== 'network') this.#faults.push(message);

@@ -34,9 +34,9 @@ export class Child {
     #process;
 
     /** Starts a program. Fails with the code `ENOENT` if there is none. */
-    static async start(program, args) {
+    static async start(program, args, variables = {}) {
         const child = new Child();
-        const env = { ...process.env, TMPDIR: scratch };
+        const env = { ...process.env, TMPDIR: scratch, ...variables };
         const started = spawn(program, args, { detached: true, env, stdio: ['ignore', 'pipe', 'pipe'] });
         started.stdout.on('data', (text) => (child.stdout += text));
         for (const stream of [started.stdout, started.stderr])
