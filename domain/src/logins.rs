@@ -1,9 +1,9 @@
 //! The rules of invitations, sign-ups and lock-outs. An invitation signs in one device, within a day.
 
-use proto::record::Rider;
+pub mod sign_up;
+
 use proto::record::logins::{Digest, Generation, Login, Logins, LoginsChange};
-use proto::record::people::party::is_banned;
-use proto::{BookingId, Code, WallMs};
+use proto::{Code, WallMs};
 
 /// How long an invitation is valid, in milliseconds: a day.
 pub const INVITATION_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -13,46 +13,19 @@ pub const INVITATIONS_MAX: usize = 5;
 pub const SIGN_UP_TTL_MS: u64 = 15 * 60 * 1_000;
 /// Maximum number of devices of a person. A further one replaces the oldest.
 const DEVICES_MAX: usize = 5;
-/// A sign-up opens a known rider only if they have used the number within this time, in milliseconds. Carriers give an unused
-/// number to a new customer after 45 days at the earliest in the United States (47 CFR 52.15).
-const RECENT_USE_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
-
-/// What a known rider means for a person who signs up with that rider's phone number.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KnownRider {
-    /// The person gets this record.
-    Open,
-    /// The number may have a new owner, so the person gets a new record. Only staff can invite them to this one.
-    Protected,
-    /// The rider has a ban or a debt, which a new record must not get around.
-    ReferToOffice,
-}
-
-/// Decides what a sign-up may do with a known rider.
-pub fn known_rider(rider: &Rider, logins: &Logins, now: WallMs) -> KnownRider {
-    let balances = &rider.wallet.balances;
-    let has_debt = !rider.unpaid.is_empty() || balances.values().any(|minor| *minor < 0);
-    let has_money = rider.card.is_some() || !balances.is_empty() || rider.profile.account;
-    let has_other_login = rider.external_id.is_some() || logins.generation > Generation::default();
-    // A ride, an open booking or a sign-up shows that the number was the rider's. One from before the number was entered does not:
-    // support could enter their own, and sign up.
-    let last_ride = rider.last_trip.map(|last| last.trip.created_at());
-    let last_booking = rider.bookings().map(BookingId::created_at).max();
-    let last_use = last_ride.max(last_booking).max(logins.sign_up_link_at);
-    let is_recent = last_use > logins.phone_changed_at
-        && last_use.is_some_and(|at| now.since(at) <= RECENT_USE_MS);
-    if has_debt || is_banned(rider.ban.as_ref(), now) {
-        KnownRider::ReferToOffice
-    } else if has_money || has_other_login || !is_recent {
-        KnownRider::Protected
-    } else {
-        KnownRider::Open
-    }
-}
 
 /// Returns the device with this secret.
 pub fn device(logins: &Logins, secret: Digest) -> Option<Login> {
     logins.devices.iter().copied().find(|device| device.secret == secret)
+}
+
+/// Returns true if the device that was invited at this time is known to be removed.
+/// Its absence alone proves nothing, because a backup region may not have its copy yet.
+pub fn is_device_removed(logins: &Logins, invited_at: WallMs, generation: Generation) -> bool {
+    let is_listed = logins.devices.iter().any(|device| device.invited_at == invited_at);
+    let has_successor = logins.devices.iter().any(|device| device.signed_in_at > invited_at);
+    let is_superseded = logins.sign_up_link_at > Some(invited_at) || logins.generation > generation;
+    !is_listed && (has_successor || is_superseded)
 }
 
 /// Returns true if the person has ever had an invitation or signed up. Their phone number is then a way into their account.

@@ -3,6 +3,7 @@
 /** @import { Url } from './url.js' */
 /** @import { Visit } from './ui.js' */
 
+import { alarms, startAlarms } from './alarm.js';
 import {
     claims,
     config,
@@ -18,11 +19,11 @@ import {
 } from './api.js';
 import { h, icon, mark, show } from './dom.js';
 import { pageOf, time } from './format.js';
-import { callerOf, onIncidents, openIncidents, watchIncidents } from './incidents.js';
+import { onIncidents, openIncidents, watchIncidents } from './incidents.js';
 import { readWarnings, warningCount } from './live.js';
 import { readCountry } from './names.js';
 import { currentLogin, renewToken, resumeSession, signOut } from './session.js';
-import { failure, head, say, showDialog } from './ui.js';
+import { failure, head, showDialog } from './ui.js';
 import * as map from './pages/map.js';
 import * as search from './pages/search.js';
 import { url } from './url.js';
@@ -375,6 +376,7 @@ document.body.prepend(
         find,
         account,
     ),
+    alarms,
     main,
     h('div', { id: 'said', role: 'status' }),
 );
@@ -393,6 +395,9 @@ addEventListener('hashchange', () => {
 });
 // A token that this tab was given comes before the login of the device.
 if (!token() || location.hash.startsWith('#invite=')) await resumeSession('Hansom', signIn);
+// Emergencies need no majority, so they must not wait for the requests below, which do.
+void watchIncidents();
+startAlarms();
 await renewToken().catch(() => {});
 const held = token();
 if (held) await readRole(held).catch(() => {});
@@ -402,6 +407,4 @@ if (await isFirstDay().catch(() => false)) history.replaceState(null, '', '#/set
 void route();
 void nameCluster().catch(() => {});
 onIncidents(new AbortController().signal, count);
-if (!closed.has('emergencies'))
-    void watchIncidents((incident) => say(`Emergency: ${callerOf(incident)} needs help.`));
 void watchWarnings();

@@ -414,11 +414,12 @@ export function drawEmergencies(context, view, emergencies, chosen = null) {
  * @param {CanvasRenderingContext2D} context
  * @param {MapView} view
  * @param {Point[]} trail
+ * @param {string} [trailColour] a name in `style.css`
  */
-export function drawTrail(context, view, trail) {
+export function drawTrail(context, view, trail, trailColour = 'ride') {
     for (const [width, colour] of /** @type {const} */ ([
         [7, 'land'],
-        [3.5, 'ride'],
+        [3.5, trailColour],
     ])) {
         context.beginPath();
         for (const { x, y } of trail) context.lineTo(view.left(x), view.top(y));

@@ -1,8 +1,8 @@
 // Emergencies that are not closed. Every page shows how many there are, so the tab always reads them.
 
-/** @import { Incident, IncidentDetails } from './dev/types' */
+/** @import { Incident, IncidentDetails, LiveJob } from './dev/types' */
 
-import { get, sleep } from './api.js';
+import { get, Refusal, sleep } from './api.js';
 import { sentence, words } from './format.js';
 import { url } from './url.js';
 
@@ -48,29 +48,32 @@ export function onIncidents(signal, changed) {
     changed();
 }
 
-/**
- * Reads the emergencies for as long as the tab is open.
- * @param {(incident: Incident) => void} begun is called for each that begins meanwhile
- */
-export async function watchIncidents(begun) {
-    let isFirst = true;
+/** Reads the emergencies for as long as the tab is open. */
+export async function watchIncidents() {
     for (;;) {
         try {
             /** @type {Incident[]} */
             const incidents = (
                 await get(url('/v1/sos'), { retry_timeout_ms: 0, response_timeout_ms: RESPONSE_TIMEOUT_MS })
             ).incidents;
-            const before = new Set(known.map(({ incident_id }) => incident_id));
             known = byUrgency(incidents);
             failed = null;
-            for (const incident of known) if (!isFirst && !before.has(incident.incident_id)) begun(incident);
-            isFirst = false;
         } catch (error) {
+            // This role sees no emergencies.
+            if (error instanceof Refusal && error.problem.status === 403) return;
             failed = error;
         }
         for (const changed of listeners) changed();
         await sleep(failed ? AFTER_FAILURE_MS : AGAIN_MS);
     }
+}
+
+/** Returns what the desk says about a job whose rider or driver has called. @param {LiveJob} job */
+export function emergencyNote({ car }) {
+    const calls = known.filter(({ trip_id }) => trip_id && trip_id === car?.trip_id);
+    if (calls.some(({ driver_id }) => !driver_id))
+        return 'The rider may be in danger. Do not tell the driver.';
+    return calls.length ? 'The driver has pressed the emergency button.' : '';
 }
 
 /** Returns the name of the caller, or what is known instead. @param {Incident} incident */
@@ -105,7 +108,7 @@ const TASKS = {
  * @param {IncidentDetails['deliveries'][number]} delivery
  * @returns {{ by: string, text: string }}
  */
-export function delivered({ node, action, recipient, outcome, detail }) {
+export function delivered({ node, action, recipient, outcome, detail, update }) {
     const task = TASKS[action];
     if (task) {
         const isDone = outcome === 'CONFIRMED';
@@ -114,9 +117,9 @@ export function delivered({ node, action, recipient, outcome, detail }) {
     const whom = `${INFORMED[action] ?? words(action)} ${recipient}`.trim();
     /** @type {Record<string, string>} */
     const texts = {
-        FAILED: `The message to ${whom} failed${detail ? `: ${detail}` : ''}.`,
+        FAILED: `The ${update ? 'latest update' : 'message'} to ${whom} failed${detail ? `: ${detail}` : ''}.`,
         SENT: `Message sent to ${whom}.`,
-        CONFIRMED: `${sentence(whom)} has confirmed.`,
+        CONFIRMED: `${sentence(whom)} has confirmed${update ? ' the latest update' : ''}.`,
     };
     return { by: node, text: texts[outcome] ?? `${sentence(whom)}: ${words(outcome)}.` };
 }

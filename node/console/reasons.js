@@ -88,7 +88,8 @@ const FAILURES = {
 export function paymentText({ status, reason, objected, charge_at_ms }) {
     if (charge_at_ms) return `Waits for the payer until ${time(charge_at_ms)}, and is then charged`;
     if (status === 'WAITING') return `Waits for the office${objected ? ': the payer has objected' : ''}`;
-    return sentence(words(status)) + (reason ? `: ${FAILURES[reason] ?? words(reason)}` : '');
+    const why = reason ? `: ${FAILURES[reason] ?? words(reason)}` : '';
+    return sentence(words(status)) + why + (objected ? '. The payer has objected' : '');
 }
 
 /** @param {string} actor */

@@ -4,6 +4,7 @@
 import {
     authorization,
     config,
+    decoded,
     get,
     newKey,
     readConfig,
@@ -27,10 +28,13 @@ import { personUrl, url } from './url.js';
  */
 
 /** Each page has its own login, so that one phone can serve a driver who also rides. */
-const LOGIN = `hansom.login.${location.pathname.split('/')[1]}`;
+const PAGE = location.pathname.split('/')[1] ?? '';
+const LOGIN = `hansom.login.${PAGE}`;
 /** The device whose invitation may have been redeemed without a response. */
 const PENDING = `${LOGIN}.pending`;
 const FIRM_CITY = `${LOGIN}.city`;
+/** The role whose cookie this page restores. The console has none. */
+const COOKIE_ROLE = { ride: 'rider', drive: 'driver' }[PAGE];
 /** The headers that name a person in a cluster without tokens. @type {Record<string, string>} */
 const HEADERS = { rider: 'X-User-ID', driver: 'X-Driver-ID' };
 /** How old a token gets before it is renewed, in milliseconds. Those of staff last only 15 minutes. */
@@ -65,11 +69,35 @@ function stored(key) {
     }
 }
 
+/**
+ * Returns the login in the cookie that a node sets with each token. Safari deletes `localStorage`
+ * after a week without a visit, and would also delete a cookie that a script has written.
+ * @param {string | undefined} role
+ * @returns {(Login & Device) | null}
+ */
+function loginInCookie(role) {
+    const pattern = new RegExp(`(?:^|; )__Host-hansom-${role}=(\\w+)\\.([^;]+)`);
+    const [, person, encoded = ''] = pattern.exec(document.cookie) ?? [];
+    const secret = decoded(encoded);
+    return role && person && secret ? { person, secret, role, name: '' } : null;
+}
+
+/** Restores the login from the cookie. Without a network, it gets its token and name later. */
+async function restoreLogin() {
+    const backup = loginInCookie(COOKIE_ROLE);
+    if (!backup) return null;
+    keep(backup);
+    await renewToken().catch(() => {});
+    return login;
+}
+
 /** Signs a person in, or out. @param {Login | null} next */
 function keep(next) {
     // Another tab may have signed in since.
     if (next) localStorage.setItem(LOGIN, JSON.stringify(next));
     else if (stored(LOGIN)?.secret === login?.secret) localStorage.removeItem(LOGIN);
+    if (!next && login?.secret && loginInCookie(login.role)?.secret === login.secret)
+        document.cookie = `__Host-hansom-${login.role}=; Secure; Path=/; Max-Age=0`;
     login = next;
     const header = next && !next.token ? HEADERS[next.role] : undefined;
     session.device = next && { token: next.token ?? null, headers: header ? { [header]: next.person } : {} };
@@ -148,32 +176,46 @@ function cover(title, submit, ...children) {
 }
 
 /**
- * Signs this device in with a link. Returns true if a sign-up has left an earlier record of the rider closed.
+ * Signs this device in with a link.
  * @param {Link} link
- * @param {string} name of the person who signs up
+ * @param {{ name: string, card_last4?: string, is_new?: true }} answers of the person who signs up
  */
-async function redeem(link, name) {
+async function redeem(link, answers) {
     const pending = stored(PENDING);
     const secret = isSameLink(pending, link) ? pending.secret : newKey();
     localStorage.setItem(PENDING, JSON.stringify({ ...link, secret }));
-    const options = { body: { code: link.join, secret, name }, anonymous: true };
+    const options = { body: { code: link.join, secret, ...answers }, anonymous: true };
     const joined = link.join ? await request('POST', url('/v1/sign-up/redeem'), options) : null;
     await exchange({ ...link, person: joined?.person ?? link.person ?? '', secret });
     localStorage.removeItem(PENDING);
-    // The desk may have registered them as "Caller 0199". They can ride under that name too.
-    if (joined && login?.name !== name)
-        await request('PATCH', personUrl(joined.person), { body: { name }, retry_timeout_ms: 0 }).catch(
-            () => {},
-        );
-    return !!joined?.has_earlier_record;
+    // A node of 0.1.0 leaves a caller the name "Caller 0199", with which they could never return.
+    if (joined && /^Caller \d+$/.test(login?.name ?? '')) {
+        const rename = { body: { name: answers.name }, retry_timeout_ms: 0 };
+        await request('PATCH', personUrl(joined.person), rename).catch(() => {});
+    }
 }
 
-/** @param {unknown} error @param {Link} link */
-function whyNotRedeemed(error, link) {
+/** @param {unknown} error @param {string} code */
+const hasCode = (error, code) => error instanceof Refusal && error.problem.code === code;
+
+/** @param {unknown} error @param {Link} link @param {boolean} hasSentDigits */
+function whyNotRedeemed(error, link, hasSentDigits) {
+    if (hasCode(error, 'NAME_MISMATCH'))
+        return t(
+            'This number has been used with us before. If that was you, try the name that you gave then, or call the office.',
+        );
+    if (hasCode(error, 'CARD_DIGITS_REQUIRED'))
+        return hasSentDigits
+            ? t('These digits do not match. Try again, or call the office.')
+            : t('Welcome back. To protect your saved card, please enter its last four digits.');
+
     if (has(error, 401))
         return t('This link has expired, or was used on another device. Please ask for a new one.');
     if (link.join && has(error, 403)) return t('This number cannot sign up here. Please call the office.');
-    if (link.join && has(error, 400)) return t('Check your name, and try again.');
+    if (link.join && has(error, 400))
+        return hasSentDigits
+            ? t('These digits do not match. Try again, or call the office.')
+            : t('Check your name, and try again.');
     return t('Signing in has failed. Check your connection, and try again.');
 }
 
@@ -182,16 +224,24 @@ function whyNotRedeemed(error, link) {
  * @param {string} title
  * @param {Link} link
  * @param {Login | null} before who is signed in on this device
+ * @param {SignUpInfo | null} firm
  * @returns {Promise<void>}
  */
-function offer(title, link, before) {
+function offer(title, link, before, firm) {
     return new Promise((resolve) => {
         const name = h('input', { required: true, maxlength: 64, autocomplete: 'name' });
         const welcome = link.join
             ? h('label', t('Your name, for the driver'), name)
             : h('p', t('You are invited. The link works once, so sign in on the device that you will use.'));
+        const digits = h('input', { inputmode: 'numeric', minlength: 4, maxlength: 4, autocomplete: 'off' });
+        const card = h('label', { hidden: true }, t('Last four digits of your card'), digits);
         const problem = h('p', { class: 'bad', role: 'alert' });
         const button = h('button', { type: 'submit' }, t('Sign in'));
+        const newcomer = h(
+            'button',
+            { type: 'button', hidden: true, onclick: () => void submit(true) },
+            t('I am new here'),
+        );
         const close = () => {
             dialog.remove();
             resolve();
@@ -201,42 +251,36 @@ function offer(title, link, before) {
             { type: 'button', hidden: !before, onclick: close },
             before ? t('Stay signed in as {name}', { name: before.name }) : t('Back'),
         );
-        const submit = async () => {
-            button.disabled = true;
+        const submit = async (/** @type {true | undefined} */ is_new = undefined) => {
+            button.disabled = newcomer.disabled = true;
+            const card_last4 = (!card.hidden && !is_new && digits.value) || undefined;
             try {
-                const hasEarlierRecord = await redeem(link, name.value.trim());
+                await redeem(link, { name: name.value.trim(), card_last4, is_new });
                 const body = { person: before?.person, secret: before?.secret };
                 if (body.secret)
                     request('POST', url('/v1/tokens/revoke'), { body, anonymous: true }).catch(() => {});
-                dialog.remove();
-                if (hasEarlierRecord) await mentionEarlierRecord(title);
-                resolve();
+                close();
             } catch (error) {
-                welcome.hidden = button.hidden = has(error, 401) || has(error, 403);
-                if (link.join && button.hidden) back.hidden = false;
-                problem.textContent = whyNotRedeemed(error, link);
+                // A restored login has forgotten its link, so this may be the invitation that made it.
+                if (has(error, 401) && before && before.person === link.person) return close();
+                const isFinal = has(error, 401) || has(error, 403);
+                welcome.hidden = button.hidden = isFinal;
+                if (isFinal || has(error, 409)) {
+                    card.hidden = !hasCode(error, 'CARD_DIGITS_REQUIRED');
+                    // It takes the number from the earlier record, so it is offered only after a wrong answer.
+                    newcomer.hidden = isFinal || (!card.hidden && !card_last4);
+                    digits.focus();
+                }
+                if (link.join && isFinal) back.hidden = false;
+                problem.classList.toggle('bad', card.hidden || !!card_last4);
+                problem.textContent = whyNotRedeemed(error, link, !!card_last4);
             }
-            button.disabled = false;
+            button.disabled = newcomer.disabled = false;
         };
-        const dialog = cover(title, () => void submit(), welcome, problem, button, back);
+        const fields = [welcome, problem, card, button, newcomer, back, ...waysOut(firm)];
+        const dialog = cover(title, () => void submit(), ...fields);
     });
 }
-
-/** @param {string} title @returns {Promise<void>} */
-const mentionEarlierRecord = (title) =>
-    new Promise((resolve) => {
-        const dialog = cover(
-            title,
-            () => resolve(dialog.remove()),
-            h(
-                'p',
-                t(
-                    'You can book now. If you have ridden with us before, the office can send you a link to your earlier rides and payment methods.',
-                ),
-            ),
-            h('button', { type: 'submit' }, t('Continue')),
-        );
-    });
 
 /** Returns what ends each form for a stranger. @param {SignUpInfo | null} firm */
 function waysOut(firm) {
@@ -373,11 +417,11 @@ async function welcomeStranger(title, signsUp) {
 export async function resumeSession(title, ask) {
     const link = parseLink(location.hash);
     /** @type {Login | null} */
-    const known = stored(LOGIN);
+    const known = stored(LOGIN) ?? (await restoreLogin());
     // People return to a page by the link in their messages.
     if (link && !isSameLink(link, known)) {
         const firm = link.join ? await readFirm() : null;
-        await offer(firm?.seller?.name ?? title, link, known);
+        await offer(firm?.seller?.name ?? title, link, known, firm);
     }
     if (link) history.replaceState(null, '', location.pathname);
     if (login) setToken(null);

@@ -17,6 +17,7 @@ const EDGE = 0.45;
  * @property {Point} [destination]
  * @property {Point[]} trail
  * @property {Point | null} car
+ * @property {Point[]} [phone] the trail of a caller's phone in an emergency
  * @property {string} [colour] of the car, as a name in `style.css`; by default that of a free car
  */
 
@@ -34,12 +35,12 @@ export function smallMap(label, signal) {
     /** @type {MapView | null} */
     let view = null;
     const fit = () => {
-        const { pickup, destination, trail, car } = places;
-        const points = [pickup, destination, car, ...trail].filter(
+        const { pickup, destination, trail, car, phone = [] } = places;
+        const points = [pickup, destination, car, ...trail, ...phone].filter(
             (point) => point !== undefined && point !== null,
         );
         // The user may have moved the map, so it moves by itself only if there is more to see.
-        const now = [Boolean(pickup), Boolean(car), trail.length > 0, view?.width].join();
+        const now = [Boolean(pickup), Boolean(car), trail.length > 0, phone.length > 0, view?.width].join();
         if (!view?.width || !points.length || now === fitted) return;
         fitted = now;
         view.fitPoints(points, { metres: 1.5 });
@@ -65,12 +66,9 @@ export function smallMap(label, signal) {
         places = next;
         fit();
         view?.animate();
-        const { car } = places;
-        if (!view?.width || !car) return;
-        // A car that drives out of the map takes it along.
-        const across = view.left(car.x) / view.width - 0.5;
-        const down = view.top(car.y) / view.height - 0.5;
-        if (Math.max(Math.abs(across), Math.abs(down)) > EDGE) view.fly(car.x, car.y, view.scale);
+        const { car, phone } = places;
+        const moving = [car, phone?.at(-1)].filter((point) => !!point);
+        if (view?.width) keepInView(view, moving);
     };
     return {
         /**
@@ -84,8 +82,20 @@ export function smallMap(label, signal) {
     };
 }
 
+/** Moves the map along with the points that leave it. @param {MapView} view @param {Point[]} points */
+function keepInView(view, points) {
+    const outside = points.find(({ x, y }) => {
+        const across = view.left(x) / view.width - 0.5;
+        const down = view.top(y) / view.height - 0.5;
+        return Math.max(Math.abs(across), Math.abs(down)) > EDGE;
+    });
+    if (!outside) return;
+    if (points.length > 1) view.fitPoints(points, { metres: 1.5 });
+    else view.fly(outside.x, outside.y, view.scale);
+}
+
 /** @param {CanvasRenderingContext2D} context @param {MapView} view @param {Places} places */
-function draw(context, view, { pickup, destination, trail, car, colour = 'free' }) {
+function draw(context, view, { pickup, destination, trail, car, phone = [], colour = 'free' }) {
     if (trail.length > 1) {
         drawTrail(context, view, trail);
     } else if (pickup && destination) {
@@ -100,10 +110,17 @@ function draw(context, view, { pickup, destination, trail, car, colour = 'free' 
     }
     if (pickup) drawPlace(context, view, pickup, 'pickup');
     if (destination) drawPlace(context, view, destination, 'destination');
-    if (!car) return;
+    drawTrail(context, view, phone, 'wait');
+    drawDot(context, view, car, colour);
+    drawDot(context, view, phone.at(-1) ?? null, 'wait');
+}
+
+/** @param {CanvasRenderingContext2D} context @param {MapView} view @param {Point | null} at @param {string} colour */
+function drawDot(context, view, at, colour) {
+    if (!at) return;
     context.beginPath();
-    context.arc(view.left(car.x), view.top(car.y), 6, 0, 2 * Math.PI);
+    context.arc(view.left(at.x), view.top(at.y), 6, 0, 2 * Math.PI);
     context.fillStyle = palette.get(colour);
     context.fill();
-    halo(context, view.left(car.x), view.top(car.y), 2);
+    halo(context, view.left(at.x), view.top(at.y), 2);
 }

@@ -25,7 +25,9 @@ import { MapView, still } from './view.js';
  *     colour?: string }} Area
  */
 /**
- * @typedef {{ pins?: Pin[], cars?: Car[], route?: LatLng[], areas?: Area[], chosen?: string | null }} Contents
+ * `trail` is where a caller's phone has been in an emergency.
+ * @typedef {{ pins?: Pin[], cars?: Car[], route?: LatLng[], trail?: LatLng[],
+ *     areas?: Area[], chosen?: string | null }} Contents
  */
 /**
  * A car on its way from where it was shown to its last position.
@@ -60,9 +62,7 @@ export class StreetMap {
      *     and the id of the car or pin there
      */
     constructor({ label, signal, onpick }) {
-        const base = new BaseMap(signal, (context, view) =>
-            drawRoute(context, view, this.#contents.route ?? []),
-        );
+        const base = new BaseMap(signal, (context, view) => drawLines(context, view, this.#contents));
         this.#base = base;
         /** @type {MapView} */
         const view = new MapView(
@@ -110,7 +110,8 @@ export class StreetMap {
     /** Replaces everything on the map. Cars glide to their new positions. @param {Contents} contents */
     show(contents) {
         const now = performance.now();
-        if (JSON.stringify(contents.route) !== JSON.stringify(this.#contents.route)) this.#base.refresh();
+        const lines = (/** @type {Contents} */ { route, trail }) => JSON.stringify([route, trail]);
+        if (lines(contents) !== lines(this.#contents)) this.#base.refresh();
         this.#contents = contents;
         this.#cars = new Map(contents.cars?.map((car) => [car.id, glide(this.#cars.get(car.id), car, now)]));
         this.#view.animate();
@@ -235,13 +236,15 @@ function circle(context, y, radius) {
     context.arc(0, y, radius, 0, 2 * Math.PI);
 }
 
-/** @param {CanvasRenderingContext2D} context @param {MapView} view @param {LatLng[]} route */
-function drawRoute(context, view, route) {
+/** @param {CanvasRenderingContext2D} context @param {MapView} view @param {Contents} contents */
+function drawLines(context, view, { route = [], trail = [] }) {
     context.lineJoin = 'round';
     context.lineCap = 'round';
     trace(context, view, route);
     stroke(context, 'map-route-edge', 7.5);
     stroke(context, 'map-route', 4.5);
+    trace(context, view, trail);
+    stroke(context, 'wait', 3);
 }
 
 /** @param {CanvasRenderingContext2D} context @param {MapView} view @param {Area} area */

@@ -11,11 +11,13 @@ use actors::deps::Vault as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use connectors::limiter::Limiter;
+use domain::logins::sign_up::FailedAttempts;
 use forwarding::random::SeededRandom;
 use governor::Quota;
 use http_server::auth::Verifier;
 use http_server::problem::invalid_link;
 use membership::{KeyRing, Seal};
+use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::record::logins::{Generation, Grant};
 use proto::record::{Booking, CityId, Phone};
@@ -137,6 +139,7 @@ pub(crate) struct Links {
     link_limiter: Limiter<u64>,
     target_limiter: Limiter<TrackingTarget>,
     redemption_limiter: Limiter<u64>,
+    pub(crate) failed_sign_ups: Mutex<FailedAttempts>,
 }
 
 impl Links {
@@ -162,6 +165,7 @@ impl Links {
             link_limiter: Limiter::new(Quota::per_second(RATE_PER_LINK), clock),
             target_limiter: Limiter::new(Quota::per_second(RATE_PER_TARGET), clock),
             redemption_limiter: Limiter::new(Quota::per_minute(REDEMPTIONS_PER_MINUTE), clock),
+            failed_sign_ups: Mutex::default(),
         }
     }
 

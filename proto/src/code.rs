@@ -236,6 +236,10 @@ codes! {
     BillDecided = 6020, "BILL_DECIDED", final;
     /// The ride was not completed in the last 24 hours, or has its tip already.
     TipClosed = 6021, "TIP_CLOSED", final;
+    /// The number has a rider whom this name does not identify; try the name that the firm knows, or send `is_new`.
+    NameMismatch = 3014, "NAME_MISMATCH", final;
+    /// The rider has a saved card, and `card_last4` is missing or wrong.
+    CardDigitsRequired = 3015, "CARD_DIGITS_REQUIRED", final;
 }
 
 impl fmt::Display for Code {

@@ -675,6 +675,8 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         .filter(|(_, code)| !payments::CODES_TESTED_ELSEWHERE.contains(&&**code))
         // These clusters have no tokens. `node/tests/it/logins.rs` reaches it.
         .filter(|(_, code)| code != "TOO_MANY_REVOCATIONS")
+        // These clusters send no SMS. `node/tests/it/sign_up.rs` and the browser test `sign-up` reach them.
+        .filter(|(endpoint, _)| endpoint != "POST /v1/sign-up/redeem")
         // It takes three waiting bills. `node/tests/it/bills.rs` reaches it.
         .filter(|(_, code)| code != "BILLS_WAITING")
         // A share can be paid for three days. `domain/tests/wallets.rs` reaches the end of them.

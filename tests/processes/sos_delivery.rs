@@ -44,7 +44,7 @@ async fn one_restarted_node_of_five_alone_reports_an_emergency_to_all_centres_at
     let mut command = hansom();
     command.args(["sos", "centre", "--listen", &address]);
     let shown = BackgroundCommand::start(command);
-    let centre = |name: &str, url: String| json!({ "name": name, "adapter": "http", "url": url });
+    let centre = |name: &str, url: String| json!({ "name": name, "adapter": "http", "url": url, "updates": false });
     let settings = json!({ "centres": [
         centre("city", format!("http://{at}/city")),
         centre("county", format!("http://{at}/county")),

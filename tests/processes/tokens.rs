@@ -162,9 +162,53 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
     assert_eq!(count(&["/trail", "role=\"dispatcher\"", "result=\"OK\"", &ada]), 1, "{records:#?}");
     assert_eq!(count(&["/can_book", "role=\"dispatcher\"", &ada]), 1, "{records:#?}");
     assert_eq!(count(&["/refunds", "result=\"FORBIDDEN\"", &ada]), 1, "{records:#?}");
-    assert_eq!(count(&[&booked, "agreed_minor=777", "payment_method=", &ada]), 1, "{records:#?}");
+    assert_eq!(
+        count(&[&booked, "agreed_minor=777", "fields=agreed_minor,", &ada]),
+        1,
+        "{records:#?}"
+    );
     assert!(count(&["olga@example.com", "/v1/cluster/nodes/77/drain", "NODE_NOT_FOUND"]) > 0);
     assert_eq!([count(&["side door"]), count(&["/start"]), count(&["role=\"rider"])], [0; 3]);
+}
+
+#[tokio::test]
+async fn the_audit_trail_names_each_listed_rider_once_and_the_fields_of_a_change() {
+    let issuer = Issuer::new();
+    let cluster = cluster_with(&issuer, &[]).await;
+    let operator = issuer.token("operator", Some("olga"));
+    let support = issuer.token("support", Some("sue"));
+    let mut riders = Vec::new();
+    for count in [24, 1, 0] {
+        for _ in 0..count {
+            let register = cluster.request(2, "POST /v1/riders").token(&operator);
+            let rider = register.json(&json!({ "name": "Ada" })).send().await.text("rider_id");
+            let book = cluster.request(2, "POST /v1/bookings").token(&operator).rider(&rider);
+            book.json(&booking_body(SQUARE)).send().await.expect(201);
+            riders.push(rider);
+        }
+        testkit::until("the list is complete", async || {
+            let list = cluster.request(1, "GET /v1/bookings").token(&support).send().await.ok();
+            list["bookings"].as_array().unwrap().len() == riders.len()
+        })
+        .await;
+    }
+    let change = cluster.request(1, &format!("PATCH /v1/riders/{}", riders[0])).token(&support);
+    change.json(&json!({ "phone": "+12025550100" })).send().await.expect(200);
+    let log = testkit::eventually("the change has its record", async || {
+        Some(cluster.read_log(1)).filter(|log| log.contains("details=\"fields=phone\""))
+    })
+    .await;
+    let reads: Vec<&str> = log
+        .lines()
+        .filter(|line| line.contains("audit:") && line.contains("/v1/bookings"))
+        .collect();
+    for rider in &riders {
+        assert_eq!(reads.iter().filter(|line| line.contains(rider)).count(), 1, "{reads:#?}");
+    }
+    assert!(
+        reads.iter().all(|line| (1..=20).contains(&line.matches("rdr_").count())),
+        "{reads:#?}"
+    );
 }
 
 #[tokio::test]

@@ -99,7 +99,7 @@ text_kinds! {
     PhoneNumber(1..=32, "^[0-9+() .-]{1,32}$") => check_phone -> Phone;
     /// A mail address of at most 254 bytes (RFC 5321), without a name beside it.
     Mail(1..=254) => check_mail -> String;
-    /// Four digits of any script, which start a ride or prove a delivery.
+    /// Four digits of any script, such as those that start a ride or prove a delivery.
     PinCode(4..=4, "^[0-9]{4}$") => check_pin -> Pin;
     /// An address, a reason or a detail of a car. It is cut after 256 characters.
     Line(0..=256) => truncate_line -> String;

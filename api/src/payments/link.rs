@@ -25,7 +25,7 @@ pub struct LinkedBill {
     pub currency: String,
     /// When the bill is charged unless the payer objects, in milliseconds since 1970. `null` without such a deadline.
     pub charge_at_ms: Option<u64>,
-    /// True if the bill waits for the office because the payer has objected.
+    /// True if the payer has objected, and the office has yet to decide.
     pub objected: bool,
     /// How the rider pays: `CARD` or `WALLET`, or `CASH` if the bill was paid at the office.
     pub payment_method: String,

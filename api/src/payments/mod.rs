@@ -72,7 +72,7 @@ pub struct Payment {
     /// bill waits for the office, and in every other status.
     #[serde(default)]
     pub charge_at_ms: Option<u64>,
-    /// True while the bill waits for the office because its payer has objected.
+    /// True if the payer has objected to a waiting or failed bill, and the office has yet to decide.
     #[serde(default)]
     pub objected: bool,
     /// The amount to pay, tax included. It is less than `billed_minor` if the office has reduced the bill.

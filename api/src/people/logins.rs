@@ -57,8 +57,15 @@ pub struct SignUpRedemption {
     /// 128 random bits or more, which the device has drawn and stored before it first sends them.
     #[schema(min_length = 32, max_length = 128)]
     pub secret: String,
-    /// The name that drivers see. A rider who is known keeps theirs.
+    /// The name that drivers see. Its first word also identifies a rider who returns.
     pub name: crate::input::Name,
+    /// The last four digits of the rider's saved card, after `CARD_DIGITS_REQUIRED`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub card_last4: Option<crate::input::PinCode>,
+    /// True if the person says, after a 409, that they have never ridden with this firm. The
+    /// earlier riders with this number then lose it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_new: bool,
 }
 
 /// The rider whose device a sign-up has added.
@@ -66,8 +73,7 @@ pub struct SignUpRedemption {
 pub struct SignedUp {
     /// The id of the rider. Send it with the secret to `POST /v1/tokens`.
     pub person: String,
-    /// True if the rider is new, although the firm has an earlier record with this number. The office can invite
-    /// them to that one.
+    /// Always false. It remains for apps that were written for 0.1.0.
     pub has_earlier_record: bool,
 }
 

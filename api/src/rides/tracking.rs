@@ -72,6 +72,9 @@ pub struct Tracking {
     pub caller: Option<String>,
     /// The last positions of that caller, at most 500, the oldest first.
     pub trail: Vec<LatLng>,
+    /// That caller's car. If a rider has called, it is followed only while their trip is under way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub car: Option<TrackedCar>,
     /// The city's time zone, in which to show `pickup_at_ms`, by its IANA name.
     #[serde(default)]
     pub time_zone: Option<String>,
@@ -81,6 +84,17 @@ pub struct Tracking {
     /// How to write distances, times and dates. `null` if the city names no country.
     #[serde(default)]
     pub country: Option<crate::Country>,
+}
+
+/// The car of a caller in an emergency. The caller may have left it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct TrackedCar {
+    /// The last position.
+    pub position: LatLng,
+    /// The time since that position was measured, in seconds.
+    pub position_age_sec: u64,
+    /// The last positions, at most 1,000, the oldest first.
+    pub trail: Vec<LatLng>,
 }
 
 impl Tracking {
@@ -101,6 +115,7 @@ impl Tracking {
             route: Vec::new(),
             caller: None,
             trail: Vec::new(),
+            car: None,
             time_zone: None,
             seller: None,
             country: None,

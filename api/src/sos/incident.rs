@@ -4,7 +4,7 @@ use crate::input::{SosDetail, SosNote, SosPhone};
 use crate::place::{LastPosition, LatLng};
 use crate::schema::api_enum;
 use crate::text;
-use proto::ids::{DriverId, IncidentId, NodeId, RiderId};
+use proto::ids::{DriverId, IncidentId, NodeId, RiderId, TripId};
 use proto::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -284,8 +284,28 @@ pub struct Incident {
     pub unverified_position: Option<LastPosition>,
     /// The address of the last position.
     pub address: Option<IncidentAddress>,
+    /// The caller's trip according to the cluster's records.
+    #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
+    pub trip_id: Option<TripId>,
+    /// Where the caller's car was last seen. The caller may have left it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub car: Option<IncidentCar>,
     /// What agents must do by phone, the most urgent first.
     pub tasks: Vec<IncidentTask>,
+}
+
+/// The car of a calling driver, or of a rider's trip. It is followed until the incident is closed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct IncidentCar {
+    /// The driver, whose phone reports the position.
+    #[serde(with = "text")]
+    pub driver_id: DriverId,
+    /// The last position. It stays if the phone falls silent, so check its age.
+    pub position: LastPosition,
+    /// The address of that position.
+    pub address: IncidentAddress,
+    /// True if the caller's trip was known to be under way then, or if the driver is the caller.
+    pub on_trip: bool,
 }
 
 /// The request to close the anonymous emergencies that no agent has taken over.
@@ -341,6 +361,10 @@ pub struct IncidentDetails {
     /// incident is closed, or the node has no `public_url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<String>,
+    /// Only in messages to a dispatch centre: 0 in the first one, and higher in each update. Numbers
+    /// can be skipped, and begin again at 0 if a closed incident is reopened.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub update: Option<u32>,
 }
 
 /// A text about an incident.
@@ -366,6 +390,9 @@ pub struct IncidentDelivery {
     pub action: IncidentAction,
     /// Who was informed. Empty for a task of agents.
     pub recipient: String,
+    /// The number of an update to a dispatch centre. Only each centre's latest update is listed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub update: Option<u32>,
     /// How it ended.
     pub outcome: DeliveryOutcome,
     /// The agent who finished a task, or the reason of a failure; may be empty.
@@ -452,6 +479,9 @@ pub struct IncidentClosing {
 pub struct IncidentTrail {
     /// In the order of their numbers.
     pub points: Vec<IncidentPoint>,
+    /// On the first page: the last 1,000 positions of the caller's car, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub car: Vec<LastPosition>,
     /// The `cursor` of the next page. `null` on the last one.
     pub next_cursor: Option<String>,
 }

@@ -110,6 +110,9 @@ pub enum Recipient {
 pub enum Budget {
     /// Messages about the rides of a rider or driver.
     Rides(Party),
+    /// Messages with a payment link. A payer who misses one is charged or blocked without notice, so
+    /// messages about rides must not use up their budget.
+    Bills(Party),
     /// Messages that a holder causes to other people, such as the passengers of a hotel. Each number
     /// also has the budget of a rider.
     ThirdParties(Holder),

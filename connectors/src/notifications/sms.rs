@@ -73,7 +73,9 @@ pub(super) struct Sms {
     countries: Option<Vec<u16>>,
     party_limiter: Limiter<Party>,
     number_limiter: Limiter<String>,
+    payer_limiter: Limiter<Party>,
     rides: Mutex<FairRate>,
+    bills: Mutex<FairRate>,
     stored_contacts: Mutex<FairRate>,
     claimed_contacts: Mutex<FairRate>,
     /// `None` if riders cannot sign up.
@@ -128,7 +130,9 @@ impl Sms {
             countries: countries.map(|all| all.iter().map(code).collect()).transpose()?,
             party_limiter: Limiter::new(per_party, clock),
             number_limiter: Limiter::new(per_party, clock),
+            payer_limiter: Limiter::new(per_party, clock),
             rides: hourly(settings.per_hour.unwrap_or(PER_HOUR), PER_RIDE),
+            bills: hourly(settings.per_hour.unwrap_or(PER_HOUR), 1),
             stored_contacts: hourly(contacts, EMERGENCY_CONTACTS_MAX),
             claimed_contacts: hourly(contacts, EMERGENCY_CONTACTS_MAX),
             clock: Arc::clone(clock),
@@ -189,9 +193,9 @@ impl Sms {
         budget: Budget,
     ) -> Result<InternationalNumber, String> {
         let (to, now) = (self.recipient(phone)?, self.clock.mono());
-        let for_rides = |of_recipient: Result<(), _>, holder| {
+        let spend = |of_recipient: Result<(), _>, rate: &Mutex<FairRate>, holder| {
             of_recipient.map_err(|_| "the recipient has used up per_party_hour")?;
-            let spent = self.rides.lock().try_spend(holder, now);
+            let spent = rate.lock().try_spend(holder, now);
             spent.map_err(|_| "this client or tenant has used up their share of per_hour")
         };
         // These are retried every few seconds while the service is down.
@@ -201,10 +205,21 @@ impl Sms {
         };
         match budget {
             Budget::Rides(party) => {
-                for_rides(self.party_limiter.admit_one(&party, ""), Holder::person(party))?;
+                spend(
+                    self.party_limiter.admit_one(&party, ""),
+                    &self.rides,
+                    Holder::person(party),
+                )?;
+            }
+            Budget::Bills(payer) => {
+                spend(
+                    self.payer_limiter.admit_one(&payer, ""),
+                    &self.bills,
+                    Holder::person(payer),
+                )?;
             }
             Budget::ThirdParties(holder) => {
-                for_rides(self.number_limiter.admit_one(&to.to_string(), ""), holder)?;
+                spend(self.number_limiter.admit_one(&to.to_string(), ""), &self.rides, holder)?;
             }
             Budget::StoredContacts(holder) => for_contacts(&self.stored_contacts, holder)?,
             Budget::ClaimedContacts(holder) => for_contacts(&self.claimed_contacts, holder)?,
@@ -313,6 +328,7 @@ mod tests {
         assert_eq!(sent(1, 0), 12);
         assert_eq!((1..50).map(|n| sent(1, n)).sum::<usize>(), 75 - 12);
         assert_eq!(sent(2, 0), PER_RIDE);
+        assert_eq!(count_admitted(&sms, Budget::Bills(rider(1, 0)), 50), 12);
         assert_eq!(count_admitted(&sms, Budget::Unlimited, 50), 50);
         assert_eq!(count_admitted(&sms, Budget::StoredContacts(Holder::person(rider(1, 0))), 5), 5);
     }

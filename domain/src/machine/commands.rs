@@ -233,7 +233,10 @@ impl Machine {
                 })
             }
             Command::ObjectToBill { payment } => {
-                self.update_payment(payment, effects, |payment, _| payment::object(payment))
+                let level = effects.level;
+                self.update_payment(payment, effects, |payment, _| {
+                    payment::object(payment, level, at)
+                })
             }
             Command::ChargeAfterNotice { payment } => {
                 let time = effects.time;

@@ -5,9 +5,11 @@
 //! which the leader sends them. The feed has each person once, so it also is the list of all of them.
 
 use super::{Effects, Machine};
+use crate::people::profile::replaces_phone;
 use crate::regions::{self, is_forgotten, join};
 use crate::rides::{driver, rider};
 use proto::codec::CodecError;
+use proto::machine::Level;
 use proto::machine::StateMachine as _;
 use proto::record::command::{Command, Entity, Outcome};
 use proto::record::events::event::EventKind;
@@ -229,12 +231,22 @@ impl Machine {
     /// Registers the person of a copy if they are new, and sets their parts.
     fn apply_parts(&mut self, at: WallMs, goal: PersonCopy, effects: &mut Effects) {
         let PersonCopy { person, home, erasure, parts } = goal;
-        if let Person::Party(party) = person
-            && !self.exists(party)
-        {
+        let is_new = matches!(person, Person::Party(party) if !self.exists(party));
+        if is_new && let Person::Party(party) = person {
             self.add_placeholder_person(party, &parts, effects);
         }
         let old = self.parts(person);
+        // Staff in another region may have entered their own number, to sign up with it here.
+        if effects.level >= Level::SECOND
+            && let Person::Party(Party::Rider(rider)) = person
+            && let Some(Part::Details { phone: before, .. }) = old.first()
+            && let Some((_, Part::Details { phone: after, .. })) = parts.first()
+            && !is_new
+            && (before.is_none() && after.is_some()
+                || replaces_phone(before.as_ref(), after.as_ref(), None))
+        {
+            self.note_phone_change(at, rider);
+        }
         let known = self.stamps.cloned(&person).unwrap_or_default();
         let mut stamps = Vec::new();
         for (index, (stamp, part)) in parts.into_iter().enumerate() {

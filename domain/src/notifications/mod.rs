@@ -227,7 +227,7 @@ messages! {
 impl Message {
     /// Returns true if the link to pay or object follows the text of an SMS or mail.
     pub const fn has_payment_link(self) -> bool {
-        matches!(self, Self::BillWaiting | Self::BillReferred)
+        matches!(self, Self::BillWaiting | Self::BillReferred | Self::PaymentDue)
     }
 
     /// Returns true if it is about the payer's money or safety, so that no passenger may get it in their place.
@@ -819,8 +819,9 @@ fn on_payment_change(trip: &Trip, payment: &Payment, country: Country) -> Vec<Dr
     match payment.state {
         PaymentState::Waiting(Wait::Notice { .. }) => by_all_media(Message::BillWaiting),
         PaymentState::Waiting(Wait::Office) => by_all_media(Message::BillReferred),
+        PaymentState::Failed(_) if payment.attempt == 1 => by_all_media(Message::PaymentDue),
         // The payer starts each further attempt, and sees how it ends.
-        PaymentState::Failed(_) if payment.attempt == 1 || is_reduced => {
+        PaymentState::Failed(_) if is_reduced => {
             vec![push(Message::PaymentDue)]
         }
         PaymentState::Paid => bill(trip, Some(payment), country).into_iter().collect(),

@@ -20,6 +20,7 @@
 use crate::payments::wallet;
 use crate::pricing::collect::Action;
 use crate::pricing::fare::{self, rounding_step};
+use proto::machine::Level;
 use proto::record::payments::{
     Card, Charge, Collection, Failure, Payment, PaymentState, RefundState, Refunds, Returned,
     Standing, UNPAID_MAX, Unpaid, Wait,
@@ -110,6 +111,7 @@ pub fn open(
         city: booking.need.city,
         class: booking.need.kind,
         collection: trip.collection,
+        objected_at: None,
     })
 }
 
@@ -162,10 +164,19 @@ pub fn charge_after_notice(payment: &mut Payment, saved: Option<&Card>, time: Lo
     }
 }
 
-/// Refers a waiting bill to the office, or fails with `BILL_DECIDED`.
-pub const fn object(payment: &mut Payment) -> Result<(), Code> {
-    let PaymentState::Waiting(wait) = &mut payment.state else { return Err(Code::BillDecided) };
-    *wait = Wait::Objected;
+/// Refers a waiting or failed bill to the office, or fails with `BILL_DECIDED`. A failed bill remains
+/// a debt, because otherwise any debtor could ride again by objecting.
+pub fn object(payment: &mut Payment, level: Level, at: WallMs) -> Result<(), Code> {
+    match &mut payment.state {
+        PaymentState::Waiting(wait) => *wait = Wait::Objected,
+        PaymentState::Failed(_) if level >= Level::SECOND && !payment.id.is_tip() => {
+            payment.objected_at.get_or_insert(at);
+        }
+        PaymentState::Failed(_)
+        | PaymentState::Processing
+        | PaymentState::Paid
+        | PaymentState::WrittenOff => return Err(Code::BillDecided),
+    }
     Ok(())
 }
 
@@ -201,6 +212,7 @@ pub fn settle_bill(
         u128::from(payment.driver_minor) * u128::from(minor) / u128::from(payment.total_minor);
     payment.driver_minor = u64::try_from(share).unwrap_or(minor);
     (payment.total_minor, payment.intent) = (minor, None);
+    payment.objected_at = None;
     if minor == 0 {
         return write_off(payment, None, at);
     }

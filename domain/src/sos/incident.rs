@@ -3,7 +3,9 @@
 //!
 //! [`escalation`]: what must be done about an incident now, and by which node. [`contacts`]: how
 //! many people a caller can have informed. [`retention`]: what remains of a closed incident.
+//! [`car`]: how an incident follows the caller's car.
 
+pub mod car;
 pub mod contacts;
 pub mod escalation;
 pub mod retention;
@@ -88,6 +90,10 @@ pub fn add(incident: &mut Incident, entry: &Entry) -> bool {
         }
         EntryKind::TokenRevoked => {
             incident.revoked_token_at = incident.revoked_token_at.into_iter().chain([*at]).min();
+        }
+        EntryKind::Car(car) => {
+            incident.car = incident.car.max(Some(*car));
+            incident.car_on_trip = incident.car_on_trip.max(car.on_trip.then_some(*car));
         }
         EntryKind::Note { .. } => {}
     }
@@ -236,14 +242,17 @@ fn progress<'a>(incident: &'a Incident, action: Action, recipient: &str) -> Opti
     (progress.turn.round == incident.closed.taps).then_some(progress)
 }
 
-/// Returns true if a dispatch centre has taken over.
+/// Returns true if any dispatch centre has taken over.
 fn is_centre_informed(incident: &Incident) -> bool {
-    let is_confirmed = |((action, _), progress): (&(Action, String), &Progress)| {
-        *action == Action::InformCentre
-            && progress.turn.round == incident.closed.taps
-            && progress.outcome == DeliveryOutcome::Confirmed
-    };
-    incident.deliveries.iter().any(is_confirmed)
+    incident.deliveries.keys().any(|(_, recipient)| has_confirmed(incident, recipient))
+}
+
+/// Returns true if a dispatch centre has confirmed the first message of this round. Only such a
+/// centre gets updates, so even a failed update proves it.
+fn has_confirmed(incident: &Incident, centre: &str) -> bool {
+    progress(incident, Action::InformCentre, centre).is_some_and(|progress| {
+        progress.outcome == DeliveryOutcome::Confirmed || progress.turn.number > 0
+    })
 }
 
 /// Returns the phone numbers of the emergency contacts whose message of this round has failed.

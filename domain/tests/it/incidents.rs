@@ -1,20 +1,32 @@
 //! Nodes merge what they know of an incident by union. Whatever the order in which entries arrive,
 //! and however often, nodes with the same entries have the same summary.
 
+use domain::sos::incident::escalation::{Ages, open_for_ms};
 use domain::sos::incident::retention::{deleted, outline, without_details};
-use domain::sos::incident::{State, add, best_fix, state, tasks};
+use domain::sos::incident::{State, add, best_fix, car, state, tasks};
 use proptest::prelude::*;
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{
-    Action, Caller, Delivery, DeliveryOutcome, DeliverySequence, Entry, EntryKey, EntryKind, Fix,
-    Incident, PHONE, Raised,
+    Action, Caller, CarFix, Delivery, DeliveryOutcome, DeliverySequence, Entry, EntryKey,
+    EntryKind, Fix, Incident, PHONE, Raised,
 };
 use proto::{DriverId, IncidentId, NodeId, Point, RiderId, WallMs};
 use std::collections::BTreeMap;
 
 fn fix(step: i32) -> Fix {
     Fix { point: Point::from_e7(step, step).unwrap(), accuracy_m: 5, age_ms: 0 }
+}
+
+fn car_fix() -> CarFix {
+    CarFix {
+        taps: 1,
+        measured_at: WallMs(1),
+        driver: DriverId::from_raw(1),
+        point: fix(1).point,
+        accuracy_m: 5,
+        on_trip: true,
+    }
 }
 
 fn kind() -> impl Strategy<Value = EntryKind> {
@@ -56,6 +68,9 @@ fn kind() -> impl Strategy<Value = EntryKind> {
         Just(EntryKind::Note { agent: None, text: Private::default() }),
         Just(EntryKind::Safe),
         Just(EntryKind::TokenRevoked),
+        (taps.clone(), 0_u64..3, any::<bool>()).prop_map(|(taps, at, on_trip)| {
+            EntryKind::Car(CarFix { taps, measured_at: WallMs(at), on_trip, ..car_fix() })
+        }),
         party,
         delivery,
         (taps.clone(), any::<bool>())
@@ -161,4 +176,48 @@ fn the_best_fix_of_a_caller_is_a_coarse_one_only_after_a_minute_without_a_good_o
         let incident = summary(&[entry(1, at_ms, coarse), entry(0, 0, good)]);
         assert_eq!(best_fix(&incident).map(|fix| fix.value), Some(best));
     }
+}
+
+fn summarize(kinds: impl IntoIterator<Item = EntryKind>) -> Incident {
+    let mut incident = Incident::default();
+    for (n, kind) in (0..).zip(kinds) {
+        let key = EntryKey { incident: IncidentId::from_raw(1), source: PHONE, n };
+        add(&mut incident, &Entry { key, at: WallMs(1), kind });
+    }
+    incident
+}
+
+#[test]
+fn a_reopened_incident_forgets_its_earlier_car() {
+    let tap = EntryKind::Raised(Box::default());
+    let closed = EntryKind::Closed { agent: String::new(), reason: String::new(), taps: 1 };
+    let first_round = [tap.clone(), EntryKind::Car(car_fix())];
+    let open = summarize(first_round.clone());
+    assert_eq!((car::last_public_fix(&open), best_fix(&open)), (Some(car_fix()), None));
+    let reopened = summarize(first_round.into_iter().chain([closed, tap]));
+    assert_eq!((car::last_public_fix(&reopened), car::followed(&reopened, None)), (None, None));
+}
+
+#[test]
+fn nodes_take_turns_to_locate_the_car_and_slow_down_after_an_hour() {
+    let incident = summarize([EntryKind::Car(car_fix())]);
+    for (open_ms, rank, due_ms) in [(0, 0, 5_000), (0, 2, 9_000), (3_600_000, 0, 60_000)] {
+        let is_due = |car_lookup_ms| {
+            car::is_lookup_due(&incident, Ages { open_ms, car_lookup_ms, ..Ages::default() }, rank)
+        };
+        assert!(is_due(due_ms) && !is_due(due_ms - 1));
+    }
+}
+
+#[test]
+fn a_restarted_node_continues_after_the_last_update() {
+    let incident = summarize([EntryKind::Delivery(Delivery {
+        node: NodeId(1),
+        action: Action::InformCentre,
+        recipient: "city".to_owned(),
+        turn: DeliverySequence { round: 0, number: 62 },
+        outcome: DeliveryOutcome::Confirmed,
+        detail: String::new(),
+    })]);
+    assert_eq!(open_for_ms(&incident), 12 * 60_000);
 }

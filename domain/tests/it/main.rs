@@ -15,6 +15,7 @@ mod phone_backup;
 mod regions;
 mod schedule;
 mod script;
+mod sign_up;
 mod time;
 mod transfers;
 mod wallets;

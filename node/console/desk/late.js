@@ -4,6 +4,7 @@
 
 import { get } from '../api.js';
 import { whyNoCar } from '../reasons.js';
+import { LATE_JOB, play } from '../sound.js';
 import { say } from '../ui.js';
 import { url } from '../url.js';
 import { isLate, nameIn } from './jobs.js';
@@ -12,14 +13,9 @@ import { isLate, nameIn } from './jobs.js';
 const AGAIN_MS = 6_000;
 /** The most reasons that are read after one event. Each takes two requests. */
 const READS_MAX = 3;
-/** The two notes of the sound, in hertz, and the length of each, in seconds. */
-const NOTES = [880, 660];
-const NOTE_S = 0.22;
 
 /** The late jobs that have sounded. They stay quiet when the dispatcher comes back from another page. */
 let sounded = new Set();
-/** @type {AudioContext | undefined} */
-let audio;
 
 export class LateJobs {
     /** @type {Map<string, { text: string, at: number }>} */
@@ -46,7 +42,7 @@ export class LateJobs {
         const first = late.find(({ booking_id }) => !sounded.has(booking_id));
         if (first) {
             say(first.car ? `The car for ${nameIn(first)} is late.` : `${nameIn(first)} has no car.`);
-            sound();
+            play(LATE_JOB);
         }
         sounded = new Set(partial ? [...sounded, ...ids] : ids);
         for (const id of this.#reasons.keys()) if (!sounded.has(id)) this.#reasons.delete(id);
@@ -72,22 +68,5 @@ export class LateJobs {
         }
         this.#isReading = false;
         this.#changed();
-    }
-}
-
-/** Returns false until the first key or click on the page, because browsers play nothing before. */
-export const canSound = () => navigator.userActivation?.hasBeenActive ?? true;
-
-function sound() {
-    if (!canSound()) return;
-    audio ??= new AudioContext();
-    for (const [n, frequency] of NOTES.entries()) {
-        const at = audio.currentTime + n * NOTE_S;
-        const tone = new OscillatorNode(audio, { frequency });
-        const volume = new GainNode(audio);
-        volume.gain.setValueAtTime(0.25, at).exponentialRampToValueAtTime(0.001, at + 2 * NOTE_S);
-        tone.connect(volume).connect(audio.destination);
-        tone.start(at);
-        tone.stop(at + 2 * NOTE_S);
     }
 }

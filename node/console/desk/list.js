@@ -5,6 +5,7 @@
 
 import { glyph, h, show } from '../dom.js';
 import { country, duration, money, number, sentence, words } from '../format.js';
+import { emergencyNote } from '../incidents.js';
 import { zoneOf } from '../names.js';
 import { empty } from '../ui.js';
 import { addressOf, groupOf, isLate, kindsOf, labelOf, nameIn, STATUSES } from './jobs.js';
@@ -99,7 +100,7 @@ export class JobList {
         const rowOf = (/** @type {LiveJob} */ job) => {
             const { booking_id: id } = job;
             const lack = job.car ? 'The car is late. Call the driver.' : reason(id) || 'No car yet.';
-            const why = isLate(job, now) ? lack : '';
+            const why = emergencyNote(job) || (isLate(job, now) ? lack : '');
             const source = JSON.stringify([job, why, age(job, now), zoneOf(job.city_id)]);
             const known = this.#rows.get(id);
             const row = known?.row ?? h('div', { id, key: id, role: 'option', 'aria-selected': 'false' });
@@ -154,7 +155,7 @@ function age({ status, since_ms, pickup_at_ms, city_id }, now) {
     return day === 'today' ? `In ${minutes}` : sentence(day);
 }
 
-/** @param {LiveJob} job @param {number} now @param {string} why it has no car, if it is late */
+/** @param {LiveJob} job @param {number} now @param {string} why it needs attention */
 function cells(job, now, why) {
     const { status, car, passenger_name, rider_name, payment_status, price_minor } = job;
     const { group, shape, text } = STATUSES[status];

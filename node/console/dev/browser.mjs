@@ -396,3 +396,8 @@ export class Page {
         if (this.#faults.length) throw new Hopeless(`the page has faults:\n${this.#faults.join('\n')}`);
     }
 }
+
+/** Runs in the page, and counts the notes that it plays. */
+export const COUNT_NOTES = `window.notes = 0;
+    const start = OscillatorNode.prototype.start;
+    OscillatorNode.prototype.start = function (at) { window.notes += 1; start.call(this, at); };`;

@@ -224,7 +224,12 @@ test('an ended ride can be refunded, settled, written off, or reported as paid i
     assert.deepEqual(buttons({}, PAYMENT), ['Refund']);
     assert.deepEqual(buttons({}, { ...PAYMENT, refunded_minor: 1_234 }), []);
     assert.deepEqual(buttons({}, { ...PAYMENT, card: null }), ['Refund']);
-    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'FAILED' }), ['Settle', 'Paid in cash', 'Write off']);
+    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'FAILED' }), [
+        'Settle',
+        'Paid in cash',
+        'Write off',
+        'Record objection',
+    ]);
     assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WAITING' }), ['Settle', 'Record objection']);
     assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WAITING', objected: true }), ['Settle']);
     assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WRITTEN_OFF' }), []);

@@ -20,7 +20,7 @@ const SHOWN_MAX = 100;
 
 /** Objections come first, then other bills without a deadline. Debts come last. @param {Payment} bill */
 const rank = ({ status, objected, charge_at_ms }) =>
-    status === 'FAILED' ? 3 : charge_at_ms ? 2 : objected ? 0 : 1;
+    objected ? 0 : status === 'FAILED' ? 3 : charge_at_ms ? 2 : 1;
 
 /** @param {Visit} visit */
 export async function open({ main, signal }) {

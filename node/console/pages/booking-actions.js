@@ -129,22 +129,25 @@ export function billChanges(payment, name) {
     const settle = button('Settle', 'S', () => settlementOf(payment, name));
     const cash = button('Paid in cash', 'P', () => recordCash(payment, name));
     const giveUp = button('Write off', 'W', () => writeOff(payment, name));
-    const mayObject = payment.status === 'WAITING' && !payment.objected;
+    const mayObject = ['WAITING', 'FAILED'].includes(payment.status) && !payment.objected;
     const object = mayObject ? [button('Record objection', 'O', () => objectionOf(payment, name))] : [];
     /** @type {Record<string, Change[]>} */
     const byStatus = {
         WAITING: [settle, ...object],
-        FAILED: [settle, cash, giveUp],
+        FAILED: [settle, cash, giveUp, ...object],
         PROCESSING: [cash, giveUp],
     };
     return claims().role === 'dispatcher' ? object : (byStatus[payment.status] ?? []);
 }
 
 /** @param {Payment} payment @param {string} name of the rider @returns {Question} */
-function objectionOf({ payment_id, total_minor, currency }, name) {
+function objectionOf({ payment_id, status, total_minor, currency }, name) {
     return {
         title: `Does ${name} object to ${money(total_minor, currency)}?`,
-        text: 'Nothing is then charged until they pay the bill, or the office settles it.',
+        text:
+            status === 'FAILED'
+                ? 'The bill then leads the list of unpaid ones. It remains a debt until they pay it, or the office settles it.'
+                : 'Nothing is then charged until they pay the bill, or the office settles it.',
         button: 'Record the objection',
         run: () => request('POST', url('/v1/payments/{id}/objection', { id: payment_id }), { body: {} }),
     };

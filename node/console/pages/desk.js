@@ -10,7 +10,7 @@ import { readLater } from '../desk/diary.js';
 import { copyOf } from '../desk/draft.js';
 import { BookingForm } from '../desk/form.js';
 import { isLate, Jobs, learnLabels } from '../desk/jobs.js';
-import { canSound, LateJobs } from '../desk/late.js';
+import { LateJobs } from '../desk/late.js';
 import { JobList } from '../desk/list.js';
 import { DeskMap } from '../desk/map.js';
 import { JobPanel } from '../desk/panel.js';
@@ -267,7 +267,6 @@ class Desk {
                 'Some rides for later could not be read.',
             (this.#jobs.more || this.#isCut) &&
                 'There are more jobs than the desk shows. These are the most urgent.',
-            !canSound() && 'Press any key, so that the browser lets late jobs sound.',
         ];
         this.#list.element.classList.toggle('old', silent_ms > SILENCE_MS);
         show(this.#notes, ...notes.map((note) => note && h('p', note)));

@@ -41,17 +41,20 @@ const CALL_CENTRE = 3;
 /** @param {Visit} visit */
 export async function open({ main, signal, id }) {
     const path = url('/v1/sos/{id}', { id });
-    const map = smallMap('Way of the caller', signal);
-    const trail = await way(path, signal);
-    let last = 0;
+    const map = smallMap('Trails of the caller’s phone and of the car', signal);
+    const trails = await readTrails(path, signal);
     /** @type {IncidentDetails | null} */
     let known = null;
     const draw = (/** @type {unknown} */ failed = null) => {
         if (!known || signal.aborted) return;
-        const { position } = known;
         const [top, ...rest] = page(known, path, map.place, () => void load().catch(draw));
         show(main, top, outdated(failed), ...rest);
-        map.update({ trail, car: position ? pointOf(position) : null, colour: 'wait' });
+        map.update({
+            phone: trails.phone,
+            trail: trails.car,
+            car: trails.car.at(-1) ?? null,
+            colour: 'ride',
+        });
     };
     const load = async () => {
         /** @type {IncidentDetails} */
@@ -60,11 +63,10 @@ export async function open({ main, signal, id }) {
             retry_timeout_ms: RETRY_TIMEOUT_MS,
             response_timeout_ms: RESPONSE_TIMEOUT_MS,
         });
-        const { position } = next;
-        if (position && position.at_ms > last) {
-            last = position.at_ms;
-            trail.push(pointOf(position));
-        }
+        if (next.position && next.position.at_ms !== known?.position?.at_ms)
+            trails.phone.push(pointOf(next.position));
+        if (next.car && next.car.position.at_ms !== known?.car?.position.at_ms)
+            trails.car.push(pointOf(next.car.position));
         known = next;
         draw();
     };
@@ -77,21 +79,23 @@ export async function open({ main, signal, id }) {
 }
 
 /**
- * Returns the recorded way.
+ * Returns the recorded trails of the caller's phone and of the car.
  * @param {Url<'/v1/sos/{id}'>} path
  * @param {AbortSignal} signal
- * @returns {Promise<Point[]>}
+ * @returns {Promise<{ phone: Point[], car: Point[] }>}
  */
-async function way(path, signal) {
-    const points = [];
+async function readTrails(path, signal) {
+    const phone = [];
+    const car = [];
     let cursor = '';
     for (let page = 0; page < TRAIL_PAGES; page += 1) {
         const part = await get(path.join('/trail', { cursor }), { signal });
-        points.push(...part.points.map(pointOf));
+        phone.push(...part.points.map(pointOf));
+        car.push(...(part.car ?? []).map(pointOf));
         if (!part.next_cursor) break;
         cursor = part.next_cursor;
     }
-    return points;
+    return { phone, car };
 }
 
 /**
@@ -102,7 +106,7 @@ async function way(path, signal) {
  * @returns {Child[]}
  */
 function page(known, path, map, again) {
-    const { incident_id, position, address, agent, tasks, silent, safe } = known;
+    const { incident_id, position, address, car, agent, tasks, silent, safe } = known;
     /** Makes a change at once, because time counts. */
     const act = (/** @type {Url} */ step, /** @type {string} */ done) => async () => {
         try {
@@ -151,23 +155,27 @@ function page(known, path, map, again) {
                 'section',
                 { class: 'card who' },
                 map,
+                h('h2', 'The caller’s phone (red)'),
                 facts([
-                    ['Place', address && !address.street ? null : placeOf(address)],
-                    ['Plus code', address?.plus_code ?? null],
-                    [
-                        'Coordinates',
-                        position ? `${position.lat.toFixed(5)}, ${position.lng.toFixed(5)}` : 'unknown',
-                    ],
-                    ['Last position', position ? ago(position.at_ms) : null],
-                    ['Accuracy', position?.accuracy_m ? `±${position.accuracy_m} m` : null],
+                    ...whereabouts(position, address),
                     ['Unverified position', unverified(known)],
                     ['Battery', typeof known.battery_pct === 'number' ? `${known.battery_pct} %` : null],
                 ]),
+                car && h('h2', 'The car (purple)'),
+                car &&
+                    facts([
+                        ...whereabouts(car.position, car.address),
+                        ['Driver', link(car.driver_id)],
+                        ['Trip', car.on_trip ? null : 'not known to be under way'],
+                    ]),
             ),
             card(
                 'Caller',
                 silent
                     ? h('p', h('strong', { class: 'bad' }, 'Do not call. A sound could endanger them.'))
+                    : null,
+                known.trip_id && !known.driver_id
+                    ? h('p', h('strong', { class: 'bad' }, 'Do not tell the driver.'))
                     : null,
                 safe ? h('p', 'The caller says that they are safe.') : null,
                 caller(known),
@@ -176,6 +184,19 @@ function page(known, path, map, again) {
         log(known),
     ];
 }
+
+/**
+ * @param {IncidentDetails['position']} position
+ * @param {IncidentDetails['address']} address
+ * @returns {[string, Child][]}
+ */
+const whereabouts = (position, address) => [
+    ['Place', address && !address.street ? null : placeOf(address)],
+    ['Plus code', address?.plus_code ?? null],
+    ['Coordinates', position ? `${position.lat.toFixed(5)}, ${position.lng.toFixed(5)}` : 'unknown'],
+    ['Last position', position ? ago(position.at_ms) : null],
+    ['Accuracy', position?.accuracy_m ? `±${position.accuracy_m} m` : null],
+];
 
 /** Returns the position that came without the caller's token. @param {IncidentDetails} known */
 const unverified = ({ unverified_position: at }) =>

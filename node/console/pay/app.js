@@ -3,7 +3,7 @@
 import { Refusal, request } from '../api.js';
 import { h, show } from '../dom.js';
 import { distance, duration, money } from '../format.js';
-import { unpaidText } from '../phone/bill.js';
+import { mayObject, unpaidText } from '../phone/bill.js';
 import {
     actions,
     button,
@@ -76,7 +76,7 @@ function details(bill) {
 
 /** Returns the state of the bill, and what its payer can do. @param {LinkedBill} bill @returns {Child[]} */
 function choices(bill) {
-    const { status, objected, payment_method } = bill;
+    const { status, payment_method } = bill;
     if (status === 'PAID') return [note(t('This bill is paid. Thank you.'))];
     if (status === 'WRITTEN_OFF') return [note(t('The office has waived this bill.'))];
     const label = payment_method === 'WALLET' ? t('Pay from your wallet') : t('Pay by card');
@@ -84,7 +84,7 @@ function choices(bill) {
     return [
         (status === 'FAILED' ? warning : note)(unpaidText(bill)),
         actions(
-            status === 'WAITING' && !objected && button(t('Object'), object),
+            mayObject(bill) && button(t('Object'), object),
             button(label, () => run(() => payWithBank(post)), 'main'),
         ),
     ];

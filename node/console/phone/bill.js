@@ -20,13 +20,20 @@ const FAILURES = {
     AUTHENTICATION_REQUIRED: t('Your bank wants you to confirm the payment.'),
 };
 
-export const OBJECTION_EFFECT = t('Nothing is charged until the office has checked this bill.');
+/** Returns true if the payer can object to a bill. @param {Payment | LinkedBill} bill */
+export const mayObject = ({ status, objected }) => ['WAITING', 'FAILED'].includes(status) && !objected;
+
+/** Says what an objection does. A failed bill remains a debt. @param {string} status of the bill */
+export const objectionEffect = (status) =>
+    status === 'WAITING'
+        ? t('Nothing is charged until the office has checked this bill.')
+        : t('The office will check this bill. Until then, call the office to book a ride.');
 
 /** Explains a bill that waits, has failed, or lacks the bank's confirmation. @param {Payment | LinkedBill} bill */
 export function unpaidText({ status, reason, review_reason, charge_at_ms, objected }) {
+    if (objected && status !== 'PROCESSING') return `${t('You have objected.')} ${objectionEffect(status)}`;
     if (status === 'FAILED') return FAILURES[reason ?? ''] ?? t('The payment has failed.');
     if (status !== 'WAITING') return t('The payment is not confirmed yet.');
-    if (objected) return `${t('You have objected.')} ${OBJECTION_EFFECT}`;
     const next = charge_at_ms
         ? t('Unless you object, we charge it at this time: {time}.', { time: when(charge_at_ms) })
         : t('Unless you pay it, the office will check it.');

@@ -3,7 +3,7 @@
 import { h } from '../dom.js';
 import { money, sentence } from '../format.js';
 import { me } from '../phone/account.js';
-import { OBJECTION_EFFECT, unpaidText } from '../phone/bill.js';
+import { mayObject, objectionEffect, unpaidText } from '../phone/bill.js';
 import { isPending, send } from '../phone/commands.js';
 import { background, call, patiently, unlessRetryable } from '../phone/network.js';
 import { actions, button, note, row, rows, warning, when } from '../phone/parts.js';
@@ -178,8 +178,8 @@ export function openWallet() {
 const amountOf = ({ total_minor, currency }) => ({ amount: money(total_minor, currency) });
 
 /** @param {Payment} bill */
-async function object({ payment_id }) {
-    if (await ask(t('Object to this bill?'), () => [h('p', OBJECTION_EFFECT)], t('Yes, object')))
+async function object({ payment_id, status }) {
+    if (await ask(t('Object to this bill?'), () => [h('p', objectionEffect(status))], t('Yes, object')))
         await send('objection', 'POST', url('/v1/payments/{id}/objection', { id: payment_id }));
 }
 
@@ -216,9 +216,12 @@ function waitingNote(bill) {
         ...amountOf(bill),
         time: when(bill.opened_at_ms),
     });
-    const refuse = button(t('Object'), () => object(bill), '', { disabled: isPending('objection') });
-    return paymentRequest(bill, title, !bill.objected && refuse);
+    return paymentRequest(bill, title, objectButton(bill));
 }
+
+/** @param {Payment} bill */
+const objectButton = (bill) =>
+    mayObject(bill) && button(t('Object'), () => object(bill), '', { disabled: isPending('objection') });
 
 /** @param {Payment} tip @param {string} [trip_id] */
 function tipNote(tip, trip_id) {
@@ -234,7 +237,7 @@ function tipNote(tip, trip_id) {
 export function billNotes(trip_id) {
     const { debt, waiting, tip } = rider;
     const notes = [
-        debt && paymentRequest(debt, t('{amount} is unpaid.', amountOf(debt))),
+        debt && paymentRequest(debt, t('{amount} is unpaid.', amountOf(debt)), objectButton(debt)),
         ...waiting.map(waitingNote),
         tip && tipNote(tip, trip_id),
     ];

@@ -11,7 +11,7 @@ import { url } from '../url.js';
 
 /** @import { Child } from '../dom.js' */
 /** @import { Tracking } from '../dev/types' */
-/** @import { Pin } from '../street-map.js' */
+/** @import { LatLng, Pin } from '../street-map.js' */
 
 /** The pause between two reads without a stream, in milliseconds: while something moves, and after the end. */
 const POLL_MS = 3_000;
@@ -96,17 +96,29 @@ function car({ driver, vehicle, plate }) {
 }
 
 /** Returns what to tell the police. @param {Tracking} emergency */
-function whereabouts({ position, position_age_sec, position_accuracy_m }) {
-    if (!position) return h('p', { class: 'note bad' }, t('Their phone has sent no position yet.'));
+function whereabouts({ position, position_age_sec, position_accuracy_m, car }) {
+    const line = (/** @type {string} */ label, /** @type {LatLng} */ { lat, lng }, accuracy_m = 0) =>
+        h(
+            'p',
+            label,
+            h('br'),
+            h('strong', `${lat.toFixed(5)}, ${lng.toFixed(5)}`),
+            accuracy_m > 0 && ` ±${accuracy_m} m`,
+        );
     return h(
-        'p',
+        'div',
         { class: 'note bad' },
-        t('Last position, {duration} ago:', { duration: duration(position_age_sec ?? 0) }),
-        h('br'),
-        h('strong', `${position.lat.toFixed(5)}, ${position.lng.toFixed(5)}`),
-        position_accuracy_m ? ` ±${position_accuracy_m} m` : null,
-        h('br'),
-        t('If you call the emergency number, read it out. A call to their phone may endanger them.'),
+        position
+            ? line(
+                  t('Their phone, {duration} ago:', { duration: duration(position_age_sec ?? 0) }),
+                  position,
+                  position_accuracy_m ?? 0,
+              )
+            : h('p', t('Their phone has sent no position yet.')),
+        car &&
+            line(t('The car, {duration} ago:', { duration: duration(car.position_age_sec) }), car.position),
+        (position || car) &&
+            t('If you call the emergency number, read it out. A call to their phone may endanger them.'),
     );
 }
 
@@ -145,17 +157,23 @@ function avoidSheet() {
 }
 
 /** @param {Tracking} ride */
-function draw({ status, stops, position, route, trail }) {
+function draw({ status, stops, position, route, trail, car }) {
+    const carTrail = car ? [...car.trail, car.position] : [];
     const here = position ? [position] : [];
     /** @type {Pin[]} */
     const pins = stops.map(({ lat, lng, action }) => ({ lat, lng, kind: KINDS[action] ?? 'stop' }));
     if (status === 'EMERGENCY')
-        map.show({ pins: here.map((at) => ({ ...at, kind: 'alert' })), route: trail });
+        map.show({
+            pins: here.map((at) => ({ ...at, kind: 'alert' })),
+            trail,
+            route: carTrail,
+            cars: car ? [{ ...car.position, id: 'car' }] : [],
+        });
     else map.show({ pins, route, cars: here.map((at) => ({ ...at, id: 'car' })) });
     avoidSheet();
     // Until the pickup, the way to it matters more than the whole ride.
     const goals = position && status !== 'RIDING' ? pins.slice(0, 1) : pins;
-    if (!map.wasMoved) map.fit([...here, ...goals, ...route, ...trail], { fly: isFitted });
+    if (!map.wasMoved) map.fit([...here, ...goals, ...route, ...trail, ...carTrail], { fly: isFitted });
     isFitted = true;
 }
 

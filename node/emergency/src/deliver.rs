@@ -12,8 +12,8 @@ use domain::quota::Holder;
 use domain::seeded_bugs::SeededBug;
 use domain::sos::incident::best_fix;
 use domain::sos::incident::contacts::InformedContacts;
-use domain::sos::incident::escalation::{Due, due, is_responsible, order};
-use domain::sos::incident::{self, State, is_anonymous, lacks_records, state};
+use domain::sos::incident::escalation::{Due, due, is_responsible, order, rank};
+use domain::sos::incident::{self, State, car, is_anonymous, lacks_records, state};
 use forwarding::metrics::gauge;
 use proto::record::Phone;
 use proto::record::sos::incident::{
@@ -71,9 +71,10 @@ fn start_due_actions(sos: &Arc<Sos>) {
     let settings = sos.settings.load();
     let mut all = Vec::new();
     let mut open = BTreeSet::new();
-    let table = sos.store.table();
+    let mut table = sos.store.table();
     let representative = representative(&table);
     let mut unread = Vec::new();
+    let mut cars_to_locate = Vec::new();
     for (id, known) in table.open() {
         open.insert(id);
         let order = order(id, &live);
@@ -88,8 +89,13 @@ fn start_due_actions(sos: &Arc<Sos>) {
             continue; // the first messages should have name and plate
         }
         let is_spoken_for = is_anonymous(&known.incident) && Some(id) != representative;
-        let place = best_fix(&known.incident).map(|fix| fix.value.point);
-        let recipients = settings.recipients(place, |service| sos.has_channel(service));
+        if car::is_lookup_due(&known.incident, ages, rank(sos.node(), &order)) {
+            cars_to_locate.push(id);
+        }
+        let phone = best_fix(&known.incident).map(|fix| fix.value.point);
+        let car = car::last_fix(&known.incident).map(|fix| fix.point);
+        let places: Vec<_> = phone.into_iter().chain(car).collect();
+        let recipients = settings.recipients(&places, |service| sos.has_channel(service));
         for due in due(&known.incident, &recipients, ages) {
             if is_spoken_for && due.action == Action::InformSupport {
                 continue;
@@ -103,6 +109,10 @@ fn start_due_actions(sos: &Arc<Sos>) {
                 all.push((id, due));
             }
         }
+    }
+    for id in cars_to_locate {
+        table.record_car_lookup(id, now);
+        tokio::spawn(Arc::clone(sos).follow_car(id));
     }
     sos.metrics.open_incidents.set(gauge(open.len()));
     sos.metrics.anonymous_incidents.set(gauge(table.count_anonymous()));
@@ -258,7 +268,8 @@ async fn send_message(sos: &Sos, id: IncidentId, due: &Due) -> Result<Delivered,
         sos.store.table().get(id).map(|known| known.incident.clone()).ok_or_else(gone)?;
     let settings = sos.settings.load_full();
     let person = settings.person(&due.recipient).map(|person| &person.contact_method);
-    let own = settings.centres.iter().map(|(centre, _)| centre).find(|it| it.name == due.recipient);
+    let own =
+        settings.centres.iter().map(|centre| &centre.client).find(|it| it.name == due.recipient);
     let (recipient, own) = match (due.action, person) {
         (Action::InformContact, _) => (Recipient::Phone(Phone(due.recipient.clone())), None),
         (Action::InformSupport, Some(ContactMethod::Service(recipient))) => {
@@ -314,8 +325,9 @@ fn notification(
     notification.data =
         [("notice", "emergency".to_owned()), ("incident_id", id.to_string())].into();
     if matches!(notification.recipient, Recipient::Centre(_)) {
-        notification.incident =
-            serde_json::to_value(sos.details_view(id, incident, Vec::new())).ok();
+        let update = (due.action == Action::InformCentre).then_some(due.turn.number);
+        let details = api::IncidentDetails { update, ..sos.details_view(id, incident, Vec::new()) };
+        notification.incident = serde_json::to_value(details).ok();
     }
     notification
 }

@@ -11,14 +11,13 @@
 //!   the adapter for dispatch centres.
 //! * `settings`: the table `emergencies`. `views`, `texts`: what people and systems get.
 //! * `tracking`: the link for contacts and dispatch centres.
-//! * `records`: what the cluster knows of a caller. `retention`: when closed incidents leave.
+//! * `records`: what the cluster knows of a caller. `car`: where their car is.
+//! * `retention`: when closed incidents leave.
 //!
 //! The endpoints are in `endpoints`.
-//!
-//! # Not done
-//! * No location document for dispatch centres: they get the position once, with each message.
 
 mod alarm;
+mod car;
 mod deliver;
 pub mod endpoints;
 mod intake;
@@ -59,8 +58,8 @@ use proto::code::{Code, Refusal};
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{
-    Action, Caller, DETAIL_MAX, Delivery, DeliveryOutcome, Entry, EntryKind, Incident, PHONE,
-    RangeSet, TEXT_MAX, UNVERIFIED, cut,
+    Action, Caller, CarFix, DETAIL_MAX, Delivery, DeliveryOutcome, Entry, EntryKind, Incident,
+    PHONE, RangeSet, TEXT_MAX, UNVERIFIED, cut,
 };
 use proto::units::Clock;
 use proto::{IncidentId, MonoMs, NodeId, Point, WallMs};
@@ -73,10 +72,9 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use store::{IncidentStore, OnSynced};
-use texts::TextContext;
+use texts::{Context, TextContext};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, broadcast};
-use views::Context;
 
 /// Changes that may wait for a slow reader of the stream for support.
 const CHANGE_BUFFER_SIZE: usize = 256;
@@ -175,6 +173,8 @@ pub struct Sos {
     roads: OnceLock<Arc<Roads>>,
     /// The way to the partitions. Set once the node serves clients.
     records: OnceLock<Weak<dyn Router>>,
+    /// Set once the ledger is open.
+    ledger: OnceLock<car::LedgerView>,
     /// When this node reads the records of an incident next. `None` while it reads them.
     lookups: Mutex<BTreeMap<IncidentId, Option<MonoMs>>>,
     /// Sends SMS and mails.
@@ -246,6 +246,7 @@ impl Sos {
             peers: OnceLock::new(),
             roads: OnceLock::new(),
             records: OnceLock::new(),
+            ledger: OnceLock::new(),
             lookups: Mutex::default(),
             channels,
             firm,
@@ -584,10 +585,10 @@ impl Sos {
 
     /// Returns the text of a message.
     fn message_text(&self, id: IncidentId, incident: &Incident, action: Action) -> String {
-        let address = incident::best_fix(incident).map(|fix| self.address(fix.value.point));
-        let place = incident::best_fix(incident).map(|fix| fix.value.point).zip(address.as_ref());
-        let agent_dial = self.agent_dial(incident);
-        let facts = TextContext::new(incident, place, &agent_dial, self.clock.wall());
+        let agent_dial = &self.agent_dial(incident);
+        let context =
+            Context { address: &|at| self.address(at), agent_dial, now: self.clock.wall() };
+        let facts = TextContext::new(incident, &context);
         let text = match action {
             Action::InformContact => {
                 let mut text = self.firm.contact_text(&facts.for_contact());
@@ -687,6 +688,17 @@ impl Sos {
         self.visible_incident(id)?;
         let (entries, next) = self.store.trail(id, first, max).await?;
         Ok((entries.iter().filter_map(views::point).collect(), next))
+    }
+
+    /// Returns the last positions of an incident's car, the oldest first.
+    pub(crate) async fn car_trail(&self, id: IncidentId) -> Result<Vec<CarFix>, Refusal> {
+        let incident = self.visible_incident(id)?;
+        let driver = incident::car::last_fix(&incident).map(|fix| fix.driver);
+        let mut trail = self.store.car_trail(id).await?;
+        trail.retain(|fix| {
+            Some(fix.driver) == driver && incident::car::is_current(&incident, fix.taps)
+        });
+        Ok(trail)
     }
 
     /// Returns the changes of all incidents from now on.

@@ -19,9 +19,15 @@ use proto::record::{Trip, TripState};
 use proto::rpc::{GetBooking, GetDriver, GetReach, GetRider, GetTrip};
 use proto::{IncidentId, Scope, WallMs};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::time::timeout;
 
-/// How long each read may take, in milliseconds.
-const READ_TIMEOUT_MS: u32 = 1_000;
+/// The context of each read, which may take a second.
+pub(crate) const READ_CONTEXT: Context =
+    Context { trace: 0, subject: Subject::Anonymous, deadline_ms: 1_000, scope: Scope::All };
+/// How long the records wait for the car's position. The first messages should have both, but a
+/// silent node must not cost them the caller's name.
+const FIRST_CAR_LOOKUP_TIMEOUT: Duration = Duration::from_millis(200);
 /// A trip that has ended still belongs to an emergency for this long, in milliseconds. A rider may
 /// press the button after they have got out.
 const RECENT_TRIP_MS: u64 = 30 * 60 * 1_000;
@@ -51,8 +57,11 @@ impl Sos {
             }
             Err(refusal) => return Err(refusal),
         };
+        let lookup = self.locate_car(&known, caller.trip.parse().ok());
+        let car =
+            timeout(FIRST_CAR_LOOKUP_TIMEOUT, lookup).await.ok().flatten().map(EntryKind::Car);
         let records = EntryKind::Records { taps: incident::taps(&known), caller: Box::new(caller) };
-        self.write(id, |_| Ok(vec![records])).await.map(drop)
+        self.write(id, |_| Ok(car.into_iter().chain([records]).collect())).await.map(drop)
     }
 }
 
@@ -63,12 +72,7 @@ async fn read(
     named: &str,
     now: WallMs,
 ) -> Result<Caller, Refusal> {
-    let context = Context {
-        trace: 0,
-        subject: Subject::Anonymous,
-        deadline_ms: READ_TIMEOUT_MS,
-        scope: Scope::All,
-    };
+    let context = READ_CONTEXT;
     let (name, vehicle, trips): (_, _, Vec<_>) = match party {
         Party::Rider(rider) => {
             let rider = router.request(GetRider { rider }, context).await?;

@@ -95,7 +95,7 @@ struct QueuedEntries {
 /// The connections to the emergency services of other nodes.
 pub(crate) struct Peers {
     me: NodeId,
-    membership: Membership,
+    pub(crate) membership: Membership,
     pool: Arc<Pool>,
     members: Mutex<BTreeMap<NodeId, Member>>,
 }

@@ -29,13 +29,21 @@ pub struct Settings {
     /// What apps get, without the number to dial.
     pub app: SosSettings,
     pub dial: EmergencyNumbers,
-    /// The dispatch centres in the order of the file, each with the H3 cells that it serves. A centre
-    /// without cells serves all places.
-    pub centres: Vec<(Centre, Vec<CellIndex>)>,
+    /// The dispatch centres in the order of the file.
+    pub centres: Vec<CentreSettings>,
     /// The support team, the first tier first.
     pub tiers: Vec<Vec<Person>>,
     /// How long closed incidents stay, in milliseconds.
     pub keep_ms: u64,
+}
+
+/// A dispatch centre, and what it wants to receive.
+#[derive(Debug, Clone)]
+pub struct CentreSettings {
+    pub client: Centre,
+    /// The H3 cells that it serves, sorted. A centre without cells serves all places.
+    cells: Vec<CellIndex>,
+    takes_updates: bool,
 }
 
 /// A person of the support team.
@@ -96,6 +104,7 @@ struct CentreEntry {
     token: Option<Secret>,
     #[serde(default)]
     cells: Vec<String>,
+    updates: Option<bool>,
 }
 
 /// The protocol of a dispatch centre.
@@ -150,8 +159,13 @@ pub fn checked(table: EmergencyTable) -> Result<Settings, String> {
         Centre::new(name, url, token).map_err(|error| format!("no client for HTTPS: {error}"))
     };
     let mut checked_centres = Vec::new();
-    for CentreEntry { name: wanted, adapter: Adapter::Http, url, token, cells } in centres {
-        checked_centres.push((centre(&name(wanted)?, &url, token)?, area(&cells)?));
+    for CentreEntry { name: wanted, adapter: Adapter::Http, url, token, cells, updates } in centres
+    {
+        checked_centres.push(CentreSettings {
+            client: centre(&name(wanted)?, &url, token)?,
+            cells: area(&cells)?,
+            takes_updates: updates.unwrap_or(true),
+        });
     }
     let mut checked_tiers = Vec::new();
     for tier in tiers {
@@ -209,11 +223,13 @@ fn url(text: &str) -> Result<Url, &'static str> {
 }
 
 impl Settings {
-    /// Returns whom the node informs of an emergency at a place, without those for whom it has no
-    /// service. While the place is unknown, that is every centre.
-    pub fn recipients(&self, at: Option<Point>, has: impl Fn(Service) -> bool) -> Recipients {
-        let centres =
-            self.centres.iter().filter(|(_, cells)| at.is_none_or(|at| covers(cells, at)));
+    /// Returns whom the node informs of an emergency, without those for whom it has no service.
+    /// `places` are those of the caller and their car. If both are unknown, every centre is informed.
+    pub fn recipients(&self, places: &[Point], has: impl Fn(Service) -> bool) -> Recipients {
+        let serves = |centre: &&CentreSettings| {
+            places.is_empty() || places.iter().any(|place| covers(&centre.cells, *place))
+        };
+        let name = |centre: &CentreSettings| centre.client.name.clone();
         let is_reached = |person: &&Person| match &person.contact_method {
             ContactMethod::Url(_) => true,
             ContactMethod::Service(recipient) => Service::of(recipient).is_some_and(&has),
@@ -222,14 +238,20 @@ impl Settings {
             tier.iter().filter(is_reached).map(|person| person.name.clone()).collect()
         };
         Recipients {
-            centres: centres.map(|(centre, _)| centre.name.clone()).collect(),
+            centres: self.centres.iter().filter(serves).map(name).collect(),
+            centres_with_updates: self
+                .centres
+                .iter()
+                .filter(|it| it.takes_updates)
+                .map(name)
+                .collect(),
             tiers: self.tiers.iter().map(names).collect(),
         }
     }
 
     /// Returns the names of the people for whom the node has no service.
     pub(crate) fn unreachable_staff(&self, has: impl Fn(Service) -> bool) -> Vec<&str> {
-        let reached = self.recipients(None, has).tiers.concat();
+        let reached = self.recipients(&[], has).tiers.concat();
         let names = self.tiers.iter().flatten().map(|person| person.name.as_str());
         names.filter(|name| reached.iter().all(|reached| reached != name)).collect()
     }
@@ -269,11 +291,11 @@ mod tests {
         );
         let logged = format!("{settings:?}");
         assert!(!logged.contains("very-secret") && !logged.contains("555"), "{logged}");
-        let all = settings.recipients(None, |_| true);
+        let all = settings.recipients(&[], |_| true);
         assert_eq!(all.centres, ["city"]);
         assert_eq!(all.tiers, [["night desk"], ["pager"]]);
         assert_eq!(
-            settings.recipients(None, |service| service == Service::Mail).tiers,
+            settings.recipients(&[], |service| service == Service::Mail).tiers,
             [vec![], vec!["pager".to_owned()]]
         );
         assert_eq!(settings.unreachable_staff(|service| service == Service::Mail), ["night desk"]);
@@ -288,14 +310,20 @@ mod tests {
             |lat, resolution| LatLng::new(lat, -8.6).unwrap().to_cell(resolution).to_string();
         let centre = |name: &str, cells: &[String]| json!({ "name": name, "adapter": "http", "url": "https://a.b", "cells": cells });
         let north = centre("north", &[cell(41.2, Resolution::Five), cell(42.0, Resolution::Nine)]);
-        let south = centre("south", &[cell(38.7, Resolution::Seven)]);
+        let mut south = centre("south", &[cell(38.7, Resolution::Seven)]);
+        south["updates"] = json!(false);
         let settings =
             read_json(&json!({ "centres": [north, south, centre("all", &[])] })).unwrap();
-        let centres = |lat: Option<f64>| settings.recipients(lat.map(place), |_| true).centres;
+        let centres =
+            |lat: Option<f64>| settings.recipients(lat.map(place).as_slice(), |_| true).centres;
         assert_eq!([centres(Some(41.2)), centres(Some(42.0))], [["north", "all"]; 2]);
         assert_eq!(centres(Some(38.7)), ["south", "all"]);
         assert_eq!(centres(Some(40.0)), ["all"]);
         assert_eq!(centres(None), ["north", "south", "all"]);
+        let apart = settings.recipients(&[place(41.2), place(38.7)], |_| true);
+        assert_eq!(apart.centres, ["north", "south", "all"], "the caller and their car");
+        let outside = settings.recipients(&[place(40.0)], |_| true);
+        assert_eq!(outside.centres_with_updates, ["north", "all"]);
         let refused = read_json(&json!({ "centres": [centre("a", &["harbour".into()])] }));
         assert_eq!(refused.unwrap_err(), "cells: harbour is no H3 cell");
     }

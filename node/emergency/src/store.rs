@@ -3,7 +3,7 @@
 //!
 //! | row | key | value |
 //! |---|---|---|
-//! | position | `p`, key of the entry | time and content |
+//! | position of the phone or the car | `p`, key of the entry | time and content |
 //! | other entry | `e`, key of the entry | time and content |
 //! | summary | `s`, incident | [`Incident`] |
 //!
@@ -25,10 +25,11 @@ use proto::IncidentId;
 use proto::code::{Code, Refusal};
 use proto::codec::{self, CodecError};
 use proto::record::sos::incident::{
-    Entry, EntryKey, EntryKind, Incident, PHONE, RangeSet, UNVERIFIED,
+    CarFix, Entry, EntryKey, EntryKind, Incident, PHONE, RangeSet, UNVERIFIED,
 };
 use proto::units::Clock;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -48,6 +49,11 @@ const ROWS_PER_PAGE: usize = 1_000;
 const FETCH_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of incidents in the response to a comparison.
 const DIFFERING_INCIDENTS_MAX: usize = 10_000;
+
+/// A node writes the car's positions and the updates to centres under a second source, from this
+/// range. There are thousands of them, which must not use up the room for an agent's decisions.
+/// Peers fetch the highest sources first, so they also get those decisions first.
+const PERIODIC_SOURCES: Range<u64> = UNVERIFIED + 1..1 << 48;
 
 /// Called with true once entries are on disk, or with false if the disk has failed.
 pub(crate) type OnSynced = Box<dyn FnOnce(bool) + Send>;
@@ -91,8 +97,8 @@ fn entry_key(kind: u8, key: EntryKey) -> Vec<u8> {
 }
 
 fn row(entry: &Entry) -> Pair {
-    let kind =
-        if matches!(entry.kind, EntryKind::Position(_)) { POSITION_PREFIX } else { EVENT_PREFIX };
+    let is_position = matches!(entry.kind, EntryKind::Position(_) | EntryKind::Car(_));
+    let kind = if is_position { POSITION_PREFIX } else { EVENT_PREFIX };
     (entry_key(kind, entry.key), codec::encode(&(entry.at, &entry.kind)))
 }
 
@@ -208,8 +214,7 @@ impl IncidentStore {
             async move { disk_monitor.run("incidents", &journal, &*clock).await }
         }));
         let table = Mutex::new(Table::new(stored, clock.mono()));
-        // The sources up to that one are those of phones.
-        let source = source.max(UNVERIFIED + 1);
+        let source = source | PERIODIC_SOURCES.end;
         Self { table, queue, journal, disk_monitor, source, clock, seeded_bugs }
     }
 
@@ -314,9 +319,7 @@ impl IncidentStore {
         {
             own.push(EntryKind::Records { taps: 1, caller });
         }
-        entries.extend(
-            (self.next_number(known)..).zip(own).map(|(n, kind)| self.local_entry(id, n, kind)),
-        );
+        entries.extend(self.local_entries(id, known, own));
         self.commit(&mut table, place, &entries, true, on_synced);
         if let Some(holder) = holder {
             table.charge_quota(id, holder);
@@ -324,16 +327,33 @@ impl IncidentStore {
         Ok(entries)
     }
 
-    /// Returns the number of the next entry of this node.
-    fn next_number(&self, incident: Option<&Incident>) -> u32 {
-        let last = incident.and_then(|incident| incident.known.get(&self.source)?.last());
-        last.map_or(0, |last| last + 1)
+    /// Gives new entries of this node their source, number and time.
+    fn local_entries(
+        &self,
+        id: IncidentId,
+        known: Option<&Incident>,
+        kinds: Vec<EntryKind>,
+    ) -> Vec<Entry> {
+        let mut entries: Vec<Entry> = Vec::new();
+        for kind in kinds {
+            let source = self.source_of(&kind);
+            let stored = known.and_then(|incident| incident.known.get(&source)?.last());
+            let added = entries.iter().rfind(|it| it.key.source == source).map(|it| it.key.n);
+            let n = added.or(stored).map_or(0, |last| last + 1);
+            let key = EntryKey { incident: id, source, n };
+            entries.push(Entry { key, at: self.clock.wall(), kind });
+        }
+        entries
     }
 
-    /// Returns an entry of this node.
-    fn local_entry(&self, incident: IncidentId, n: u32, kind: EntryKind) -> Entry {
-        let key = EntryKey { incident, source: self.source, n };
-        Entry { key, at: self.clock.wall(), kind }
+    fn source_of(&self, kind: &EntryKind) -> u64 {
+        let is_periodic = matches!(kind, EntryKind::Car(_))
+            || matches!(kind, EntryKind::Delivery(delivery) if delivery.is_update());
+        if is_periodic {
+            (self.source % PERIODIC_SOURCES.end).max(PERIODIC_SOURCES.start)
+        } else {
+            self.source
+        }
     }
 
     /// Adds entries of this node to an incident. `decide` gets its summary and returns them, or
@@ -349,14 +369,11 @@ impl IncidentStore {
         let Some(StoredIncident { incident, .. }) = table.get(id) else {
             return Err(Code::IncidentNotFound.into());
         };
-        let first = self.next_number(Some(incident));
-        if first >= limits::OTHER_ENTRIES_MAX {
+        let mut entries = self.local_entries(id, Some(incident), decide(incident)?);
+        if entries.iter().any(|entry| entry.key.n >= limits::node_entries_max(entry.key.source)) {
             let detail = "this node has too many entries of the incident; use another node";
             return Err(Refusal::new(Code::RateLimited, detail));
         }
-        let kinds = decide(incident)?;
-        let mut entries: Vec<Entry> =
-            (first..).zip(kinds).map(|(n, kind)| self.local_entry(id, n, kind)).collect();
         // Retention counts from the closing. A starting node serves emergencies before it has checked its
         // clock, which may be years behind. It must not date a closing before the incident.
         if let Some(raised_at) = incident.raised_at.filter(|_| self.clock.doubt().is_some()) {
@@ -484,6 +501,22 @@ impl IncidentStore {
         Ok((points, next))
     }
 
+    /// Returns the last 1,000 positions of an incident's car, the oldest first.
+    pub(crate) async fn car_trail(&self, id: IncidentId) -> Result<Vec<CarFix>, Refusal> {
+        let mut fixes = BTreeSet::new();
+        for (&source, numbers) in self.digest(id).known.range(PERIODIC_SOURCES) {
+            let last_page = (0..=numbers.last().unwrap_or(0)).rev().take(ROWS_PER_PAGE);
+            let first = EntryKey { incident: id, source, n: last_page.last().unwrap_or(0) };
+            for entry in self.rows(POSITION_PREFIX, first, ROWS_PER_PAGE).await? {
+                if let EntryKind::Car(fix) = entry.kind {
+                    fixes.insert(fix);
+                }
+            }
+        }
+        let excess = fixes.len().saturating_sub(ROWS_PER_PAGE);
+        Ok(fixes.into_iter().skip(excess).collect())
+    }
+
     /// Returns at most `max` rows after a key, for a backup.
     pub(crate) async fn rows_after(
         &self,
@@ -544,6 +577,34 @@ mod tests {
 
     pub(super) fn ignore_sync() -> OnSynced {
         Box::new(|_| {})
+    }
+
+    #[tokio::test]
+    async fn a_long_car_trail_neither_blocks_the_closing_nor_delays_its_replication() {
+        let id = IncidentId::from_raw(1);
+        let key = EntryKey { incident: id, source: PHONE, n: 0 };
+        let tap = Entry { key, at: WallMs(1), kind: EntryKind::Raised(Box::default()) };
+        let store = start(&MemoryDisk::default(), 7, 0);
+        store.accept(id, vec![tap], sender(None), ignore_sync()).await.unwrap();
+        let fix = |at: u32| CarFix {
+            taps: 1,
+            measured_at: WallMs(at.into()),
+            driver: proto::DriverId::from_raw(1),
+            point: proto::Point::from_e7(1, 1).unwrap(),
+            accuracy_m: 0,
+            on_trip: true,
+        };
+        let trail = (0..12_000).map(fix).map(EntryKind::Car).collect();
+        store.write(id, |_| Ok(trail), ignore_sync()).await.unwrap();
+        let closed = EntryKind::Closed { agent: String::new(), reason: String::new(), taps: 1 };
+        store.write(id, |_| Ok(vec![closed.clone()]), ignore_sync()).await.unwrap();
+        store.flush().await.unwrap();
+
+        assert_eq!(store.missing_entries(id, &BTreeMap::new()).await.unwrap()[0].kind, closed);
+        assert!(store.car_trail(id).await.unwrap().into_iter().eq((11_000..12_000).map(fix)));
+        store.archive_expired(0).await.unwrap();
+        assert_eq!(store.car_trail(id).await.unwrap(), []);
+        assert_eq!(store.table().get(id).unwrap().incident.car, None);
     }
 
     /// An operator has gone back to this build, after a newer one has written about an emergency.

@@ -24,6 +24,8 @@ pub(crate) struct LocalTimes {
     verified_at: Option<MonoMs>,
     /// When its phone was last heard.
     last_contact_at: MonoMs,
+    /// See [`Ages::car_lookup_ms`].
+    car_lookup_at: MonoMs,
     /// True if its phone has sent a tap of this round to this node.
     pub accepted: bool,
 }
@@ -35,6 +37,7 @@ impl LocalTimes {
             open_ms: now.since(self.open_at).saturating_add(self.open_before_ms),
             verified_ms: self.verified_at.map(|at| now.since(at)),
             silent_ms: now.since(self.last_contact_at),
+            car_lookup_ms: now.since(self.car_lookup_at),
         }
     }
 }
@@ -58,12 +61,13 @@ impl StoredIncident {
             open_before_ms,
             verified_at,
             last_contact_at: now,
+            car_lookup_at: now,
             accepted: false,
         };
         Self { incident, local_times, holder: None }
     }
 
-    /// Continues from the last message that support got, if another node has sent it later.
+    /// Continues from the last reminder or update, if another node has sent it later.
     fn catch_up(&mut self, now: MonoMs) {
         let ahead_ms =
             open_for_ms(&self.incident).saturating_sub(self.local_times.ages(now).open_ms);
@@ -173,8 +177,18 @@ impl Table {
         if entry.key.source == PHONE {
             known.local_times.last_contact_at = now;
         }
+        if matches!(entry.kind, EntryKind::Car(_)) {
+            known.local_times.car_lookup_at = now;
+        }
         known.local_times.accepted |= from_phone && matches!(entry.kind, EntryKind::Raised(_));
         true
+    }
+
+    /// Records that this node begins to locate the car of an incident.
+    pub(crate) fn record_car_lookup(&mut self, id: IncidentId, now: MonoMs) {
+        if let Some(known) = self.incidents.get_mut(&id) {
+            known.local_times.car_lookup_at = now;
+        }
     }
 
     /// Replaces a summary by the outline of the same incident. Its hash stays.

@@ -2,7 +2,7 @@
 
 use api::IncidentAddress;
 use connectors::notifications::links::defang_links;
-use domain::sos::incident;
+use domain::sos::incident::{self, car};
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Action, Caller, Incident};
 use proto::{IncidentId, Point, WallMs};
@@ -20,25 +20,65 @@ pub struct ContactMessage {
     pub values: BTreeMap<&'static str, String>,
 }
 
+/// What texts and views need besides the incident.
+pub(crate) struct Context<'a> {
+    /// Returns the address of a place.
+    pub address: &'a dyn Fn(Point) -> IncidentAddress,
+    /// The number that agents call in an emergency.
+    pub agent_dial: &'a str,
+    pub now: WallMs,
+}
+
 /// What the texts are made of.
 pub(crate) struct TextContext<'a> {
     incident: &'a Incident,
     caller: Option<Caller>,
-    /// The last position and its address.
-    place: Option<(Point, &'a IncidentAddress)>,
-    /// The number that agents call in an emergency.
-    agent_dial: &'a str,
-    now: WallMs,
+    context: &'a Context<'a>,
+}
+
+/// Where the caller's phone or their car was last seen.
+struct Sighting {
+    point: Point,
+    address: IncidentAddress,
+    accuracy_m: u16,
+    age_ms: u64,
+}
+
+impl Sighting {
+    /// Returns the age, as in "120 min". `None` in the first minute.
+    fn age(&self) -> Option<String> {
+        let minutes = self.age_ms / 60_000;
+        (minutes > 0).then(|| format!("{minutes} min"))
+    }
+
+    /// Returns the accuracy, as in "8 m". `None` if it is unknown.
+    fn accuracy(&self) -> Option<String> {
+        (self.accuracy_m > 0).then(|| format!("{} m", self.accuracy_m))
+    }
+
+    /// Returns the place for an agent to read aloud.
+    fn in_words(&self) -> String {
+        let IncidentAddress { street, between, plus_code } = &self.address;
+        let between = match &between[..] {
+            [] => String::new(),
+            [one] => format!(" near {one}"),
+            [one, other, ..] => format!(" between {one} and {other}"),
+        };
+        let street = street.as_ref().map_or(String::new(), |street| format!("{street}{between}, "));
+        let accuracy = self.accuracy().map_or(String::new(), |it| format!(", accurate to {it}"));
+        let age = self.age().map_or(String::new(), |it| format!(", measured {it} ago"));
+        let coordinates = coordinates(self.point);
+        format!("{street}plus code {plus_code}, coordinates {coordinates}{accuracy}{age}")
+    }
+}
+
+fn coordinates(point: Point) -> String {
+    format!("{:.5},{:.5}", point.lat(), point.lng())
 }
 
 impl<'a> TextContext<'a> {
-    pub(crate) fn new(
-        incident: &'a Incident,
-        place: Option<(Point, &'a IncidentAddress)>,
-        agent_dial: &'a str,
-        now: WallMs,
-    ) -> Self {
-        Self { incident, caller: incident::caller(incident), place, agent_dial, now }
+    pub(crate) fn new(incident: &'a Incident, context: &'a Context<'a>) -> Self {
+        Self { incident, caller: incident::caller(incident), context }
     }
 
     pub(crate) const fn caller(&self) -> Option<&Caller> {
@@ -56,36 +96,30 @@ impl<'a> TextContext<'a> {
         }
     }
 
-    /// Returns the age of the position, as in "120 min". `None` in its first minute.
-    fn age(&self) -> Option<String> {
-        let minutes = incident::best_fix(self.incident)?.age_ms(self.now) / 60_000;
-        (minutes > 0).then(|| format!("{minutes} min"))
+    fn phone_sighting(&self) -> Option<Sighting> {
+        incident::best_fix(self.incident).map(|fix| Sighting {
+            point: fix.value.point,
+            address: (self.context.address)(fix.value.point),
+            accuracy_m: fix.value.accuracy_m,
+            age_ms: fix.age_ms(self.context.now),
+        })
     }
 
-    /// Returns the accuracy of the position, as in "8 m". `None` if it is unknown.
-    fn accuracy(&self) -> Option<String> {
-        let metres = incident::best_fix(self.incident)?.value.accuracy_m;
-        (metres > 0).then(|| format!("{metres} m"))
-    }
-
-    /// Returns the place in words.
+    /// Returns the place of the caller's phone in words.
     fn place(&self) -> String {
-        let Some((point, IncidentAddress { street, between, plus_code })) = self.place else {
-            return "an unknown place".to_owned();
+        self.phone_sighting().map_or_else(|| "an unknown place".to_owned(), |it| it.in_words())
+    }
+
+    /// Returns a sentence about the place of the car, for staff; empty if that is unknown.
+    fn car_place(&self) -> String {
+        let Some(fix) = car::last_fix(self.incident) else { return String::new() };
+        let sighting = Sighting {
+            point: fix.point,
+            address: (self.context.address)(fix.point),
+            accuracy_m: fix.accuracy_m,
+            age_ms: self.context.now.since(fix.measured_at),
         };
-        let between = match &between[..] {
-            [] => String::new(),
-            [one] => format!(" near {one}"),
-            [one, other, ..] => format!(" between {one} and {other}"),
-        };
-        let street = street.as_ref().map_or(String::new(), |street| format!("{street}{between}, "));
-        let accuracy = self.accuracy().map_or(String::new(), |it| format!(", accurate to {it}"));
-        let age = self.age().map_or(String::new(), |it| format!(", measured {it} ago"));
-        format!(
-            "{street}plus code {plus_code}, coordinates {:.5},{:.5}{accuracy}{age}",
-            point.lat(),
-            point.lng()
-        )
+        format!(" The car was last at {}.", sighting.in_words())
     }
 
     /// Returns a sentence about the car; empty if it is unknown.
@@ -107,6 +141,7 @@ impl<'a> TextContext<'a> {
     pub(crate) fn task(&self, action: Action) -> (String, String) {
         let who = self.caller_name();
         let place = self.place();
+        let car_place = self.car_place();
         let quiet = match self.incident.silent {
             true => " Do not call the phone of the caller: a sound could endanger them.",
             false => "",
@@ -114,13 +149,13 @@ impl<'a> TextContext<'a> {
         match action {
             Action::CallCentre => {
                 let car = self.car();
-                let read = format!("{who} needs help at {place}.{car}{quiet}");
-                (self.agent_dial.to_owned(), read)
+                let read = format!("{who} needs help at {place}.{car}{car_place}{quiet}");
+                (self.context.agent_dial.to_owned(), read)
             }
             Action::FindCaller => {
                 let read = format!(
                     "The phone of the caller has sent nothing for a minute. It was last at \
-                     {place}.{quiet}"
+                     {place}.{car_place}{quiet}"
                 );
                 (self.phone().to_owned(), read)
             }
@@ -137,7 +172,7 @@ impl<'a> TextContext<'a> {
             | Action::InformCentre
             | Action::InformContact
             | Action::InformSupport => {
-                let dial = self.agent_dial;
+                let dial = self.context.agent_dial;
                 let read = format!(
                     "Nobody has confirmed this emergency. Find out whether the caller needs help \
                      at {place}. If they do, call {dial}.{quiet}"
@@ -152,23 +187,24 @@ impl<'a> TextContext<'a> {
             let known: Vec<&str> = parts.iter().copied().filter(|part| !part.is_empty()).collect();
             known.join(", ")
         };
-        let place = self.place.map_or_else(
-            String::new,
-            |(at, IncidentAddress { street, plus_code, .. })| {
-                let coordinates = format!("{:.5},{:.5}", at.lat(), at.lng());
-                let accuracy = self.accuracy().map_or(String::new(), |it| format!("+/-{it}"));
-                listed(&[street.as_deref().unwrap_or_default(), plus_code, &coordinates, &accuracy])
-            },
-        );
+        let sighting = self.phone_sighting();
+        let place = sighting.as_ref().map_or_else(String::new, |it| {
+            let street = it.address.street.as_deref().unwrap_or_default();
+            let accuracy = it.accuracy().map_or(String::new(), |it| format!("+/-{it}"));
+            listed(&[street, &it.address.plus_code, &coordinates(it.point), &accuracy])
+        });
+        // An SMS is short, so it has the car's position only if the phone has sent none.
+        let car_fix = car::last_public_fix(self.incident).filter(|_| sighting.is_none());
+        let car_place = car_fix.map_or(String::new(), |fix| coordinates(fix.point));
         let Caller { vehicle, plate, language, .. } = self.caller.clone().unwrap_or_default();
         let values = [
             ("name", self.caller_name().to_owned()),
             ("place", place),
-            ("age", self.age().unwrap_or_default()),
-            ("car", listed(&[&vehicle, &plate])),
+            ("age", sighting.as_ref().and_then(Sighting::age).unwrap_or_default()),
+            ("car", listed(&[&vehicle, &plate, &car_place])),
         ];
-        let (caller, at) = (self.incident.party, self.place.map(|(at, _)| at));
-        ContactMessage { caller, at, language, values: values.into() }
+        let at = sighting.map(|it| it.point);
+        ContactMessage { caller: self.incident.party, at, language, values: values.into() }
     }
 
     /// Returns the message to a person of the support team. `more` is the number of further
@@ -193,9 +229,10 @@ impl<'a> TextContext<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
     use proto::record::Phone;
     use proto::record::notifications::Private;
-    use proto::record::sos::incident::Numbered;
+    use proto::record::sos::incident::{Fix, Numbered};
 
     #[test]
     fn a_place_of_two_hours_ago_goes_out_with_its_age_and_accuracy() {
@@ -208,8 +245,8 @@ mod tests {
         }
         let address =
             IncidentAddress { street: None, between: Vec::new(), plus_code: "8CHH49XQ+RJR".into() };
-        let place = incident::best_fix(&incident).map(|fix| (fix.value.point, &address));
-        let texts = TextContext::new(&incident, place, "112", now);
+        let context = Context { address: &|_| address.clone(), agent_dial: "112", now };
+        let texts = TextContext::new(&incident, &context);
         let (_, read) = texts.task(Action::CallCentre);
         assert!(read.ends_with("-8.61100, accurate to 3000 m, measured 120 min ago."), "{read}");
         let told = texts.for_contact().values;
@@ -234,10 +271,13 @@ mod tests {
             plus_code: "8CHH49XQ+RJR".into(),
         };
         let point = Point::from_degrees(41.149_6, -8.611).unwrap();
-        let task = |incident: &Incident, place, action| {
-            TextContext::new(incident, place, "112", WallMs(1)).task(action)
+        let context = Context { address: &|_| address.clone(), agent_dial: "112", now: WallMs(1) };
+        let task = |incident: &Incident, place: Option<Point>, action| {
+            let fix = place.map(|point| Fix { point, accuracy_m: 0, age_ms: 0 });
+            let fix = fix.map(|value| Numbered { n: 0, at: WallMs(1), value });
+            TextContext::new(&Incident { fix, ..incident.clone() }, &context).task(action)
         };
-        let (dial, read) = task(&incident, Some((point, &address)), Action::CallCentre);
+        let (dial, read) = task(&incident, Some(point), Action::CallCentre);
         assert_eq!(dial, "112");
         assert_eq!(
             read,

@@ -2,9 +2,9 @@
 //! this node's own copy of the incident.
 
 use super::Sos;
-use api::{Tracking, TrackingStatus};
+use api::{TrackedCar, Tracking, TrackingStatus};
 use connectors::notifications::links::defang_links;
-use domain::sos::incident::{self, State};
+use domain::sos::incident::{self, State, car};
 use http_server::problem::invalid_link;
 use proto::IncidentId;
 use proto::code::Refusal;
@@ -51,6 +51,12 @@ impl Sos {
         let first = last.saturating_sub(u32::from(TRAIL_MAX) - 1);
         let trail = self.trail(id, first, TRAIL_MAX.into()).await;
         let (trail, _) = trail.map_err(|refusal| Refusal::from(refusal.code))?;
+        let car_trail = self.car_trail(id).await.map_err(|refusal| Refusal::from(refusal.code))?;
+        let car = car::last_public_fix(&incident).map(|fix| TrackedCar {
+            position: fix.point.into(),
+            position_age_sec: self.clock.wall().since(fix.measured_at) / 1_000,
+            trail: car_trail.iter().filter(|fix| fix.on_trip).map(|fix| fix.point.into()).collect(),
+        });
         let caller = incident::caller(&incident).unwrap_or_default();
         // A phone can write anything, and this page has the firm's address.
         let known = |text: &str| (!text.is_empty()).then(|| defang_links(text));
@@ -63,6 +69,7 @@ impl Sos {
             position_age_sec: fix.map(|fix| fix.age_ms(self.clock.wall()) / 1_000),
             position_accuracy_m: fix.map(|fix| fix.value.accuracy_m).filter(|metres| *metres > 0),
             trail: trail.into_iter().map(|point| point.at).collect(),
+            car,
             ..Tracking::of(TrackingStatus::Emergency)
         })
     }

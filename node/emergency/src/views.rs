@@ -1,24 +1,16 @@
 //! Converts incidents to what support, phones and dispatch centres get.
 
-use super::texts::TextContext;
-use domain::sos::incident::{self, State};
+use super::texts::{Context, TextContext};
+use domain::sos::incident::{self, State, car};
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{
-    Action, Caller, DeliveryOutcome, Entry, EntryKind, Fix, Incident, Numbered,
+    Action, Caller, CarFix, Delivery, DeliveryOutcome, Entry, EntryKind, Fix, Incident, Numbered,
 };
-use proto::{IncidentId, Point, WallMs};
+use proto::{IncidentId, WallMs};
+use std::collections::BTreeMap;
 
 /// Maximum number of notes, deliveries and decisions in the details of an incident.
 const LISTED_MAX: usize = 500;
-
-/// What a view needs besides the incident.
-pub(crate) struct Context<'a> {
-    /// Returns the address of a place.
-    pub address: &'a dyn Fn(Point) -> api::IncidentAddress,
-    /// The number that agents call in an emergency.
-    pub agent_dial: &'a str,
-    pub now: WallMs,
-}
 
 pub(crate) const fn state(state: State) -> api::IncidentState {
     match state {
@@ -52,8 +44,7 @@ const fn outcome(outcome: DeliveryOutcome) -> api::DeliveryOutcome {
 pub(crate) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) -> api::Incident {
     let current = incident::state(incident);
     let address = incident::best_fix(incident).map(|fix| (context.address)(fix.value.point));
-    let place = incident::best_fix(incident).map(|fix| fix.value.point).zip(address.as_ref());
-    let facts = TextContext::new(incident, place, context.agent_dial, context.now);
+    let facts = TextContext::new(incident, context);
     let tasks = incident::tasks(incident).into_iter().filter_map(|(action, _)| {
         let (dial, read) = facts.task(action);
         Some(api::IncidentTask { task: action.task()?, dial, read })
@@ -83,9 +74,20 @@ pub(crate) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) ->
         agent: decision.map(|decision| decision.agent.clone()),
         position: incident::best_fix(incident).map(position),
         unverified_position: incident.unverified_fix.as_ref().map(position),
+        trip_id: car::trip(incident),
+        car: car::last_fix(incident).map(|fix| api::IncidentCar {
+            driver_id: fix.driver,
+            position: car_position(&fix),
+            address: (context.address)(fix.point),
+            on_trip: fix.on_trip,
+        }),
         tasks: tasks.collect(),
         address,
     }
+}
+
+pub(crate) fn car_position(fix: &CarFix) -> api::LastPosition {
+    api::LastPosition { at: fix.point.into(), at_ms: fix.measured_at.0, accuracy_m: fix.accuracy_m }
 }
 
 fn position(Numbered { at, value, .. }: &Numbered<Fix>) -> api::LastPosition {
@@ -107,6 +109,7 @@ pub(crate) fn details(
     let mut notes = Vec::new();
     let mut deliveries = Vec::new();
     let mut decisions = Vec::new();
+    let mut latest_updates = BTreeMap::new();
     for Entry { at: WallMs(at_ms), kind, .. } in events {
         match kind {
             EntryKind::Raised(raised) => {
@@ -115,14 +118,10 @@ pub(crate) fn details(
             EntryKind::Note { agent, text } => {
                 notes.push(api::IncidentNote { at_ms, agent, text: text.0 });
             }
-            EntryKind::Delivery(delivery) => deliveries.push(api::IncidentDelivery {
-                at_ms,
-                node: delivery.node,
-                action: action(delivery.action),
-                recipient: delivery.recipient,
-                outcome: outcome(delivery.outcome),
-                detail: delivery.detail,
-            }),
+            EntryKind::Delivery(update) if update.is_update() => {
+                latest_updates.insert(update.recipient.clone(), delivery(at_ms, update));
+            }
+            EntryKind::Delivery(other) => deliveries.push(delivery(at_ms, other)),
             EntryKind::Acknowledged { agent, taps } => decisions.push(api::IncidentDecision {
                 at_ms,
                 agent,
@@ -142,9 +141,12 @@ pub(crate) fn details(
             | EntryKind::Identified { .. }
             | EntryKind::LinksRevoked { .. }
             | EntryKind::TokenRevoked
+            | EntryKind::Car(_)
             | EntryKind::Records { .. } => {}
         }
     }
+    deliveries.extend(latest_updates.into_values());
+    deliveries.sort_by_key(|delivery| delivery.at_ms);
     notes.retain(|note| !note.text.is_empty());
     api::IncidentDetails {
         incident: row(id, incident, context),
@@ -154,6 +156,19 @@ pub(crate) fn details(
         deliveries: keep_last(deliveries),
         decisions: keep_last(decisions),
         link: None,
+        update: None,
+    }
+}
+
+fn delivery(at_ms: u64, delivery: Delivery) -> api::IncidentDelivery {
+    api::IncidentDelivery {
+        at_ms,
+        node: delivery.node,
+        action: action(delivery.action),
+        update: delivery.is_update().then_some(delivery.turn.number),
+        recipient: delivery.recipient,
+        outcome: outcome(delivery.outcome),
+        detail: delivery.detail,
     }
 }
 
@@ -194,6 +209,7 @@ pub(crate) fn point(entry: &Entry) -> Option<api::IncidentPoint> {
         | EntryKind::Acknowledged { .. }
         | EntryKind::LinksRevoked { .. }
         | EntryKind::TokenRevoked
+        | EntryKind::Car(_)
         | EntryKind::Closed { .. } => None,
     };
     fix.map(|fix @ Fix { point, accuracy_m, .. }| api::IncidentPoint {

@@ -100,6 +100,9 @@ pub struct Access {
     /// No record in the [audit trail](super::audit), unless the request is forbidden. For what neither changes a
     /// record nor shows a person, and for positions.
     pub unaudited: bool,
+    /// Serves a rider's token without reading whether its device was removed, although it is no `GET`.
+    /// For requests that change nothing, and for a call for help.
+    pub any_device: bool,
     /// No span. For positions, which outnumber all other requests, and for monitoring.
     pub untraced: bool,
 }
@@ -115,6 +118,7 @@ impl Access {
             essential: false,
             unlimited: false,
             unaudited: false,
+            any_device: false,
             untraced: false,
         }
     }

@@ -2,7 +2,7 @@
 //! who sent the request, whose data it reached, and how it ended. The line has the target `audit`, and costs no Raft entry.
 //!
 //! Handlers take no part, so none can forget it. The people are the ids of riders and drivers that occur in the
-//! request or its response. Only ids, amounts and constants are logged, and never a name, a number or an address.
+//! request or its response. Only ids, amounts, constants and the names of fields are logged, and never a name, a number or an address.
 
 use super::access::Access;
 use super::principal::Principal;
@@ -17,7 +17,6 @@ use connectors::limiter::Limiter;
 use governor::Quota;
 use percent_encoding::percent_decode_str;
 use proto::record::people::party::Party;
-use proto::record::people::search::PEOPLE_MAX;
 use proto::slot::frozen_hash;
 use proto::units::Clock;
 use serde_json::Value;
@@ -27,10 +26,19 @@ use std::sync::Arc;
 
 /// The target of the log lines.
 pub const AUDIT_TARGET: &str = "audit";
-/// Pages refresh their lists every few seconds. The same read by the same author gets a record every ten minutes.
+/// Pages refresh their lists every few seconds. So each author, path and person is logged once in
+/// ten minutes.
 const SAME_READS_PER_HOUR: NonZeroU32 = NonZeroU32::new(6).expect("it is not zero");
-/// The members of a change and of its response that a record repeats, besides amounts.
-const DETAILS: [&str; 6] = ["booking_id", "kind", "payment_method", "person", "reveal", "tier"];
+/// The values that a record repeats from a change's request and from its response, besides amounts.
+/// A response shows the whole record, so its other values say nothing about what was changed.
+const REQUEST_DETAILS: &[&str] =
+    &["booking_id", "kind", "payment_method", "person", "reveal", "tier"];
+const RESPONSE_DETAILS: &[&str] = &["booking_id", "person"];
+/// Maximum number of field names in a record. No request type has that many, and a request with an
+/// unknown field is refused. So invented fields cannot hide those of a change.
+const FIELDS_MAX: usize = 32;
+/// A record with more people takes several lines, because log stores truncate long ones.
+const PEOPLE_PER_LINE: usize = 20;
 /// Maximum number of details of a record, and the length of each in bytes. The client chooses them.
 const DETAILS_MAX: usize = 16;
 const DETAIL_LEN_MAX: usize = 40;
@@ -77,7 +85,6 @@ impl AuditTrail {
             tenant: tenant(),
             method: request.method().clone(),
             path,
-            query,
             trace: request.extensions().get().map_or(0, |Trace(trace)| *trace),
             people,
             details: BTreeMap::new(),
@@ -97,8 +104,6 @@ pub(super) struct AuditRecord<'a> {
     tenant: Option<String>,
     method: Method,
     path: String,
-    /// It tells the pages of a list apart. It is not logged, because it may have a position.
-    query: String,
     trace: u128,
     people: BTreeSet<Party>,
     details: BTreeMap<String, String>,
@@ -115,7 +120,15 @@ impl AuditRecord<'_> {
             return request;
         }
         let (parts, body) = request.into_parts();
-        Request::from_parts(parts, self.note_body(body).await)
+        let (json, body) = read_json(body).await;
+        self.find_people(&json);
+        self.note_details(&json, REQUEST_DETAILS);
+        let names = json.as_object().into_iter().flatten().map(|(name, _)| name.as_str());
+        let fields: Vec<&str> = names.filter(|name| is_plain(name)).take(FIELDS_MAX).collect();
+        if !fields.is_empty() {
+            self.details.insert("fields".to_owned(), fields.join(","));
+        }
+        Request::from_parts(parts, body)
     }
 
     /// Notes the result, and what the response names.
@@ -123,19 +136,25 @@ impl AuditRecord<'_> {
         let problem = response.extensions().get::<Problem>();
         let result = problem.map_or("OK", |problem| problem.refusal.code.as_str());
         let is_forbidden = response.status() == StatusCode::FORBIDDEN;
-        let is_due = match self.method.is_safe() {
-            true => {
-                (is_forbidden || self.is_audited && problem.is_none()) && self.is_new_read(result)
-            }
-            false => is_forbidden || self.is_audited,
-        };
+        let is_read = self.method.is_safe();
+        let is_due = is_forbidden || self.is_audited && (!is_read || problem.is_none());
         self.result = is_due.then_some(result);
-        let kind = response.headers().get(header::CONTENT_TYPE);
-        if !is_due || kind.is_none_or(|kind| kind != "application/json") {
+        if !is_due {
             return response;
         }
-        let (parts, body) = response.into_parts();
-        Response::from_parts(parts, self.note_body(body).await)
+        let (parts, mut body) = response.into_parts();
+        if parts.headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind == "application/json") {
+            let json;
+            (json, body) = read_json(body).await;
+            self.find_people(&json);
+            if !is_read {
+                self.note_details(&json, RESPONSE_DETAILS);
+            }
+        }
+        if is_read {
+            self.suppress_repeats(result);
+        }
+        Response::from_parts(parts, body)
     }
 
     /// Returns true if the record will be written, and may lack the rider of a ride. The body of a change proves nothing,
@@ -153,32 +172,35 @@ impl AuditRecord<'_> {
         self.people.extend(people);
     }
 
-    fn is_new_read(&self, result: &str) -> bool {
-        let Self { author, tenant, path, query, people, .. } = self;
-        let read = format!("{author} {tenant:?} {path}?{query} {people:?} {result}");
-        self.trail.recent_reads.admit_one(&frozen_hash(read.as_bytes()), "").is_ok()
+    /// Leaves out the people for whom this read has a recent record, and the whole record if nothing
+    /// in it is new.
+    fn suppress_repeats(&mut self, result: &str) {
+        let Self { trail, author, tenant, path, people, .. } = self;
+        let is_new = |person: Option<&Party>| {
+            let read = format!("{author} {tenant:?} {path} {person:?} {result}");
+            trail.recent_reads.admit_one(&frozen_hash(read.as_bytes()), "").is_ok()
+        };
+        let is_new_path = is_new(None);
+        people.retain(|person| is_new(Some(person)));
+        if !is_new_path && people.is_empty() {
+            self.result = None;
+        }
     }
 
-    async fn note_body(&mut self, body: Body) -> Body {
-        let bytes = to_bytes(body, usize::MAX).await.unwrap_or_default();
-        let json: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-        self.find_people(&json);
-        let members = json.as_object().into_iter().flatten().filter(|_| !self.method.is_safe());
-        for (name, value) in members {
+    fn note_details(&mut self, json: &Value, wanted: &[&str]) {
+        for (name, value) in json.as_object().into_iter().flatten() {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             let is_wanted =
-                DETAILS.contains(&name.as_str()) || name.ends_with("_minor") && value.is_number();
+                wanted.contains(&name.as_str()) || name.ends_with("_minor") && value.is_number();
             if is_wanted && is_plain(name) && is_plain(&text) && self.details.len() < DETAILS_MAX {
                 self.details.insert(name.clone(), text);
             }
         }
-        bytes.into()
     }
 
     /// Adds the ids of people anywhere in a value. Its depth is limited by the JSON parser.
     fn find_people(&mut self, json: &Value) {
         match json {
-            _ if self.people.len() > PEOPLE_MAX => {}
             Value::String(text) => self.people.extend(party(text)),
             Value::Array(items) => items.iter().for_each(|it| self.find_people(it)),
             Value::Object(members) => members.values().for_each(|it| self.find_people(it)),
@@ -192,21 +214,27 @@ impl Drop for AuditRecord<'_> {
         let Self { author, role, tenant, method, path, result: Some(result), .. } = &*self else {
             return;
         };
-        let mut people: Vec<String> = self.people.iter().map(ToString::to_string).collect();
-        if people.len() > PEOPLE_MAX {
-            people.push("...".to_owned());
-        }
+        let people: Vec<String> = self.people.iter().map(ToString::to_string).collect();
         let details: Vec<String> =
             self.details.iter().map(|(name, it)| format!("{name}={it}")).collect();
-        tracing::info!(
-            target: AUDIT_TARGET,
-            author, role, tenant, %method, path, result,
-            people = people.join(" "),
-            details = details.join(" "),
-            trace_id = format_trace_id(self.trace),
-            "request by staff"
-        );
+        let nobody = people.is_empty().then_some(&people[..]);
+        for people in people.chunks(PEOPLE_PER_LINE).chain(nobody) {
+            tracing::info!(
+                target: AUDIT_TARGET,
+                author, role, tenant, %method, path, result,
+                people = people.join(" "),
+                details = details.join(" "),
+                trace_id = format_trace_id(self.trace),
+                "request by staff"
+            );
+        }
     }
+}
+
+/// Parses a body that is in memory, and gives it back. Invalid JSON is `null`.
+async fn read_json(body: Body) -> (Value, Body) {
+    let bytes = to_bytes(body, usize::MAX).await.unwrap_or_default();
+    (serde_json::from_slice(&bytes).unwrap_or_default(), bytes.into())
 }
 
 fn party(text: &str) -> Option<Party> {

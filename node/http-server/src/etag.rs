@@ -12,15 +12,18 @@ pub fn conditional_json<V: Sendable>(headers: &HeaderMap, value: &V) -> Reply {
     let body = serde_json::to_vec(value).unwrap_or_default();
     let tag = format!("\"{:016x}\"", frozen_hash(&body));
     let is_known = matches_if_none_match(headers, &tag);
-    let tag = [(header::ETAG, tag), (header::CACHE_CONTROL, "private, no-cache".to_owned())];
+    // The tag is weak, because it also names the compressed response.
+    let tag = [
+        (header::ETAG, format!("W/{tag}")),
+        (header::CACHE_CONTROL, "private, no-cache".to_owned()),
+    ];
     if is_known {
         return Ok((StatusCode::NOT_MODIFIED, tag).into_response());
     }
     Ok((tag, [(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 
-/// Returns true if `If-None-Match` names this tag. Proxies that compress a response mark its tag as
-/// weak (`W/`).
+/// Returns true if `If-None-Match` names this tag. The comparison is weak, and ignores `W/`.
 fn matches_if_none_match(headers: &HeaderMap, tag: &str) -> bool {
     let lists = headers.get_all(header::IF_NONE_MATCH).iter().filter_map(|list| list.to_str().ok());
     lists.flat_map(|list| list.split(',')).map(str::trim).any(|known| {
@@ -45,7 +48,9 @@ mod tests {
         assert_eq!(first.status(), StatusCode::OK);
         assert_eq!(first.headers()[header::CONTENT_TYPE], "application/json");
         let tag = first.headers()[header::ETAG].to_str().unwrap();
-        for known in [tag.to_owned(), format!("W/{tag}"), format!("\"other\", {tag}"), "*".into()] {
+        for known in
+            [tag.to_owned(), tag.replace("W/", ""), format!("\"other\", {tag}"), "*".into()]
+        {
             let response = request(&known);
             assert_eq!(response.status(), StatusCode::NOT_MODIFIED, "{known}");
             assert_eq!(response.headers()[header::ETAG], tag);

@@ -11,18 +11,19 @@ use super::proxies::client_address;
 use super::request_trace::Untraced;
 use super::state::HttpState;
 use super::{guard, subprotocol};
-use crate::auth::{TokenError, Verifier};
+use crate::auth::{Identity, TokenError, Verifier};
 use actors::deps::Context;
 use axum::RequestExt as _;
 use axum::extract::{MatchedPath, RawPathParams, Request};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
+use domain::logins::is_device_removed;
 use forwarding::net::connections::ConnectionPermit;
 use forwarding::router::scope::check_visible;
 use proto::code::{Code, Refusal};
 use proto::record::Key;
 use proto::record::people::party::Party;
-use proto::rpc::{GetBooking, GetTrip};
+use proto::rpc::{GetBooking, GetLogins, GetTrip};
 use proto::{OfferId, PaymentId, Scope};
 use std::fmt::Display;
 use std::str::FromStr;
@@ -97,6 +98,9 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
             request = Box::pin(audit.note_request(request)).await;
         }
         endpoint.check_query(request.uri())?;
+        if !request.method().is_safe() && !access.any_device {
+            Box::pin(check_device(http, &principal)).await?;
+        }
         let _read = if is_sheddable { guard::admit_sheddable(http).await? } else { None };
         Ok::<_, Problem>(endpoint.run(request, state).await)
     };
@@ -111,6 +115,22 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
     // For the metrics of app versions.
     response.extensions_mut().insert(identity);
     Ok(response)
+}
+
+/// Refuses a change from a rider's device that was removed after it got its token. Otherwise the
+/// previous holder of a number could book for 12 more hours on the card that a namesake saves. This
+/// reads the rider's partition, because the document `revoked` has no room for every sign-up.
+async fn check_device(http: &HttpState, principal: &Principal) -> Result<(), Problem> {
+    let Some(token) = principal.token() else { return Ok(()) };
+    let (Identity::Rider(_), Some(invited_at)) = (token.identity, token.device_invited_at) else {
+        return Ok(());
+    };
+    let context = http.router.internal_context(REQUEST_TIMEOUT_MS);
+    let logins = http.router.send(GetLogins { person: token.grant.holder }, context).await.result?;
+    if is_device_removed(&logins, invited_at, token.grant.generation) {
+        return Err(unauthenticated(&TokenError::Revoked).into());
+    }
+    Ok(())
 }
 
 /// The gate of the emergency service. That service starts before the rest of the node, and has its own

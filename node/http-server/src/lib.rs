@@ -55,3 +55,9 @@ pub async fn no_such_path(uri: axum::http::Uri) -> Problem {
 pub async fn no_such_method(method: axum::http::Method, uri: axum::http::Uri) -> Problem {
     Refusal::new(Code::NoSuchMethod, format!("{} does not support {method}", uri.path())).into()
 }
+
+/// Returns the layer that compresses pages and tiles with gzip. The rest of the API goes without it:
+/// compression can leak the secrets in a response (BREACH), and delays the events of a stream.
+pub fn compression() -> tower_http::compression::CompressionLayer {
+    tower_http::compression::CompressionLayer::new()
+}

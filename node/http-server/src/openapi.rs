@@ -20,6 +20,17 @@ pub struct IdempotencyHeader {
     key: Option<String>,
 }
 
+/// The same header for a request that moves money, which is refused without it.
+#[derive(IntoParams)]
+#[into_params(parameter_in = Header)]
+#[expect(dead_code, reason = "see `IdempotencyHeader`")]
+pub struct RequiredIdempotencyHeader {
+    /// A key that the client chooses, the same for every retry of a request. Without it, a retry
+    /// would move the money twice. `X-Idempotency-Key` can take its place.
+    #[param(rename = "Idempotency-Key", min_length = 1, max_length = 255)]
+    key: String,
+}
+
 /// The header with which a driver's phone asks for its copy of the trip.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]

@@ -128,6 +128,8 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::PaymentSettled
         | Code::BillDecided
         | Code::TipClosed
+        | Code::NameMismatch
+        | Code::CardDigitsRequired
         | Code::RefundTooLarge
         | Code::RefundProcessing
         | Code::IncidentRaisedAgain

@@ -24,7 +24,7 @@ use http_server::response::{Json, Reply};
 use proto::record::people::party::Party;
 use proto::{DriverId, RiderId};
 
-access!(flags: RIDER | DRIVER | GATEWAY, Filtered);
+access!(flags: RIDER | DRIVER | GATEWAY, Filtered, any_device);
 /// Returns the values of all flags for a person and a place.
 ///
 /// Send the `ETag` of the last response as `If-None-Match`. The response is 304 if nothing has
@@ -57,7 +57,7 @@ pub(crate) async fn flags(
     }
 }
 
-access!(flag: RIDER | DRIVER | GATEWAY, Filtered);
+access!(flag: RIDER | DRIVER | GATEWAY, Filtered, any_device);
 /// Returns the value of a flag for a person and a place.
 #[utoipa::path(
     post,

@@ -6,7 +6,8 @@ pub(crate) mod examples;
 pub(crate) mod formats;
 
 pub(crate) use http_server::openapi::{
-    BackupHeader, DriverHeader, IdempotencyHeader, Operations, PartyHeaders, RiderHeader,
+    BackupHeader, DriverHeader, IdempotencyHeader, Operations, PartyHeaders,
+    RequiredIdempotencyHeader, RiderHeader,
 };
 
 use axum::http::StatusCode;
@@ -117,6 +118,7 @@ endpoints! {
     Logins: RiderNotFound DriverNotFound;
     RemoveLogins: RiderNotFound DriverNotFound TooManyRevocations;
     Revoke: TooManyRevocations;
+    RedeemSignUp: NameMismatch CardDigitsRequired;
     RevokeLinks: BookingNotFound BookingEnded;
     Track: NoSuchPath;
     ReadLinkedBill: NoSuchPath;

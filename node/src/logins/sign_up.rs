@@ -20,20 +20,22 @@ use axum::response::IntoResponse;
 use connectors::notifications::links::append_link;
 use connectors::notifications::phone_numbers::InternationalNumber;
 use connectors::notifications::{Budget, Channel as _, Failed, Notification, Recipient, TEXT_MAX};
-use domain::logins::{KnownRider, SIGN_UP_TTL_MS, known_rider};
+use domain::logins::SIGN_UP_TTL_MS;
+use domain::logins::sign_up::{Answers, Choice, choose_rider};
 use domain::notifications::Message;
-use forwarding::router::scan::{RidersByPhone, unread};
+use forwarding::router::scan::unread;
 use http_server::access;
 use http_server::extractors::{JsonBody, QueryParams};
 use http_server::problem::Problem;
 use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
-use proto::record::command::Command;
-use proto::record::logins::{Digest, Logins, LoginsChange};
+use proto::record::command::{Command, RiderChanges};
+use proto::record::logins::{Digest, LoginsChange};
+use proto::record::notifications::ContactsChange;
 use proto::record::people::party::Party;
-use proto::record::{CityId, Phone, Profile, Rider};
-use proto::rpc::Submit;
-use proto::{RiderId, Scope, Tenancy, WallMs};
+use proto::record::{CityId, Phone, Profile};
+use proto::rpc::{GetReach, Submit};
+use proto::{RiderId, Scope, Tenancy};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use tokio::time::timeout;
@@ -164,9 +166,13 @@ access!(redeem: signed);
 /// The device must store its secret before, because only a repeat with the same secret succeeds. It then exchanges
 /// that secret at `POST /v1/tokens`.
 ///
-/// Numbers get new owners. So the link opens a known rider only if they rode, booked or signed up with that number within 30 days,
-/// and have no card, wallet, account, `external_id` or lock-out. Otherwise it registers a new rider. If a rider with this number has a ban or a
-/// debt, the response is `FORBIDDEN`. A used, expired or invented link gets `UNAUTHENTICATED`.
+/// Numbers get new holders. So the link opens a known rider only if the first word of `name` matches,
+/// and `card_last4` too if they have a saved card. Their other devices are then signed out. After a
+/// 409, the link stays valid for another try.
+///
+/// `FORBIDDEN` means that the person must call the office: the number has a ban, has had five wrong
+/// answers today, or has a debt or an active rider that the person has not identified as theirs. A
+/// used, expired or invented link gets `UNAUTHENTICATED`.
 #[utoipa::path(
     post,
     path = "/v1/sign-up/redeem",
@@ -174,79 +180,137 @@ access!(redeem: signed);
     tag = "sign-in",
     security(()),
     request_body = SignUpRedemption,
-    responses((status = 201, description = "The rider", body = SignedUp), openapi::Operations),
+    responses((status = 201, description = "The rider", body = SignedUp), openapi::RedeemSignUp),
 )]
 pub(super) async fn redeem(
     State(app): State<App>,
     request: AnonymousRequest,
     sent: JsonBody<SignUpRedemption>,
 ) -> Reply {
-    let SignUpRedemption { code, secret, name } = sent.value;
-    let invalid = || {
-        Refusal::new(Code::Unauthenticated, "this link is used or has expired; request a new one")
-    };
+    let SignUpRedemption { code, secret, name, card_last4, is_new } = sent.value;
     let now = app.clock.wall();
     let Some(link) = app.links.open_sign_up(&code).filter(|it| now.since(it.at) < SIGN_UP_TTL_MS)
     else {
         request.admit_stranger()?;
-        return Err(invalid().into());
+        return Err(invalid_link().into());
     };
     check_secret(&secret)?;
     let name = name.check("name")?;
+    let card_last4 = card_last4.check("card_last4")?.map(|digits| digits.to_string());
     // Each redemption searches all riders.
     app.links.admit_redemption(&link)?;
     let firm =
         Firm::of(&app, Some(link.city.0))?.filter(|it| it.is_open(&app)).ok_or_else(closed)?;
     let context = Context { scope: firm.scope, ..request.context };
-    let home = app.channels.calling_code(firm.tenant.as_deref());
-    let number = InternationalNumber::parse(&link.phone.0, None).ok_or_else(invalid)?;
-    let known = app.router.riders_by_phone(context, &number, home).await?;
-    // The id follows from the link, so that a repeat finds the same new rider.
-    let new = RiderId::from_raw(firm.scope.place(link.nonce));
-    let rider = choose_rider(&known, link.at, now)?.unwrap_or(new);
-    if rider == new && known.riders.iter().all(|(it, _)| it.id != new) {
-        app.disk_reserve.check()?;
-        let profile = Profile { phone: Some(link.phone), ..Profile::default() };
-        let command = Box::new(Command::RegisterRider { rider, external_id: None, name, profile });
-        app.router
-            .send(Submit { command, idempotency: None }, context)
-            .await
-            .result
-            .map_err(unread)?;
-    }
-    let owner = LoginOwner::party(Party::Rider(rider));
-    let change = LoginsChange::SignUp { link_at: link.at, secret: Digest::of(&secret) };
+    let secret = Digest::of(&secret);
+    let answers = Answers { name: &name, card_last4: card_last4.as_deref(), is_new };
+    let redemption = Redemption { app: &app, context, link: &link, secret };
+    let owner = LoginOwner::party(Party::Rider(redemption.prepare_rider(&firm, answers).await?));
+    // This uses up the link. It comes last, so that a retry completes the steps before it.
+    let change = LoginsChange::SignUp { link_at: link.at, secret };
     let added = owner.change(&app, context, change, min_generation(&app, owner.person)).await;
-    added.map_err(|refusal| if refusal.code.retryable() { refusal } else { invalid() })?;
-    let has_earlier_record = rider == new && known.riders.iter().any(|(it, _)| it.id != new);
-    Ok((StatusCode::CREATED, Json(SignedUp { person: owner.id, has_earlier_record }))
-        .into_response())
+    added.map_err(|refusal| if refusal.code.retryable() { refusal } else { invalid_link() })?;
+    let signed_up = SignedUp { person: owner.id, has_earlier_record: false };
+    Ok((StatusCode::CREATED, Json(signed_up)).into_response())
 }
 
-/// Returns the known rider whom a link opens, or `None` if it makes a new one.
-fn choose_rider(
-    known: &RidersByPhone,
-    link_at: WallMs,
-    now: WallMs,
-) -> Result<Option<RiderId>, Refusal> {
-    // The rider who has used this link, or a later one, decides whether the request is a repeat.
-    if let Some((rider, _)) =
-        known.riders.iter().find(|(_, it)| it.sign_up_link_at >= Some(link_at))
-    {
-        return Ok(Some(rider.id));
+fn invalid_link() -> Refusal {
+    Refusal::new(Code::Unauthenticated, "this link is used or has expired; request a new one")
+}
+
+fn call_the_office() -> Refusal {
+    Refusal::new(Code::Forbidden, "this number cannot sign up here; call the office")
+}
+
+/// One attempt of a device to redeem a link.
+struct Redemption<'a> {
+    app: &'a App,
+    context: Context,
+    link: &'a SignUpLink,
+    secret: Digest,
+}
+
+impl Redemption<'_> {
+    /// Finds or registers the rider who gets the device. Each of its steps can be repeated.
+    async fn prepare_rider(&self, firm: &Firm, answers: Answers<'_>) -> Result<RiderId, Refusal> {
+        let Self { app, context, link, .. } = *self;
+        let home = app.channels.calling_code(firm.tenant.as_deref());
+        let number = InternationalNumber::parse(&link.phone.0, None).ok_or_else(invalid_link)?;
+        let known = app.router.riders_by_phone(context, &number, home).await?;
+        // The rider who has used this link, or a later one, decides whether the request is a repeat.
+        let used = known.riders.iter().find(|(_, logins)| logins.sign_up_link_at >= Some(link.at));
+        if let Some((rider, _)) = used {
+            return Ok(rider.id);
+        }
+        // A backup region has copies of the riders, but knows neither their rides nor their debts.
+        let is_backup = app.documents.current().check_serves_city(link.city).is_err();
+        if known.has_more || is_backup && !known.riders.is_empty() {
+            return Err(call_the_office());
+        }
+        if known.is_partial {
+            return Err(unread(Code::Retry.into()));
+        }
+        let choice = choose_rider(&known.riders, answers, app.clock.wall());
+        let choice = app.links.failed_sign_ups.lock().limit(&link.phone, choice, app.clock.mono());
+        let name = answers.name.to_owned();
+        match choice {
+            Choice::Open(rider) => self.remove_other_devices(rider).await.map(|()| rider),
+            Choice::OpenCaller(rider) => {
+                let changes = RiderChanges { name: Some(name), ..RiderChanges::default() };
+                self.submit(Command::ChangeRider { rider, changes }).await?;
+                self.remove_other_devices(rider).await.map(|()| rider)
+            }
+            Choice::Register { previous_holders } => self.register(name, previous_holders).await,
+            Choice::AskForDigits | Choice::WrongDigits => Err(Code::CardDigitsRequired.into()),
+            Choice::WrongName => Err(Code::NameMismatch.into()),
+            Choice::ReferToOffice => Err(call_the_office()),
+        }
     }
-    let is = |wanted| {
-        move |(rider, logins): &&(Rider, Logins)| known_rider(rider, logins, now) == wanted
-    };
-    if known.has_more || known.riders.iter().any(|it| is(KnownRider::ReferToOffice)(&it)) {
-        return Err(Refusal::new(
-            Code::Forbidden,
-            "this number cannot sign up here; call the office",
-        ));
+
+    async fn register(
+        &self,
+        name: String,
+        previous_holders: Vec<RiderId>,
+    ) -> Result<RiderId, Refusal> {
+        self.app.disk_reserve.check()?;
+        // The id follows from the link, so that a retry finds the same new rider.
+        let new = RiderId::from_raw(self.context.scope.place(self.link.nonce));
+        // This also locks them out. Strangers must not fill the document `revoked`, so the lock-out is
+        // not published there, and the gate checks the device instead.
+        for rider in previous_holders.into_iter().filter(|rider| *rider != new) {
+            let changes = RiderChanges { phone: Some(None), ..RiderChanges::default() };
+            self.submit(Command::ChangeRider { rider, changes }).await?;
+        }
+        let profile = Profile { phone: Some(self.link.phone.clone()), ..Profile::default() };
+        self.submit(Command::RegisterRider { rider: new, external_id: None, name, profile })
+            .await?;
+        Ok(new)
     }
-    if known.is_partial {
-        return Err(unread(Code::Retry.into()));
+
+    /// Signs a rider's devices out and ends their pushes, so that namesakes cannot go on sharing a
+    /// record. A lock-out would do both, but would also bar all later sign-ups.
+    async fn remove_other_devices(&self, rider: RiderId) -> Result<(), Refusal> {
+        let Self { app, context, link, secret } = *self;
+        let party = Party::Rider(rider);
+        let owner = LoginOwner::party(party);
+        let logins = owner.logins(app, context).await?;
+        if logins.sign_up_link_at >= Some(link.at) {
+            return Ok(()); // A concurrent request has used the link.
+        }
+        for device in logins.devices.iter().filter(|device| device.secret != secret) {
+            owner
+                .change(app, context, LoginsChange::SignOut { secret: device.secret }, None)
+                .await?;
+        }
+        for device in app.router.send(GetReach { party }, context).await.result?.contacts.devices {
+            let change = Box::new(ContactsChange::RemoveDevice { id: device.id, token: None });
+            self.submit(Command::ChangeContacts { party, change }).await?;
+        }
+        Ok(())
     }
-    let open = known.riders.iter().filter(is(KnownRider::Open)).map(|(rider, _)| rider);
-    Ok(open.max_by_key(|rider| rider.last_trip.map(|last| last.trip.created_at())).map(|it| it.id))
+
+    async fn submit(&self, command: Command) -> Result<(), Refusal> {
+        let request = Submit { command: Box::new(command), idempotency: None };
+        self.app.router.send(request, self.context).await.result.map(drop).map_err(unread)
+    }
 }

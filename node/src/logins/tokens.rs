@@ -9,8 +9,8 @@ use actors::ReadPermit;
 use actors::deps::Context;
 use api::{DeviceSecret, IssuedToken};
 use axum::extract::{FromRequestParts, State};
-use axum::http::StatusCode;
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use domain::logins::device;
 use forwarding::net::connections::ClientAddress;
@@ -21,6 +21,7 @@ use http_server::guard::admit_sheddable;
 use http_server::problem::Problem;
 use http_server::proxies::client_address;
 use http_server::response::{Json, Reply};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::code::{Code, Refusal};
 use proto::record::logins::{Digest, Logins, LoginsChange};
 use std::ops::RangeInclusive;
@@ -30,6 +31,8 @@ use std::ops::RangeInclusive;
 const PARTY_TOKEN_TTL_MS: u64 = 12 * 60 * 60 * 1_000;
 /// Lifetime of a staff token, in milliseconds.
 const STAFF_TOKEN_TTL_MS: u64 = 15 * 60 * 1_000;
+/// The longest lifetime that browsers allow a cookie, in seconds: 400 days.
+const COOKIE_MAX_AGE_S: u32 = 400 * 24 * 60 * 60;
 /// The length of a secret, in bytes. 128 bits take 32 hex digits.
 const SECRET_LEN: RangeInclusive<usize> = 32..=128;
 
@@ -87,6 +90,9 @@ access!(issue: signed);
 /// token of a rider or driver every hour, and that of staff every five minutes.
 ///
 /// A used, expired or invented invitation and a removed device all get the same `UNAUTHENTICATED`.
+///
+/// With an `Origin` header, a rider or driver also gets their secret as a cookie, from which a page
+/// can restore its login. No endpoint reads that cookie.
 #[utoipa::path(
     post,
     path = "/v1/tokens",
@@ -99,13 +105,33 @@ access!(issue: signed);
 pub(super) async fn issue(
     State(app): State<App>,
     request: AnonymousRequest,
+    headers: HeaderMap,
     sent: JsonBody<DeviceSecret>,
 ) -> Reply {
     check_secret(&sent.value.secret)?;
-    let issued = sign_in(&app, &request, sent.value).await;
+    let issued = sign_in(&app, &request, &sent.value).await;
     let issued =
         issued.map_err(|no| if no.code.retryable() { no } else { invalid_credentials() })?;
-    Ok((StatusCode::CREATED, Json(issued)).into_response())
+    let cookie =
+        backup_cookie(&issued, &sent.value.secret).filter(|_| headers.contains_key(header::ORIGIN));
+    let cookie = cookie.map(|cookie| [(header::SET_COOKIE, cookie)]);
+    Ok((StatusCode::CREATED, cookie, Json(issued)).into_response())
+}
+
+/// Returns the cookie that keeps a login through Safari's eviction. After a week without a visit,
+/// Safari deletes what scripts have stored, but not the cookies that a server has set.
+///
+/// It is not `HttpOnly`, because the page reads it, and deletes it when signing out offline. Staff
+/// get none, because they come daily and share computers.
+fn backup_cookie(issued: &IssuedToken, secret: &str) -> Option<String> {
+    let IssuedToken { role, person, .. } = issued;
+    let secret = utf8_percent_encode(secret, NON_ALPHANUMERIC);
+    matches!(role.as_str(), "rider" | "driver").then(|| {
+        format!(
+            "__Host-hansom-{role}={person}.{secret}; Secure; SameSite=Lax; Path=/; \
+             Max-Age={COOKIE_MAX_AGE_S}"
+        )
+    })
 }
 
 /// Returns the owner and the logins that a request names. Refuses a stranger whose address is over the rate limit.
@@ -127,10 +153,10 @@ async fn find_logins(
 async fn sign_in(
     app: &App,
     request: &AnonymousRequest,
-    sent: DeviceSecret,
+    sent: &DeviceSecret,
 ) -> Result<IssuedToken, Refusal> {
     let (holder, logins) =
-        find_logins(app, request, &sent).await?.ok_or_else(invalid_credentials)?;
+        find_logins(app, request, sent).await?.ok_or_else(invalid_credentials)?;
     let (context, secret) = (request.context, Digest::of(&sent.secret));
     let (invited_at, redeem) = match device(&logins, secret) {
         Some(device) => (device.invited_at, None),
@@ -158,7 +184,7 @@ async fn sign_in(
         Some(verifier) => {
             let no_key = || Refusal::new(Code::NotReady, "this node has no key to sign tokens");
             let (token, until) = verifier
-                .issue((role, tenant.as_deref()), &holder.id, generation, for_ms)
+                .issue(role, tenant.as_deref(), &holder.id, generation, invited_at, for_ms)
                 .ok_or_else(no_key)?;
             // The revocation may be known here before the removal of the device is.
             if verifier.identify(&token) == Err(TokenError::Revoked) {

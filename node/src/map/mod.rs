@@ -10,5 +10,10 @@ use http_server::routes;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    routes![places::search, route::route, tiles::info, tiles::tile]
+    routes![places::search, route::route, tiles::info]
+}
+
+/// Returns the endpoint for tiles, whose responses are compressed.
+pub(crate) fn tile_routes() -> Routes {
+    routes![tiles::tile]
 }

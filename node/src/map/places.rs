@@ -22,7 +22,7 @@ const RESULTS_MAX: usize = 8;
 /// A position is named after a place of the firm within this distance, in metres.
 const NAMED_PLACE_RADIUS_M: f64 = 40.0;
 
-access!(search: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, metered, unaudited, sheddable);
+access!(search: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, metered, unaudited, sheddable, any_device);
 /// Searches for addresses and named places.
 ///
 /// The text has the beginnings of the words of a name, and may add a house number, district, town or postcode.

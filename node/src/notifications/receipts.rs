@@ -26,8 +26,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The topics whose events can lead to a mail: a bill, a fee, a request to pay or object, a receipt or a refund.
-const TOPICS: [&str; 5] =
-    ["trip.completed", "trip.cancelled", "payment.waiting", "payment.paid", "payment.refunded"];
+const TOPICS: [&str; 6] = [
+    "trip.completed",
+    "trip.cancelled",
+    "payment.waiting",
+    "payment.failed",
+    "payment.paid",
+    "payment.refunded",
+];
 /// The longest time for one event: its mail may wait for others, each of which has ten minutes.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(40 * 60);
 /// The longest pause after errors, in milliseconds.

@@ -72,7 +72,7 @@ access!(adjust: SUPPORT | ACCOUNTANT, Driver);
     path = "/v1/drivers/{id}/adjustments",
     operation_id = "adjust_balance",
     tag = "payments",
-    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
+    params(("id" = DriverId, Path), openapi::RequiredIdempotencyHeader),
     request_body = NewAdjustment,
     responses(
         (status = 201, description = "The balances after it", body = DriverBalances),

@@ -13,15 +13,19 @@ use forwarding::router::Served;
 use http_server::access;
 use http_server::extractors::{Id, JsonBody, RequestContext};
 use http_server::response::Reply;
+use proto::code::Refusal;
+use proto::machine::Level;
 use proto::record::command::Command;
+use proto::record::payments::PaymentState;
 use proto::rpc::SettleBill;
 use proto::{Code, PaymentId};
 
 access!(object: RIDER | GATEWAY | STAFF, Payment);
-/// Objects to a waiting bill.
+/// Objects to a waiting or failed bill.
 ///
-/// This stops the deadline in `charge_at_ms`, and the bill waits until the office settles it. The payer can still pay
-/// it. Staff record an objection that they get in another way, such as by phone. A repeat changes nothing.
+/// A waiting bill loses its deadline in `charge_at_ms`, and waits until the office settles it. A
+/// failed bill remains a debt until then. The payer can still pay either. Staff record an objection
+/// that they get in another way, such as by phone. A repeat changes nothing.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/objection",
@@ -36,11 +40,20 @@ pub(crate) async fn object(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    charges::read(&app, &call, payment).await.value()?;
-    let command = Command::ObjectToBill { payment };
+    let known = charges::read(&app, &call, payment).await.value()?;
+    let command = objection(&app, &known.payment)?;
     let served = app.router.submit(command, call.idempotency(&sent), call.context()).await;
     // The payment exists, so a command misses it only if it is closed and in the archive.
     call.respond(StatusCode::OK, decided_if(Code::PaymentNotFound, served), views::bare_payment)
+}
+
+/// Returns the command that objects to a bill. Fails with `NOT_READY` for a failed bill while nodes
+/// of 0.1.0 run.
+pub(super) fn objection(app: &App, bill: &proto::record::Payment) -> Result<Command, Refusal> {
+    if matches!(bill.state, PaymentState::Failed(_)) {
+        app.cluster_info.require_level(Level::SECOND)?;
+    }
+    Ok(Command::ObjectToBill { payment: bill.id })
 }
 
 access!(settle: SUPPORT | ACCOUNTANT, Payment);
@@ -54,7 +67,7 @@ access!(settle: SUPPORT | ACCOUNTANT, Payment);
     path = "/v1/payments/{id}/settlement",
     operation_id = "settle_bill",
     tag = "payments",
-    params(("id" = PaymentId, Path), openapi::IdempotencyHeader),
+    params(("id" = PaymentId, Path), openapi::RequiredIdempotencyHeader),
     request_body = NewSettlement,
     responses((status = 200, description = "The payment", body = Payment), openapi::SettleBill),
 )]

@@ -145,7 +145,7 @@ access!(refund: SUPPORT, Payment);
     path = "/v1/payments/{id}/refunds",
     operation_id = "refund_payment",
     tag = "payments",
-    params(("id" = PaymentId, Path), openapi::IdempotencyHeader),
+    params(("id" = PaymentId, Path), openapi::RequiredIdempotencyHeader),
     request_body = NewRefund,
     responses((status = 201, description = "The refund", body = Refund), openapi::RefundPayment),
 )]

@@ -19,15 +19,14 @@ use http_server::gate::bearer;
 use http_server::problem::{Problem, invalid_link};
 use http_server::response::{Json, Reply};
 use proto::code::Code;
-use proto::record::command::Command;
-use proto::record::payments::{PaymentState, Wait};
+use proto::record::payments::PaymentState;
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Bill;
 use proto::record::{Payment, Trip};
 use proto::rpc::{GetPayments, GetTrip, LookUpPayment, PayAgain, PaymentReply, Rpc};
 
-/// How long a link outlasts the wait of its bill, in milliseconds since the last attempt or the payment's end. In
-/// that week, the payer can see the result, and try a declined card again.
+/// A link works while its bill waits or has failed, and then for a week, so that the payer can see
+/// the result. In milliseconds.
 const VALID_AFTER_DECISION_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 
 /// The records that the bearer token of a request opens.
@@ -46,7 +45,8 @@ impl FromRequestParts<App> for PaymentLink {
         let payment =
             found.result.map_err(without_details)?.pop().ok_or_else(invalid_link)?.payment;
         let age_ms = app.clock.wall().since(payment.settled_at.unwrap_or(payment.tried_at));
-        if !matches!(payment.state, PaymentState::Waiting(_)) && age_ms > VALID_AFTER_DECISION_MS {
+        let is_open = matches!(payment.state, PaymentState::Waiting(_) | PaymentState::Failed(_));
+        if !is_open && age_ms > VALID_AFTER_DECISION_MS {
             return Err(invalid_link().into());
         }
         let trip = app.router.send(GetTrip { trip: id.trip() }, context).await;
@@ -128,7 +128,8 @@ pub(crate) async fn look_up(State(app): State<App>, link: PaymentLink) -> Reply 
 access!(object: signed);
 /// Objects to the bill of a payment link.
 ///
-/// The bill loses its deadline, and waits for the office. The payer can still pay it. A repeat changes nothing.
+/// A waiting bill loses its deadline, and a failed one remains a debt. The office then checks it.
+/// The payer can still pay it. A repeat changes nothing.
 #[utoipa::path(
     post,
     path = "/v1/payment-link/objection",
@@ -137,7 +138,7 @@ access!(object: signed);
     responses((status = 200, description = "The bill", body = LinkedBill), openapi::ObjectToLinkedBill),
 )]
 pub(crate) async fn object(State(app): State<App>, link: PaymentLink) -> Reply {
-    let command = Command::ObjectToBill { payment: link.payment.id };
+    let command = super::bills::objection(&app, &link.payment)?;
     let context = app.router.internal_context(REQUEST_TIMEOUT_MS);
     let served = app.router.submit(command, None, context).await;
     let objected = super::bills::decided_if(Code::PaymentNotFound, served).result?;
@@ -165,7 +166,7 @@ fn view(app: &App, payment: Payment, trip: Trip) -> LinkedBill {
         quoted_minor: trip.quote.baseline().price_minor,
         currency: payment.currency.to_string(),
         charge_at_ms: views::charge_at_ms(state),
-        objected: state == PaymentState::Waiting(Wait::Objected),
+        objected: payment.has_open_objection(),
         payment_method: payment.collection.name().to_owned(),
         card: payment.card.map(card),
         redirect_url: None,

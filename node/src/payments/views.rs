@@ -32,7 +32,7 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
         reason: if let PaymentState::Failed(why) = state { Some(failure(why)) } else { None },
         review_reason: payment.review.map(review_reason),
         charge_at_ms: charge_at_ms(state),
-        objected: state == PaymentState::Waiting(Wait::Objected),
+        objected: payment.has_open_objection(),
         total_minor,
         billed_minor: payment.billed_minor,
         refunded_minor: refunds.map_or(0, |refunds| refunds.refunded_minor),

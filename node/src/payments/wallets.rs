@@ -63,7 +63,7 @@ access!(change: GATEWAY | ACCOUNTANT, Rider);
     path = "/v1/riders/{id}/wallet",
     operation_id = "change_wallet",
     tag = "payments",
-    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
+    params(("id" = RiderId, Path), openapi::RequiredIdempotencyHeader),
     request_body = WalletChange,
     responses((status = 201, description = "The balances after it", body = RiderBalances), openapi::ChangeWallet),
 )]

@@ -43,7 +43,7 @@ const CARS_MAX: u16 = 8;
 /// How far the cells of these cars may be away, in metres.
 const CARS_RADIUS_M: u32 = 3_000;
 
-access!(quote: RIDER | GATEWAY | DISPATCHER, Filtered, metered, unaudited);
+access!(quote: RIDER | GATEWAY | DISPATCHER, Filtered, metered, unaudited, any_device);
 /// Returns the prices of a ride with each vehicle class that its city offers, and that has enough seats.
 ///
 /// Send the `quote` of the selected ride with the booking. The bill then keeps its prices.

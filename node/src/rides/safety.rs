@@ -14,7 +14,7 @@ use proto::rpc::AnswerSafetyCheck;
 /// Timeout of an answer, in milliseconds: the cluster looks for the car and stores an incident.
 const REQUEST_TIMEOUT_MS: u32 = 2_000;
 
-access!(answer_safety_check: RIDER | GATEWAY, Trip);
+access!(answer_safety_check: RIDER | GATEWAY, Trip, any_device);
 /// Takes the answer of a rider whom the app has asked whether they are safe.
 ///
 /// The stream of the booking and a push tell the app to ask (`SAFETY_CHECK`). If the rider is not

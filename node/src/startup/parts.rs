@@ -107,6 +107,11 @@ impl NodeParts {
     pub(crate) async fn start_actors(self: Arc<Self>) {
         let partitions = self.ledger.partitions();
         self.router.set_partitions(partitions.clone());
+        let level: actors::deps::ClusterLevel = Arc::new({
+            let known = self.ledger.watch_cluster_info();
+            move || known.borrow().cluster.level
+        });
+        self.emergencies.sos.attach_ledger(partitions.clone(), Arc::clone(&level));
         // The first decisions must already follow the current documents.
         tokio::join!(self.wait_for_leaders(&partitions), self.documents.wait_until_current());
         // Another region may have taken the cities while this node was down.
@@ -152,10 +157,7 @@ impl NodeParts {
             may_have_left: Arc::new(move |city| {
                 documents.current().drivers_may_be_elsewhere(city, clock.wall())
             }),
-            level: Arc::new({
-                let known = self.ledger.watch_cluster_info();
-                move || known.borrow().cluster.level
-            }),
+            level,
             recovered_at: Arc::new({
                 let known = self.ledger.watch_cluster_info();
                 move || known.borrow().cluster.recovery.map(|recovery| recovery.at)

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use emergency::endpoints::SosApp;
 use futures_util::stream;
 use http_server::web_origin::WebOrigin;
-use http_server::{cors, guard, no_such_method, no_such_path};
+use http_server::{compression, cors, guard, no_such_method, no_such_path};
 use std::convert::Infallible;
 use std::future::ready;
 use std::sync::{Arc, LazyLock};
@@ -75,7 +75,7 @@ pub(crate) fn endpoints(
     });
     let router = api
         .merge(emergencies)
-        .merge(site.routes(&PAGES))
+        .merge(site.routes(&PAGES).merge(map::tile_routes().into_router()).layer(compression()))
         .merge(documentation(app.http.verifier.is_some()))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
@@ -119,7 +119,7 @@ pub fn document() -> utoipa::openapi::OpenApi {
     let whole = Api::openapi().merge_from(Messages::openapi());
     let whole = whole.merge_from(emergency::endpoints::routes().into_openapi());
     let whole = whole.merge_from(EventTypes::openapi());
-    let mut api = whole.merge_from(routes().into_openapi());
+    let mut api = whole.merge_from(routes().merge(map::tile_routes()).into_openapi());
     formats::complete(&mut api);
     examples::add(&mut api);
     api

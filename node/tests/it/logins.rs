@@ -378,3 +378,30 @@ async fn a_flood_from_its_address_does_not_lock_a_known_device_out() {
     firm.clock.stopped_during(flood).await;
     firm.node.stop().await;
 }
+
+#[tokio::test]
+async fn a_riders_browser_gets_a_backup_cookie_that_authorises_nothing() {
+    let firm = Firm::open("").await;
+    firm.set_staff(&[("sue", "support")]).await;
+    let ada = firm.rider("Ada", PHONE).await;
+    let browser = firm.node.with_header("origin", PUBLIC_URL);
+    let cookie_for = async |client: &Client, person: &str| {
+        let mut body = redeem_request(&firm.reveal(person).await, 1);
+        body["secret"] = json!(format!("{}; Path=/é", secret(1)));
+        let response = client.post("/v1/tokens", &body).await.expect(201);
+        response.headers.get("set-cookie").map(|cookie| cookie.to_str().unwrap().to_owned())
+    };
+    assert_eq!(cookie_for(&firm.node, &ada).await, None, "a native app");
+    assert_eq!(cookie_for(&browser, "sue").await, None, "staff");
+    let cookie = format!("__Host-hansom-rider={ada}.{}%3B%20Path%3D%2F%C3%A9", secret(1));
+    let attributes = "Secure; SameSite=Lax; Path=/; Max-Age=34560000";
+    assert_eq!(cookie_for(&browser, &ada).await, Some(format!("{cookie}; {attributes}")));
+
+    let with_cookie = browser.with_header("cookie", &cookie);
+    with_cookie.get(&format!("/v1/riders/{ada}")).await.expect(401);
+    with_cookie
+        .post("/v1/tokens", &json!({ "person": ada, "secret": secret(2) }))
+        .await
+        .expect(401);
+    firm.node.stop().await;
+}

@@ -74,6 +74,12 @@ async fn tiles_can_be_kept_and_one_address_gets_only_so_many() {
         (&json!("HIGHWAY"), &json!("Église Street"))
     );
     node.with_header("if-none-match", &tag).get(path).await.expect(304);
+    let browser = node.with_header("accept-encoding", "gzip");
+    browser.with_header("if-none-match", &tag).get(path).await.expect(304);
+    for (path, is_compressed) in [(path, true), ("/ride/", true), ("/v1/cluster", false)] {
+        let response = browser.request(&format!("GET {path}")).stream().await;
+        assert_eq!(response.headers().contains_key("content-encoding"), is_compressed, "{path}");
+    }
     for wrong in ["17/0/0", "2/4/0", "2/0/-1", "a/b/c", "200/0/0"] {
         node.get(&format!("/v1/map/{wrong}")).await.problem(400, "BAD_REQUEST");
     }

@@ -65,3 +65,39 @@ async fn only_the_payer_gets_the_link_that_objects_to_a_waiting_bill_and_pays_it
     assert_eq!(firm.sent.lock().iter().filter(|(_, text)| text.contains("/pay/")).count(), 1);
     firm.node.stop().await;
 }
+
+#[tokio::test]
+async fn a_report_of_unpaid_cash_reaches_the_payer_whose_objection_leaves_it_a_debt() {
+    let firm =
+        Firm::open(r#"--set=policy.payment_methods=["CASH"] --set=channels.sms.per_party_hour=2"#)
+            .await;
+    let ada = firm.rider("Ada", PAYER).await;
+    let dee = firm.driver("Dee", 0).await;
+    let office = firm.operator();
+    for _ in 0..2 {
+        // These use up the budget for messages about Ada's rides.
+        office.post("/v1/invitations", &json!({ "person": ada })).await.ok();
+    }
+    let booking = ride(0, 2_000, json!({}));
+    let trip = office.ride(&ada, &dee, &booking).await;
+    trip.step(&["start", "end"]).await;
+    trip.by_driver("cash").json(&json!({ "paid": false })).send().await.ok();
+
+    let sms = firm.sms(PAYER, "is unpaid").await;
+    let (_, link) = sms.split_once("/pay/#").unwrap();
+    let bill = send(&firm, link, OBJECT).await.ok();
+    assert!(bill["status"] == "FAILED" && bill["objected"] == true, "{bill}");
+    office.try_book(&ada, &booking).await.problem(402, "PAYMENT_DUE");
+
+    firm.clock.pass(2 * WEEK_S);
+    assert_eq!(send(&firm, link, READ).await.ok()["objected"], true);
+    let office = firm.operator();
+    let listed = office.complete("GET /v1/payments", &Value::Null).await["payments"][0].take();
+    assert_eq!(listed["objected"], true);
+    let settlement = format!("/v1/payments/{}/settlement", testkit::text(&listed["payment_id"]));
+    let waived = office.with_key("waive").post(&settlement, &json!({ "amount_minor": 0 })).await;
+    assert_eq!(waived.ok()["objected"], false);
+    office.book_with(&ada, &booking).await;
+    assert_eq!(firm.sent.lock().iter().filter(|(_, text)| text.contains("/pay/#")).count(), 1);
+    firm.node.stop().await;
+}

@@ -3,7 +3,7 @@
 use crate::firm::Firm;
 use crate::tracking::ride;
 use serde_json::{Value, json};
-use testkit::{Response, until};
+use testkit::{Client, Response, merged, until};
 
 const ADA: &str = "+14105550123";
 const SMS: &str = "--set=channels.sms.countries=['1'] --set=channels.sms.country_code='1' \
@@ -24,8 +24,17 @@ impl Firm {
     }
 
     async fn redeem(&self, code: &str, device: u32) -> Response {
-        let body = json!({ "code": code, "secret": format!("{device:032x}"), "name": "Noor" });
+        self.answer(code, device, json!({ "name": "Noor" })).await
+    }
+
+    async fn answer(&self, code: &str, device: u32, answers: Value) -> Response {
+        let body = merged(json!({ "code": code, "secret": format!("{device:032x}") }), answers);
         self.node.post("/v1/sign-up/redeem", &body).await
+    }
+
+    /// Returns a client with a new token of a device.
+    async fn device(&self, person: &str, device: u32) -> Client {
+        self.node.with_token(&self.renew(person, device).await.text("token"))
     }
 
     async fn sign_up(&self, phone: &str) -> Response {
@@ -63,7 +72,6 @@ async fn a_link_signs_in_one_device_within_a_quarter_of_an_hour() {
     let firm = Firm::open(SMS).await;
     let code = firm.sign_up_code(ADA).await;
     let first = firm.redeem(&code, 1).await.expect(201).json;
-    assert_eq!(first["has_earlier_record"], false);
     assert_eq!(firm.redeem(&code, 1).await.expect(201).json, first, "a repeat");
     firm.redeem(&code, 2).await.problem(401, "UNAUTHENTICATED");
     firm.redeem(&code[1..], 2).await.problem(401, "UNAUTHENTICATED");
@@ -77,44 +85,84 @@ async fn a_link_signs_in_one_device_within_a_quarter_of_an_hour() {
 }
 
 #[tokio::test]
-async fn only_a_recent_rider_without_money_or_another_login_is_opened() {
+async fn a_caller_gets_their_record_unless_they_are_banned_or_staff_entered_the_number() {
     let firm = Firm::open(SMS).await;
-    let (office, dee) = (firm.operator(), firm.driver("Dee", 0).await);
-    let opens = |signed_up: Value, rider: &str| {
-        assert_eq!(signed_up["has_earlier_record"], signed_up["person"] != rider);
-        signed_up["person"] == rider
-    };
+    let office = firm.operator();
+    let dee = firm.driver("Dee", 0).await;
     let regular = firm.regular("(410) 555-0123", &dee).await;
-    let invitation = firm.reveal(&regular).await;
-    assert!(opens(firm.sign_up(ADA).await.ok(), &regular));
-    let redeem = crate::logins::redeem_request(&invitation, 2);
-    firm.node.post("/v1/tokens", &redeem).await.expect(201);
+    assert_eq!(firm.sign_up(ADA).await.text("person"), regular);
+    assert_eq!(firm.renew(&regular, 1).await.text("name"), "Noor");
 
-    let hotel = firm.regular("+14105550124", &dee).await;
-    office.patch(&format!("/v1/riders/{hotel}"), &json!({ "account": true })).await.ok();
-    assert!(!opens(firm.sign_up("+14105550124").await.ok(), &hotel));
-    let robbed = firm.regular("+14105550125", &dee).await;
-    office.delete(&format!("/v1/logins/{robbed}")).await.expect(204);
-    assert!(!opens(firm.sign_up("+14105550125").await.ok(), &robbed));
-    let banned = firm.rider("Bob", "+14105550126").await;
+    let banned = firm.rider("Noor", "+14105550126").await;
     office.put(&format!("/v1/riders/{banned}/ban"), &json!({ "for_s": 600 })).await.ok();
     firm.sign_up("+14105550126").await.refused(403, "call the office");
 
-    // Support may correct a number, and must not get into the record with their own.
-    let mistyped = firm.regular("+14105550128", &dee).await;
+    // Support enters their own number for a caller, and waits for that caller's next ride.
+    let victim = firm.rider("Noor", "+14105550128").await;
+    office.patch(&format!("/v1/riders/{victim}"), &json!({ "phone": "+14105550129" })).await.ok();
     firm.clock.pass(1);
-    office.patch(&format!("/v1/riders/{mistyped}"), &json!({ "phone": "+14105550129" })).await.ok();
-    assert!(!opens(firm.sign_up("+14105550129").await.ok(), &mistyped));
-    let newcomer = firm.sign_up("+14105550130").await.ok();
-    let second_phone = firm.redeem(&firm.sign_up_code("+14105550130").await, 2).await.ok();
-    assert_eq!(second_phone, newcomer, "before their first ride");
+    office.ride(&victim, &dee, &ride(0, 2_000, json!({}))).await;
+    firm.sign_up("+14105550129").await.problem(409, "NAME_MISMATCH");
+    firm.node.stop().await;
+}
 
-    let former = firm.regular("+14105550127", &dee).await;
-    let caller = firm.rider("Cal", "+14105550131").await;
-    office.ride(&caller, &dee, &ride(0, 2_000, json!({}))).await;
-    assert!(opens(firm.sign_up("+14105550131").await.ok(), &caller), "they wait for their car");
-    firm.clock.pass(31 * 24 * 3_600);
-    assert!(!opens(firm.sign_up("+14105550127").await.ok(), &former));
+#[tokio::test]
+async fn a_new_phone_gets_the_ride_and_the_old_phone_can_change_nothing() {
+    let firm = Firm::open(SMS).await;
+    let first_code = firm.sign_up_code(ADA).await;
+    let noor = firm.redeem(&first_code, 1).await.text("person");
+    let old_phone = firm.device(&noor, 1).await;
+    let push = format!("/v1/riders/{noor}/devices/old");
+    let registration = json!({ "kind": "fcm", "token": "old" });
+    old_phone.put(&push, &registration).await.ok();
+    let new_ride = ride(0, 2_000, json!({}));
+    let booking = old_phone.book_with(&noor, &new_ride).await;
+
+    let code = firm.sign_up_code(ADA).await;
+    assert_eq!(firm.answer(&code, 2, json!({ "name": "NOÖR Salo" })).await.text("person"), noor);
+    firm.redeem(&first_code, 1).await.problem(401, "UNAUTHENTICATED");
+    firm.renew(&noor, 1).await.expect(401);
+    let new_phone = firm.device(&noor, 2).await;
+    new_phone.post(&format!("/v1/bookings/{booking}/cancel"), &json!({})).await.ok();
+    old_phone.try_book(&noor, &new_ride).await.problem(401, "UNAUTHENTICATED");
+    old_phone.put(&push, &registration).await.problem(401, "UNAUTHENTICATED");
+    assert_eq!(new_phone.read(&format!("/v1/riders/{noor}/contact")).await["devices"], json!([]));
+
+    // An invitation adds a device, and removes none.
+    firm.sign_in(&noor, 3).await;
+    new_phone.book_with(&noor, &new_ride).await;
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn the_next_holder_of_a_number_shares_nothing_with_the_previous_one() {
+    let firm = Firm::open(SMS).await;
+    let noor = firm.sign_up(ADA).await.text("person");
+    let newcomer = json!({ "name": "Mia", "is_new": true });
+    // As long as Noor is active, Mia may be their partner, who must not sign them out.
+    let code = firm.sign_up_code(ADA).await;
+    firm.answer(&code, 2, newcomer.clone()).await.refused(403, "call the office");
+
+    firm.clock.pass(45 * 24 * 3_600);
+    let old_phone = firm.device(&noor, 1).await;
+    let code = firm.sign_up_code(ADA).await;
+    firm.answer(&code, 2, json!({ "name": "Mia" })).await.problem(409, "NAME_MISMATCH");
+    assert_ne!(firm.answer(&code, 2, newcomer).await.text("person"), noor);
+    assert!(firm.operator().read(&format!("/v1/riders/{noor}")).await["phone"].is_null());
+    firm.renew(&noor, 1).await.expect(401);
+    old_phone.try_book(&noor, &ride(0, 2_000, json!({}))).await.expect(401);
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn after_five_wrong_names_even_a_new_link_and_the_right_name_open_nothing() {
+    let firm = Firm::open(SMS).await;
+    firm.sign_up(ADA).await.ok();
+    let code = firm.sign_up_code(ADA).await;
+    for name in ["Ann", "Bo", "Cy", "Di", "Ed"] {
+        firm.answer(&code, 2, json!({ "name": name })).await.problem(409, "NAME_MISMATCH");
+    }
+    firm.redeem(&firm.sign_up_code(ADA).await, 2).await.refused(403, "call the office");
     firm.node.stop().await;
 }
 

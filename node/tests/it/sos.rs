@@ -1,8 +1,10 @@
 //! The emergency service of one node: what phones send, whom it informs, and what support sees.
 
+use crate::firm::Firm;
 use crate::support::{
     Disks, TestNode, environment, environment_with_clock, single_node_config, solo, start,
 };
+use crate::tracking::{north, ride, token_in};
 use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient};
 use forwarding::clock::SystemClock;
 use ledger::BoxFuture;
@@ -14,7 +16,10 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
-use testkit::{Response, WAIT_TIMEOUT, booking_body, read_stream_until, text, until};
+use std::sync::atomic::Ordering;
+use testkit::{
+    Response, WAIT_TIMEOUT, booking_body, eventually, place, read_stream_until, text, until,
+};
 use tokio::time::timeout;
 
 #[tokio::test]
@@ -242,7 +247,7 @@ async fn centre_contacts_and_support_are_informed_once_and_a_lost_message_is_rep
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("sos.json");
     let settings = json!({
-        "centres": [{ "name": "city", "adapter": "http", "url": "http://127.0.0.1:9/in" }],
+        "centres": [{ "name": "city", "adapter": "http", "url": "http://127.0.0.1:9/in", "updates": false }],
         "tiers": [[{ "name": "eve", "phone": "+351 5" }]],
     });
     std::fs::write(&file, settings.to_string()).unwrap();
@@ -316,4 +321,60 @@ async fn a_caller_who_names_new_contacts_with_each_tap_has_ten_informed() {
     until("another caller is not affected", async || informed("2") == 5).await;
     assert_eq!(informed("1"), 10);
     node.stop().await;
+}
+
+#[tokio::test]
+async fn support_follows_the_car_after_the_trip_but_the_link_and_the_driver_learn_nothing() {
+    let firm = Firm::open("").await;
+    let office = firm.operator();
+    let ada = firm.rider("Ada", "+358401230001").await;
+    let dee = firm.driver("Dee", 0).await;
+    let driver = firm.user("driver", &dee);
+    let trip = office.ride(&ada, &dee, &ride(0, 2_000, json!({}))).await;
+    trip.step(&["start"]).await;
+    let mut socket = testkit::Phone::open(&driver, &dee).await;
+    let seen_by_driver = driver.read("/v1/trips/active").await;
+
+    let tap = json!({ "entries": [{ "n": 0, "raised": place(north(0)) }] });
+    firm.user("rider", &ada).post("/v1/sos/1", &tap).await.expect(201);
+    // Neither a stranger nor another rider can follow the car by naming its trip.
+    let claim = json!({ "caller": { "trip_id": seen_by_driver["trip_id"] } });
+    let claim = json!({ "entries": [{ "n": 0, "raised": claim }] });
+    firm.node.post("/v1/sos/2", &claim).await.expect(201);
+    let eve = firm.rider("Eve", "+358401230002").await;
+    firm.user("rider", &eve).post("/v1/sos/3", &claim).await.expect(201);
+
+    let drive_to = async |metres| {
+        driver.ping(&dee, north(metres)).await;
+        firm.clock.by_ms.fetch_add(5_000, Ordering::Relaxed);
+        eventually("support sees the car", async || {
+            let incident = office.read("/v1/sos/1").await;
+            let lat = incident["car"]["position"]["lat"].as_f64()?;
+            ((lat - north(metres).0).abs() < 1e-6).then_some(incident)
+        })
+        .await
+    };
+    let on_trip = drive_to(50).await;
+    assert_eq!(on_trip["position"]["lat"], north(0).0, "the phone has not moved");
+    let fields = |trip: &Value| trip.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
+    assert_eq!(fields(&driver.read("/v1/trips/active").await), fields(&seen_by_driver));
+    while let Ok(message) = tokio::time::timeout(testkit::POLL_INTERVAL, socket.recv()).await {
+        let message = message.expect("the socket stays open");
+        assert!(!message.to_string().contains("sos"), "{message}");
+    }
+
+    trip.step(&["end"]).await;
+    assert_eq!(drive_to(100).await["car"]["on_trip"], false);
+    let shown = firm.track(&token_in(&text(&on_trip["link"]))).await.ok()["car"].take();
+    assert_eq!(shown["position"]["lat"], on_trip["car"]["position"]["lat"]);
+    let public_trail = shown["trail"].as_array().unwrap();
+    assert_eq!(public_trail.last(), Some(&shown["position"]));
+    until("support has the longer trail", async || {
+        office.read("/v1/sos/1/trail").await["car"].as_array().unwrap().len() > public_trail.len()
+    })
+    .await;
+    for other in ["/v1/sos/2", "/v1/sos/3"] {
+        assert!(office.read(other).await["car"].is_null());
+    }
+    firm.node.stop().await;
 }

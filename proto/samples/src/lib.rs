@@ -428,6 +428,7 @@ pub fn payment() -> Payment {
         state: PaymentState::Processing,
         opened_at: WallMs(1),
         tried_at: WallMs(1),
+        objected_at: None,
         settled_at: None,
         booking: booking_id(1),
         city: terms().need.city,

@@ -261,9 +261,17 @@ pub struct Payment {
     pub city: CityId,
     pub class: VehicleType,
     pub collection: Collection,
+    /// When the payer objected to the bill after it had failed. Needs feature level 2.
+    pub objected_at: Option<WallMs>,
 }
 
 impl Payment {
+    /// Returns true if the payer has objected, and the office has yet to decide.
+    pub fn has_open_objection(&self) -> bool {
+        self.state == PaymentState::Waiting(Wait::Objected)
+            || self.objected_at.is_some() && !self.state.is_settled()
+    }
+
     /// Returns what the driver's partition must know about its current state.
     pub fn earning(&self) -> Earning {
         let Self { id: payment, payee: driver, driver_minor: minor, currency, .. } = *self;

@@ -49,13 +49,15 @@ fn who_and_where(incident: &Incident, now: WallMs) -> String {
         (_, None, Some(driver)) => driver.to_string(),
         (_, None, None) => "an unknown caller".to_owned(),
     };
-    let at = |LastPosition { at, at_ms, accuracy_m }| match accuracy_m {
-        0 => format!("{}, {}", degrees(at), ago(now, at_ms)),
-        _ => format!("{} ±{accuracy_m} m, {}", degrees(at), ago(now, at_ms)),
-    };
-    let place = incident.address.as_ref().map(in_words).zip(incident.position.map(at));
-    let place = place.map(|(address, position)| format!(" at {address} ({position})"));
-    format!("{who}{}", place.unwrap_or_else(|| " at an unknown place".to_owned()))
+    let place = incident.address.as_ref().zip(incident.position);
+    let place = place.map(|(address, position)| format_place(address, position, now));
+    format!("{who} at {}", place.as_deref().unwrap_or("an unknown place"))
+}
+
+fn format_place(address: &IncidentAddress, position: LastPosition, now: WallMs) -> String {
+    let LastPosition { at, at_ms, accuracy_m } = position;
+    let accuracy = if accuracy_m == 0 { String::new() } else { format!(" ±{accuracy_m} m") };
+    format!("{} ({}{accuracy}, {})", in_words(address), degrees(at), ago(now, at_ms))
 }
 
 /// Formats an incident for `watch`, with the next commands. They end with `options`.
@@ -67,6 +69,9 @@ pub(super) fn format_summary(incident: &Incident, options: &str, now: WallMs) ->
         format!("{id} {}: button pressed {times}, first {raised}", status_name(state)),
         format!("  {}", who_and_where(incident, now)),
     ];
+    if let Some(car) = &incident.car {
+        lines.push(format!("  their car at {}", format_place(&car.address, car.position, now)));
+    }
     if incident.safe {
         lines.push("  the caller says that they are safe".to_owned());
     }
@@ -147,7 +152,8 @@ fn format_notified(delivery: &IncidentDelivery, now: WallMs) -> Option<String> {
     }
     let about = [recipient, detail].map(|text| format!(" {text}")).concat();
     let what = [status_name(action), status_name(outcome)].join(" ");
-    Some(format!("{what}{}, {}", about.trim_end(), ago(now, *at_ms)))
+    let update = delivery.update.map_or(String::new(), |number| format!(" (update {number})"));
+    Some(format!("{what}{}{update}, {}", about.trim_end(), ago(now, *at_ms)))
 }
 
 pub(super) fn details(details: &IncidentDetails, options: &str, now: WallMs) -> String {
@@ -220,6 +226,8 @@ mod tests {
             address: None,
             tasks: vec![call],
             unverified_position: None,
+            trip_id: None,
+            car: None,
         };
         let text = format_summary(&incident, " --node b:1", WallMs(6_000));
         for part in [
@@ -245,6 +253,7 @@ mod tests {
     #[test]
     fn a_task_of_agents_is_not_shown_as_a_call_that_was_made() {
         let delivery = |action, recipient: &str, outcome, detail: &str| IncidentDelivery {
+            update: None,
             at_ms: 1_000,
             node: NodeId(1),
             action,

@@ -10,9 +10,11 @@
 //! | 5 s | valid token, no centre has confirmed | task: call the emergency number |
 //! | 5 s | the message to a contact has failed | task: call the contacts |
 //! | 60 s without a position | caller not safe | task: find the caller |
+//! | each 10 s, and after 10 minutes each minute | a centre has confirmed | update that centre |
 
 use super::{
-    State, caller, is_centre_informed, is_safe, last_of_phone, progress, state, unreached_contacts,
+    State, caller, has_confirmed, is_centre_informed, is_safe, last_of_phone, progress, state,
+    unreached_contacts,
 };
 use proto::record::sos::incident::{Action, DeliveryOutcome, DeliverySequence, Incident};
 use proto::slot::frozen_hash;
@@ -31,13 +33,21 @@ const ALL_TIERS_REPEATS: u32 = 100;
 /// How long a phone may send no position. 120 positions are missing then.
 const PHONE_SILENCE_MAX_MS: u64 = 60_000;
 /// How long each further member waits for the members before it. A usual delivery takes less.
-const TAKEOVER_MS: u64 = 2_000;
+pub(super) const TAKEOVER_MS: u64 = 2_000;
+/// A dispatch centre gets this many updates at the short interval, which lasts for ten minutes.
+const FAST_UPDATES: u32 = 60;
+const FAST_UPDATE_INTERVAL_MS: u64 = 10_000;
+const SLOW_UPDATE_INTERVAL_MS: u64 = 60_000;
+/// Maximum number of updates to a centre. The last one is due after seven and a half hours.
+const UPDATES_MAX: u32 = 500;
 
 /// Whom the settings name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Recipients {
-    /// The names of the dispatch centres.
+    /// The names of the dispatch centres that serve the place of the caller or of their car.
     pub centres: Vec<String>,
+    /// The names of all centres that take updates. A centre keeps an incident that leaves its area.
+    pub centres_with_updates: Vec<String>,
     /// The names of the people of each tier of support, the first tier first.
     pub tiers: Vec<Vec<String>>,
 }
@@ -52,6 +62,8 @@ pub struct Ages {
     pub verified_ms: Option<u64>,
     /// Since the last new entry of the phone.
     pub silent_ms: u64,
+    /// Since this node last tried to locate the car, or received its position from another node.
+    pub car_lookup_ms: u64,
 }
 
 /// Something that must be done.
@@ -92,6 +104,12 @@ pub fn due(incident: &Incident, recipients: &Recipients, ages: Ages) -> Vec<Due>
     if let Some(verified_ms) = ages.verified_ms {
         for centre in &recipients.centres {
             add(Action::InformCentre, centre, 0, verified_ms);
+        }
+        let update = latest_update(ages.open_ms);
+        for centre in &recipients.centres_with_updates {
+            if update > 0 && has_confirmed(incident, centre) {
+                add(Action::InformCentre, centre, update, ages.open_ms - update_due_ms(update));
+            }
         }
         let timeout_ms = if recipients.centres.is_empty() { 0 } else { CONFIRM_TIMEOUT_MS };
         if verified_ms >= timeout_ms && !is_centre_informed(incident) {
@@ -144,17 +162,35 @@ fn tiers(recipients: &Recipients, open_ms: u64) -> Vec<(u32, &[String], u64)> {
     begun.collect()
 }
 
+/// Returns the number of the latest update that is due after `open_ms`; 0 before the first one.
+/// Nodes derive it from the incident's age, so that they agree on its idempotency key.
+fn latest_update(open_ms: u64) -> u32 {
+    let fast_ms = open_ms.min(update_due_ms(FAST_UPDATES));
+    let number = fast_ms / FAST_UPDATE_INTERVAL_MS + (open_ms - fast_ms) / SLOW_UPDATE_INTERVAL_MS;
+    u32::try_from(number).unwrap_or(u32::MAX).min(UPDATES_MAX)
+}
+
+/// Returns the incident's age at which an update is due, in milliseconds.
+fn update_due_ms(number: u32) -> u64 {
+    let fast = number.min(FAST_UPDATES);
+    u64::from(fast) * FAST_UPDATE_INTERVAL_MS + u64::from(number - fast) * SLOW_UPDATE_INTERVAL_MS
+}
+
 /// Returns for how long an incident has been open at least, in milliseconds: until the last message
-/// that support got. The next one has a higher number, and is due after more time.
+/// to support or to a centre. The next one has a higher number, and is due after more time.
 pub fn open_for_ms(incident: &Incident) -> u64 {
-    let to_support = incident.deliveries.iter().filter(|((action, _), progress)| {
-        *action == Action::InformSupport && progress.turn.round == incident.closed.taps
-    });
-    let last = to_support.map(|(_, progress)| progress.turn.number).max().unwrap_or(0);
-    match last.checked_sub(SEQUENTIAL_TIERS - 1) {
-        None | Some(0) => TIER_TIMEOUT_MS * u64::from(last),
+    let last_number = |wanted: Action| {
+        let sent = incident.deliveries.iter().filter(|((action, _), progress)| {
+            *action == wanted && progress.turn.round == incident.closed.taps
+        });
+        sent.map(|(_, progress)| progress.turn.number).max().unwrap_or(0)
+    };
+    let reminder = last_number(Action::InformSupport);
+    let reminder_ms = match reminder.checked_sub(SEQUENTIAL_TIERS - 1) {
+        None | Some(0) => TIER_TIMEOUT_MS * u64::from(reminder),
         Some(minutes) => ALL_TIERS_INTERVAL_MS * u64::from(minutes),
-    }
+    };
+    reminder_ms.max(update_due_ms(last_number(Action::InformCentre)))
 }
 
 /// Returns the live members in the order in which they take over the deliveries of an incident.
@@ -165,6 +201,11 @@ pub fn order(incident: IncidentId, live: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let mut order: Vec<NodeId> = live.iter().copied().collect();
     order.sort_by_key(place);
     order
+}
+
+/// Returns how many nodes come before `me` in an [`order`].
+pub fn rank(me: NodeId, order: &[NodeId]) -> u64 {
+    order.iter().take_while(|node| **node != me).count() as u64
 }
 
 /// Returns true if a node must do this now. `accepted` is true at the node that the phone has sent
@@ -180,9 +221,8 @@ pub fn is_responsible(
     order: &[NodeId],
 ) -> bool {
     let progress = progress(incident, due.action, &due.recipient);
-    let before = order.iter().take_while(|node| **node != me).count() as u64;
     // How many turns have begun since the first one of this node.
-    let turns = (due.for_ms / TAKEOVER_MS).checked_sub(before + 1);
+    let turns = (due.for_ms / TAKEOVER_MS).checked_sub(rank(me, order) + 1);
     match progress.filter(|known| known.turn == due.turn) {
         Some(known) => {
             let failed = order.iter().filter(|node| known.failed.contains(node)).min();

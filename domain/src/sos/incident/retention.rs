@@ -65,6 +65,7 @@ pub fn without_details(entry: &Entry) -> Option<Entry> {
         | EntryKind::Delivery(_)
         | EntryKind::LinksRevoked { .. }
         | EntryKind::TokenRevoked
+        | EntryKind::Car(_)
         | EntryKind::Acknowledged { .. } => return None,
     };
     Some(Entry { key: entry.key, at: entry.at, kind })

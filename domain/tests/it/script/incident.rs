@@ -2,7 +2,7 @@
 //! a node must do now. The members take over in the order n1, n2, n3. The settings name the centre
 //! `city`, and the support tiers `night` and `eve`. The caller has the emergency contact `42`.
 
-use domain::sos::incident::escalation::{Ages, Recipients, due, is_responsible};
+use domain::sos::incident::escalation::{Ages, Due, Recipients, due, is_responsible};
 use domain::sos::incident::{State, add, state, taps, tasks};
 use proto::record::notifications::{EmergencyContact, Private};
 use proto::record::people::party::Phone;
@@ -120,19 +120,24 @@ impl Stage {
     fn look(&self, now_ms: u64, node: &str, accepted: &[&str]) -> Vec<String> {
         let recipients = Recipients {
             centres: vec!["city".into()],
+            centres_with_updates: vec!["city".into()],
             tiers: vec![vec!["night".into()], vec!["eve".into()]],
         };
         let ages = Ages {
             open_ms: now_ms - self.open_at_ms,
             verified_ms: self.verified_at_ms.map(|at_ms| now_ms - at_ms),
             silent_ms: now_ms - self.heard_at_ms,
+            car_lookup_ms: 0,
         };
         let order = [1, 2, 3].map(NodeId);
         let me = node.parse().unwrap();
         let accepted = !accepted.is_empty();
         let all = due(&self.incident, &recipients, ages).into_iter();
         let mine = all.filter(|due| is_responsible(&self.incident, due, me, accepted, &order));
-        mine.map(|due| format!("{} {}", due.action.as_str(), due.recipient).trim_end().to_owned())
-            .collect()
+        let describe = |due: Due| match (due.action, due.turn.number) {
+            (Action::InformCentre, update @ 1..) => format!("update {update} to {}", due.recipient),
+            (action, _) => format!("{} {}", action.as_str(), due.recipient).trim_end().to_owned(),
+        };
+        mine.map(describe).collect()
     }
 }

@@ -2,8 +2,10 @@
 // pages here, because the demo of `accessibility.mjs` has neither for certain.
 
 import assert from 'node:assert/strict';
+import { COUNT_NOTES } from '../browser.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
+const NOTES_OF_A_SIREN = 6;
 const CALLER = { name: 'Noa Berg', phone: '+358405550142' };
 
 await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (stage) => {
@@ -20,11 +22,39 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
         { n: 2, position: destination },
     ];
     const { incident_id } = await stage.api('POST', '/v1/sos/1', { entries }, { token });
+
+    // A desk that loads afterwards shows the banner, and rings from its first key until a takeover.
+    const desk = await stage.browser();
+    await desk.signIn('dispatcher');
+    await desk.see('Emergency: Ada Lind needs help');
+    await desk.see('Press any key');
+    await desk.see('Do not tell the driver', '.job');
+    await desk.run(COUNT_NOTES);
+    await desk.audit('desk-emergency');
+    await desk.keys('a');
+    await desk.until(`window.notes >= ${2 * NOTES_OF_A_SIREN}`);
+    await desk.offline(true);
+    await desk.see(/needs help[^]*No node responds/, '.alarms');
+    await desk.run('window.notes = 0');
+    await desk.until('window.notes > 0');
+    await desk.offline(false);
+    await dee.driveTo(PLACES.museum);
+    await desk.click('Take over');
+    await desk.gone('Emergency: Ada Lind');
+    await desk.run('window.notes = 0');
+    await desk.see(PLACES.museum.lat.toFixed(5), '.who');
+    assert.equal(await desk.run('return window.notes'), 0);
+
     await dee.end();
     await dee.step('cash', { paid: false });
     await eventually('earnings are held', async () => (await stage.api('GET', '/v1/holds')).holds.length);
 
-    await stage.api('POST', '/v1/sos/2', { entries: [{ n: 0, raised: { ...pickup, caller: CALLER } }] });
+    await stage.api(
+        'POST',
+        '/v1/sos/2',
+        { entries: [{ n: 0, raised: { ...pickup, caller: CALLER } }] },
+        { token: null },
+    );
 
     // The Escape key does not end the question for a token, however often it is pressed.
     const page = await stage.browser();
@@ -49,6 +79,7 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await page.until('document.querySelector(".call a")');
     await page.checkLayout('emergency', { axe: true });
 
+    await page.see('1 unverified emergency waits');
     await page.click('Emergencies');
     await page.click(CALLER.name);
     await page.see(CALLER.phone);

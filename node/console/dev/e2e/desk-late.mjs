@@ -2,13 +2,10 @@
 // its leader, and goes to a driver who comes on duty later. Then the desk's other ways to get a car.
 
 import assert from 'node:assert/strict';
+import { COUNT_NOTES } from '../browser.mjs';
 import { PATIENT } from '../phones.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
-/** Runs in the page, and counts the notes that it plays. */
-const LISTEN = `window.notes = 0;
-    const start = OscillatorNode.prototype.start;
-    OscillatorNode.prototype.start = function (at) { window.notes += 1; start.call(this, at); };`;
 const NOTES_OF_A_SOUND = 2;
 /** Runs in the page. Bookings reach the node, but the page gets an error that allows no quick retry. */
 const LOSE_RESPONSES = `window.realFetch = fetch.bind(window);
@@ -36,7 +33,7 @@ await scenario({ nodes: 3, settings: { policy: { ...PATIENT, booking_ttl_ms: 4_0
     const desk = await stage.browser();
     await desk.signIn('dispatcher');
     await desk.see('There are no jobs.');
-    await desk.run(LISTEN);
+    await desk.run(COUNT_NOTES);
     await desk.keys('Alt+n', caller.phone, 'Enter', 'central sta', 'Enter', 'hospital', 'Control+Enter');
     await desk.see(/1 free driver within .*, none with the vehicle type sedan/, '.job.late');
     await desk.see('1 late');

@@ -72,7 +72,8 @@ async function objectByLink(stage, page, ada, dee) {
         agreed_minor: 3 * booking.estimated_fare_minor,
     });
     for (const step of ['arrive', 'start', 'end']) await dee.step(step);
-    await page.open(/http\S+\/pay\/#[\w-]+/.exec(await stage.sms.to(ada.phone, /object[^]*\/pay\/#/i))[0]);
+    const notice = await stage.sms.to(ada.phone, /pay or object now[^]*\/pay\/#/);
+    await page.open(/http\S+\/pay\/#[\w-]+/.exec(notice)[0]);
     await page.see('more than twice the expected price');
     await page.audit('pay-waiting');
     await page.click('Object');

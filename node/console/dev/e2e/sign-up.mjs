@@ -6,6 +6,7 @@ import { PLACES, scenario } from '../stage.mjs';
 
 const seller = { name: 'Sampleton Cabs', phone: '+358 9 555 0100' };
 const settings = { channels: { sms: { countries: ['358'] } } };
+const FIRST_LOAD_BYTES_MAX = 130_000;
 const PHONE = { width: 360, height: 740, at: PLACES.hotel };
 
 await scenario({ sms: true, payments: true, city: { seller, country: 'FI' }, settings }, async (stage) => {
@@ -17,6 +18,10 @@ await scenario({ sms: true, payments: true, city: { seller, country: 'FI' }, set
     rider.allow(stage.payments);
     await rider.open('/ride/');
     await rider.see(/Sampleton Cabs[^]*Call \+358 9 555 0100/);
+    const loaded = await rider.run(
+        'return performance.getEntries().reduce((sum, it) => sum + (it.transferSize ?? 0), 0)',
+    );
+    assert(loaded > 0 && loaded <= FIRST_LOAD_BYTES_MAX, `the form took ${loaded} bytes`);
     await rider.fill('Mobile number', '+44 7400 123456');
     await rider.click('Send me a link');
     await rider.see('We cannot send a text message to this number');
@@ -49,7 +54,46 @@ await scenario({ sms: true, payments: true, city: { seller, country: 'FI' }, set
     await rider.open(link);
     await rider.see('Paid by card');
     assert.equal(await rider.run('return document.querySelector(".session")'), null);
-    await rider.run('localStorage.clear()');
+
+    // Safari has deleted the page's storage. The cookie restores the login, also behind the old link.
+    const evict = async (path) => {
+        await rider.run('localStorage.clear()');
+        await rider.open('about:blank');
+        await rider.open(path);
+    };
+    await evict('/ride/');
+    await rider.see('Paid by card');
+    await evict(link);
+    await rider.click('Stay signed in as Noor Salo');
+    await rider.see('Paid by card');
+
+    // Each page has its own cookie.
+    const invitation = await stage.api('POST', '/v1/invitations', { person: dee.id, reveal: true });
+    await rider.open(invitation.link);
+    await rider.click('Sign in');
+    await rider.until('document.querySelector("button.sos")');
+    await evict('/drive/');
+    await rider.until('document.querySelector("button.sos") && !document.querySelector(".session")');
+
+    // On a new phone, the name and the card's digits open the same record, and sign the old phone out.
+    const next = await stage.browser(PHONE);
+    await stage.api('POST', '/v1/sign-up', { phone: '040 555 0177' });
+    await next.open(/http\S+/.exec(await stage.sms.to('+358405550177', /#join=/))[0]);
+    const answer = async (label, text, response) => {
+        await next.fill(label, text);
+        await next.click('Sign in');
+        await next.see(response);
+    };
+    await answer('Your name', 'Nora', /used with us before[^]*I am new here[^]*Call \+358/);
+    await next.audit('sign-up-other-name');
+    await answer('Your name', 'noor', 'enter its last four digits');
+    await next.audit('sign-up-digits');
+    await answer('Last four digits', '1234', 'These digits do not match');
+    await answer('Last four digits', '4242', 'Hello, Noor');
+    await evict('/ride/');
+    await rider.see('Mobile number');
+    assert.doesNotMatch(await rider.run('return document.cookie'), /hansom-rider/);
+
     await rider.open(link);
     await rider.fill('Your name', 'Eve');
     await rider.click('Sign in');

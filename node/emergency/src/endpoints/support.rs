@@ -124,7 +124,7 @@ pub(crate) struct TrailQuery {
 }
 
 access!(trail: DISPATCHER | SUPPORT, Platform);
-/// Returns where the caller was, in the order in which the phone recorded it.
+/// Returns where the caller was, in the order in which the phone recorded it, and where their car was.
 ///
 /// For support and operators.
 #[utoipa::path(
@@ -147,7 +147,10 @@ pub(crate) async fn trail(
         first.map_err(|_| Problem::bad_request("cursor", "must be the next_cursor of a page"))?;
     let (points, next) = app.sos.trail(incident, first, TRAIL_PAGE_SIZE).await?;
     let next_cursor = next.map(|next| next.to_string());
-    Ok(Json(incident_view(agent.reader, IncidentTrail { points, next_cursor })?).into_response())
+    let car = if first == 0 { app.sos.car_trail(incident).await? } else { Vec::new() };
+    let car = car.iter().map(crate::views::car_position).collect();
+    Ok(Json(incident_view(agent.reader, IncidentTrail { points, car, next_cursor })?)
+        .into_response())
 }
 
 access!(acknowledge: DISPATCHER | SUPPORT, Platform);

@@ -110,7 +110,7 @@ impl IncidentStore {
     }
 
     /// Waits until the disk has all rows of the summaries in memory.
-    async fn flush(&self) -> Result<(), Refusal> {
+    pub(super) async fn flush(&self) -> Result<(), Refusal> {
         let (told, written) = oneshot::channel();
         let on_synced: OnSynced = Box::new(move |_| {
             let _ = told.send(()); // the service has ended

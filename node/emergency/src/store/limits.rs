@@ -12,7 +12,7 @@
 //! * Strangers could fill the disk, which ends the node. What has no room is dropped, and the phone
 //!   still gets a response. There is room for a further tap when there is none for other entries.
 
-use super::{Origin, Sender, SosCaller, Table};
+use super::{Origin, PERIODIC_SOURCES, Sender, SosCaller, Table};
 use domain::quota::{Holder, Shares};
 use domain::seeded_bugs::{SeededBug, SeededBugs};
 use domain::sos::incident::{self, State, retention};
@@ -50,7 +50,10 @@ const UNVERIFIED_ENTRIES_MAX: u32 = 2_000;
 
 /// Maximum number of entries of a phone besides positions, and the most entries of one node: one a
 /// minute for a week.
-pub(super) const OTHER_ENTRIES_MAX: u32 = 10_000;
+const OTHER_ENTRIES_MAX: u32 = 10_000;
+/// Maximum number of a node's periodic entries: two for each of 500 updates to 16 centres, and the
+/// car's positions for three weeks.
+const PERIODIC_ENTRIES_MAX: u32 = 50_000;
 /// Extra entries that are reserved for presses of the emergency button.
 const EXTRA_TAPS: u32 = 20;
 /// Maximum number of gaps in the numbers of a phone. It fills them before it goes on.
@@ -82,6 +85,11 @@ const FLOOD_QUOTA: Quota = Quota { positions: 120, others: 10, sources: 30, byte
 const FLOOD_BYTES: u64 = 64_000_000;
 /// The size of a stored position.
 const POSITION_BYTES: u64 = 60;
+
+/// Returns how many entries a node may write to an incident under one of its sources.
+pub(super) fn node_entries_max(source: u64) -> u32 {
+    if PERIODIC_SOURCES.contains(&source) { PERIODIC_ENTRIES_MAX } else { OTHER_ENTRIES_MAX }
+}
 
 const fn quota_for(incident: &Incident) -> &'static Quota {
     if incident.verified { &AUTHENTICATED_QUOTA } else { &ANONYMOUS_QUOTA }

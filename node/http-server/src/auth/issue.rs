@@ -8,6 +8,8 @@ use serde_json::json;
 
 /// The claim with the generation of the token's subject.
 pub(super) const GENERATION_CLAIM: &str = "gen";
+/// The claim that names the token's device, by the time of its invitation or sign-up link.
+pub(super) const DEVICE_CLAIM: &str = "dev";
 /// The claim that ties a token to an entry of the document `staff`.
 pub(super) const STAFF_ENTRY_CLAIM: &str = "member";
 
@@ -22,9 +24,11 @@ impl Verifier {
     /// The first shared secret signs, because during a rotation other nodes may still lack the last.
     pub fn issue(
         &self,
-        (role, tenant): (Role, Option<&str>),
+        role: Role,
+        tenant: Option<&str>,
         subject: &str,
         generation: Generation,
+        device_invited_at: WallMs,
         for_ms: u64,
     ) -> Option<(String, WallMs)> {
         let longest_ms = u64::from(self.own_rules.token_hours_max) * 3_600_000;
@@ -38,6 +42,7 @@ impl Verifier {
             "exp": until.0 / 1_000,
             "iat": self.clock.wall().0 / 1_000,
             GENERATION_CLAIM: generation,
+            DEVICE_CLAIM: device_invited_at.0,
             STAFF_ENTRY_CLAIM: is_staff.then(|| staff::entry_hash(subject, role, tenant)),
         });
         let keys = self.keys.read();

@@ -257,6 +257,8 @@ pub struct VerifiedToken {
     pub key: KeyFingerprint,
     /// What a lock-out ends. Each link or invitation that is made with the token carries it too.
     pub grant: Grant,
+    /// Identifies the device to which a node has issued the token.
+    pub(crate) device_invited_at: Option<WallMs>,
     verified_at: WallMs,
 }
 
@@ -571,7 +573,20 @@ impl Verifier {
             staff_entry: own_claim(issue::STAFF_ENTRY_CLAIM),
         };
         let key = *fingerprint;
-        Ok(VerifiedToken { identity, scope, operator, until, key, grant, verified_at: now })
+        // A token of 0.1.0 names no device. Its own time stands in, so any later sign-up ends it.
+        let issued_before =
+            own_claim(issue::GENERATION_CLAIM).map(|_| signed_in_at.saturating_add(1_000));
+        let device_invited_at = own_claim(issue::DEVICE_CLAIM).or(issued_before).map(WallMs);
+        Ok(VerifiedToken {
+            identity,
+            scope,
+            operator,
+            until,
+            key,
+            grant,
+            device_invited_at,
+            verified_at: now,
+        })
     }
 }
 

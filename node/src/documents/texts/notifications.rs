@@ -134,7 +134,7 @@ const fn english(message: Message) -> [&'static str; 2] {
         Message::Completed => ["How was your ride?", "Rate your ride with {driver}."],
         Message::PaymentDue => [
             "Payment due: {total}",
-            "Your ride is not paid yet. Please pay in the app before you book again.",
+            "Your bill of {total} is unpaid. Please pay it before you book again, or object if it is wrong.",
         ],
         Message::BillWaiting => [
             "Please check your bill: {total}",
@@ -302,7 +302,7 @@ const fn hindi(message: Message) -> [&'static str; 2] {
         Message::Completed => ["आपकी राइड कैसी रही?", "{driver} के साथ अपनी राइड को रेटिंग दें।"],
         Message::PaymentDue => [
             "भुगतान बाकी है: {total}",
-            "आपकी राइड का भुगतान नहीं हुआ है। कृपया अगली बुकिंग से पहले ऐप में भुगतान करें।",
+            "आपके {total} के बिल का भुगतान नहीं हुआ है। कृपया अगली बुकिंग से पहले भुगतान करें, या बिल गलत हो तो आपत्ति करें।",
         ],
         Message::BillWaiting => [
             "कृपया अपना बिल देखें: {total}",
@@ -449,7 +449,7 @@ const fn portuguese(message: Message) -> [&'static str; 2] {
         Message::Completed => ["Como correu a viagem?", "Avalie a sua viagem com {driver}."],
         Message::PaymentDue => [
             "Pagamento em falta: {total}",
-            "A sua viagem ainda não foi paga. Pague na aplicação antes de voltar a reservar.",
+            "A sua conta de {total} está por pagar. Pague antes de voltar a reservar, ou conteste se estiver errada.",
         ],
         Message::BillWaiting => [
             "Verifique a sua conta: {total}",

@@ -8,7 +8,7 @@ mod sent_entries;
 pub use numbers::RangeSet;
 pub use sent_entries::SentEntries;
 
-use crate::ids::{IncidentId, NodeId};
+use crate::ids::{DriverId, IncidentId, NodeId};
 use crate::record::notifications::{EmergencyContact, Private};
 use crate::record::people::party::{Party, Phone};
 use crate::slot::frozen_hash;
@@ -117,6 +117,22 @@ pub enum EntryKind {
     LinksRevoked { agent: String },
     /// A request had a revoked token of the caller. It may come from the thief of their phone.
     TokenRevoked,
+    /// A node has located the caller's car. Needs feature level 2.
+    Car(CarFix),
+}
+
+/// A position of the caller's car, from its driver's phone. Of two, the greater is the newer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CarFix {
+    /// The number of taps before the lookup. A later tap may belong to another car.
+    pub taps: u32,
+    pub measured_at: WallMs,
+    pub driver: DriverId,
+    pub point: Point,
+    /// The radius of uncertainty in metres; 0 if it is unknown.
+    pub accuracy_m: u16,
+    /// True if the caller's trip was in progress or paused, or if the driver is the caller.
+    pub on_trip: bool,
 }
 
 /// A position of the phone.
@@ -275,6 +291,13 @@ pub struct Delivery {
     pub detail: String,
 }
 
+impl Delivery {
+    /// Returns true for a further message to a dispatch centre that has confirmed the first one.
+    pub fn is_update(&self) -> bool {
+        self.action == Action::InformCentre && self.turn.number > 0
+    }
+}
+
 /// What the entries about one recipient say together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
@@ -355,6 +378,10 @@ pub struct Incident {
     pub link_generation: Option<u32>,
     /// When a revoked token of the caller was first used for it.
     pub revoked_token_at: Option<WallMs>,
+    /// The last position of the caller's car.
+    pub car: Option<CarFix>,
+    /// The last one with [`CarFix::on_trip`].
+    pub car_on_trip: Option<CarFix>,
 }
 
 /// Returns the beginning of a text, at most `max` bytes.

@@ -208,6 +208,8 @@ mod tests {
             address: None,
             tasks: tasks.iter().map(task).collect(),
             unverified_position: None,
+            trip_id: None,
+            car: None,
         }
     }
 

@@ -14,7 +14,8 @@ pub struct IncidentAtEnd {
     pub taps: u32,
     /// The numbers of all entries with a position.
     pub trail: BTreeSet<u32>,
-    /// Number of notes, deliveries and decisions.
+    /// Number of notes, deliveries and decisions. Updates to centres do not count, because they go
+    /// on while the nodes are read.
     pub others: usize,
 }
 
@@ -22,7 +23,8 @@ impl IncidentAtEnd {
     /// Joins the details of an incident and the numbers of its trail.
     pub fn new(details: &IncidentDetails, trail: BTreeSet<u32>) -> Self {
         let IncidentDetails { incident, notes, deliveries, decisions, .. } = details;
-        let others = notes.len() + deliveries.len() + decisions.len();
+        let deliveries = deliveries.iter().filter(|delivery| delivery.update.is_none());
+        let others = notes.len() + deliveries.count() + decisions.len();
         Self { state: incident.state, taps: incident.taps, trail, others }
     }
 }

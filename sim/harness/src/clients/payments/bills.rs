@@ -52,7 +52,9 @@ impl Payments {
         let has_effect = |shown: &Payment| match request {
             PaymentRequest::Pay => shown.status != PaymentStatus::Waiting,
             PaymentRequest::Settle(_) => shown.total_minor != shown.billed_minor,
-            PaymentRequest::Object | PaymentRequest::Tip(_) => true,
+            // An objection to a failed bill has lost the race, and decides nothing.
+            PaymentRequest::Object => shown.status != PaymentStatus::Failed,
+            PaymentRequest::Tip(_) => true,
         };
         if response.as_ref().is_ok_and(has_effect) {
             self.note(PaymentObservation::Acked { payment, request });

@@ -76,6 +76,13 @@ fn line(details: &IncidentDetails) -> String {
         let street = address.street.as_deref().unwrap_or("no known street");
         let _infallible = write!(line, " ({street}, {})", address.plus_code);
     }
+    if let Some(car) = &incident.car {
+        let at = car.position.at;
+        let _infallible = write!(line, ", car at {},{}", at.lat, at.lng);
+    }
+    if let Some(update @ 1..) = details.update {
+        let _infallible = write!(line, ", update {update}");
+    }
     let silent = if incident.silent { ", silent: do not call" } else { "" };
     let _infallible = write!(line, "{silent}; caller {}", incident.name);
     roads::one_line(&line) + "\n"

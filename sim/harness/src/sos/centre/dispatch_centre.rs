@@ -87,18 +87,24 @@ impl DispatchCentre {
         self.alarms.values()
     }
 
-    /// Handles a request about an incident. A repeated key has no effect.
+    /// Handles a request about an incident. A repeated key has no effect. An update is refused
+    /// unless the centre has had the first message.
     pub fn receive(&mut self, key: &str, incident: IncidentId, now: MonoMs) -> CentreReply {
-        let Some(round) = round_of(key, incident) else {
+        let is_update =
+            key.rsplit_once('/').is_some_and(|(first, _)| self.alarms.contains_key(first));
+        let round = round_of(key, incident);
+        if round.is_none() && !is_update {
             return CentreReply::Response { status: 400, after_ms: self.response_ms };
-        };
+        }
         let CentreFaults { fails, late, lost } = self.faults;
         let drawn = self.rng.between(0.0, 1.0);
         if drawn < fails {
             return CentreReply::Response { status: 503, after_ms: self.response_ms };
         }
-        let new = Alarm { incident, round, at: now, requests: 0 };
-        self.alarms.entry(key.to_owned()).or_insert(new).requests += 1;
+        if let Some(round) = round {
+            let new = Alarm { incident, round, at: now, requests: 0 };
+            self.alarms.entry(key.to_owned()).or_insert(new).requests += 1;
+        }
         if drawn < fails + late {
             CentreReply::Response { status: 200, after_ms: LATE_MS }
         } else if drawn < fails + late + lost {

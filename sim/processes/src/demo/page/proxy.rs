@@ -32,7 +32,9 @@ const RETRY_MS: u32 = 1_000;
 const PAGES: [&str; 5] = ["/console", "/ride", "/drive", "/track", "/pay"];
 
 /// Headers that concern a single connection, and those that depend on the node's address.
-const DROPPED_REQUEST_HEADERS: [&str; 9] = [
+const DROPPED_REQUEST_HEADERS: [&str; 10] = [
+    // The proxy rewrites `config.json`, which must therefore arrive uncompressed.
+    "accept-encoding",
     "connection",
     "content-length",
     "host",

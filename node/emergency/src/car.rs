@@ -1,0 +1,73 @@
+//! Locates the caller's car. [`domain::sos::incident::car`] has the rules.
+//!
+//! A lookup only reads what the driver's phone sends anyway, so the driver cannot notice it. It
+//! needs the leader of the driver's partition. Without a majority, the last position stays.
+
+use super::Sos;
+use super::records::READ_CONTEXT;
+use actors::deps::ClusterLevel;
+use actors::locate::DriverLocator;
+use domain::sos::incident::{self, car};
+use ledger::Partitions;
+use proto::machine::Level;
+use proto::record::sos::incident::{CarFix, EntryKind, Incident};
+use proto::rpc::GetTrip;
+use proto::{IncidentId, TripId};
+use std::sync::Arc;
+
+/// What a lookup needs of the ledger.
+pub(crate) struct LedgerView {
+    partitions: Partitions,
+    level: ClusterLevel,
+}
+
+impl Sos {
+    /// Lets the service locate cars, once the node's ledger is open.
+    pub fn attach_ledger(&self, partitions: Partitions, level: ClusterLevel) {
+        let _attached_before = self.ledger.set(LedgerView { partitions, level });
+    }
+
+    /// Locates the car of an incident, and stores its position if that is new.
+    pub(crate) async fn follow_car(self: Arc<Self>, id: IncidentId) {
+        let Some(incident) = self.summary(id) else { return };
+        let Some(fix) = self.locate_car(&incident, car::trip(&incident)).await else { return };
+        if let Err(refusal) = self.write(id, |_| Ok(vec![EntryKind::Car(fix)])).await {
+            tracing::warn!(
+                incident = %id, error = %refusal,
+                "failed to store position of emergency caller's car; will retry"
+            );
+        }
+    }
+
+    /// Returns the car's position, unless it is unknown or the incident already has it.
+    pub(crate) async fn locate_car(
+        &self,
+        incident: &Incident,
+        trip: Option<TripId>,
+    ) -> Option<CarFix> {
+        let LedgerView { partitions, level } = self.ledger.get()?;
+        // A node of 0.1.0 stops fetching an incident at a whole page of unknown entries.
+        if level() < Level::SECOND {
+            return None;
+        }
+        let router = self.records.get()?.upgrade()?;
+        let trip = match trip {
+            Some(trip) => router.request(GetTrip { trip }, READ_CONTEXT).await.ok(),
+            None => None,
+        };
+        let car::FollowedCar { driver, on_trip } = car::followed(incident, trip.as_ref())?;
+        let membership = &self.peers()?.membership;
+        let locator =
+            DriverLocator { partitions, membership, router: &*router, context: READ_CONTEXT };
+        let position = locator.locate([driver]).await.remove(&driver)?;
+        let fix = CarFix {
+            taps: incident::taps(incident),
+            measured_at: position.at,
+            driver,
+            point: position.point,
+            accuracy_m: position.accuracy_m,
+            on_trip,
+        };
+        (Some(fix) > incident.car).then_some(fix)
+    }
+}
