@@ -11,7 +11,9 @@ use parking_lot::{Mutex, MutexGuard};
 use proto::code::{Code, RETRY_AFTER_MS, Refusal};
 use proto::record::command::Idempotency;
 use proto::rpc::CreateBooking;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::runtime::Handle;
 
@@ -31,6 +33,15 @@ impl Drop for ReadPermit {
     }
 }
 
+/// Counts a new booking as in progress, until it is dropped.
+pub(crate) struct BookingPermit(Arc<LoadShedder>);
+
+impl Drop for BookingPermit {
+    fn drop(&mut self) {
+        self.0.overload().end_booking();
+    }
+}
+
 pub(crate) struct LoadShedder {
     pub(crate) env: Arc<Env>,
     pub(crate) store: Arc<Store>,
@@ -45,13 +56,10 @@ impl LoadShedder {
             let is_calm = self.overload().mean_us() < LOW_LAG_US;
             tokio::time::sleep(if is_calm { 4 * PROBE_INTERVAL } else { PROBE_INTERVAL }).await;
             let sent_us = clock.precise_us();
-            // A task from another thread has a queue of its own. The one that it starts waits behind
-            // the other work of its thread.
-            let behind_others = || tokio::spawn(async {});
-            let actors = threads.spawn(async move { behind_others().await });
-            if actors.await.is_err() || behind_others().await.is_err() {
+            if threads.spawn(requeue()).await.is_err() {
                 return;
             }
+            requeue().await;
             // The probe may have waited for the next round, on each of the two threads. The rounds are
             // a pace apart, so both waits together are one pace on average.
             let pace_us = u64::try_from(pace.interval().as_micros()).unwrap_or(0);
@@ -73,7 +81,10 @@ impl LoadShedder {
 
     /// Returns an error if this node accepts no new bookings at the moment. The error says when to
     /// retry. A repeated request gets its first response, because its booking was admitted before.
-    pub(crate) fn may_book(&self, request: &CreateBooking) -> Result<(), Refusal> {
+    pub(crate) fn admit_booking(
+        self: &Arc<Self>,
+        request: &CreateBooking,
+    ) -> Result<BookingPermit, Refusal> {
         let now = self.env.clock.mono();
         let is_repeated = |requested: Idempotency| {
             has_responded(&self.store.partitions, request.rider, requested.key) == Ok(true)
@@ -84,12 +95,18 @@ impl LoadShedder {
             || request.idempotency.is_some_and(is_repeated)
             || self.overload().admits(now, Work::NewBooking)
         {
-            return Ok(());
+            return Ok(self.booking_permit());
         }
         self.env.counters.overloaded.add(1);
         let detail = "this node is overloaded; this request created no booking; retry later";
         let retry_after_ms = Some(self.overload().retry_after_ms().max(RETRY_AFTER_MS));
         Err(Refusal { retry_after_ms, ..Refusal::new(Code::Overloaded, detail) })
+    }
+
+    /// Returns a permit whatever the limit, for a booking that is admitted already.
+    pub(crate) fn booking_permit(self: &Arc<Self>) -> BookingPermit {
+        self.overload().begin_booking();
+        BookingPermit(Arc::clone(self))
     }
 
     pub(crate) async fn admit_read(self: &Arc<Self>) -> Result<ReadPermit, Refusal> {
@@ -109,5 +126,40 @@ impl LoadShedder {
 
     pub(crate) fn overload(&self) -> MutexGuard<'_, Overload> {
         self.overload.lock()
+    }
+}
+
+/// Puts the current task at the back of its worker's run queue, as tokio does with a task that wakes
+/// itself. A newly spawned task would skip that queue through the LIFO slot, and `yield_now` would
+/// also wait for the next poll of the I/O driver.
+async fn requeue() {
+    let mut has_queued = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_queued, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn the_probe_waits_behind_all_ready_tasks() {
+        let probe = tokio::spawn(async {
+            let finished = Arc::new(AtomicUsize::new(0));
+            for _ in 0..100 {
+                let finished = Arc::clone(&finished);
+                tokio::spawn(async move { finished.fetch_add(1, Ordering::Relaxed) });
+            }
+            requeue().await;
+            finished.load(Ordering::Relaxed)
+        });
+        assert_eq!(probe.await.unwrap(), 100);
     }
 }

@@ -210,6 +210,11 @@ impl Runtime {
         self.handlers.shedder.admit_read().await
     }
 
+    /// Returns true while this node is so overloaded that riders should get fewer positions.
+    pub fn sheds_positions(&self) -> bool {
+        self.handlers.shedder.overload().sheds_positions()
+    }
+
     /// Returns how long a refused client should wait before a request that is not urgent, in
     /// milliseconds. The value is small while this node keeps up.
     pub fn retry_after_ms(&self) -> u32 {

@@ -543,6 +543,15 @@ groups:
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomdiskfills
           action: Enlarge the disk, or keep less history with the document `retention`.
 
+      - alert: HansomHistoryLong
+        expr: hansom_history_bytes{kind="ride"} >= 4e9
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: The history on {{ $labels.instance }} is near the size that one node supports
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomhistorylong
+          action: Keep less history with the document `retention`, or add nodes.
+
       - alert: HansomDiskNearlyFull
         expr: hansom_disk_free_bytes < 0.05 * hansom_disk_size_bytes
         for: 1m

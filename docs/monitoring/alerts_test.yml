@@ -270,6 +270,22 @@ tests:
               runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomreadsshed
               action: Find the app that polls, or add a node.
 
+  - name: only the rides count towards the limit of history
+    interval: 1m
+    input_series:
+      - { series: 'hansom_history_bytes{job="hansom",instance="a",kind="ride"}', values: 4000000000x10 }
+      - { series: 'hansom_history_bytes{job="hansom",instance="b",kind="ride"}', values: 1000000000x10 }
+      - { series: 'hansom_history_bytes{job="hansom",instance="b",kind="trail"}', values: 90000000000x10 }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: HansomHistoryLong
+        exp_alerts:
+          - exp_labels: { job: hansom, instance: a, kind: ride, severity: ticket }
+            exp_annotations:
+              summary: The history on a is near the size that one node supports
+              runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomhistorylong
+              action: Keep less history with the document `retention`, or add nodes.
+
   - name: an alert names what the operator does next
     interval: 15s
     input_series:

@@ -6,15 +6,17 @@
 //! delayed first. The admitted rate of each kind falls quickly and recovers slowly (Zhou et al.,
 //! "Overload control for scaling WeChat microservices", 2018).
 //!
-//! First, repeated searches are delayed, and reads that can wait are refused. If that is not enough, new bookings are refused, so that
-//! the node admits no more than it assigns drivers to. Rides that have begun are never delayed.
+//! First, repeated searches are delayed, and reads that can wait are refused. If that is not enough,
+//! riders get fewer positions, and new bookings are refused. Rides that have begun are never delayed.
 //!
 //! Without load shedding, a response that is stuck in the queue lets its offer expire. That
 //! causes a search, claims, another offer and four records, which make the queue longer. So the
 //! overload continues long after its cause is gone.
 
+mod bookings;
 mod reads;
 
+use bookings::BookingLimit;
 use proto::MonoMs;
 use reads::ReadLimit;
 
@@ -47,25 +49,14 @@ const STEP_MS: u64 = 100;
 /// Maximum number of steps after one window. From the maximum to the minimum it takes 13.
 const STEPS_PER_WINDOW_MAX: u64 = 16;
 
-/// Time over which the rate of assignments is averaged, in milliseconds.
-const AVERAGING_WINDOW_MS: u64 = 3_000;
-/// Number of new bookings that a node admits for every hundred assignments, if tasks wait for
-/// [`SEVERE_LAG_US`]. It is below 100, so that the queue becomes shorter. At twice the wait it is half.
-const ADMITTED_PCT: u64 = 90;
-/// Minimum number of admitted bookings for every hundred assignments, however long tasks wait.
-const ADMITTED_MIN_PCT: u64 = 30;
-/// Minimum number of admitted bookings, in thousandths of a booking per second. Five a second take
-/// a tenth of a core, so they are not what overloads a node. A node that has just started has no
-/// rate of assignments yet.
-const ADMISSION_RATE_MIN: u64 = 5_000;
-/// Without overload, the limit grows by its own size in this time, in milliseconds. With compound
-/// growth it doubles in four seconds.
-const LIMIT_GROWTH_MS: u64 = 5_000;
-/// The limit is removed when it reaches this multiple of the rate of assignments.
-const LIMIT_REMOVAL_FACTOR: u64 = 4;
-/// How long unused admissions are saved, in milliseconds. Other nodes may hold back bookings for
-/// this long, and none of the admissions is lost.
-pub const BURST_MS: u64 = 1_000;
+/// Positions give way once the node has been overloaded for this long although reads are at their
+/// minimum, in milliseconds.
+const SHED_POSITIONS_AFTER_MS: u64 = 2_000;
+/// They return after this long without overload. An earlier return would only overload it again.
+const RESTORE_POSITIONS_AFTER_MS: u64 = 30_000;
+
+/// How long unused admissions of repeated searches are saved, in milliseconds.
+const BURST_MS: u64 = 1_000;
 /// One admission in millionths. A thousandth per second, for one millisecond, is one of them.
 const MILLIONTHS_PER_TOKEN: u64 = 1_000_000;
 
@@ -115,46 +106,6 @@ impl TokenBucket {
     }
 }
 
-/// The number of new bookings that are admitted. Rates are in thousandths of a booking per second.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct AdmissionControl {
-    /// Number of drivers assigned in the current window.
-    assigned: u64,
-    /// The average rate of assignments.
-    rate: u64,
-    /// Maximum rate of admitted bookings. `None` if there is no limit.
-    limit: Option<u64>,
-    /// How long there has been a limit, in milliseconds.
-    limited_ms: u64,
-    bucket: TokenBucket,
-}
-
-impl AdmissionControl {
-    /// Ends a window of `lasted_ms`. It changes the average as much as one of `counted_ms`.
-    /// `admitted_pct` is the share of the assignments that is admitted, or `None` without overload.
-    fn adapt(&mut self, admitted_pct: Option<u64>, lasted_ms: u64, counted_ms: u64) {
-        let counted_ms = counted_ms.clamp(1, AVERAGING_WINDOW_MS);
-        let rate = self.assigned * 1_000_000 / lasted_ms.max(1);
-        self.rate = (self.rate * (AVERAGING_WINDOW_MS - counted_ms) + rate * counted_ms)
-            / AVERAGING_WINDOW_MS;
-        self.assigned = 0;
-        self.limit = match (admitted_pct, self.limit) {
-            (Some(pct), _) => Some((self.rate * pct / 100).max(ADMISSION_RATE_MIN)),
-            (None, None) => None,
-            (None, Some(limit)) => {
-                let limit = limit + limit * lasted_ms.min(LIMIT_GROWTH_MS) / LIMIT_GROWTH_MS + 1;
-                let lifted = self.rate.max(ADMISSION_RATE_MIN) * LIMIT_REMOVAL_FACTOR;
-                (limit < lifted).then_some(limit)
-            }
-        };
-        self.limited_ms = self.limit.map_or(0, |_| self.limited_ms + counted_ms);
-    }
-
-    fn admits(&mut self, now: MonoMs) -> bool {
-        self.limit.is_none_or(|limit| self.bucket.admits(now, limit, BURST_MS))
-    }
-}
-
 /// The load of a node, and the work that it admits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Overload {
@@ -172,7 +123,11 @@ pub struct Overload {
     repeated_searches: TokenBucket,
     far_quotes: TokenBucket,
     reads: ReadLimit,
-    new_bookings: AdmissionControl,
+    new_bookings: BookingLimit,
+    /// For how long the node has been overloaded with reads at their minimum, in milliseconds.
+    saturated_ms: u64,
+    /// The calm time that must still pass until positions are no longer shed, in milliseconds.
+    positions_shed_ms: u64,
 }
 
 impl Default for Overload {
@@ -187,15 +142,22 @@ impl Default for Overload {
             repeated_searches: TokenBucket::default(),
             far_quotes: TokenBucket::default(),
             reads: ReadLimit::default(),
-            new_bookings: AdmissionControl::default(),
+            new_bookings: BookingLimit::default(),
+            saturated_ms: 0,
+            positions_shed_ms: 0,
         }
     }
 }
 
 impl Overload {
     /// Returns true if some new bookings may be refused.
-    pub const fn limits_bookings(&self) -> bool {
-        self.new_bookings.limit.is_some()
+    pub fn limits_bookings(&self) -> bool {
+        self.new_bookings.age_ms().is_some()
+    }
+
+    /// Returns true if riders should get their car's position less often.
+    pub const fn sheds_positions(&self) -> bool {
+        self.positions_shed_ms > 0
     }
 
     /// Returns true if some reads may be refused.
@@ -246,14 +208,24 @@ impl Overload {
                 _ => (self.repeat_rate + REPEAT_RATE_INCREASE).min(REPEAT_RATE_MAX),
             };
         }
-        let admitted_pct = stays_behind
-            .then(|| (ADMITTED_PCT * SEVERE_LAG_US / self.mean_us).max(ADMITTED_MIN_PCT));
-        self.new_bookings.adapt(admitted_pct, lasted_ms, counted_ms);
+        self.new_bookings.adapt(self.mean_us, stays_behind, counted_ms);
+        let is_saturated = self.mean_us > OVERLOAD_LAG_US && self.reads.is_at_minimum();
+        self.saturated_ms = if is_saturated { self.saturated_ms + counted_ms } else { 0 };
+        if self.saturated_ms >= SHED_POSITIONS_AFTER_MS {
+            self.positions_shed_ms = RESTORE_POSITIONS_AFTER_MS;
+        } else if !is_saturated {
+            self.positions_shed_ms = self.positions_shed_ms.saturating_sub(counted_ms);
+        }
     }
 
-    /// Counts a booking that got its driver.
-    pub fn record_assignment(&mut self) {
-        self.new_bookings.assigned += 1;
+    /// Counts a new booking as in progress until [`Self::end_booking`].
+    pub const fn begin_booking(&mut self) {
+        self.new_bookings.begin();
+    }
+
+    /// Counts that a new booking has made its first offer, waits for a car, or has failed.
+    pub const fn end_booking(&mut self) {
+        self.new_bookings.end();
     }
 
     /// Returns true if the mean wait of the last window was far too long.
@@ -278,7 +250,7 @@ impl Overload {
     /// once, they would cause the next overload.
     pub fn retry_after_ms(&self) -> u32 {
         let by_wait_ms = self.mean_us.saturating_mul(RETRY_AFTER_LAG_FACTOR) / 1_000;
-        let by_duration_ms = self.new_bookings.limited_ms / RETRY_AFTER_OVERLOAD_DIVISOR;
+        let by_duration_ms = self.new_bookings.age_ms().unwrap_or(0) / RETRY_AFTER_OVERLOAD_DIVISOR;
         u32::try_from(by_wait_ms.max(by_duration_ms)).unwrap_or(u32::MAX).min(RETRY_AFTER_MAX_MS)
     }
 
@@ -317,31 +289,26 @@ mod tests {
         /// after a second without any.
         fn admitted(&self) -> (usize, usize) {
             let (now, mut overload) = (self.now.plus_ms(BURST_MS), self.overload.clone());
-            let mut of = |work| (0..3_000).filter(|_| overload.admits(now, work)).count();
-            (of(Work::RepeatedSearch), of(Work::NewBooking))
+            let searches =
+                (0..3_000).filter(|_| overload.admits(now, Work::RepeatedSearch)).count();
+            (searches, (0..3_000).filter(|_| try_book(&mut overload, now)).count())
         }
 
-        /// Runs for at least `ms` milliseconds. Riders request 20 bookings a second, the node
-        /// assigns 10 drivers a second, and each task waits `us`. Returns the number of admitted
-        /// bookings, and that of assigned drivers.
-        fn serve(&mut self, ms: u64, us: u64) -> (u64, u64) {
+        /// Runs for at least `ms` milliseconds, in which each task waits `us`.
+        fn run(&mut self, ms: u64, us: u64) {
             let until = self.now.plus_ms(ms);
-            let mut admitted = 0;
-            let mut assigned = 0;
             while self.now < until {
-                for at in self.now.0..self.now.plus_ms(PAUSE_MS + us / 1_000).0 {
-                    if at % 100 == 0 {
-                        self.overload.record_assignment();
-                        assigned += 1;
-                    }
-                    if at % 50 == 0 && self.overload.admits(MonoMs(at), Work::NewBooking) {
-                        admitted += 1;
-                    }
-                }
                 self.wait(us);
             }
-            (admitted, assigned)
         }
+    }
+
+    fn try_book(overload: &mut Overload, now: MonoMs) -> bool {
+        let is_admitted = overload.admits(now, Work::NewBooking);
+        if is_admitted {
+            overload.begin_booking();
+        }
+        is_admitted
     }
 
     #[test]
@@ -364,25 +331,41 @@ mod tests {
         node.windows(50, SEVERE_LAG_US);
         assert_eq!(node.admitted(), (50, 3_000));
         node.windows(2, SEVERE_LAG_US + 1);
-        assert_eq!(node.admitted(), (50, 5), "no assignments: five a second are admitted");
+        assert_eq!(node.admitted(), (50, 5), "five a second are always admitted");
         node.windows(200, 0);
         assert_eq!(node.admitted(), (2_000, 3_000));
     }
 
     #[test]
-    fn at_twice_the_wait_half_as_many_bookings_are_admitted_down_to_a_minimum() {
-        for (wait_us, expected) in [(SEVERE_LAG_US + 1, 89), (2 * SEVERE_LAG_US, 45), (500_000, 30)]
-        {
-            let mut node = Node::default();
-            node.windows(1, wait_us);
-            (1..SAMPLES_PER_WINDOW).for_each(|_| node.wait(wait_us));
-            // The node assigns drivers to 100 bookings a second.
-            let lasted_ms = u64::from(SAMPLES_PER_WINDOW) * (PAUSE_MS + wait_us / 1_000);
-            node.overload.new_bookings.rate = 100_000;
-            (0..lasted_ms / 10).for_each(|_| node.overload.record_assignment());
-            node.wait(wait_us);
-            assert_eq!(node.admitted().1, expected, "{wait_us} us");
+    fn a_pause_of_the_machine_refuses_no_booking_afterwards() {
+        let mut node = Node::default();
+        node.windows(2, 100_000);
+        assert!(node.overload.limits_bookings());
+        node.windows(1, 1_000);
+        assert!(!node.overload.limits_bookings());
+    }
+
+    #[test]
+    fn an_unused_booking_limit_does_not_grow() {
+        let mut node = Node::default();
+        for _ in 0..200 {
+            node.run(3_000, SEVERE_LAG_US + 1);
+            node.run(5_000, 0);
         }
+        assert!(node.admitted().1 <= 10);
+    }
+
+    #[test]
+    fn positions_give_way_after_reads_and_return_after_half_a_calm_minute() {
+        let mut node = Node::default();
+        node.run(1_500, 30_000);
+        assert!(node.overload.limits_reads() && !node.overload.sheds_positions());
+        node.run(1_500, 30_000);
+        assert!(node.overload.sheds_positions() && !node.overload.limits_bookings());
+        node.run(29_000, 0);
+        assert!(node.overload.sheds_positions());
+        node.run(1_500, 0);
+        assert!(!node.overload.sheds_positions());
     }
 
     /// 7,000 bookings wait on a node that can repeat 600 searches a second. The limit must
@@ -407,23 +390,33 @@ mod tests {
     }
 
     proptest! {
-        /// The admitted bookings depend on the rate of assignments and on how long tasks wait, but not on
-        /// the length of a window. When each window counted as a tenth of a second, a node with waits
-        /// of a second refused no rider for a minute.
+        /// A model of a node that gets 1,000 bookings a second. Half of a ride's cost comes 5 s after its
+        /// admission, and the lag rises steeply with the utilisation. The target lag leaves headroom,
+        /// so the rate settles around 87 % of the capacity.
         #[test]
-        fn the_further_a_node_is_behind_the_fewer_it_admits(wait_ms in 51u64..2_000) {
-            let mut node = Node::default();
-            node.serve(30_000, 0);
-            node.serve(10_000, wait_ms * 1_000);
-            let (admitted, assigned) = node.serve(20_000, wait_ms * 1_000);
-            let pct = 100 * admitted / assigned;
-            // The minimum of five a second is half of this node's assignments.
-            let expected_pct = (90 * 50 / wait_ms).max(50);
-            prop_assert!(pct.abs_diff(expected_pct) <= 5, "{admitted} of {assigned}");
-            // After the burst, all bookings are admitted again within seconds.
-            node.serve(8_000, 0);
-            let (admitted, assigned) = node.serve(2_000, 0);
-            prop_assert_eq!(admitted, 2 * assigned);
+        fn admissions_settle_near_the_capacity_without_oscillating(capacity in 30_u64..300) {
+            let mut overload = Overload::default();
+            // The bookings admitted up to each step of 10 ms, and when their permits are released.
+            let mut totals = vec![0_u64; 700];
+            let mut releases = Vec::new();
+            let mut probe_at = MonoMs(0);
+            for now in (0..120_000).step_by(10).map(MonoMs) {
+                let total = |steps_ago: usize| totals[totals.len() - 1 - steps_ago];
+                let load = total(0) - total(100) + total(500) - total(600);
+                let lag_us = (50_000 * load.pow(4) / (2 * capacity).pow(4)).min(500_000);
+                if now >= probe_at {
+                    overload.record_lag(now, lag_us);
+                    probe_at = now.plus_ms(PAUSE_MS + lag_us / 1_000);
+                }
+                releases.extract_if(.., |at| *at <= now).for_each(|_| overload.end_booking());
+                let admitted = (0..10).filter(|_| try_book(&mut overload, now)).count();
+                releases.extend(vec![now.plus_ms(300 + 8 * lag_us / 1_000); admitted]);
+                totals.push(total(0) + admitted as u64);
+            }
+            for five_seconds in totals.rchunks(500).take(12) {
+                let rate = (five_seconds[499] - five_seconds[0]) / 5;
+                prop_assert!((70..=105).contains(&(100 * rate / capacity)), "{rate} a second");
+            }
         }
     }
 
@@ -440,12 +433,12 @@ mod tests {
     #[test]
     fn the_retry_delay_grows_while_an_overload_lasts_and_ends_with_it() {
         let mut node = Node::default();
-        node.serve(1_000, SEVERE_LAG_US + 1);
+        node.run(1_000, SEVERE_LAG_US + 1);
         assert_eq!(node.overload.retry_after_ms(), 500);
-        node.serve(20_000, SEVERE_LAG_US + 1);
+        node.run(20_000, SEVERE_LAG_US + 1);
         node.windows(1, 0);
         assert!((2_000..3_000).contains(&node.overload.retry_after_ms()), "{:?}", node.overload);
-        node.serve(15_000, 0);
+        node.run(15_000, 0);
         assert_eq!(node.overload.retry_after_ms(), 0);
     }
 }

@@ -35,7 +35,7 @@ import { MapView, still } from './view.js';
  */
 
 /** The longest time that a car takes to its new position, in milliseconds. */
-const GLIDE_MAX_MS = 3_000;
+const GLIDE_MAX_MS = 5_000;
 /** How far the head of a pin is above its place, in pixels. */
 const PIN_RISE = 21;
 

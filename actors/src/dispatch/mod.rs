@@ -15,6 +15,7 @@ mod waiting_cars;
 use crate::deps::{CityPredicate, Explanations};
 use crate::env::Env;
 use crate::infra::Infra;
+use crate::load_shedding::{BookingPermit, LoadShedder};
 use crate::peers::Peers;
 use crate::retry::{BACKOFF_MAX_MS, Backoff, RETRY_DELAY};
 use crate::stages::DispatchPart;
@@ -53,12 +54,15 @@ use waiting_cars::WaitingCars;
 /// and a part of another. A cancel that takes longer returns `RETRY`.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
+/// After this time, a booking gives up its permit at its next event.
+const PERMIT_TIMEOUT_MS: u64 = 2_000;
+
 /// Receives the response of a driver's actor to an offer. `None` after a timeout.
 type HoldReply = oneshot::Sender<Option<HoldResponse>>;
 
 pub(crate) enum Message {
     /// The booking has just been created.
-    Begin(Box<Booking>),
+    Begin(Box<Booking>, BookingPermit),
     /// Read the record and continue from it. This node has just become the leader of the partition,
     /// or the booking must search again.
     Recover,
@@ -91,6 +95,8 @@ pub(crate) struct DispatchActor {
     id: BookingId,
     /// `None` before the dispatch begins and after it ends.
     running: Option<ActiveSearch>,
+    /// Counts a new booking against the node's limit, with the time at which it expires.
+    permit: Option<(BookingPermit, MonoMs)>,
     offers: Offers,
     env: Arc<Env>,
     store: Arc<Store>,
@@ -125,9 +131,12 @@ impl Actor for DispatchActor {
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         match message {
-            Message::Begin(booking) if self.running.is_none() => self.begin(ctx, *booking).await,
+            Message::Begin(booking, permit) if self.running.is_none() => {
+                self.permit = Some((permit, self.env.clock.mono().plus_ms(PERMIT_TIMEOUT_MS)));
+                self.begin(ctx, *booking).await;
+            }
             Message::Recover if self.running.is_none() => self.recover(ctx).await,
-            Message::Begin(_) | Message::Recover => {}
+            Message::Begin(..) | Message::Recover => {}
             Message::Event(event) => self.step(ctx, event).await,
             Message::ManualOffer(offer, reply) => {
                 if let Some(running) = &mut self.running {
@@ -142,7 +151,6 @@ impl Actor for DispatchActor {
                 {
                     running.found = true;
                     self.env.counters.assignments.add(1);
-                    self.matcher.shedder.overload().record_assignment();
                     let Env { stages, clock, .. } = &*self.env;
                     stages.assigned(clock.wall().since(running.booking.opened_at));
                 }
@@ -283,7 +291,16 @@ impl DispatchActor {
     async fn step(&mut self, ctx: &Context<Self>, event: Event) {
         let Some(running) = &mut self.running else { return };
         let mut effects = Vec::new();
-        running.dispatch.step(self.env.clock.mono(), event, &mut effects);
+        let now = self.env.clock.mono();
+        let is_offer_out = matches!(event, Event::Held(_, Some(HoldResponse::Held)));
+        let has_timed_out = matches!(&event, Event::Found(found) if found.partial)
+            || matches!(event, Event::Claimed(_, None) | Event::Held(_, None));
+        running.dispatch.step(now, event, &mut effects);
+        // On a node that is far behind, a timeout is a sign of overload, and not of a shortage of cars.
+        // On a calm node it points to a silent peer, which must not use up the permits.
+        let is_delayed = has_timed_out && self.matcher.shedder.overload().is_far_behind();
+        let waits_for_car = running.dispatch.is_idle() && !is_delayed;
+        self.permit.take_if(|(_, until)| is_offer_out || waits_for_car || now >= *until);
         self.perform_effects(ctx, effects).await;
     }
 
@@ -485,6 +502,7 @@ pub(crate) struct Dispatcher {
     env: Arc<Env>,
     store: Arc<Store>,
     explanations: Arc<dyn Explanations>,
+    shedder: Arc<LoadShedder>,
     serves: CityPredicate,
     recover_trip: RecoverTrip,
     pub(crate) waiting_cars: WaitingCars,
@@ -505,6 +523,7 @@ impl Dispatcher {
             move |infra, id| DispatchActor {
                 id,
                 running: None,
+                permit: None,
                 offers: Offers::new(infra),
                 env: infra.env.clone(),
                 store: infra.store.clone(),
@@ -521,6 +540,7 @@ impl Dispatcher {
             env: infra.env.clone(),
             store: infra.store.clone(),
             explanations,
+            shedder: matcher.shedder.clone(),
             serves,
             recover_trip,
             waiting_cars: WaitingCars::default(),
@@ -549,7 +569,8 @@ impl Dispatcher {
         } else if booking.id == id && replaces.is_none() {
             // This command has created the booking. A repeat returns an old snapshot.
             self.env.stage_ended(booking.id, DispatchPart::Create, received_us, "OK");
-            self.actors.send(id, Message::Begin(Box::new(booking.clone())));
+            self.actors
+                .send(id, Message::Begin(Box::new(booking.clone()), self.shedder.booking_permit()));
         } else if !self.has_actor(booking.id) {
             // The first command may have been committed after this node gave up on it. Then
             // nothing searches for a driver yet. A replacement may have changed during the clean-up.

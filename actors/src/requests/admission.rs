@@ -68,10 +68,12 @@ impl Admission {
         request: ActorRequest,
         context: Context,
     ) -> Result<Vec<u8>, Refusal> {
-        if let ActorRequest::CreateBooking(rpc) = &request {
-            // A refusal must not wait for a thread, behind the work that overloads the node.
-            self.shedder.may_book(rpc)?;
-        }
+        // A refusal must not wait for a thread, behind the work that overloads the node.
+        let booking_permit = if let ActorRequest::CreateBooking(rpc) = &request {
+            Some(self.shedder.admit_booking(rpc)?)
+        } else {
+            None
+        };
         let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
             self.env.counters.overloaded.add(1);
             return Err(Code::Overloaded.into());
@@ -98,7 +100,7 @@ impl Admission {
                 return;
             }
             let _caller_gone = response.send(this.handlers.serve(request, received_us).await);
-            drop(permit);
+            drop((permit, booking_permit));
         }));
         let this = Arc::clone(self);
         self.threads.spawn(async move {

@@ -2,7 +2,7 @@
 //! uploads no trail, or an invented one.
 //!
 //! The leader of a trip's partition keeps a list of the trips under way. Every two seconds it
-//! requests the positions of their drivers, and proposes them as one command for each partition. A
+//! requests the positions of their drivers, and proposes the new ones as one command for each partition. A
 //! lost position only cuts a corner of the way.
 
 use super::Trips;
@@ -31,6 +31,8 @@ struct Car {
     /// The time from a ping to its arrival, in milliseconds: the value nearest to 0 so far. It
     /// is negative if the ping's time is ahead.
     late_ms: i64,
+    /// The phone's time of the last ping whose position was proposed.
+    last_ping: Option<WallMs>,
 }
 
 impl Car {
@@ -60,7 +62,7 @@ impl ActiveTrips {
     pub(crate) fn update(&self, trip: &Trip) {
         match trip.state {
             TripState::InProgress | TripState::Paused => {
-                let car = Car { driver: trip.driver, late_ms: i64::MAX };
+                let car = Car { driver: trip.driver, late_ms: i64::MAX, last_ping: None };
                 self.0.lock().entry(trip.id).or_insert(car);
             }
             TripState::Assigned
@@ -81,9 +83,20 @@ impl ActiveTrips {
         self.0.lock().iter().map(|(trip, car)| (*trip, car.driver)).collect()
     }
 
-    /// Returns when the phone of a trip sent a ping, as [`Car::pinged_at`] does.
-    fn pinged_at(&self, trip: TripId, at: WallMs, now: WallMs) -> WallMs {
-        self.0.lock().get_mut(&trip).map_or(at, |car| car.pinged_at(at, now))
+    /// Returns when the phone of a trip sent a ping, as [`Car::pinged_at`] does. `None` if that ping
+    /// was taken before. A new ping with an old fix counts, because it shows that the phone is alive.
+    fn take_new_ping(&self, trip: TripId, at: WallMs, now: WallMs) -> Option<WallMs> {
+        let mut cars = self.0.lock();
+        let car = cars.get_mut(&trip)?;
+        (car.last_ping.replace(at) != Some(at)).then(|| car.pinged_at(at, now))
+    }
+
+    /// Lets the last pings of these trips be taken again, after their commit has failed.
+    fn forget_pings(&self, trips: impl Iterator<Item = TripId>) {
+        let mut cars = self.0.lock();
+        for trip in trips {
+            cars.entry(trip).and_modify(|car| car.last_ping = None);
+        }
     }
 
     pub(crate) fn remove_where(&self, matches: impl Fn(TripId) -> bool) {
@@ -106,7 +119,9 @@ impl Trips {
             for (trip, driver) in trips {
                 let Some(fix) = positions.get(&driver) else { continue };
                 let point = fix.point;
-                let pinged_at = self.live.pinged_at(trip, fix.pinged_at, now);
+                let Some(pinged_at) = self.live.take_new_ping(trip, fix.pinged_at, now) else {
+                    continue;
+                };
                 let recorded_at = WallMs(pinged_at.0.saturating_sub(fix.pinged_at.since(fix.at)));
                 let accuracy_m = fix.accuracy_m;
                 let fix = TrailPoint { point, recorded_at, accuracy_m };
@@ -120,9 +135,11 @@ impl Trips {
     async fn commit_positions(&self, seen: &[(TripId, LivePosition)]) {
         for seen in seen.chunks(POSITIONS_PER_COMMAND_MAX) {
             let stored = self.store.commit(None, Command::Sighted { seen: seen.to_vec() }).await;
-            if matches!(stored, Err(refusal) if refusal.code == Code::NotOwner) {
+            if matches!(&stored, Err(refusal) if refusal.code == Code::NotOwner) {
                 // The next leader recovers these trips. If that is this node, they are added again.
                 self.live.remove_where(|trip| seen.iter().any(|(lost, _)| *lost == trip));
+            } else if stored.is_err() {
+                self.live.forget_pings(seen.iter().map(|(trip, _)| *trip));
             }
         }
     }
@@ -135,7 +152,7 @@ mod tests {
     /// Returns when a car was at each position, in seconds. A position has the phone's time and the
     /// time of its arrival.
     fn recorded<const N: usize>(positions: [(u64, u64); N]) -> [u64; N] {
-        let mut car = Car { driver: DriverId::from_raw(1), late_ms: i64::MAX };
+        let mut car = Car { driver: DriverId::from_raw(1), late_ms: i64::MAX, last_ping: None };
         positions.map(|(at_s, now_s)| {
             car.pinged_at(WallMs(at_s * 1_000), WallMs(now_s * 1_000)).0 / 1_000
         })

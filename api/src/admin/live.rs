@@ -201,7 +201,7 @@ api_enum! {
         Lossy,
         /// A machine's clock is over 5 s off, or the time of a node is in doubt.
         Clock,
-        /// Less than 20 % of a disk is free.
+        /// Less than 20 % of a disk is free, or a node's history is near the supported limit.
         Disk,
         /// Writes to a node's disk take longer than Raft waits for a response.
         DiskSlow,

@@ -42,6 +42,10 @@ pub enum DriverMessage {
         /// True if the stream begins with the current state. The app sent no cursor, or none that
         /// is still valid.
         afresh: bool,
+        /// How often to send a position, in milliseconds. On the way to a pickup, and without this
+        /// field, send one at least each second.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        ping_interval_ms: Option<u32>,
         /// The position after this message.
         #[serde(skip_serializing_if = "Option::is_none")]
         cursor: Option<String>,
@@ -121,6 +125,9 @@ pub enum DriverMessage {
     },
     /// A new cursor, sent while nothing else happens, because old cursors expire.
     Cursor {
+        /// As in `hello`. It replaces the earlier value.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        ping_interval_ms: Option<u32>,
         /// The position after this message.
         #[serde(skip_serializing_if = "Option::is_none")]
         cursor: Option<String>,
@@ -160,7 +167,7 @@ impl DriverMessage {
             | Self::OfferEnded { cursor, .. }
             | Self::Trip { cursor, .. }
             | Self::OffDuty { cursor }
-            | Self::Cursor { cursor } => cursor.as_deref(),
+            | Self::Cursor { cursor, .. } => cursor.as_deref(),
             Self::Advice { .. }
             | Self::DriverState { .. }
             | Self::TripState { .. }

@@ -18,7 +18,7 @@ const TYPES = ['booking', 'trip', 'position', 'approach', 'end', 'replaced'];
  * An event of a booking. After its `cursor`, another stream can continue.
  *
  * - `booking`, `trip`: the booking or its trip has changed, and `what` says how.
- * - `position`: where the driver is, each second on the way.
+ * - `position`: where the driver is, after each of their pings.
  * - `approach`: the stops of other riders that come first. Only with the option `state`.
  * - `end`: the last event.
  * - `replaced`: the last event. The driver has cancelled, and `booking_id` continues the search.

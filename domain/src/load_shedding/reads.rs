@@ -34,6 +34,10 @@ impl ReadLimit {
         self.limit.is_some()
     }
 
+    pub(super) fn is_at_minimum(&self) -> bool {
+        self.limit == Some(LIMIT_MIN)
+    }
+
     pub(super) fn try_begin(&mut self, now: MonoMs) -> bool {
         let replenished_at = self.replenished_at.max(now).plus_ms(ALLOWANCE_INTERVAL_MS);
         if replenished_at.since(now) <= ALLOWANCE_BURST_MS {

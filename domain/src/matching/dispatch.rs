@@ -439,7 +439,8 @@ impl Dispatch {
         }
     }
 
-    fn is_idle(&self) -> bool {
+    /// Returns true if no search, claim or offer request is waiting for its response.
+    pub fn is_idle(&self) -> bool {
         self.phase == Phase::Idle && self.in_flight.pending_requests() == 0
     }
 

@@ -1,4 +1,4 @@
-// What runs while a driver is on duty: the socket, a position each second, the screen's wake lock, and the
+// What runs while a driver is on duty: the socket, the positions, the screen's wake lock, and the
 // ring of an offer. Browsers send no positions from the background, so the driver is told of each gap
 // that no tracker app has filled.
 
@@ -47,6 +47,9 @@ export const duty = { gap_ms: 0 };
 let socket = null;
 let cursor = '';
 let heardAt = 0;
+/** How often the node wants a position. A node of 0.1.0 does not say. */
+let pingIntervalMs = TICK_MS;
+let ticksSincePing = Infinity;
 let failures = 0;
 let ticksWithoutSocket = 0;
 let isCheckingGap = false;
@@ -96,11 +99,8 @@ function tick(ticks) {
     if (document.hidden) return;
     if (!socket) connect();
     else if (Date.now() - heardAt > SILENCE_MS) hangUp();
-    const isConnected = socket?.readyState === WebSocket.OPEN;
-    if (isConnected && here.now && maySendPositions() && navigator.onLine && !socket?.bufferedAmount) {
-        socket?.send(JSON.stringify({ type: 'ping', ...asPing(here.now) }));
-        noteSent();
-    } else postPosition();
+    ticksSincePing += 1;
+    if (isPingDue()) ping();
     const aboard = shift.jobs.filter(({ trip }) => hasBegun(afterSteps(trip, pendingSteps())));
     if (here.now && isDue('trail')) for (const { trip } of aboard) void record(trip.trip_id, here.now);
     if (isDue('upload')) uploadTrails();
@@ -110,6 +110,21 @@ function tick(ticks) {
     followRoute();
     if (shift.jobs.length && isDue('exchange')) backUp();
     render();
+}
+
+/** Returns true if the next tick would be too late. A rider who waits for the car gets a position in each. */
+const isPingDue = () =>
+    (ticksSincePing + 1) * TICK_MS > pingIntervalMs ||
+    shift.jobs.some(({ trip }) => trip.status === 'DRIVER_ASSIGNED');
+
+/** Sends the position now, or else in the first tick in which that is possible. */
+function ping() {
+    ticksSincePing = Infinity;
+    if (!here.now || !maySendPositions()) return;
+    if (socket?.readyState !== WebSocket.OPEN || !navigator.onLine || socket.bufferedAmount)
+        return postPosition();
+    socket.send(JSON.stringify({ type: 'ping', ...asPing(here.now) }));
+    noteSent();
 }
 
 /** For a network that lets no WebSocket through, and for the seconds until the next one is open. */
@@ -137,6 +152,7 @@ async function checkGap() {
 }
 
 function noteSent() {
+    ticksSincePing = 0;
     const gap_ms = Date.now() - Number(localStorage.getItem(LAST_SENT) ?? Date.now());
     if (gap_ms > GAP_MS) duty.gap_ms = gap_ms;
     localStorage.setItem(LAST_SENT, String(Date.now()));
@@ -167,4 +183,6 @@ function onMessage(message) {
     if (message.type === 'advice') setAdvice(message);
     if (message.type === 'offer_ended' && message.offer_id === offer?.offer_id) setOffer(null);
     takeMessage(message);
+    if (['hello', 'cursor'].includes(message.type)) pingIntervalMs = message.ping_interval_ms ?? TICK_MS;
+    if (['hello', 'trip_state'].includes(message.type)) ping();
 }

@@ -216,6 +216,11 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_CELL_REPLICAS", default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3))]
     cell_replicas: u8,
 
+    /// How often drivers' phones are asked to send a position, in milliseconds. On the way to a pickup,
+    /// they send one at least each second. It is at most two fifths of the policy's `fresh_ms`.
+    #[arg(long, env = "HANSOM_PING_INTERVAL_MS", default_value_t = 4_000, value_name = "MS", value_parser = clap::value_parser!(u32).range(1_000..=4_000))]
+    ping_interval_ms: u32,
+
     /// Time after which an unreachable node is replaced by another, if there is one, in
     /// milliseconds.
     #[arg(long, env = "HANSOM_REPLACE_AFTER_MS", default_value_t = 60_000, value_name = "MS")]
@@ -370,6 +375,7 @@ impl Flags {
             tenancy: self.tenancy()?,
             region: self.region,
             cell_replicas: self.cell_replicas,
+            ping_interval_ms: self.ping_interval_ms,
             replace_after_ms: self.replace_after_ms,
             set_aside_every_ms: self.set_aside_every_ms,
             splits,

@@ -97,6 +97,8 @@ pub struct Config {
     pub tenancy: Tenancy,
     /// The number of members that hold each cell, including its owner.
     pub cell_replicas: u8,
+    /// How often drivers' phones are asked to send a position, in milliseconds.
+    pub ping_interval_ms: u32,
     /// The time after which an unreachable node is replaced, in milliseconds.
     pub replace_after_ms: u64,
     /// The least time between two times that a damaged directory is set aside, in milliseconds; 0 for never.

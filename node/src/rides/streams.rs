@@ -18,6 +18,7 @@ mod estimates;
 mod feeds;
 mod table;
 
+use crate::telemetry::metrics::Metrics;
 use actors::FEEDS_PER_REQUEST_MAX;
 use actors::deps::Context;
 use actors::eta::Estimator;
@@ -40,7 +41,7 @@ use proto::rpc::{Follow, Following, GetChanges, LastPosition, Mark, Push, Rpc};
 use proto::{DriverId, GroupId, NodeId, Point};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use table::{StreamId, StreamState, TURNS_PER_SECOND, Table, Updates};
 use tokio::sync::{Notify, oneshot, watch};
@@ -48,8 +49,12 @@ use tokio::time::{MissedTickBehavior, interval};
 
 /// The time between two turns.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Positions are sent in every fourth interval: once a second.
+/// Cars are located in every fourth interval: once a second.
 const POLLS_PER_POSITION: u32 = 4;
+/// A node with fewer streams sheds no positions, because they cannot be what overloads it.
+const SHEDDING_STREAMS_MIN: usize = 200;
+/// The interval of pings that a node asks for while it sheds positions, in milliseconds.
+const SHEDDING_PING_INTERVAL_MS: u32 = 4_000;
 /// How many riders get their position before other tasks run. Writing these takes about 5 ms. Thousands at once
 /// would fill the task queue, and an offer would wait behind them.
 const POSITIONS_PER_YIELD: usize = 128;
@@ -77,6 +82,10 @@ pub(crate) struct StreamDeps {
     pub(crate) applied: watch::Receiver<()>,
     /// The node's limit of connections. Each stream has one, so streams need no lower limit.
     pub(crate) connections_max: usize,
+    /// The actors, which know whether the node is overloaded.
+    pub(crate) runtime: Arc<OnceLock<actors::Runtime>>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) ping_interval_ms: u32,
 }
 
 /// The streams of one kind of client.
@@ -196,6 +205,27 @@ impl Streams {
         (self.riders.table.lock().count(), self.drivers.table.lock().count())
     }
 
+    /// Returns how often drivers' phones should send a position, in milliseconds. If one ping is lost,
+    /// the next still arrives before searches ignore the car.
+    ///
+    /// It must never depend on who watches a car, or it would tell a driver of their rider's emergency.
+    pub(crate) fn ping_interval_ms(&self) -> u32 {
+        let wanted_ms = if self.sheds_positions() {
+            SHEDDING_PING_INTERVAL_MS
+        } else {
+            self.deps.ping_interval_ms
+        };
+        wanted_ms.min(self.deps.policy.load().fresh_ms / 5 * 2)
+    }
+
+    fn sheds_positions(&self) -> bool {
+        if !self.deps.runtime.get().is_some_and(actors::Runtime::sheds_positions) {
+            return false;
+        }
+        let (riders, drivers) = self.counts();
+        riders + drivers >= SHEDDING_STREAMS_MIN
+    }
+
     /// Sends events to the streams until dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         tokio::join!(
@@ -290,9 +320,9 @@ impl Streams {
         let mut every = interval(POLL_INTERVAL * POLLS_PER_POSITION);
         // Most ticks of a busy node are late. With `Delay` that would add up, and riders would miss positions.
         every.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        loop {
+        for second in 0.. {
             every.tick().await;
-            self.send_positions(&mut estimates).await;
+            self.send_positions(second, &mut estimates).await;
         }
     }
 
@@ -366,23 +396,31 @@ impl Streams {
     }
 
     /// Gets the positions of drivers who are on their way, and sends them to the riders.
-    async fn send_positions(&self, estimates: &mut ArrivalEstimates) {
+    async fn send_positions(&self, second: u64, estimates: &mut ArrivalEstimates) {
+        let is_shedding = self.sheds_positions();
         let (mut watchers, mut drivers, mut ways) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
         for (id, stream) in self.riders.table.lock().states() {
             let Some(driver) = stream.driver() else { continue };
+            ways.extend(stream.driver_destination());
+            // The id spreads the streams over the seconds.
+            if is_shedding
+                && !second.wrapping_add(id.1).is_multiple_of(stream.shedding_interval_s())
+            {
+                self.deps.metrics.positions_shed.inc();
+                continue;
+            }
             watchers.push(id);
             drivers.insert(driver);
-            ways.extend(stream.driver_destination());
         }
         let positions = self.positions(drivers.into_iter().collect()).await;
         let eta_s = |city, from, to| self.eta_s(Some(city), from, to);
         estimates.update(ways, &positions, eta_s).await;
-        let position = |stream: &BookingStream| {
+        let position = |stream: &mut BookingStream| {
             let eta_s = match stream.driver_destination() {
                 Some(way) => Some(estimates.eta_s(way)?),
                 None => None,
             };
-            stream.position(*positions.get(&stream.driver()?)?, eta_s)
+            stream.position_if_due(*positions.get(&stream.driver()?)?, eta_s, second)
         };
         for batch in watchers.chunks(POSITIONS_PER_YIELD) {
             for &id in batch {

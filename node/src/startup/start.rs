@@ -490,6 +490,9 @@ impl NodeParts {
             eta: Arc::clone(&self.eta),
             node: self.ledger.member().node,
             applied: self.ledger.applied(),
+            runtime: Arc::clone(&self.runtime),
+            metrics: Arc::clone(&self.metrics),
+            ping_interval_ms: self.config.ping_interval_ms,
             connections_max: self.config.limits.connections_max(),
         });
         spawn_restarting(tasks, "streams", &streams, Streams::run);

@@ -204,6 +204,7 @@ pub struct Metrics {
     pub queued_drivers: Gauge,
     /// How long ready work waits on this node.
     pub lag_seconds: Gauge<f64, AtomicU64>,
+    pub positions_shed: Counter,
     pub pace_seconds: Gauge<f64, AtomicU64>,
     /// How long ago the keys of clients' tokens were read from their URL, in seconds; 0 if they
     /// have none.
@@ -372,6 +373,11 @@ impl Default for Metrics {
             events_held_bytes: new(r, "events_held_bytes", "Events kept over a day for a sink"),
             queued_drivers: new(r, "queued_drivers", "Drivers in the queues kept here"),
             lag_seconds: new(r, "lag_seconds", "Mean time that ready work waits"),
+            positions_shed: new(
+                r,
+                "positions_shed",
+                "Lookups of riders' cars that were skipped because of overload",
+            ),
             pace_seconds: new(r, "pace_seconds", "Time for which work collects, to save CPU"),
             token_keys_age_seconds: new(
                 r,

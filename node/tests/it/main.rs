@@ -54,6 +54,7 @@ mod sms;
 mod sos;
 mod starting;
 mod streams;
+mod stuck_workers;
 mod support;
 mod surge;
 mod tracker;

@@ -3,6 +3,7 @@
 //!
 //! This measures a ride on disk, and leaves a data directory for `hansom node --single`:
 //! `HANSOM_RIDES=100000 HANSOM_DIR=/tmp/rides cargo test --release -p node --test it -- --nocapture takes_at_most`
+//! With `HANSOM_TRAIL_S=1`, rides have next to no trail, as after its expiry.
 
 use domain::machine::Machine;
 use futures_util::future::join_all;
@@ -360,6 +361,7 @@ fn used_bytes(path: &Path) -> u64 {
 async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     const PAIRS: u64 = 50;
     let rides = std::env::var("HANSOM_RIDES").map_or(400, |rides| rides.parse::<u64>().unwrap());
+    let trail_s = std::env::var("HANSOM_TRAIL_S").map_or(15 * 60, |it| it.parse().unwrap());
     let temporary = tempfile::tempdir().unwrap();
     let dir = std::env::var_os("HANSOM_DIR").map_or(temporary.path().to_owned(), PathBuf::from);
     let keys = StorageKeys::default();
@@ -372,7 +374,7 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     let pairs = join_all((0..PAIRS).map(register)).await;
     for _ in 0..rides / PAIRS {
         let address = "1234 Example Avenue, Springfield, IL 62701";
-        join_all(pairs.iter().map(|pair| solo.ride(*pair, address, 15 * 60))).await;
+        join_all(pairs.iter().map(|pair| solo.ride(*pair, address, trail_s))).await;
     }
     solo.pass(2 * DAY_MS).await;
     solo.ledger.take_snapshot(GROUP).await.unwrap();
@@ -385,5 +387,5 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     println!(
         "bytes of a ride: {parts:?} in records, trail and index; {files:?} in log, snapshots and pages"
     );
-    assert!(parts[1] > 4 * 15 * 60 && parts.iter().sum::<u64>() <= 10_000, "{parts:?}");
+    assert!(parts[1] > 4 * trail_s && parts.iter().sum::<u64>() <= 10_000, "{parts:?}");
 }

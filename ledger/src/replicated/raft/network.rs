@@ -9,7 +9,7 @@ use crate::replicated::raft::types::{Entry, Snapshot, Types, Vote};
 use crate::replicated::rollback::{RollbackDetector, Stamp};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
 use crate::replicated::state::archive::Archive;
-use crate::replicated::state::segment_files::Segments;
+use crate::replicated::state::segment_files::{PROGRESS_INTERVAL_SEGMENTS, Segments};
 use crate::replicated::state::snapshot::StateSnapshot;
 use crate::replicated::state::values::SegmentId;
 use crate::store::DiskId;
@@ -300,7 +300,9 @@ impl Client {
         missing: &[u8],
     ) -> Result<(), StreamingError<Types>> {
         let missing = codec::decode::<Vec<SegmentId>>(missing);
-        for id in missing.map_err(|error| unreachable_error(error.to_string()))? {
+        let missing = missing.map_err(|error| unreachable_error(error.to_string()))?;
+        let total = missing.len();
+        for (sent, id) in (1..).zip(missing) {
             let segment = archive
                 .segments()
                 .get(&id)
@@ -311,6 +313,9 @@ impl Client {
             };
             let bytes = bytes.map_err(|error| unreachable_error(error.to_string()))?.into();
             self.send_part(Part::Segment { transfer, id, bytes }).await?;
+            if sent % PROGRESS_INTERVAL_SEGMENTS == 0 {
+                tracing::info!(group = %self.group, member = %self.to, sent, total, "copying archive segments");
+            }
         }
         Ok(())
     }

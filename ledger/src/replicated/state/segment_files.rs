@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `i` group u16, number u64 | nothing: the segment's records are in the index |
 //! | `r` group u16, the record's key | the id of its segment |
+//! | `s` | the last segment that the current scrub has checked |
 //!
 //! # Damage
 //!
@@ -26,15 +27,24 @@ use proto::{GroupId, codec};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 const SEGMENT_KEY_PREFIX: &[u8] = b"h";
 const INDEXED_KEY_PREFIX: &[u8] = b"i";
 const RECORD_KEY_PREFIX: &[u8] = b"r";
+const SCRUB_POSITION_KEY: &[u8] = b"s";
+/// A rebuild or a copy logs its progress after this many segments, which hold about 64 MiB.
+pub(crate) const PROGRESS_INTERVAL_SEGMENTS: usize = 256;
 /// Rows of the index that are deleted in one batch when a group has moved away.
 const DELETE_BATCH_ROWS: usize = 1_024;
 /// Decoded segments in memory, at most some 5 MiB. A ride is read as several records in a row.
 const CACHED_SEGMENTS_MAX: usize = 16;
+
+/// The pause between two segments of a scrub. That reads up to 1 MB a second, or 2.5 TB in 30 days.
+const SCRUB_SEGMENT_INTERVAL: Duration = Duration::from_millis(250);
+/// A scrub stores its position after this many segments: once a minute.
+const SCRUB_CHECKPOINT_SEGMENTS: u64 = 240;
 
 /// Names a segment on this node.
 pub(crate) type SegmentAddress = (GroupId, SegmentId);
@@ -114,22 +124,22 @@ impl SegmentFiles {
         let (damaged, cached, has_index_failed) = Default::default();
         let on_disk = Mutex::new(on_disk);
         let files = Self { reader, pages, on_disk, damaged, cached, has_index_failed };
-        let mut added = 0;
-        let mut last = None;
-        while let Some((address, segment)) = files.next(last) {
-            last = Some(address);
-            let is_indexed = || files.with_index(|pages| pages.get(&indexed_key(address)));
-            if address.1.track == Track::Events || is_indexed()?.is_some() {
-                continue;
+        let mut unindexed = Vec::new();
+        for (&address, &segment) in &*files.on_disk.lock() {
+            let marker = || files.with_index(|pages| pages.get(&indexed_key(address)));
+            if address.1.track != Track::Events && marker()?.is_none() {
+                unindexed.push((address, segment));
             }
+        }
+        let total = unindexed.len();
+        for (added, (address, segment)) in (1..).zip(unindexed) {
             match files.read(address, &segment) {
                 Ok(bytes) => files.add_to_index(address, &bytes, false)?,
                 Err(_) => _ = files.damaged.lock().insert(address, false),
             }
-            added += 1;
-        }
-        if added > 0 {
-            tracing::info!(added, "added missing archive segments to the index");
+            if added == total || added % PROGRESS_INTERVAL_SEGMENTS == 0 {
+                tracing::info!(added, total, "added missing archive segments to the index");
+            }
         }
         Ok(files)
     }
@@ -409,6 +419,38 @@ impl Segments {
         self.on_journal(move |files| files.scrub(at, &segment)).await
     }
 
+    /// Returns the segment after which an interrupted scrub continues.
+    async fn scrub_position(&self) -> Option<SegmentAddress> {
+        let row =
+            self.on_journal(|files| Ok(files.with_index(|pages| pages.get(SCRUB_POSITION_KEY))?));
+        codec::decode(&row.await.ok()??).ok()?
+    }
+
+    /// Stores how far the scrub is. With `None`, the next one begins at the first segment.
+    async fn save_scrub_position(&self, last: Option<SegmentAddress>) -> Result<(), SegmentError> {
+        let mut batch = Batch::default();
+        batch.put(SCRUB_POSITION_KEY.to_vec(), codec::encode(&last));
+        self.on_journal(|files| Ok(files.with_index(|pages| pages.write(batch))?)).await
+    }
+
+    /// Checks all segments, slowly. It continues an interrupted pass, because otherwise a node that
+    /// restarts often would never check its last segments.
+    pub(crate) async fn scrub_all(&self) {
+        let mut last = self.scrub_position().await;
+        for checked in 1_u64.. {
+            let Some((address, segment)) = self.files.next(last) else { break };
+            last = Some(address);
+            let _listed_as_damaged = self.scrub(address, segment).await;
+            if checked.is_multiple_of(SCRUB_CHECKPOINT_SEGMENTS) {
+                let _index_reports_it = self.save_scrub_position(last).await;
+            }
+            tokio::time::sleep(SCRUB_SEGMENT_INTERVAL).await;
+        }
+        if last.is_some() {
+            let _index_reports_it = self.save_scrub_position(None).await;
+        }
+    }
+
     /// Deletes the segments that have expired before the state `newest`, and are in none of the lists
     /// `needed`. Younger ones may belong to a snapshot that is just arriving.
     pub(crate) async fn drop_expired(
@@ -467,7 +509,6 @@ pub(crate) mod tests {
     use crate::store::{MemoryDisk, MemoryPages, Store};
     use futures_util::FutureExt;
     use proto::WallMs;
-    use std::time::Duration;
 
     const GROUP: GroupId = GroupId(1);
 
@@ -510,6 +551,27 @@ pub(crate) mod tests {
             }
             assert_eq!((readable, segments.files.damaged_segments().len()), (left, 0));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_scrub_that_is_interrupted_every_minute_reaches_the_last_segment() {
+        let segments = blank();
+        let mut archive = Archive::default();
+        for at in 1..=600_u64 {
+            archive.add_record(Class::Day, at.to_be_bytes().into(), vec![1], WallMs(at));
+            archive.seal_if_full(1, (1, 0), WallMs(at));
+        }
+        for (id, segment, content) in archive.unsaved_segments() {
+            segments.save((GROUP, id), segment, content.to_bytes()).await.unwrap();
+        }
+        let (last, _) = archive.segments().last().unwrap();
+        segments.journal.put(segment_key((GROUP, *last)), vec![0]).await.unwrap();
+        for damaged in [0, 0, 1] {
+            let _interrupted =
+                tokio::time::timeout(Duration::from_secs(65), segments.scrub_all()).await;
+            assert_eq!(segments.files.damaged_segments().len(), damaged);
+        }
+        assert_eq!(segments.scrub_position().await, None);
     }
 
     #[tokio::test]

@@ -12,8 +12,6 @@ use proto::NodeId;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The pause between two segments of a scrub. That reads up to 1 MB a second, or 2.5 TB in 30 days.
-const SCRUB_SEGMENT_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause between two scrubs of all segments. The first one begins with the node.
 const SCRUB_PASS_INTERVAL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,14 +22,8 @@ impl Replicated {
     }
 
     async fn scrub(&self) {
-        let segments = &self.0.deps.segments;
         loop {
-            let mut last = None;
-            while let Some((address, segment)) = segments.files.next(last) {
-                last = Some(address);
-                let _listed_as_damaged = segments.scrub(address, segment).await;
-                sleep(SCRUB_SEGMENT_INTERVAL).await;
-            }
+            self.0.deps.segments.scrub_all().await;
             sleep(SCRUB_PASS_INTERVAL).await;
         }
     }

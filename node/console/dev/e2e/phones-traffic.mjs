@@ -15,6 +15,11 @@ const STREAM_S = 60;
 /** An exchange of backups gets a copy, and confirms it. */
 const REQUESTS_PER_BACKUP = 2;
 
+/** Runs in the driver's page, and records when it sends to its socket. */
+const RECORD_PINGS = `window.pings = [];
+    const send = WebSocket.prototype.send;
+    WebSocket.prototype.send = function (data) { window.pings.push(Date.now()); send.call(this, data); };`;
+
 const nameOf = (method, path) =>
     `${method} ${path.split('?')[0].replace(/\{\w+\}|[a-z]{3}_[0-9A-Z]+/g, '*')}`;
 const times = (count, name) => Array(count).fill(name);
@@ -64,10 +69,15 @@ await scenario({}, async (stage) => {
 
     // The car follows its route, for long enough that a page which polls would do so.
     const { line } = await stage.api('GET', `${booking}/route`);
+    await driver.run(RECORD_PINGS);
     for (const point of line.slice(0, 4)) {
         await driveTo(stage, driver, dee, point);
         await sleep((every_s.poll * 1_000) / 4);
     }
+    // With a rider aboard, the page follows the node's interval of 4 s.
+    const pings = await driver.run('return window.pings');
+    const meanIntervalMs = (pings.at(-1) - pings[0]) / (pings.length - 1);
+    assert(meanIntervalMs > 2_000, `pings at ${pings}`);
     await driver.see(/\d min/);
     for (const label of ['End the ride', 'Confirm']) await driver.click(label);
     await driver.see('Your share');

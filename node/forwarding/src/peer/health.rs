@@ -1,16 +1,14 @@
 //! Health checks of the links to all live members. [`membership::links`] draws the conclusions.
 //!
-//! A check uses the two connections that rides depend on. The one for consensus must respond within Raft's time
-//! limit. It has its own thread, so that load does not look like a slow network. The one for calls gets five times as
-//! long, and fails only if the threads that serve requests are stuck.
+//! A check uses the two connections that rides depend on. The one for consensus must respond within
+//! Raft's time limit. It has its own thread, so that load does not look like a slow network. The one
+//! for calls fails only if nearly all calls have gone unanswered for several seconds.
 
-use super::pool::{Lane, Pool};
+use super::pool::Pool;
 use futures_util::future::join_all;
 use ledger::{Ledger, Replicated, Term};
 use membership::links::LinkMonitor;
 use membership::{Member, Membership, View};
-use proto::Code;
-use proto::rpc::HealthCheck;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,8 +16,6 @@ use tokio::time::MissedTickBehavior;
 
 /// With this interval, a link counts as broken after 3 s, and as repaired after at most 8 s.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// The time limit on [`Lane::Calls`], as a multiple of Raft's.
-const CALLS_TIMEOUT_FACTOR: u32 = 5;
 
 /// The task that checks this node's links.
 pub struct HealthChecker {
@@ -44,7 +40,8 @@ impl HealthChecker {
             self.exchange_leaders(&view);
             let mut checks = Vec::new();
             for peer in view.members().iter().filter(|member| member.id != view.me()) {
-                checks.push(async { self.check(peer).await.is_err().then_some(peer.id) });
+                let check = self.pool.check_health(peer.id, peer.peer, self.timeout_ms);
+                checks.push(async { (!check.await).then_some(peer.id) });
             }
             let failed: BTreeSet<_> = join_all(checks).await.into_iter().flatten().collect();
             self.membership.set_unreachable(monitor.record(&failed).clone());
@@ -63,19 +60,5 @@ impl HealthChecker {
         self.ledger.set_gossiped_leaders(view.members().iter().flat_map(|member| {
             member.leads.iter().map(|(group, term)| (*group, Term(*term), member.id))
         }));
-    }
-
-    async fn check(&self, peer: &Member) -> Result<(), Code> {
-        self.check_lane(peer, Lane::Consensus, self.timeout_ms).await?;
-        self.check_lane(peer, Lane::Calls, CALLS_TIMEOUT_FACTOR * self.timeout_ms).await
-    }
-
-    async fn check_lane(&self, peer: &Member, lane: Lane, timeout_ms: u32) -> Result<(), Code> {
-        let request = HealthCheck { node: peer.id };
-        match self.pool.request(lane, peer.id, peer.peer, request, timeout_ms).await {
-            // A full lane is a sign of load. Moving cells would only add to it.
-            Err(refusal) if refusal.code != Code::Overloaded => Err(refusal.code),
-            Ok(()) | Err(_) => Ok(()),
-        }
     }
 }

@@ -8,6 +8,7 @@
 
 mod lane;
 mod link;
+mod liveness;
 
 pub use lane::{IN_FLIGHT_MAX, Lane};
 
@@ -16,9 +17,9 @@ use crate::peer::handshake::Identity;
 use crate::random::SeededRandom;
 use link::{Connector, Link, keep_connected, unreachable};
 use parking_lot::Mutex;
-use proto::code::Refusal;
+use proto::code::{Code, Refusal};
 use proto::envelope::{Envelope, Reply, Subject, decode_response};
-use proto::rpc::Rpc;
+use proto::rpc::{HealthCheck, Rpc};
 use proto::units::Clock;
 use proto::{NodeId, codec};
 use std::collections::BTreeMap;
@@ -29,6 +30,9 @@ use tokio::runtime::Handle;
 
 /// A broken link without calls for this long is removed.
 const IDLE_LINK_TTL_MS: u64 = 60_000;
+
+/// The time limit of a health check on [`Lane::Calls`], as a multiple of Raft's.
+const CALLS_TIMEOUT_FACTOR: u32 = 5;
 
 /// The connections to all peers.
 #[derive(Debug)]
@@ -102,6 +106,31 @@ impl Pool {
         let envelope = Envelope { hops: 1, ..sealed };
         let response = self.call_on(lane, to, at, envelope).await?.open()?;
         decode_response(&response)
+    }
+
+    /// Returns true if a peer responds on the lane for consensus within `timeout_ms`, and makes
+    /// progress on the lane for calls.
+    pub(crate) async fn check_health(
+        self: &Arc<Self>,
+        node: NodeId,
+        at: SocketAddr,
+        timeout_ms: u32,
+    ) -> bool {
+        let check =
+            |lane, timeout_ms| self.request(lane, node, at, HealthCheck { node }, timeout_ms);
+        // A full lane is a sign of load. Moving cells would only add to it.
+        let is_reachable = check(Lane::Consensus, timeout_ms)
+            .await
+            .err()
+            .is_none_or(|refusal| refusal.code == Code::Overloaded);
+        let calls = self.link(LinkKey { node, at, lane: Lane::Calls });
+        calls.liveness.lock().record_network_check(is_reachable, self.dialler.clock.mono());
+        if !is_reachable {
+            return false;
+        }
+        // This counts like any other call, and makes sure that there is one.
+        let _counted = check(Lane::Calls, CALLS_TIMEOUT_FACTOR * timeout_ms).await;
+        calls.liveness.lock().end_round(self.dialler.clock.mono())
     }
 
     /// Returns a new trace id.

@@ -208,6 +208,35 @@ async fn a_rotation_breaks_no_call_and_a_removed_key_ends_its_connections() {
     assert_eq!(call_during(&theirs, &["newest"]).await, Err(Code::Retry));
 }
 
+/// Passes health checks, and never responds to `sleep`.
+struct BusyService;
+
+impl Serve for BusyService {
+    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply> {
+        Box::pin(async move {
+            if envelope.payload == "sleep" {
+                std::future::pending::<()>().await;
+            }
+            Reply::seal(TWO, envelope.hops, Ok(codec::encode(&()).into()))
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_connection_stays_open_only_while_consensus_reaches_the_peer() {
+    for (silence_ms, redials) in [(2_000, 0), (3_000, 1)] {
+        let one = DiallingNode::new();
+        let _server = one.listen(TWO, Arc::new(BusyService)).await;
+        assert!(one.pool.check_health(TWO, at(TWO), 180).await);
+        let dials = one.wires.dials(at(TWO));
+        timeout(SHORT_WAIT, one.call(Lane::Calls, "sleep")).await.unwrap_err();
+        // No further check passes, and the first one vouches for 2.5 s.
+        one.clock.advance_ms(silence_ms);
+        one.call(Lane::Calls, "x").await.unwrap();
+        assert_eq!(one.wires.dials(at(TWO)) - dials, redials);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_lane_that_is_full_holds_up_no_other() {
     let one = Arc::new(DiallingNode::new());

@@ -42,7 +42,7 @@ pub(crate) fn node_stats(
         let Takeover { group, at, gap_ms } = it;
         NewLeader { group, at, gap_ms: short(gap_ms) }
     };
-    let Health { damaged_segments, differing, .. } = ledger.health();
+    let Health { damaged_segments, differing, extents, .. } = ledger.health();
     let is_damaged = damaged_segments > 0 || !differing.is_empty();
     NodeStats {
         damage: is_damaged.then(|| Damage { segments: short(damaged_segments as u64), differing }),
@@ -53,6 +53,7 @@ pub(crate) fn node_stats(
         disk_fault: ledger.disk_fault(),
         incident_disk_fault: sos.disk_monitor().fault(slow_ms).filter(|_| has_level_2),
         is_disk_nearly_full: has_level_2.then(|| is_nearly_full(&config.data_dir)),
+        ride_history_bytes: extents.get("ride").map(|rides| rides.bytes).filter(|_| has_level_2),
         failing_sinks: outbox.failing_sinks().into_iter().collect(),
         lacks: config.missing_settings().map(str::to_owned).collect(),
         replicas: ledger.progress().into_iter().map(replica).collect(),

@@ -18,6 +18,9 @@ const DISK_FREE_MIN_PCT: u8 = 20;
 pub const LAG_MAX_MS: u32 = 40;
 /// How many partitions a warning names.
 const LISTED_PARTITIONS_MAX: usize = 8;
+/// The supported size of a node's history of rides. `docs/guides/operators/sizing.md` derives it.
+const RIDE_HISTORY_BYTES_MAX: u64 = 5_000_000_000;
+const RIDE_HISTORY_WARNING_PCT: u64 = 80;
 
 /// Returns the warnings, the most urgent first.
 pub fn warnings(state: &ClusterState) -> Vec<Warning> {
@@ -41,6 +44,7 @@ pub fn warnings(state: &ClusterState) -> Vec<Warning> {
             warnings.extend(clock_skew(*node, figures));
             warnings.extend(disk_fault(*node, figures));
             warnings.extend(low_disk_space(*node, figures));
+            warnings.extend(long_history(*node, figures));
             warnings.extend(stalled_incident_disk(*node, figures));
             warnings.extend(overload_warning(*node, figures));
         }
@@ -342,6 +346,15 @@ fn low_disk_space(id: NodeId, figures: &NodeStats) -> Option<Warning> {
         "The disk of {id} is {free_pct} % free. Delete other files, or give the node a larger disk."
     );
     Some(node_warning(WarningKind::Disk, id, text))
+}
+
+fn long_history(id: NodeId, figures: &NodeStats) -> Option<Warning> {
+    let used_pct = figures.ride_history_bytes? / (RIDE_HISTORY_BYTES_MAX / 100);
+    let text = format!(
+        "{id} holds {used_pct} % of the history of rides that one node supports. Its memory, start \
+         time and repair time grow with it. Shorten the retention, or add nodes."
+    );
+    (used_pct >= RIDE_HISTORY_WARNING_PCT).then(|| node_warning(WarningKind::Disk, id, text))
 }
 
 fn overload_warning(id: NodeId, figures: &NodeStats) -> Option<Warning> {

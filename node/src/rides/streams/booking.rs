@@ -5,12 +5,12 @@ use crate::rides::car::Car;
 use crate::rides::streams::table::{Next, StreamState};
 use domain::sos::safety::{self, Sign};
 use proto::record::people::party::Party;
-use proto::record::{Booking, CityId, Trip};
+use proto::record::{Booking, CityId, Trip, TripState};
 use proto::rpc::{
     CurrentRecords, FollowTarget, Followed, FollowedEvent, Following, LastPosition, Mark,
 };
 use proto::units::Point;
-use proto::{BookingId, DriverId, RiderId, TripId};
+use proto::{BookingId, DriverId, RiderId, TripId, WallMs};
 
 /// A booking and its trip.
 pub(crate) type Records = (Booking, Option<Trip>);
@@ -68,13 +68,26 @@ pub(super) struct BookingStream {
     after: Option<Mark>,
     /// `None` until the first response.
     current: Option<Records>,
+    /// The ping whose position was sent last since the records changed, and in which second.
+    last_position: Option<(WallMs, u64)>,
 }
+
+/// How often an unchanged position is repeated, in seconds, so that the app sees its age.
+const POSITION_REPEAT_S: u64 = 5;
 
 impl BookingStream {
     pub(super) fn new(booking: &Booking, after: Option<Mark>) -> Self {
         let rider = booking.rider;
         let trip = booking.trip;
-        Self { rider, audience: Audience::Events, booking: booking.id, trip, after, current: None }
+        Self {
+            rider,
+            audience: Audience::Events,
+            booking: booking.id,
+            trip,
+            after,
+            current: None,
+            last_position: None,
+        }
     }
 
     pub(super) fn with_audience(self, audience: Audience) -> Self {
@@ -106,6 +119,7 @@ impl BookingStream {
         if let Some(CurrentRecords::Booking(now)) = now {
             self.trip = now.0.trip.or(self.trip);
             self.current = Some(*now);
+            self.last_position = None;
         }
         let now = || self.current.clone().map(Box::new);
         let mut updates = Vec::new();
@@ -143,8 +157,33 @@ impl BookingStream {
         Some((trip.driver, trip.heading()?, booking.need.city))
     }
 
+    /// Returns how often the car is located while the node sheds positions, in seconds. A rider who
+    /// waits for their car watches it more closely than one who sits in it.
+    pub(super) fn shedding_interval_s(&self) -> u64 {
+        let trip = self.current.as_ref().and_then(|(_, trip)| trip.as_ref());
+        if trip.is_some_and(|trip| trip.state == TripState::Assigned) { 2 } else { 4 }
+    }
+
+    /// Returns a message with a position, unless the rider has recently got the same ping.
+    pub(super) fn position_if_due(
+        &mut self,
+        fix: LastPosition,
+        eta_s: Option<u32>,
+        second: u64,
+    ) -> Option<RiderUpdate> {
+        if let Some((pinged_at, sent_in)) = self.last_position
+            && pinged_at == fix.pinged_at
+            && second.abs_diff(sent_in) < POSITION_REPEAT_S
+        {
+            return None;
+        }
+        let update = self.position(fix, eta_s)?;
+        self.last_position = Some((fix.pinged_at, second));
+        Some(update)
+    }
+
     /// Returns a message with a position; `None` before the stream has begun.
-    pub(super) fn position(&self, fix: LastPosition, eta_s: Option<u32>) -> Option<RiderUpdate> {
+    fn position(&self, fix: LastPosition, eta_s: Option<u32>) -> Option<RiderUpdate> {
         let trip = self.current.as_ref()?.1.as_ref()?;
         let sign = eta_s
             .and_then(|eta_s| safety::sign(trip, fix.point, eta_s, fix.pinged_at))
@@ -273,6 +312,27 @@ mod tests {
         assert!(!stream.next_query().confirm);
         assert_eq!(stream.updates(response_with(&[], 7, None)), []);
         assert_eq!(stream.next_query().after, Some(at(7)));
+    }
+
+    #[test]
+    fn a_position_is_sent_once_for_each_ping_and_repeated_after_five_seconds() {
+        let booking = booking(BookingState::Open);
+        let mut stream = BookingStream::new(&booking, Some(at(1)));
+        stream.current = Some((booking, Some(trip(&nth_offer(1)))));
+        let is_sent = |second: &u64| {
+            // The phone of a parked car pings every 4 s with the same fix, and then falls silent.
+            let pinged_at = WallMs(second.min(&8) / 4);
+            let fix = LastPosition {
+                driver: samples::dee(),
+                point: samples::point(),
+                at: WallMs(0),
+                pinged_at,
+                accuracy_m: 8,
+                course: None,
+            };
+            stream.position_if_due(fix, None, *second).is_some()
+        };
+        assert_eq!((0..20).filter(is_sent).collect::<Vec<_>>(), [0, 4, 8, 13, 18]);
     }
 
     #[test]

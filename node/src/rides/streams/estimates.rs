@@ -49,7 +49,7 @@ impl ArrivalEstimates {
             };
             estimate.uses < USES_MAX
                 && ways.contains(way)
-                && positions.get(driver).is_some_and(is_near)
+                && positions.get(driver).is_none_or(is_near)
         });
         let missing: Vec<_> = ways.into_iter().filter(|way| !self.0.contains_key(way)).collect();
         for batch in missing.chunks(ESTIMATES_PER_YIELD) {
@@ -68,7 +68,7 @@ impl ArrivalEstimates {
         }
     }
 
-    /// Returns the estimated driving time in seconds. `None` if the car's position is unknown.
+    /// Returns the estimated driving time in seconds. `None` if the car has not been located lately.
     pub(super) fn eta_s(&self, way: DriverDestination) -> Option<u32> {
         self.0.get(&way).map(|estimate| estimate.eta_s)
     }

@@ -27,10 +27,14 @@ pub(crate) fn message(
     (own, node): (RegionId, NodeId),
     driver_id: DriverId,
     update: DriverUpdate,
+    ping_interval_ms: u32,
 ) -> Result<DriverMessage, Refusal> {
     let cursor = update.cursor.map(|place| cursor::encode_driver_cursor(own, reader.now(), &place));
+    let ping_interval_ms = Some(ping_interval_ms);
     Ok(match update.event {
-        DriverEvent::Hello { afresh } => DriverMessage::Hello { driver_id, node, afresh, cursor },
+        DriverEvent::Hello { afresh } => {
+            DriverMessage::Hello { driver_id, node, afresh, ping_interval_ms, cursor }
+        }
         DriverEvent::Offer(made) => {
             DriverMessage::Offer { offer: Box::new(offer(reader, &made)?), cursor }
         }
@@ -64,6 +68,6 @@ pub(crate) fn message(
         DriverEvent::TripState(record) => {
             DriverMessage::TripState { trip: Box::new(trip(reader, *record)?) }
         }
-        DriverEvent::Heartbeat => DriverMessage::Cursor { cursor },
+        DriverEvent::Heartbeat => DriverMessage::Cursor { ping_interval_ms, cursor },
     })
 }

@@ -97,7 +97,7 @@ access!(follow: RIDER | GATEWAY | DISPATCHER | SUPPORT, Booking, unmetered, esse
 /// |---|---|
 /// | `booking` | the booking changed |
 /// | `trip` | its trip changed |
-/// | `position` | the driver's position and driving time, each second on the way, but not while the car serves other riders before the pickup |
+/// | `position` | the driver's position and driving time, after each ping and at least every 5 s, but not while the car serves other riders before the pickup |
 /// | `end` | the last event |
 /// | `replaced` | the last event: the driver cancelled, and `booking_id` replaces this booking |
 ///

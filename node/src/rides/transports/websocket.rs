@@ -362,7 +362,9 @@ impl OpenSocket {
         let from = (self.app.documents.current().region(), self.app.node);
         let Self { app, context, driver, .. } = self;
         let has_trips = matches!(&update.event, DriverEvent::Offer(offer) if offer.placement != Placement::Only);
-        let Ok(mut message) = reader.view(|reader| message(reader, from, *driver, update)) else {
+        let ping_ms = app.streams.ping_interval_ms();
+        let Ok(mut message) = reader.view(|reader| message(reader, from, *driver, update, ping_ms))
+        else {
             return Ok(());
         };
         if let DriverMessage::Offer { offer, .. } = message.body_mut() {

@@ -297,6 +297,8 @@ pub struct NodeStats {
     pub incident_disk_fault: Option<DiskFault>,
     /// Whether only the reserve of the disk is left. `None` before feature level 2.
     pub is_disk_nearly_full: Option<bool>,
+    /// The size of the rides in its history, without their trails. `None` before feature level 2.
+    pub ride_history_bytes: Option<u64>,
 }
 
 /// What is wrong with a node's disk. `latency_ms` is how long a write takes to become durable, or has waited so far.

@@ -220,6 +220,12 @@ impl AttemptCounter<'_> {
     /// Counts the result of a try. Returns why it must be repeated, or `None`.
     fn count(&self, came: &AttemptResult<'_>) -> Option<String> {
         let counters = &self.client.counters;
+        if ["/accept", "/arrive", "/start", "/end"].iter().any(|step| self.name.ends_with(step)) {
+            counters.step_tries.inc();
+            if !matches!(came, AttemptResult::Response { status: ..500, .. }) {
+                counters.failed_step_tries.inc();
+            }
+        }
         match came {
             AttemptResult::Nothing(none) => {
                 counters.no_response.inc();

@@ -123,6 +123,10 @@ pub struct ClientCounters {
     pub retries: Counter,
     /// Tries without a response: refused, reset, or timed out.
     pub no_response: Counter,
+    /// Tries to accept, arrive, start and end.
+    pub step_tries: Counter,
+    /// Those of them that got a 5xx or no response.
+    pub failed_step_tries: Counter,
     /// Largest delay of a booking request behind the plan, in wall milliseconds. It shows how slow
     /// the load generator itself is.
     pub late_ms: Counter,
@@ -179,6 +183,8 @@ impl ClientCounters {
             late_apart: Counter::default(),
             retries: Counter::default(),
             no_response: Counter::default(),
+            step_tries: Counter::default(),
+            failed_step_tries: Counter::default(),
             late_ms: Counter::default(),
             taken: per_node(),
             pings_to: per_node(),

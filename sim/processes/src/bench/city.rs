@@ -1,9 +1,8 @@
 //! `hansom bench city`: how many drivers a cluster keeps online, in real time, with tokens and
 //! default settings. Two thirds of them are on a ride, which their rider watches.
 //!
-//! A fleet *holds* if 95 % of the offers come within a second, riders get 99 % of their positions
-//! within 2 s, and 99 % of all other requests succeed within 2 s. A free car is always near, so the
-//! time of an offer counts from when the rider sends the booking.
+//! [`CityArgs`] says when a fleet *holds*. A free car is always near, so the time of an offer counts
+//! from when the rider sends the booking.
 //!
 //! This file grows the fleet and measures it. Each `worker` is a process with `driver`s and `rider`s,
 //! whose `phone`s read what the `script` lists. They are not those of [`sim_harness::clients`], which record
@@ -57,13 +56,15 @@ const SETTLE_S: usize = 5;
 const KILL_WINDOW_S: usize = 30;
 /// The set-up or a measurement is given up after so many seconds without progress.
 const STALL_S: usize = 90;
+const POSITIONS_SHED: &str = "hansom_positions_shed_total";
 const MIB: f64 = 1_048_576.0;
 
 /// The flags of `hansom bench city`.
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = "\
-A fleet holds if 95 % of the offers come within a second, riders get 99 % of their positions
-within 2 s, and 99 % of all other requests succeed within 2 s. 100 offers take 90 s with 1,500
+A fleet holds if 95 % of the offers come within a second, 99 % of the positions that riders see are
+at most 2 s older than the interval of pings, 99 % of all other requests succeed within 2 s, and no
+node sheds positions. 100 offers take 90 s with 1,500
 drivers, and ten times as long with 150.
 
 Examples:
@@ -96,6 +97,9 @@ pub struct CityArgs {
     /// Measure the last fleet again with so many times the polls. Refused reads are not repeated.
     #[arg(long, requires = "polling", value_name = "TIMES,...", value_delimiter = ',', value_parser = value_parser!(u64).range(2..=100))]
     overload: Vec<u64>,
+    /// Let each phone send a position every so many milliseconds [default: as the driver's page does]
+    #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(100..=5_000))]
+    ping_ms: Option<u64>,
     /// Kill a node at the end, and measure when the last fleet holds again.
     #[arg(long)]
     kill: bool,
@@ -143,8 +147,15 @@ pub(super) async fn run(
     let start_worker = async |index| {
         let (nodes, roads, ride_ms) =
             (cluster.addresses(), roads.clone(), args.ride_seconds * 1_000);
-        let spec =
-            WorkerSpec { index, workers: count, nodes, roads, polling: args.polling, ride_ms };
+        let spec = WorkerSpec {
+            index,
+            workers: count,
+            nodes,
+            roads,
+            polling: args.polling,
+            ride_ms,
+            ping_ms: args.ping_ms,
+        };
         WorkerProcess::start(&own, &spec).await.map_err(BenchError::system("start the phones"))
     };
     let mut run = Run {
@@ -315,6 +326,7 @@ impl Run<'_> {
         offers: u64,
     ) -> Result<Row, BenchError> {
         print_status(&format!("measuring: {what}; the nodes are processes {:?}", self.processes));
+        let shed_before = self.cluster.counter(POSITIONS_SHED).await;
         let (nodes_before, clients_before) = self.usage();
         let (ticks_before, began) = (CpuTicks::read(), self.clock.mono());
         // In a small fleet, a whole ride may pass between two offers.
@@ -335,12 +347,17 @@ impl Run<'_> {
             now.cpu_us.saturating_sub(before.cpu_us) as f64 / took_ms
         };
         let tally = Tally::sum(&seconds);
-        let holds = tally.holds() && seen >= offers;
+        let shed = self.cluster.counter(POSITIONS_SHED).await;
+        let sheds_positions = shed.iter().zip(shed_before).any(|(now, before)| *now > before);
+        let holds = tally.holds() && seen >= offers && !sheds_positions;
         let refusals = Distribution::of(tally.refusals_ms);
         let row = Row {
             what,
             seconds: seconds.len(),
             holds,
+            sheds_positions,
+            approaching_pct: 100.0 * tally.approaching as f64
+                / (seconds.len() * self.order.drivers).max(1) as f64,
             offers: tally.offers,
             positions: tally.positions,
             requests: tally.requests,

@@ -131,13 +131,13 @@ impl BenchCluster {
         Usage::of_all(&self.processes())
     }
 
-    /// Number of pings that the cells of each node have applied so far.
-    pub(super) async fn fetch_applied_pings(&self) -> Vec<f64> {
+    /// Returns a counter of each node. It is 0 for a node that does not respond.
+    pub(super) async fn counter(&self, name: &str) -> Vec<f64> {
         let mut each = Vec::new();
         for node_index in 0..self.addresses().len() {
             let text = self.text_of(node_index, "/metrics").await.unwrap_or_default();
             let counters = Counters::parse(&text);
-            each.push(counters.sum("hansom_pings_applied_total").unwrap_or_default());
+            each.push(counters.sum(name).unwrap_or_default());
         }
         each
     }

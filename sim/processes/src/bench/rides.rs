@@ -68,7 +68,7 @@ pub struct RidesArgs {
         value_enum,
         value_delimiter = ',',
         value_name = "KINDS",
-        default_value = "burst,freeze,kill,double,disk"
+        default_value = "burst,freeze,kill,double,double-kill,disk"
     )]
     pub disturb: Vec<Disturbance>,
     /// How long a rate must hold to count as the capacity, in seconds.
@@ -179,6 +179,8 @@ pub struct Cost {
     /// Time in which nothing ran, in percent of all cores. Nodes batch more on a full machine, so
     /// the costs of two runs can only be compared at the same rate.
     pub idle_pct: f64,
+    /// All tries that were refused because of overload. It should be 0.
+    pub refused_tries: f64,
 }
 
 /// A disturbance and its effects.
@@ -196,8 +198,18 @@ pub struct Row {
     pub during_per_s: f64,
     /// Assigned rides a second in the worst 30 seconds, which begin at least 15 seconds after the end.
     pub worst_per_s: f64,
-    /// The worst rate in percent of the rate before.
+    /// The worst rate in percent of the rate at which riders arrive.
     pub kept_pct: f64,
+    /// Assigned rides a second from 15 to 120 seconds after it began.
+    pub sustained_per_s: f64,
+    /// The tries of steps that got a 5xx or no response in the first 180 seconds, in percent.
+    pub failed_steps_pct: f64,
+    /// Partitions that got another leader, until the next disturbance.
+    pub leader_changes: f64,
+    /// Readings in which a node was not ready or had a broken link. There is about one a second.
+    pub degraded_s: f64,
+    /// When the last request was refused for overload, in seconds after the end.
+    pub refusals_end_s: f64,
     /// Time from a booking request to the first offer: the 95th percentile, in milliseconds. Counts
     /// requests from the beginning of the disturbance to 15 seconds after its end.
     pub offer_p95_ms: f64,
@@ -243,6 +255,11 @@ impl Report {
             "during",
             "worst 30 s after",
             "kept",
+            "15-120 s",
+            "failed steps",
+            "new leaders",
+            "degraded s",
+            "refusals end, s",
             "offer p95 ms",
             "refusal ms",
             "retry ms",
@@ -257,6 +274,11 @@ impl Report {
                 format!("{:.1}", row.during_per_s),
                 format!("{:.1}", row.worst_per_s),
                 format!("{:.0} %{verdict}", row.kept_pct),
+                format!("{:.1}", row.sustained_per_s),
+                format!("{:.2} %", row.failed_steps_pct),
+                format!("{:.0}", row.leader_changes),
+                format!("{:.0}", row.degraded_s),
+                format!("{:.0}", row.refusals_end_s),
                 format!("{:.0}", row.offer_p95_ms),
                 format!("{:.0}", row.refusal_ms),
                 format!("{:.0}", row.retry_ms),
@@ -266,7 +288,7 @@ impl Report {
         let Self { nodes, cars, capacity_per_s, held_per_s, cost, .. } = self;
         let Self { cpu_without_cars_pct, cpu_without_rides_pct, .. } = self;
         let Cost { cpu_ms, client_cpu_ms, commands, reads, forwards, frames, .. } = cost;
-        let Cost { syncs, switches, step_ms, idle_pct, .. } = cost;
+        let Cost { syncs, switches, step_ms, idle_pct, refused_tries, .. } = cost;
         format!(
             "{nodes} nodes, {cars} cars; capacity {capacity_per_s:.1} rides/s, disturbed at {held_per_s:.1}\n\
              the nodes use {cpu_without_cars_pct:.0} % of a core without cars, and \
@@ -274,7 +296,8 @@ impl Report {
              at {held_per_s:.1} rides/s the machine is {idle_pct:.0} % idle, and a ride costs {cpu_ms:.2} ms \
              of the nodes' CPU ({client_cpu_ms:.2} of the clients'),\n\
              {commands:.1} commands, {reads:.1} reads, {forwards:.1} forwarded requests, {frames:.1} ledger \
-             frames, {syncs:.1} syncs, {switches:.0} thread switches; a step of a trip takes {step_ms:.1} ms\n{}",
+             frames, {syncs:.1} syncs, {switches:.0} thread switches; a step of a trip takes {step_ms:.1} ms\n\
+             {refused_tries:.0} tries were refused at that rate\n{}",
             if self.rows.is_empty() { String::new() } else { table(header, rows) }
         )
     }
@@ -375,17 +398,16 @@ async fn run_scenario(
     ));
     let people = workload.register(&city).await?;
     let open = workload.open(city, &people).await?;
-    let (close, closing) = channel::channel(false);
-    let script = script::Script::new(args, &watch);
-    let result = async {
-        let result = script.run().await;
-        rate.set(0.0);
-        close.send_replace(true);
-        result.map(|report| Report { cpu_without_cars_pct, ..report })
+    // The rides that are under way at the end would add nothing to the report, so the city never closes.
+    let (_close, closing) = channel::channel(false);
+    let clients = async {
+        open.run(closing).await;
+        std::future::pending::<std::convert::Infallible>().await
     };
-    let both = async { tokio::join!(open.run(closing), result) };
+    let script = script::Script::new(args, &watch);
     tokio::select! {
-        (_ended, result) = both => result,
+        result = script.run() => result.map(|report| Report { cpu_without_cars_pct, ..report }),
+        never = clients => match never {},
         died = injector.wait_for_exit() => Err(died.into()),
         never = watch.run() => match never {},
     }

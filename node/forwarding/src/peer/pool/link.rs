@@ -1,6 +1,7 @@
 //! One link: a task that dials, offers the connection to callers, waits for its end, and starts
 //! again.
 
+use super::liveness::{BUSY_TIMEOUT_MS, Liveness};
 use super::{Lane, LinkKey, Pool};
 use crate::net::Net;
 use crate::peer::calls::PeerClient;
@@ -12,6 +13,7 @@ use crate::random::SeededRandom;
 use actors::deps::RandomSource;
 use ledger::restart_on_panic;
 use membership::ClusterKey;
+use parking_lot::Mutex;
 use proto::NodeId;
 use proto::code::{Code, Refusal};
 use proto::envelope::{Envelope, PAYLOAD_MAX, Reply};
@@ -23,6 +25,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tarpc::client::RpcError;
 use tokio::sync::{Notify, Semaphore, watch};
+use tokio::task::coop::unconstrained;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
@@ -49,6 +52,7 @@ pub(super) struct Link {
     state: watch::Receiver<State>,
     woken: Arc<Notify>,
     last_used_at: AtomicU64,
+    pub(super) liveness: Mutex<Liveness>,
     task: AbortHandle,
 }
 
@@ -95,7 +99,14 @@ impl Link {
         let kept = LinkTask { state: sender, woken: Arc::clone(&woken) };
         let task = restart_on_panic("connection to a peer", move || maintain(kept.clone()));
         let task = tokio::spawn(task).abort_handle();
-        Self { lane, state, woken, last_used_at: AtomicU64::new(now.0), task }
+        Self {
+            lane,
+            state,
+            woken,
+            last_used_at: AtomicU64::new(now.0),
+            liveness: Mutex::default(),
+            task,
+        }
     }
     pub(super) fn is_up(&self) -> bool {
         matches!(&*self.state.borrow(), State::Up(_))
@@ -129,11 +140,16 @@ impl Link {
             let detail = format!("the payload has {bytes} bytes, the limit is {PAYLOAD_MAX}");
             return Err(Refusal::new(Code::TooLarge, detail));
         }
+
+        // A call that a full lane refuses says nothing about the peer.
+        let is_full =
+            matches!(&*self.state.borrow(), State::Up(it) if it.permits.available_permits() == 0);
+        self.liveness.lock().calls += u64::from(!is_full);
         let mut connection = self.connection(to, None).await?;
         // The last call got no response, and none has followed. If the network has lost its bytes,
         // this call would wait behind them for TCP's next retransmission, up to two minutes.
         let is_idle = connection.permits.available_permits() == self.lane.in_flight_max();
-        if is_idle && connection.is_stalled(dialler.clock.mono(), self.lane) {
+        if is_idle && self.is_stalled(&connection, dialler.clock.mono()) {
             connection.dead.notify_one();
             connection = self.connection(to, Some(&connection)).await?;
         }
@@ -144,15 +160,26 @@ impl Link {
             return Err(Refusal { owner: Some(to), ..Refusal::new(Code::Overloaded, detail) });
         };
         connection.on_request(dialler.clock.mono());
-        let doubt = StallGuard { connection: &connection, clock: &*dialler.clock, lane: self.lane };
+        let doubt = StallGuard { connection: &connection, clock: &*dialler.clock, link: self };
         match connection.client.call(call_context(), envelope).await {
             Ok(reply) => {
                 connection.on_response();
+                self.liveness.lock().responses += 1;
                 std::mem::forget(doubt);
                 Ok(reply)
             }
             Err(error) => Err(unreachable(to, rpc_problem(&error))),
         }
+    }
+
+    /// Returns true if a connection has been silent for too long. If the network has worked all that
+    /// time, the peer is only busy. Closing the connection would then fail all of its calls in vain.
+    fn is_stalled(&self, connection: &Connection, now: MonoMs) -> bool {
+        let Some(silent_since) = connection.silent_since() else { return false };
+        let is_busy =
+            self.liveness.lock().reachable_since(now).is_some_and(|at| at <= silent_since);
+        now.since(silent_since)
+            >= if is_busy { BUSY_TIMEOUT_MS } else { self.lane.stall_timeout_ms() }
     }
 
     /// Returns a connection other than `dead`. Waits for the result of a running dial.
@@ -192,9 +219,8 @@ impl Connection {
             Ordering::Relaxed,
         );
     }
-    fn is_stalled(&self, now: MonoMs, lane: Lane) -> bool {
-        let since = self.unanswered_since.load(Ordering::Relaxed);
-        since != 0 && now.since(MonoMs(since - 1)) >= lane.stall_timeout_ms()
+    fn silent_since(&self) -> Option<MonoMs> {
+        self.unanswered_since.load(Ordering::Relaxed).checked_sub(1).map(MonoMs)
     }
     fn on_response(&self) {
         self.unanswered_since.store(0, Ordering::Relaxed);
@@ -206,14 +232,14 @@ impl Connection {
 struct StallGuard<'a> {
     connection: &'a Connection,
     clock: &'a dyn Clock,
-    lane: Lane,
+    link: &'a Link,
 }
 
 impl Drop for StallGuard<'_> {
     fn drop(&mut self) {
         let now = self.clock.mono();
         self.connection.on_request(now); // the response to another call may have reset it
-        if self.connection.is_stalled(now, self.lane) {
+        if self.link.is_stalled(self.connection, now) {
             self.connection.dead.notify_one();
         }
     }
@@ -341,7 +367,9 @@ impl Connector {
             unanswered_since: AtomicU64::new(0),
             dead: Notify::new(),
         });
-        let dispatch = opened.dispatch;
+        // One task carries all calls to the peer. Within tokio's budget, it would move only a few dozen in
+        // each pass through a long run queue. The lane's limit of calls bounds its work instead.
+        let dispatch = unconstrained(opened.dispatch);
         Ok((connection, async move {
             if let Err(error) = dispatch.await {
                 tracing::debug!(%error, "peer connection failed");

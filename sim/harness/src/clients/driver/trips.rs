@@ -20,6 +20,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
+/// The driver's page repeats a step until it gets a final response. No run lasts an hour after its
+/// last fault.
+const STEP_TIMEOUT_MS: u64 = 3_600_000;
+
 /// The longest drive or wait while a run winds down.
 const WIND_DOWN_DELAY_MAX: Duration = Duration::from_millis(600);
 
@@ -269,6 +273,7 @@ pub(super) async fn step(
     let sent_ms = context.history.now_ms();
     context.history.note(Operation::StepRequested { trip, driver, step });
     let sent_us = context.history.precise_us();
+    let call = call.within_ms(STEP_TIMEOUT_MS);
     match context.client.send(call.with_backup(context.exchanges.is_some()), rng).await {
         Ok(now) => {
             me.copies.keep(context, &now);

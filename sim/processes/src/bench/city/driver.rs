@@ -3,7 +3,7 @@
 
 use super::phone::{Phone, text};
 use super::script::Occasion;
-use super::tally::POSITION_INTERVAL_MS;
+use super::tally::TICK_MS;
 use api::LatLng;
 use api::client::{Exchange, InMemory};
 use futures_util::{SinkExt as _, StreamExt as _};
@@ -23,8 +23,8 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 /// A car this near to a place is there, in metres.
 const ARRIVED_M: f64 = 1.0;
-/// While the city grows, a position is sent every so many seconds. Searches accept an age of 10 s.
-const GROWING_POSITION_S: u64 = 5;
+/// While the city grows, a position is sent only this often. Searches accept an age of 10 s.
+const GROWING_PING_MS: u64 = 5_000;
 /// The most requests in one exchange of backups.
 const BACKUP_REQUESTS_MAX: usize = 8;
 
@@ -102,7 +102,7 @@ impl Driver {
             }
             phone.worker.count_error("a driver has no socket".into());
             phone.back_off(0).await;
-            phone.worker.next_tick(POSITION_INTERVAL_MS, phone.phase).await;
+            phone.worker.next_tick(TICK_MS, phone.phase).await;
             // Without a socket, the page posts its position.
             let fix = api::Fix::at(self.position(), phone.worker.clock.wall());
             let path = format!("/v1/drivers/{}/location", phone.id);
@@ -113,28 +113,45 @@ impl Driver {
     /// Sends positions and handles messages until the socket fails.
     async fn use_socket(self: &Arc<Self>, mut socket: Socket, cursor: &mut String) -> Option<()> {
         let Phone { worker, phase, .. } = *self.phone;
-        let mut tick = pin!(worker.next_tick(POSITION_INTERVAL_MS, phase));
-        let mut second = phase / 100;
+        let tick_ms = worker.spec.ping_ms.unwrap_or(TICK_MS).min(TICK_MS);
+        let mut tick = pin!(worker.next_tick(tick_ms, phase));
+        let mut elapsed_ms = phase / 100 * TICK_MS;
+        let mut announced_ms = TICK_MS;
         loop {
             tokio::select! {
                 biased;
                 () = &mut tick => {
-                    tick.set(worker.next_tick(POSITION_INTERVAL_MS, phase));
-                    second += 1;
-                    if !worker.is_growing() || second.is_multiple_of(GROWING_POSITION_S) {
+                    tick.set(worker.next_tick(tick_ms, phase));
+                    elapsed_ms += tick_ms;
+                    if elapsed_ms % self.ping_interval_ms(announced_ms) < tick_ms {
                         socket.send(self.ping()).await.ok()?;
                     }
-                    self.on_tick(second);
+                    if elapsed_ms % TICK_MS < tick_ms {
+                        self.on_tick(elapsed_ms / TICK_MS);
+                    }
                 }
                 message = socket.next() => if let Message::Text(message) = message?.ok()? {
                     let message: Value = serde_json::from_str(&message).ok()?;
                     if let Some(new) = message["cursor"].as_str() {
                         new.clone_into(cursor);
                     }
+                    announced_ms = message["ping_interval_ms"].as_u64().unwrap_or(announced_ms);
+                    if message["type"] == "trip_state" {
+                        socket.send(self.ping()).await.ok()?;
+                    }
                     self.on_message(message);
                 }
             }
         }
+    }
+
+    fn ping_interval_ms(&self, announced_ms: u64) -> u64 {
+        let worker = self.phone.worker;
+        if worker.is_growing() {
+            return GROWING_PING_MS;
+        }
+        let is_approaching = self.car.try_lock().is_err() && self.trail.lock().is_none();
+        worker.spec.ping_ms.unwrap_or(if is_approaching { TICK_MS } else { announced_ms })
     }
 
     fn on_tick(self: &Arc<Self>, second: u64) {

@@ -78,8 +78,9 @@ impl Worker {
     fn take_reply(&self) -> Reply {
         let mut reply = std::mem::take(&mut *self.reply.lock());
         let now_ms = self.now_ms();
-        for due in self.watchers.lock().values_mut() {
-            due.count_missed(now_ms, &mut reply.tally.positions);
+        for car in self.watchers.lock().values() {
+            reply.tally.positions.count(car.is_timely(now_ms, self.spec.ping_ms));
+            reply.tally.approaching += u64::from(car.is_approaching);
         }
         reply
     }

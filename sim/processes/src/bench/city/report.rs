@@ -11,6 +11,9 @@ pub(super) struct Row {
     pub(super) what: String,
     pub(super) seconds: usize,
     pub(super) holds: bool,
+    pub(super) sheds_positions: bool,
+    /// The share of the cars that were on their way to a pickup.
+    pub(super) approaching_pct: f64,
     pub(super) offers: Share,
     pub(super) positions: Share,
     pub(super) requests: Share,
@@ -46,7 +49,7 @@ const COLUMNS: [&str; 10] = [
     "load",
     "holds",
     "offers in 1 s",
-    "positions in 2 s",
+    "fresh positions",
     "requests in 2 s",
     "nodes' CPU, ms/s",
     "nodes' MiB",
@@ -72,6 +75,7 @@ impl Row {
         [
             self.what.clone(),
             match self.holds_from_s {
+                _ if self.sheds_positions => "no, sheds positions".to_owned(),
                 Some(second) if !self.holds => format!("after {second} s"),
                 Some(_) | None => if self.holds { "yes" } else { "no" }.to_owned(),
             },
@@ -90,8 +94,11 @@ impl Row {
     pub(super) fn line(&self, rest: &Self) -> String {
         let cells = COLUMNS.iter().zip(self.cells(rest));
         let cells: String = cells.map(|(name, cell)| format!("{name}: {cell}; ")).collect();
-        let Self { idle_pct, stolen_pct, errors, .. } = self;
-        format!("{cells}{idle_pct:.0} % idle, {stolen_pct:.0} % stolen; errors: {errors:?}")
+        let Self { idle_pct, stolen_pct, approaching_pct, errors, .. } = self;
+        format!(
+            "{cells}{approaching_pct:.0} % of the cars approach; \
+             {idle_pct:.0} % idle, {stolen_pct:.0} % stolen; errors: {errors:?}"
+        )
     }
 }
 

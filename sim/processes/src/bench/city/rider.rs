@@ -5,7 +5,7 @@
 
 use super::phone::{Phone, text};
 use super::script::Occasion;
-use super::tally::{POSITION_INTERVAL_MS, PositionDue};
+use super::tally::WatchedCar;
 use super::worker::Worker;
 use api::LatLng;
 use proto::{Point, RiderId};
@@ -168,9 +168,8 @@ impl Rider {
 
     fn on_position(&self, position: &Position) {
         let worker = self.phone.worker;
-        if let Some(due) = worker.watchers.lock().get_mut(&self.number) {
-            let positions = &mut worker.reply.lock().tally.positions;
-            due.count_received(worker.now_ms(), position.seen_at_ms, positions);
+        if let Some(car) = worker.watchers.lock().get_mut(&self.number) {
+            car.seen_at_ms = car.seen_at_ms.max(position.seen_at_ms);
         }
     }
 
@@ -187,8 +186,9 @@ impl Rider {
             "IN_PROGRESS" => Occasion::Start,
             _ => return,
         };
-        let first = PositionDue(worker.now_ms() + POSITION_INTERVAL_MS);
-        worker.watchers.lock().entry(self.number).or_insert(first);
+        let first = WatchedCar { seen_at_ms: worker.now_ms(), is_approaching: true };
+        worker.watchers.lock().entry(self.number).or_insert(first).is_approaching =
+            step == Occasion::Accept;
         // Riders get in at once, so one event may bring several steps. A real phone sees each.
         let steps = [Occasion::Accept, Occasion::Arrive, Occasion::Start];
         for new in steps.into_iter().filter(|it| self.step < *it && *it <= step) {

@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 
 /// The time from sending a booking until a driver must have its offer, in milliseconds.
 pub(super) const OFFER_DEADLINE_MS: u64 = 1_000;
-/// The greatest age of a position, and the longest time of a request with its retries.
+/// The greatest age of a position beyond its phone's interval, and the longest time of a request with its retries.
 pub(super) const DEADLINE_MS: u64 = 2_000;
-pub(super) const POSITION_INTERVAL_MS: u64 = 1_000;
+/// The timer of the driver's page, and how often it sends a position on the way to a pickup.
+pub(super) const TICK_MS: u64 = 1_000;
+/// How often it sends one otherwise, with the nodes' default settings.
+pub(super) const DEFAULT_PING_MS: u64 = 4_000;
 
 /// How many things have met their deadline, of how many.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +39,8 @@ impl Share {
 pub(super) struct Tally {
     pub(super) offers: Share,
     pub(super) positions: Share,
+    /// Those samples of `positions` whose car was on its way to the pickup.
+    pub(super) approaching: u64,
     pub(super) requests: Share,
     /// GET requests that were served, in time or not.
     pub(super) reads: u64,
@@ -53,6 +58,7 @@ impl Tally {
             sum.positions.add(part.positions);
             sum.requests.add(part.requests);
             sum.reads += part.reads;
+            sum.approaching += part.approaching;
             sum.refusals_ms.extend(&part.refusals_ms);
             for (error, count) in &part.errors {
                 *sum.errors.entry(error.clone()).or_default() += count;
@@ -74,23 +80,19 @@ pub(super) fn recovery_second(seconds: &[Tally]) -> Option<usize> {
     })
 }
 
-/// When a rider's next position is due, in milliseconds. One is due each second, and is missed if
-/// another second passes. So jitter costs nothing, but a slow or silent stream does.
+/// What a rider knows of their car. It is sampled once a second, so a silent stream counts too.
 #[derive(Debug)]
-pub(super) struct PositionDue(pub(super) u64);
+pub(super) struct WatchedCar {
+    /// When the newest position was sent, or else when the rider got their driver.
+    pub(super) seen_at_ms: u64,
+    pub(super) is_approaching: bool,
+}
 
-impl PositionDue {
-    pub(super) fn count_missed(&mut self, now_ms: u64, positions: &mut Share) {
-        while now_ms > self.0 + POSITION_INTERVAL_MS {
-            positions.count(false);
-            self.0 += POSITION_INTERVAL_MS;
-        }
-    }
-
-    pub(super) fn count_received(&mut self, now_ms: u64, seen_at_ms: u64, positions: &mut Share) {
-        self.count_missed(now_ms, positions);
-        positions.count(now_ms <= seen_at_ms + DEADLINE_MS);
-        self.0 = self.0.min(now_ms) + POSITION_INTERVAL_MS;
+impl WatchedCar {
+    /// Returns true if the position is fresh enough for the rate at which the phone should send.
+    pub(super) fn is_timely(&self, now_ms: u64, ping_ms: Option<u64>) -> bool {
+        let usual_ms = if self.is_approaching { TICK_MS } else { DEFAULT_PING_MS };
+        now_ms <= self.seen_at_ms + ping_ms.unwrap_or(usual_ms) + DEADLINE_MS
     }
 }
 
@@ -99,15 +101,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_and_missing_positions_count_against_a_fleet_and_jitter_does_not() {
-        let receive = |times_ms: &[u64], age_ms| {
-            let (mut due, mut share) = (PositionDue(10_000), Share::default());
-            times_ms.iter().for_each(|at| due.count_received(*at, at - age_ms, &mut share));
-            (share.timely, share.all)
-        };
-        assert_eq!(receive(&[10_000, 11_900, 12_000, 13_400], 500), (4, 4));
-        assert_eq!(receive(&[10_000, 12_100, 14_200, 16_300], 500), (4, 7));
-        assert_eq!(receive(&[10_000, 11_000], 2_001), (0, 2));
+    fn a_position_may_be_two_seconds_older_than_its_phones_interval() {
+        for (is_approaching, ping_ms, age_max_ms) in
+            [(true, None, 3_000), (false, None, 6_000), (false, Some(500), 2_500)]
+        {
+            let car = WatchedCar { seen_at_ms: 0, is_approaching };
+            assert!(car.is_timely(age_max_ms, ping_ms) && !car.is_timely(age_max_ms + 1, ping_ms));
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::pool::ConnectionPool;
 use super::script::Script;
-use super::tally::{PositionDue, Tally};
+use super::tally::{Tally, WatchedCar};
 use parking_lot::Mutex;
 use proto::Point;
 use proto::units::Clock;
@@ -28,6 +28,8 @@ pub(super) struct WorkerSpec {
     pub(super) roads: PathBuf,
     pub(super) polling: bool,
     pub(super) ride_ms: u64,
+    /// A fixed interval of pings. Without it, phones send as the driver's page does.
+    pub(super) ping_ms: Option<u64>,
 }
 
 /// The city that all workers together shall be. The numbers of people never fall.
@@ -65,7 +67,7 @@ pub(super) struct Worker {
     pub(super) order: Mutex<Order>,
     pub(super) reply: Mutex<Reply>,
     /// The riders who have a driver, by their number.
-    pub(super) watchers: Mutex<BTreeMap<usize, PositionDue>>,
+    pub(super) watchers: Mutex<BTreeMap<usize, WatchedCar>>,
 }
 
 impl Worker {

@@ -7,7 +7,7 @@ use std::ops::Range;
 pub(super) const RECOVERY_DEADLINE_S: usize = 15;
 /// After that, each window of this many seconds must reach the wanted rate.
 pub(super) const WINDOW_S: usize = 30;
-/// The rate that each window must reach, in percent of the rate before.
+/// The rate that each window must reach, in percent of the rate at which riders arrive.
 pub(super) const REQUIRED_RATE_PCT: f64 = 95.0;
 
 /// Returns the rides a second in a range of seconds. Seconds beyond the end count as empty.

@@ -75,6 +75,23 @@ pub struct SecondStats {
     pub failed_claims: f64,
     /// Requests that nodes refused because of overload.
     pub refusals: f64,
+    /// Tries to accept, arrive, start and end.
+    pub step_tries: u64,
+    /// Those of them that got a 5xx or no response.
+    pub failed_step_tries: u64,
+    /// The highest lag of a node, in milliseconds.
+    pub lag_ms: f64,
+    /// Partitions that got another leader, by a transfer or an election.
+    pub leader_changes: f64,
+    /// True if a node was not ready, or lacked a healthy link to another one. Cells move only then.
+    pub is_degraded: bool,
+}
+
+impl SecondStats {
+    /// Returns how many tries were refused because of overload.
+    pub(super) fn refused_tries(&self) -> u64 {
+        self.tries.get("429 OVERLOADED").copied().unwrap_or(0)
+    }
 }
 
 /// The running totals, from which a [`SecondStats`] has the differences.
@@ -83,6 +100,8 @@ struct Totals {
     at_ms: u64,
     requested: u64,
     offers: u64,
+    step_tries: u64,
+    failed_step_tries: u64,
     assigned: u64,
     tries: BTreeMap<String, u64>,
     processes: Vec<u32>,
@@ -127,7 +146,11 @@ impl Sampler<'_> {
         let mut before = self.read_totals().await;
         loop {
             tokio::time::sleep(SAMPLE_INTERVAL).await;
-            let now = self.read_totals().await;
+            let mut now = self.read_totals().await;
+            // What a node counts while it is too busy to respond shows in its next reading.
+            for (current, earlier) in now.counted.iter_mut().zip(&before.counted) {
+                *current = current.take().or_else(|| earlier.clone());
+            }
             let second = self.second(&before, &now);
             self.seconds.lock().push(second);
             before = now;
@@ -144,6 +167,8 @@ impl Sampler<'_> {
             requested: self.counters.rides.get(),
             offers: self.counters.offers.get(),
             assigned: self.counters.assigned.get(),
+            step_tries: self.counters.step_tries.get(),
+            failed_step_tries: self.counters.failed_step_tries.get(),
             tries: self.counters.outcomes(),
             usage: processes.iter().copied().map(Usage::of).collect(),
             switches: processes.iter().copied().map(thread_switches).sum(),
@@ -181,6 +206,8 @@ impl Sampler<'_> {
             let more = count - before.tries.get(outcome).unwrap_or(&0);
             (more > 0).then(|| (outcome.clone(), more))
         });
+        let gauges = |name| now.counted.iter().flatten().filter_map(move |node| node.sum(name));
+        let peers = (now.counted.len() - 1) as f64;
         let refusals = spread(&self.counters.refusal_latency);
         SecondStats {
             at_ms: now.at_ms,
@@ -209,6 +236,13 @@ impl Sampler<'_> {
             failed_claims: counted("hansom_claims_busy_total")
                 + counted("hansom_claims_lost_total"),
             refusals: counted("hansom_overloaded_total"),
+            step_tries: now.step_tries - before.step_tries,
+            failed_step_tries: now.failed_step_tries - before.failed_step_tries,
+            lag_ms: 1_000.0 * gauges("hansom_lag_seconds").fold(0.0, f64::max),
+            leader_changes: counted("hansom_leadership_return_seconds_count")
+                + counted("hansom_takeover_seconds_count"),
+            is_degraded: gauges("hansom_ready_bool").any(|ready| ready < 1.0)
+                || gauges("hansom_peers_connected").any(|healthy| healthy < peers),
         }
     }
 }

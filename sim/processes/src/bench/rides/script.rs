@@ -27,6 +27,8 @@ pub enum Disturbance {
     Kill,
     /// Twice the capacity for a minute
     Double,
+    /// The same, and halfway a node is killed, and restarted after 5 s
+    DoubleKill,
     /// A node loses its disk, and another node replaces it
     Disk,
 }
@@ -57,6 +59,11 @@ const DOWNTIME: Duration = Duration::from_secs(5);
 const DOUBLE_LOAD_DURATION: Duration = Duration::from_secs(60);
 /// How long partitions may lack a replica before another node is taken away.
 const REPLICATION_TIMEOUT_MS: u64 = 60_000;
+
+/// The seconds after the start of a disturbance in which the sustained rate is measured.
+const SUSTAINED_S: Range<usize> = 15..120;
+/// For how long after the start of a disturbance failed steps are counted, in milliseconds.
+const FAILED_STEPS_WINDOW_MS: u64 = 180_000;
 
 /// Runs the benchmark.
 pub(super) struct Script<'a> {
@@ -195,6 +202,15 @@ impl<'a> Script<'a> {
         let _late = tokio::time::timeout(DRAIN_TIMEOUT, idle).await;
     }
 
+    async fn kill_and_restart(&self, rng: &mut SeededRng) -> Result<(), Failure> {
+        let injector = self.watch.injector;
+        let node_index = rng.below(injector.node_count());
+        injector.cluster().kill(node_index);
+        sleep(DOWNTIME).await;
+        injector.cluster().spawn(node_index)?;
+        Ok(())
+    }
+
     async fn disturb(
         &self,
         disturbance: Disturbance,
@@ -214,6 +230,13 @@ impl<'a> Script<'a> {
                 sleep(DOUBLE_LOAD_DURATION).await;
                 rate.set(held_per_s);
             }
+            Disturbance::DoubleKill => {
+                rate.set(capacity_per_s * 2.0);
+                sleep(DOUBLE_LOAD_DURATION / 2).await;
+                self.kill_and_restart(rng).await?;
+                sleep(DOUBLE_LOAD_DURATION / 2 - DOWNTIME).await;
+                rate.set(held_per_s);
+            }
             Disturbance::Freeze => {
                 let pid = std::process::id();
                 let script = format!("kill -STOP {pid}; sleep {FREEZE_S}; kill -CONT {pid}");
@@ -226,10 +249,7 @@ impl<'a> Script<'a> {
             }
             Disturbance::Kill => {
                 let _lacking = injector.wait_replicated(client, REPLICATION_TIMEOUT_MS).await;
-                let node_index = rng.below(injector.node_count());
-                injector.cluster().kill(node_index);
-                sleep(DOWNTIME).await;
-                injector.cluster().spawn(node_index)?;
+                self.kill_and_restart(rng).await?;
             }
             Disturbance::Disk => {
                 let _lacking = injector.wait_replicated(client, REPLICATION_TIMEOUT_MS).await;
@@ -250,6 +270,7 @@ impl Disturbance {
             Self::Freeze => "freeze",
             Self::Kill => "kill",
             Self::Double => "double",
+            Self::DoubleKill => "double-kill",
             Self::Disk => "disk",
         }
     }
@@ -306,6 +327,7 @@ fn cost(seconds: &[SecondStats], when: &Range<u64>) -> Cost {
         switches: sum(|second| second.switches) / rides,
         step_ms: median(seconds, when, |second| second.step_median_ms),
         idle_pct: mean(seconds, when, |second| second.idle_pct),
+        refused_tries: sum(|second| second.refused_tries() as f64),
     }
 }
 
@@ -331,6 +353,10 @@ fn row(
         within(seconds, &(when.start..when.end + recover_s * 1_000)).collect();
     let stolen =
         all.windows(5).map(|five| five.iter().map(|one| one.stolen_pct).sum::<f64>() / 5.0);
+    let first_minutes = all.iter().filter(|it| it.at_ms < when.start + FAILED_STEPS_WINDOW_MS);
+    let step_tries: u64 = first_minutes.clone().map(|it| it.step_tries).sum();
+    let failed_step_tries: u64 = first_minutes.map(|it| it.failed_step_tries).sum();
+    let last_refusal_ms = all.iter().rfind(|it| it.refused_tries() > 0).map_or(0, |it| it.at_ms);
     Row {
         what: disturbance.as_str().to_owned(),
         from_s: when.start as f64 / 1_000.0,
@@ -338,7 +364,12 @@ fn row(
         before_per_s,
         during_per_s,
         worst_per_s,
-        kept_pct: 100.0 * worst_per_s / before_per_s.max(f64::MIN_POSITIVE),
+        kept_pct: 100.0 * worst_per_s / held_per_s.max(f64::MIN_POSITIVE),
+        sustained_per_s: rate(&assigned, from + SUSTAINED_S.start..end.min(from + SUSTAINED_S.end)),
+        failed_steps_pct: 100.0 * failed_step_tries as f64 / step_tries.max(1) as f64,
+        leader_changes: all.iter().map(|it| it.leader_changes).sum(),
+        degraded_s: all.iter().filter(|it| it.is_degraded).count() as f64,
+        refusals_end_s: last_refusal_ms.saturating_sub(when.end) as f64 / 1_000.0,
         offer_p95_ms: log.offer_latencies(&met).p95,
         refusal_ms: median(seconds, &met, |second| second.refusal_median_ms),
         retry_ms: within(seconds, &met).map(|one| one.retry_ms).fold(0.0, f64::max),
