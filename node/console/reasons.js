@@ -81,7 +81,7 @@ const FAILURES = {
     CARD_DECLINED: 'the card was declined',
     AUTHENTICATION_REQUIRED: 'the rider must confirm it in the app',
     PROVIDER_REFUSED: 'the payment service refused it',
-    CASH_NOT_PAID: 'the rider did not pay the driver',
+    CASH_NOT_PAID: 'the driver reports that they got no cash',
 };
 
 /** Returns the status of a payment, and what it waits for or why it failed. @param {Pick<Payment, 'status'> & Partial<Payment>} payment */

@@ -196,7 +196,7 @@ function rows(job, known, now) {
     const line = (/** @type {import('../dom.js').Child[]} */ ...parts) =>
         parts.some(Boolean) && h('span', { class: 'line' }, ...parts.map((part) => part && h('span', part)));
     const { make, model, color } = trip?.driver.vehicle ?? {};
-    const eta = trip?.eta_sec && `in ${duration(Math.max(120, trip.eta_sec))}`;
+    const eta = trip?.eta_sec ? `in ${duration(Math.max(120, trip.eta_sec))}` : null;
     const wants = booking && [
         labelOf(booking.vehicle_type),
         job.share && 'shared',

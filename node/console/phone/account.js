@@ -118,7 +118,7 @@ async function editContacts() {
 }
 
 async function leave() {
-    const fields = () => [h('p', t('To sign in again, you need a new link from the office.'))];
+    const fields = () => [h('p', t('To sign in again, you need a new link.'))];
     if (!(await ask(t('Sign out?'), fields, t('Sign out'), 'bad'))) return;
     // This ends pushes without the cluster, which then removes the device at its next push.
     await (await worker?.pushManager?.getSubscription())?.unsubscribe();

@@ -16,7 +16,7 @@ const REVIEWS = {
 const FAILURES = {
     CARD_MISSING: t('You have no card.'),
     CARD_DECLINED: t('Your card was declined.'),
-    CASH_NOT_PAID: t('The driver got no cash.'),
+    CASH_NOT_PAID: t('The driver reports that they got no cash.'),
     AUTHENTICATION_REQUIRED: t('Your bank wants you to confirm the payment.'),
 };
 

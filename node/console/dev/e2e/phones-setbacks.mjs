@@ -51,7 +51,7 @@ await scenario({ payments: true }, async (stage) => {
     await press(driver, 'Hand it back', 'Confirm', 'Not paid', 'Confirm', 'Done', 'Go offline');
     await driver.see('You are offline');
 
-    await rider.see('The driver got no cash');
+    await rider.see('The driver reports that they got no cash');
     await rider.audit('ride-unpaid');
     await press(rider, 'Add a card', 'Back');
     await rider.see('No card was saved');
