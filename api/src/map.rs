@@ -94,7 +94,7 @@ pub struct FoundPlace {
     /// True if words are `unmatched`, or if the map lacks the house number in `name`. The position is then
     /// that of the nearest number, or else the middle of the street.
     pub approximate: bool,
-    /// The typed words that do not fit this place, in lower case and without accents. One may name another
+    /// The typed words that do not fit this place, as they were typed. One may name another
     /// town, so let a person confirm such a result. Absent if all fit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unmatched: Vec<String>,

@@ -337,6 +337,19 @@ mod tests {
     }
 
     #[test]
+    fn bookings_that_make_no_progress_pause_the_allowance() {
+        let mut node = Node::default();
+        let mut admitted = 0;
+        for _ in 0..30 {
+            node.run(1_000, 300_000);
+            admitted += (0..100).filter(|_| try_book(&mut node.overload, node.now)).count();
+        }
+        assert_eq!(admitted, 10);
+        node.overload.end_booking();
+        assert!(try_book(&mut node.overload, node.now));
+    }
+
+    #[test]
     fn a_pause_of_the_machine_refuses_no_booking_afterwards() {
         let mut node = Node::default();
         node.windows(2, 100_000);

@@ -5,7 +5,7 @@
 
 import { request } from './api.js';
 import { h, show } from './dom.js';
-import { callerOf, onIncidents, openIncidents, placeOf } from './incidents.js';
+import { alarmingIncidents, callerOf, onIncidents, openIncidents, placeOf } from './incidents.js';
 import { canSound, EMERGENCY, play } from './sound.js';
 import { say } from './ui.js';
 import { url } from './url.js';
@@ -26,8 +26,8 @@ export function startAlarms() {
 }
 
 function refresh() {
-    const { incidents, failed } = openIncidents();
-    const open = incidents.filter(({ state }) => state === 'OPEN');
+    const { failed } = openIncidents();
+    const open = alarmingIncidents().filter(({ state }) => state === 'OPEN');
     const verified = open.filter(({ verified }) => verified);
     const needsSound = open.length > 0 || document.querySelector('.page-desk') !== null;
     show(

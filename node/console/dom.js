@@ -195,6 +195,10 @@ export function mark() {
     );
 }
 
+/** A standing figure, as an SVG path in a box of 16 by 16. */
+export const PERSON =
+    'M8 .8a2.2 2.2 0 1 0 0 4.4A2.2 2.2 0 0 0 8 .8M6.3 6h3.4L11 7.3V11H9.8v4.2H6.2V11H5V7.3z';
+
 /** Shapes of the map, as the legend and tables show them. @type {Record<string, string>} */
 const SHAPES = {
     F: 'M8 3.2a4.8 4.8 0 1 0 0 9.6 4.8 4.8 0 0 0 0-9.6',
@@ -204,6 +208,7 @@ const SHAPES = {
     W: 'M4 4l8 8M12 4l-8 8',
     S: 'M8 1.8a6.2 6.2 0 1 0 0 12.4 6.2 6.2 0 0 0 0-12.4M8 5v3.4M8 10.9v.1',
     taken: 'M8 1.8a6.2 6.2 0 1 0 0 12.4 6.2 6.2 0 0 0 0-12.4M5.3 8.2 7.2 10.1 10.7 6.3',
+    person: PERSON,
     area: 'M8 2l5.2 3v6L8 14l-5.2-3V5z',
     done: 'M3.5 8.5 6.5 11.5 12.5 4.5',
 };

@@ -5,6 +5,7 @@
 /** @import { Track } from './tracks.js' */
 /** @import { LiveCell } from './dev/types' */
 
+import { PERSON } from './dom.js';
 import { duration } from './format.js';
 import { signOf } from './names.js';
 import { outlined, palette, sign, size } from './palette.js';
@@ -58,8 +59,9 @@ function placed(view, { centre, corners: [corner] }) {
  * @param {CanvasRenderingContext2D} context
  * @param {MapView} view
  * @param {Cell[]} cells
+ * @param {{ ownersOnly?: boolean }} [options] `ownersOnly` stresses the outlines, and shows no shortage
  */
-export function drawCells(context, view, cells) {
+export function drawCells(context, view, cells, { ownersOnly = false } = {}) {
     const scale = size();
     for (const cell of cells) {
         const at = placed(view, cell);
@@ -71,13 +73,13 @@ export function drawCells(context, view, cells) {
         for (const corner of cell.corners)
             path.lineTo(x + (view.left(corner.x) - x) * by, y + (view.top(corner.y) - y) * by);
         path.closePath();
-        const short = shortage(cell);
-        const lacks = lacksCars(cell);
-        context.globalAlpha = lacks ? 0.1 + 0.35 * short : 0.07;
+        const short = ownersOnly ? 0 : shortage(cell);
+        const lacks = !ownersOnly && lacksCars(cell);
+        context.globalAlpha = lacks ? 0.1 + 0.35 * short : ownersOnly ? 0 : 0.07;
         context.fillStyle = palette.get(short > 0.5 ? 'wait' : lacks ? 'offer' : nodeColour(cell.owner));
         context.fill(path);
-        context.globalAlpha = cell.owner ? 0.45 : 0.9;
-        context.lineWidth = 1.2 * scale;
+        context.globalAlpha = cell.owner && !ownersOnly ? 0.45 : 0.9;
+        context.lineWidth = (ownersOnly ? 1.8 : 1.2) * scale;
         context.strokeStyle = palette.get(cell.owner ? nodeColour(cell.owner) : 'wait');
         context.stroke(path);
         if (!cell.owner) hatch(context, path, x, y, radius);
@@ -213,9 +215,9 @@ const SIGNS_MAX = 100;
  * @param {CanvasRenderingContext2D} context
  * @param {MapView} view
  * @param {Iterable<Track>} cars
- * @param {{ chosen?: string | null, hidden?: Set<string>, lines?: boolean }} [options]
+ * @param {{ chosen?: string | null, hidden?: Set<string>, lines?: boolean, signs?: boolean }} [options]
  */
-export function drawCars(context, view, cars, { chosen = null, hidden, lines = true } = {}) {
+export function drawCars(context, view, cars, { chosen = null, hidden, lines = true, signs = true } = {}) {
     const { left, top, right, bottom } = view.bounds();
     /** @type {Record<string, Track[]>} */
     const seen = { R: [], P: [], F: [], O: [] };
@@ -249,7 +251,7 @@ export function drawCars(context, view, cars, { chosen = null, hidden, lines = t
             if (car.id === chosen) halo(context, view.left(car.x), view.top(car.y), radius);
         }
     }
-    for (const car of count <= SIGNS_MAX ? Object.values(seen).flat() : []) {
+    for (const car of signs && count <= SIGNS_MAX ? Object.values(seen).flat() : []) {
         const text = signOf(`drv_${car.id}`, () => view.animate());
         if (text) sign(context, text, view.left(car.x), view.top(car.y) - radius - 12 * size());
     }
@@ -374,6 +376,27 @@ export function drawBookings(context, view, bookings, chosen = null) {
         if (taken || written.length >= AGES_MAX) continue;
         written.push({ left, top });
         outlined(context, duration(age_s), left + r + 5, top, palette.get('wait'));
+    }
+}
+
+/**
+ * Draws waiting riders as figures. To a visitor of the demo, red crosses would look like failures.
+ * @type {typeof drawBookings}
+ */
+export function drawFigures(context, view, bookings, chosen = null) {
+    const figure = new Path2D(PERSON);
+    for (const { id, x, y } of bookings) {
+        context.save();
+        context.translate(view.left(x), view.top(y));
+        if (id === chosen) halo(context, 0, 0, 7);
+        context.scale(1.3 * size(), 1.3 * size());
+        context.translate(-8, -8);
+        context.lineWidth = 2.5;
+        context.strokeStyle = palette.get('land');
+        context.stroke(figure);
+        context.fillStyle = palette.get('ink-2');
+        context.fill(figure);
+        context.restore();
     }
 }
 

@@ -2,7 +2,7 @@
 
 /** @import { Incident, IncidentDetails, LiveJob } from './dev/types' */
 
-import { get, Refusal, sleep } from './api.js';
+import { config, get, Refusal, sleep } from './api.js';
 import { sentence, words } from './format.js';
 import { url } from './url.js';
 
@@ -36,6 +36,9 @@ export const byUrgency = (incidents) =>
 
 /** Returns the emergencies, and why they may be old. */
 export const openIncidents = () => ({ incidents: known, failed });
+
+/** Returns those that need a banner and a mark on the map. The demo's run resolves its own. */
+export const alarmingIncidents = () => (config.demo && !config.visitor ? [] : known);
 
 /**
  * Calls a function now, and after each change.

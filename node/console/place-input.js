@@ -132,7 +132,9 @@ class PlaceInput {
 
     /** @param {Option} option */
     #choose(option) {
-        this.value = newPlace(option);
+        // Words that the map lacks, such as "opp" or "gate 2", are directions for the driver.
+        const address = option.unmatched ? `${this.input.value.trim()} (${option.address})` : option.address;
+        this.value = newPlace({ ...option, address });
         this.#options.onchange?.(this.#value);
     }
 

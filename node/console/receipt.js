@@ -8,7 +8,7 @@ import { dateAndTime, duration, lengthOfRide, money } from './format.js';
 import { locale, t } from './texts.js';
 
 /** How a ride was paid, by its method. @type {Record<string, string>} */
-const PAID = {
+export const PAID = {
     CARD: t('Paid by card'),
     CASH: t('Paid in cash'),
     WALLET: t('Paid from the wallet'),
@@ -68,6 +68,7 @@ export function fareRows({ fare, cancellation_fee_minor, tax_bp = 0, currency })
               [t('Discount for sharing'), -(fare.discount_minor ?? 0)],
               [t('Up to the minimum fare'), fare.minimum_minor],
               [t('Waiting'), fare.waiting_minor],
+              [t('Rounding'), fare.rounding_minor],
               [taxName(tax_bp), fare.tax_included ? 0 : fare.tax_minor],
               [t('Extras'), fare.extras_minor],
               [t('Tip'), fare.tip_minor],

@@ -15,34 +15,61 @@ const AGAIN_MS = 1_000;
  * @property {DemoFailover[]} failovers
  * @property {DemoProgress | null} progress
  * @property {DemoEnd | null} end
+ * @property {number | null} recovered_ms how long the last lost node's partitions did not respond
+ * @property {boolean} stays whether the visitor has asked the demo to stay
+ * @property {boolean} isKillable whether the visitor may kill a node now
+ * @property {Run | null} visit the unchecked phase for visitors, once it has begun
  */
 
 /** @returns {Run} */
-const begin = () => ({ start: null, faults: [], failovers: [], progress: null, end: null });
+const begin = () => ({
+    start: null,
+    faults: [],
+    failovers: [],
+    progress: null,
+    end: null,
+    recovered_ms: null,
+    stays: false,
+    isKillable: false,
+    visit: null,
+});
+
+/** @param {DemoFault} fault */
+const isLoss = ({ kind }) => kind === 'KILLED' || kind === 'DISK_LOST';
+
+/** Applies an event of the stream. @param {Run} run @param {string} event @param {any} data */
+function apply(run, event, data) {
+    const phase = run.visit ?? run;
+    if (event === 'start') run.start = data;
+    if (event === 'end') run.end = data;
+    if (event === 'stay') run.stays = true;
+    if (event === 'visit') run.visit = { ...begin(), start: data };
+    if (event === 'progress') phase.progress = data;
+    if (event === 'failover') phase.failovers.push(data);
+    if (event === 'recovered') phase.recovered_ms = data.gap_ms;
+    if (event === 'killable') phase.isKillable = true;
+    if (event === 'fault') phase.faults.push(data);
+    if (event === 'fault' && isLoss(data)) Object.assign(phase, { recovered_ms: null, isKillable: false });
+}
 
 /**
- * Reads the events of the demo until it ends. Calls `changed` after each of them.
+ * Reads the events of the demo until `signal` aborts. Calls `changed` after each of them.
  * @param {AbortSignal} signal
  * @param {(run: Run) => void} changed
  */
 export async function follow(signal, changed) {
-    let run = begin();
-    while (!run.end) {
+    while (!signal.aborted) {
         await seen(signal);
+        const run = begin();
         try {
             for await (const { event, data } of events(url('/demo/events'), { signal: whileSeen(signal) })) {
-                // Each stream has all events, so a new one starts again.
-                if (event === 'start') run = { ...begin(), start: data };
-                else if (event === 'fault') run.faults.push(data);
-                else if (event === 'failover') run.failovers.push(data);
-                else if (event === 'progress') run.progress = data;
-                else if (event === 'end') run.end = data;
+                apply(run, event, data);
                 changed(run);
             }
         } catch {
             // The next stream has all events again.
         }
-        if (!run.end) await sleep(AGAIN_MS, signal);
+        await sleep(AGAIN_MS, signal);
     }
 }
 
@@ -105,7 +132,7 @@ const STATES = { KILLED: 'down', DISK_LOST: 'down', READY: 'late', CAUGHT_UP: 'u
  * @returns {Loss[]}
  */
 export function losses({ faults, failovers }) {
-    const lost = faults.filter(({ kind }) => kind === 'KILLED' || kind === 'DISK_LOST');
+    const lost = faults.filter(isLoss);
     return lost.map((fault, n) => {
         const next = lost.slice(n + 1).find(({ node }) => node === fault.node)?.at_ms ?? Infinity;
         const own = failovers.filter(

@@ -1,6 +1,7 @@
 //! The contract between the ledger and the state machine. The ledger orders, stores and
 //! acknowledges bytes. The state machine interprets them. `actors` implements it.
 
+use crate::code::{Code, Refusal};
 use crate::codec::CodecError;
 use crate::time::LogTime;
 use crate::units::{Correction, WallMs};
@@ -24,6 +25,17 @@ impl Level {
     pub const SECOND: Self = Self(2);
     /// The highest level that this build supports.
     pub const KNOWN: Self = Self::SECOND;
+
+    /// Refuses a feature with `NOT_READY` while this level is below the `needed` one.
+    pub fn require(self, needed: Self) -> Result<(), Refusal> {
+        if self >= needed {
+            return Ok(());
+        }
+        let detail = format!(
+            "this needs feature level {needed}, and the cluster has {self}: upgrade all its nodes"
+        );
+        Err(Refusal::new(Code::NotReady, detail))
+    }
 }
 
 impl Default for Level {

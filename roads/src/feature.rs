@@ -113,4 +113,6 @@ kinds! {
     Sight "SIGHT" Point 15;
     Business "BUSINESS" Point 16;
     Address "ADDRESS" Point 16;
+    // Any other named node or area. Files never have it: the build drops it or makes it a `Business`.
+    OtherPlace "BUSINESS" Point 16;
 }

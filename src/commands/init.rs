@@ -75,12 +75,20 @@ pub(crate) struct InitArgs {
     /// Peer addresses of the first nodes, usually three [default: a cluster of one node]
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
     seeds: Vec<Address>,
+    /// Succeed without a change if all files exist, as at the second start of a container. It is still
+    /// an error if only some exist.
+    #[arg(long)]
+    if_missing: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
 enum InitError {
     #[error("{0} exists already, so nothing was written; choose another directory")]
     Exists(PathBuf),
+    #[error(
+        "{0} is missing, but other files exist, so nothing was written; restore it from your copy"
+    )]
+    Incomplete(PathBuf),
     #[error("cannot write to {0}: {1}")]
     Write(PathBuf, io::Error),
     #[error("the system gives no random numbers, so nothing was written")]
@@ -94,11 +102,16 @@ pub(crate) fn run(args: &InitArgs) -> ExitCode {
     print::finish("hansom init", write(args))
 }
 
-fn write(InitArgs { directory, seeds }: &InitArgs) -> Result<String, InitError> {
+fn write(InitArgs { directory, seeds, if_missing }: &InitArgs) -> Result<String, InitError> {
     let (file, push_key) = (directory.join(FILE), directory.join(PUSH_KEY));
     let sets = KEY_SETS.map(|name| directory.join(name));
-    if let Some(old) = [&file, &push_key].into_iter().chain(&sets).find(|path| path.exists()) {
-        return Err(InitError::Exists(old.clone()));
+    let paths = [&file, &push_key].into_iter().chain(&sets);
+    let (present, missing): (Vec<_>, Vec<_>) = paths.cloned().partition(|path| path.exists());
+    match (present.first(), missing.first()) {
+        (None, _) => {}
+        (Some(old), _) if !if_missing => return Err(InitError::Exists(old.clone())),
+        (Some(_), Some(lost)) => return Err(InitError::Incomplete(lost.clone())),
+        (Some(_), None) => return Ok(format!("kept {} and its keys", file.display())),
     }
     let [public_key, private_key] = new_vapid_keys().ok_or(InitError::NoRandomness)?;
     let failed = |error| InitError::Write(directory.clone(), error);

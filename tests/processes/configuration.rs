@@ -271,6 +271,25 @@ async fn an_unknown_key_is_refused_with_its_line_and_the_nearest_name() {
 }
 
 #[tokio::test]
+async fn init_if_missing_keeps_all_keys_and_refuses_to_replace_a_lost_one() {
+    let home = tempfile::tempdir().unwrap();
+    let init = async || {
+        let mut command = hansom();
+        command.args(["init", "--if-missing"]).arg(home.path());
+        run(command).await
+    };
+    let keys = home.path().join("storage-keys.json");
+    assert_eq!(init().await.0, 0);
+    let first = std::fs::read(&keys).unwrap();
+    assert_eq!(init().await.0, 0);
+    assert_eq!(std::fs::read(&keys).unwrap(), first);
+    std::fs::remove_file(&keys).unwrap();
+    let (status, _, stderr) = init().await;
+    assert!(status == 1 && stderr.contains("storage-keys.json is missing"), "{stderr}");
+    assert!(!keys.exists());
+}
+
+#[tokio::test]
 async fn a_node_starts_with_the_files_of_init_and_nothing_replaces_them() {
     let directory = tempfile::tempdir().unwrap();
     let home = directory.path().join("etc");

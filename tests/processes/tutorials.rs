@@ -87,13 +87,9 @@ fn follow(page: &str, variables: &[(&str, &str)]) -> Option<String> {
 
 #[test]
 fn the_first_city_ends_with_a_paid_ride() {
-    let town = [
-        ("extract", concat!(env!("CARGO_MANIFEST_DIR"), "/roads/tests/town.osm")),
-        ("pickup", "41.0010,-7.9990"),
-        ("destination", "41.0030,-7.9950"),
-    ];
+    let docs = ("docs", concat!(env!("CARGO_MANIFEST_DIR"), "/docs"));
     let page = include_str!("../../docs/tutorials/first-city.md");
-    let Some(transcript) = follow(page, &town) else { return };
+    let Some(transcript) = follow(page, &[docs]) else { return };
     assert_eq!(first_missing("COMPLETED PAID", &transcript), None, "{transcript}");
 }
 

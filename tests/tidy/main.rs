@@ -123,6 +123,7 @@ const IMPURE: &[&str] = &["tokio", "tarpc", "ractor", "sled", "fjall", "openraft
 const TOP_LEVEL_ENTRIES: &[&str] = &[
     ".cargo",
     ".ci",
+    ".dockerignore",
     ".github",
     ".gitignore",
     "ARCHITECTURE.md",
@@ -137,6 +138,7 @@ const TOP_LEVEL_ENTRIES: &[&str] = &[
     "api",
     "clients",
     "clippy.toml",
+    "compose.yaml",
     "connectors",
     "deny.toml",
     "docs",

@@ -78,7 +78,9 @@ impl Admission {
             self.env.counters.overloaded.add(1);
             return Err(Code::Overloaded.into());
         };
-        if runs_inline(&request) && !self.shedder.overload().is_far_behind() {
+        if is_notification(&request)
+            || is_frequent_read(&request) && !self.shedder.overload().is_far_behind()
+        {
             let serving = Box::pin(self.handlers.serve(request, 0));
             let served = AssertUnwindSafe(serving).catch_unwind().await;
             return served.unwrap_or_else(|_| {
@@ -113,9 +115,8 @@ impl Admission {
     }
 }
 
-/// Returns true for the frequent requests that may end with their caller: they only read, or they
-/// never wait.
-const fn runs_inline(request: &ActorRequest) -> bool {
+/// Returns true for the frequent requests that only read, and so may end with their caller.
+const fn is_frequent_read(request: &ActorRequest) -> bool {
     matches!(
         request,
         ActorRequest::GetBooking(_)
@@ -126,13 +127,22 @@ const fn runs_inline(request: &ActorRequest) -> bool {
             | ActorRequest::Follow(_)
             | ActorRequest::GetChanges(_)
             | ActorRequest::Search(_)
-            | ActorRequest::Pings(_)
-            | ActorRequest::CopyPositions(_)
             | ActorRequest::GetAvailability(_)
+            | ActorRequest::SearchSharing(_)
+    )
+}
+
+/// Returns true for the requests that only update memory, and never wait. Even an overloaded node
+/// serves them at once. A task for each would cost more than its work, and dropping one causes more
+/// work: a booking whose withdrawal is lost is woken for every car that becomes free.
+const fn is_notification(request: &ActorRequest) -> bool {
+    matches!(
+        request,
+        ActorRequest::Pings(_)
+            | ActorRequest::CopyPositions(_)
             | ActorRequest::UpdateAvailability(_)
             | ActorRequest::UpdateCopy(_)
             | ActorRequest::SetProgress(_)
-            | ActorRequest::SearchSharing(_)
             | ActorRequest::TellBooking(_)
             | ActorRequest::Wake(_)
             | ActorRequest::Withdraw(_)

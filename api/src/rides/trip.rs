@@ -397,6 +397,10 @@ pub struct Rates {
     pub waited_ms: u32,
     /// The tax to add, in basis points. It is 0 if the prices include the tax.
     pub added_tax_bp: u32,
+    /// Round the price with its tax to a multiple of this, half up but not to 0. Beside a fixed price,
+    /// round only the waiting. Missing if the tariff does not round.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round_to_minor: Option<u32>,
 }
 
 api_enum! {
@@ -434,6 +438,9 @@ pub struct Fare {
     /// The amount for waiting at the pickup.
     #[serde(default)]
     pub waiting_minor: u64,
+    /// What rounding to the tariff's step has added. It is negative if the price was rounded down.
+    #[serde(default)]
+    pub rounding_minor: i64,
     /// True if the lines above include the tax. They then add up to subtotal and tax together.
     #[serde(default)]
     pub tax_included: bool,

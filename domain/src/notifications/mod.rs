@@ -35,7 +35,7 @@ use proto::record::command::Command;
 use proto::record::events::event::{Event, EventKind};
 use proto::record::payments::{Collection, Method, PaymentState, Wait};
 use proto::record::people::party::Party;
-use proto::record::pricing::fare::{Bill, Currency, Fare, money};
+use proto::record::pricing::fare::{Bill, Currency, Fare, money, signed_money};
 use proto::record::rides::delivery::ProofRule;
 use proto::record::rides::driver::OfferEnd;
 use proto::record::rides::trip::Transition;
@@ -119,6 +119,7 @@ const RIDE_VALUES: &[&str] = &[
     "discount",
     "minimum",
     "waiting",
+    "rounding",
     "added_tax",
     "extras",
     "tip",
@@ -878,6 +879,10 @@ fn bill(trip: &Trip, paid: Option<&Payment>, country: Country) -> Option<Draft> 
     ]);
     let lines = lines(fare).into_iter().filter(|(_, minor)| *minor > 0);
     mail.values.extend(lines.map(|(name, minor)| (name, amount(minor, currency))));
+    if fare.rounding_minor() != 0 {
+        let rounding = signed_money(fare.rounding_minor(), currency.decimals());
+        mail.values.insert("rounding", format!("{rounding} {currency}"));
+    }
     Some(mail)
 }
 

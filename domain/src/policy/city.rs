@@ -10,7 +10,7 @@ use super::tenants::Tenants;
 use crate::geo::{center_of, surrounds};
 use h3o::{CellIndex, LatLng};
 use jiff::tz::TimeZone;
-use proto::record::pricing::fare::Currency;
+use proto::record::pricing::fare::{Currency, DistanceUnit};
 use proto::record::{CityId, VehicleType};
 use proto::{Code, Point, Scope, Tenancy, WallMs};
 use serde::{Deserialize, Serialize};
@@ -53,6 +53,9 @@ pub struct City {
     /// addresses and the emergency number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub country: Option<String>,
+    /// The unit for which `per_distance_minor` is the price. Without it, the country decides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub distance_unit: Option<DistanceUnit>,
     /// The currency of all prices (ISO 4217).
     pub currency: String,
     /// Languages by their tags, the default first.
@@ -136,6 +139,7 @@ struct ValidatedCity {
     south_west: (i32, i32),
     north_east: (i32, i32),
     country: Option<Country>,
+    distance_unit: Option<DistanceUnit>,
     currency: Currency,
     languages: Vec<String>,
     time_zone: TimeZone,
@@ -155,6 +159,7 @@ impl ValidatedCity {
             name,
             rings,
             country,
+            distance_unit,
             currency,
             languages,
             time_zone,
@@ -213,6 +218,7 @@ impl ValidatedCity {
             south_west,
             north_east,
             country: country.as_deref().map(self::country).transpose()?,
+            distance_unit,
             currency: self::currency(&currency).map_err(|why| format!("currency: {why}"))?,
             languages,
             time_zone: TimeZone::get(&time_zone)
@@ -351,7 +357,7 @@ impl Cities {
     }
 
     /// Returns true if city 1 is the whole globe, because there are no documents and no tenants.
-    fn is_globe(&self) -> bool {
+    pub fn is_globe(&self) -> bool {
         self.by_id.is_empty() && self.tenancy() == Tenancy::Single
     }
 
@@ -469,6 +475,12 @@ impl Cities {
         self.by_id.get(&id)?.country
     }
 
+    /// Returns the unit of a city's prices. `None` if its document names neither a unit nor a country.
+    pub fn price_unit(&self, id: CityId) -> Option<DistanceUnit> {
+        let city = self.by_id.get(&id)?;
+        city.distance_unit.or(city.country.map(|country| country.distance_unit))
+    }
+
     /// Returns the conventions of a city.
     pub fn country(&self, id: CityId) -> Country {
         self.named_country(id).unwrap_or(Country::UNKNOWN)
@@ -519,6 +531,7 @@ mod tests {
                 (lat + 1.0, lng),
             ]],
             country: None,
+            distance_unit: None,
             currency: "BRL".into(),
             languages: vec!["pt-BR".into()],
             time_zone: "America/Sao_Paulo".into(),
@@ -739,6 +752,7 @@ mod tests {
         let porto = |currency: &str| City {
             name: "Porto".into(),
             country: None,
+            distance_unit: None,
             to_anywhere: false,
             classes: Vec::new(),
             rings: vec![town.clone(), airport.clone(), hole_at_the_border.clone()],

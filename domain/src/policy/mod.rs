@@ -308,6 +308,7 @@ impl Default for Policy {
                 daily_allowance_minor: None,
                 notice_ms: Tariff::usual_notice_ms(),
                 distance_unit: DistanceUnit::Km,
+                round_to_minor: None,
             },
             extras: Vec::new(),
             surge_min_bp: ONE_BP,
@@ -419,6 +420,9 @@ impl Policy {
         }
         if self.tariff.tax_bp > ONE_BP || self.tariff.platform_bp > ONE_BP {
             return refuse("tariff", "must have tax_bp and platform_bp of at most 10000");
+        }
+        if self.tariff.round_to_minor.is_some_and(|step| !(1..=1_000_000).contains(&step)) {
+            return refuse("tariff", "must have a round_to_minor of 1 to 1000000, or none");
         }
         if self.tariff.notice_ms == 0 {
             return refuse(

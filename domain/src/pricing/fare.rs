@@ -16,6 +16,9 @@
 //!
 //! If the prices include the tax, the lines add up to subtotal and tax together.
 //!
+//! A tariff can round the price with its tax to an amount that coins can pay. Subtotal and tax then
+//! follow from that amount. Beside an agreed, fixed or taximeter price, only the waiting is rounded.
+//!
 //! In currencies with three decimals, lines are rounded to ten minor units. Payment services refuse
 //! to charge other amounts. [`chargeable`] does the same to the fixed prices of a tariff.
 
@@ -46,11 +49,15 @@ pub(crate) const fn rounding_step(currency: Currency) -> u32 {
 pub fn chargeable(tariff: Tariff) -> Tariff {
     let step = rounding_step(tariff.currency);
     let rounded = |minor: u32| minor.saturating_add(step / 2) / step * step;
+    // The least common multiple suits both coins and payment services.
+    let common_step =
+        |minor: u32| (1..=step).map(|n| minor.saturating_mul(n)).find(|it| it.is_multiple_of(step));
     Tariff {
         base_minor: rounded(tariff.base_minor),
         minimum_minor: rounded(tariff.minimum_minor),
         cancel_fee_minor: rounded(tariff.cancel_fee_minor),
         fixed_minor: rounded(tariff.fixed_minor),
+        round_to_minor: tariff.round_to_minor.and_then(common_step),
         daily_allowance_minor: Some(daily_allowance_minor(&tariff)),
         ..tariff
     }
@@ -148,13 +155,20 @@ fn fare_with_discount(
 fn with_totals(tariff: &Tariff, lines: Fare, moving_ms: u64) -> Fare {
     let step = u64::from(rounding_step(tariff.currency));
     let lines_minor = lines.lines_minor();
-    let (subtotal_minor, tax_minor) = if lines.tax_included {
-        let with_tax_bp = u64::from(ONE_BP) + u64::from(tariff.tax_bp);
-        let tax_minor = share(lines_minor, tariff.tax_bp, with_tax_bp, step).min(lines_minor);
-        (lines_minor - tax_minor, tax_minor)
-    } else {
-        (lines_minor, share(lines_minor, tariff.tax_bp, ONE_BP.into(), step))
+    let added_tax_minor =
+        if lines.tax_included { 0 } else { share(lines_minor, tariff.tax_bp, ONE_BP.into(), step) };
+    let exact_minor = lines_minor + added_tax_minor;
+    let price_minor = match lines.agreed_minor {
+        0 => round_price(tariff, exact_minor),
+        agreed_minor => agreed_minor + round_half_up(tariff, exact_minor - agreed_minor),
     };
+    let tax_minor = if lines.tax_included || price_minor != exact_minor {
+        let with_tax_bp = u64::from(ONE_BP) + u64::from(tariff.tax_bp);
+        share(price_minor, tariff.tax_bp, with_tax_bp, step).min(price_minor)
+    } else {
+        added_tax_minor
+    };
+    let subtotal_minor = price_minor - tax_minor;
     let platform_minor = share(subtotal_minor, tariff.platform_bp.min(ONE_BP), ONE_BP.into(), 1);
     let least_minor = share(moving_ms, tariff.driver_minute_minor, MINUTE_MS, 1);
     Fare {
@@ -164,6 +178,16 @@ fn with_totals(tariff: &Tariff, lines: Fare, moving_ms: u64) -> Fare {
         platform_minor: platform_minor.min(subtotal_minor.saturating_sub(least_minor)),
         ..lines
     }
+}
+
+/// Rounds a price to the tariff's step. A ride that costs anything does not become free.
+pub(crate) fn round_price(tariff: &Tariff, minor: u64) -> u64 {
+    let least_minor = tariff.round_to_minor.filter(|_| minor > 0).unwrap_or(0);
+    round_half_up(tariff, minor).max(least_minor.into())
+}
+
+fn round_half_up(tariff: &Tariff, minor: u64) -> u64 {
+    share(minor, 1, 1, tariff.round_to_minor.unwrap_or(1).max(1).into())
 }
 
 /// Returns the quote for a ride of `distance_m` metres and `duration_s` seconds.

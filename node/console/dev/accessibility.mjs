@@ -58,9 +58,9 @@ try {
     const ride = await trip('IN_PROGRESS');
     await check(`#/bookings/${ride.booking_id}`, 'main details tbody tr');
     const entries = [
-        { n: 0, raised: { lat: 12.97, lng: 77.59, silent: true, battery_pct: 61 } },
+        { n: 0, raised: { lat: 39.29, lng: -76.583, silent: true, battery_pct: 61 } },
         { n: 1, note: 'The driver does not stop' },
-        { n: 2, position: { lat: 12.971, lng: 77.59 } },
+        { n: 2, position: { lat: 39.291, lng: -76.583 } },
     ];
     await api('sos/1', { entries }, { 'x-user-id': ride.rider_id });
     await api('sos/2', { entries: [{ n: 0, raised: {} }] });

@@ -31,11 +31,11 @@ export const tool = (cmd, params) => browser.tool(cmd, params);
 export const run = (script) => browser.run(script);
 
 /** Starts the browser, and the demo with these flags. */
-export async function start(hansom, flags) {
+export async function start(hansom, flags, { stays = true } = {}) {
     if (!hansom) throw new Error('the first argument must be the path of a built `hansom`');
     browser = await Page.open(NODE, { width: 1400, height: 900, watched: false });
     const files = fileURLToPath(new URL('..', import.meta.url));
-    const page = ['--stay', '--page', new URL(NODE).host, '--console-dir', files];
+    const page = [...(stays ? ['--stay'] : []), '--page', new URL(NODE).host, '--console-dir', files];
     demo = await Child.start(hansom, ['demo', ...page, ...flags.split(' ')]);
 }
 

@@ -11,7 +11,7 @@ import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** These run `hansom demo`, and never at the same time: two demos could choose the same port for a node. */
-const DEMOS = ['demo-kills', 'accessibility', 'demo-osm'];
+const DEMOS = ['demo-kills', 'accessibility', 'demo-osm', 'demo-visitor'];
 /** The longest of the others. They begin in this order, so that no core ends long after the rest. */
 const LONGEST = [
     // With HANSOM_FULL=1 it takes eight minutes.

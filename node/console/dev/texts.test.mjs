@@ -51,3 +51,13 @@ test('no page has a sentence or label that bypasses the translation', () => {
         [],
     );
 });
+
+test('a right-to-left sentence is isolated from the page, and its values from the sentence', async () => {
+    const given = { locale: 'ar-EG', texts: { '{name} is here': '{name} وصل' } };
+    globalThis.document = {
+        documentElement: {},
+        getElementById: () => ({ textContent: JSON.stringify(given) }),
+    };
+    const { t } = await import('../texts.js');
+    assert.equal(t('{name} is here', { name: 'Dee' }), '\u2068\u2068Dee\u2069 وصل\u2069');
+});

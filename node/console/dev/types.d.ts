@@ -4,10 +4,12 @@
 
 import type { components, paths } from 'hansom-api';
 
-/** The API, and the two paths that only the pages use. */
+/** The API, and the paths that only the pages use. */
 type Paths = paths & {
     'config.json': { get: { responses: { 200: Json<Config> } } };
     '/demo/events': { get: object };
+    '/demo/stay': { post: object };
+    '/demo/kill/{node}': { post: object };
 };
 type Json<T> = { content: { 'application/json': T } };
 type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
@@ -118,6 +120,8 @@ export interface Config {
     build: string;
     tokens: boolean;
     demo: boolean;
+    /** Present once the demo is open for visitors. `ride` has the places that the rider's page suggests. */
+    visitor?: { rider_id: string; ride: Place[] | null };
     /** The countries that a city can have, each with its unit of distance. */
     countries: Record<string, string>;
 }
@@ -207,7 +211,7 @@ export interface DemoStart {
     speed: number;
     nodes: string[];
     /** The nodes of each region, from region 1 on. */
-    regions: string[][];
+    regions?: string[][];
     text: string;
 }
 export interface DemoFault {
@@ -235,6 +239,6 @@ export interface DemoEnd {
     green: boolean;
     verdict: string;
     rows: [string, string][];
-    /** Whether the city stays open for visitors. */
-    stays: boolean;
+    /** When the process exits, unless it stays. */
+    exits_at_ms: number;
 }

@@ -44,6 +44,12 @@ export function afterSteps(trip, steps) {
     return trip;
 }
 
+/** Rounds half up to what coins can pay. @param {Trip} trip @param {number} minor */
+function roundToStep({ rates }, minor) {
+    const step = rates?.round_to_minor ?? 1;
+    return Math.round(minor / step) * step;
+}
+
 /**
  * Returns the measured price with its tax. `null` if the phone lacks the rates or the start of the ride.
  * @param {Trip} trip
@@ -71,7 +77,8 @@ function measuredPrice(trip, steps, trail, waiting) {
         Math.round((timeIn('IN_PROGRESS', ride.moving_until_ms) / 60_000) * rates.per_minute_minor) +
         Math.round((timeIn('PAUSED', ride.until_ms) / 60_000) * rates.per_paused_minute_minor);
     const lines = Math.max(rates.minimum_minor, Math.round((plain * rates.surge_bp) / 10_000)) + waiting;
-    return lines + Math.round((lines * rates.added_tax_bp) / 10_000);
+    const price = lines + Math.round((lines * rates.added_tax_bp) / 10_000);
+    return price && Math.max(rates.round_to_minor ?? 1, roundToStep(trip, price));
 }
 
 /**
@@ -86,7 +93,9 @@ export function amountDue(trip, steps, trail) {
     const waiting = rates ? Math.round((rates.waited_ms / 60_000) * rates.per_paused_minute_minor) : 0;
     const quoted = estimated_fare_minor * (delivery?.returned ? 2 : 1);
     const measured = measuredPrice(trip, steps, trail, waiting) ?? quoted;
-    const set = meter_minor ?? (typeof fixed_minor === 'number' ? fixed_minor + waiting : measured);
+    const set =
+        meter_minor ??
+        (typeof fixed_minor === 'number' ? fixed_minor + roundToStep(trip, waiting) : measured);
     const price = broken_off ? Math.min(set, measured) : set;
     const tip = Math.min(price, trip.tip_minor ?? 0);
     return extras.reduce((sum, { amount_minor }) => sum + amount_minor, price + tip);

@@ -34,13 +34,19 @@ function appLink(href, ...label) {
     return h('a', { class: 'btn', href, target: href.startsWith('https:') ? '_blank' : null }, ...label);
 }
 
-/** Opens the phone's navigation app. It gets the address if the pin is only a guess. @param {Place} place */
+/**
+ * Opens the phone's navigation app. If the pin is only a guess, the driver chooses: that app may know
+ * a house that our map lacks, but cannot find "behind the temple".
+ * @param {Place} place
+ */
 export function navigateButton({ lat, lng, address, approximate }) {
-    const goal = approximate && address ? encodeURIComponent(address) : `${lat},${lng}`;
-    return appLink(
-        IS_APPLE ? `https://maps.apple.com/?daddr=${goal}` : `geo:${lat},${lng}?q=${goal}`,
-        icon('pin'),
-        t('Navigate'),
+    const pin = `${lat},${lng}`;
+    const link = (/** @type {string} */ goal) =>
+        IS_APPLE ? `https://maps.apple.com/?daddr=${goal}` : `geo:${pin}?q=${goal}`;
+    if (!approximate || !address) return appLink(link(pin), icon('pin'), t('Navigate'));
+    return actions(
+        appLink(link(pin), icon('pin'), t('To the pin')),
+        appLink(link(encodeURIComponent(address)), icon('search'), t('To the address')),
     );
 }
 

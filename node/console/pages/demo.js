@@ -9,7 +9,7 @@ import { follow, losses, nodesOf, regionOf, spans } from '../run.js';
 import { ticks } from '../timeline.js';
 import { asCurl, card, empty, head, table } from '../ui.js';
 import { url } from '../url.js';
-import { bar, invitation } from './demo-strip.js';
+import { bar } from './demo-strip.js';
 
 /** The least width of the time line, so that a young run does not fill it. */
 const RUN_MS = 60_000;
@@ -25,7 +25,8 @@ export function open({ main, signal }) {
         );
     draw();
     follow(signal, (run) => {
-        last = run;
+        // With `--osm`, there is no checked run.
+        last = run.start ? run : run.visit;
         draw();
     }).catch(() => {});
     const timer = setInterval(() => {
@@ -50,7 +51,7 @@ function page(run) {
                   'section',
                   { class: `card verdict ${end.green ? 'green' : 'red'}`, key: 'verdict' },
                   h('strong', end.verdict),
-                  end.stays ? invitation() : null,
+                  run.stays ? h('p', h('a', { href: '#/' }, 'Book a ride and kill a node yourself')) : null,
               )
             : null,
         card(
@@ -85,7 +86,7 @@ function page(run) {
                   ),
               )
             : null,
-        end?.rows.length === 0 ? null : card('How long clients waited for a partition', gaps(run)),
+        card('How long clients waited for a partition', gaps(run)),
         end?.rows.length
             ? card(
                   'Result',

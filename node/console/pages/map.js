@@ -14,6 +14,7 @@ import {
     drawCells,
     drawCounts,
     drawEmergencies,
+    drawFigures,
     drawItinerary,
     lacksCars,
     NODE_COLOURS,
@@ -22,7 +23,7 @@ import {
 } from '../draw.js';
 import { distance, duration, number, percent } from '../format.js';
 import { around, Box, latOf, lngOf, pointOf, xOf, yOf } from '../geo.js';
-import { callerOf, onIncidents, openIncidents } from '../incidents.js';
+import { alarmingIncidents, callerOf, onIncidents } from '../incidents.js';
 import { marksOf } from '../itinerary.js';
 import { boxFor, Live } from '../live.js';
 import { Tracks } from '../tracks.js';
@@ -100,7 +101,7 @@ export function open({ main, signal, query }) {
             label: 'Map. Arrow keys move it, plus and minus zoom, Enter chooses the nearest car.',
             ground: (context) => {
                 base.draw(context, view);
-                if (areas) drawCells(context, view, cells);
+                if (areas) drawCells(context, view, cells, { ownersOnly: config.demo });
             },
             cars: (context, _, now) => {
                 const moving = tracks.move(now);
@@ -108,11 +109,13 @@ export function open({ main, signal, query }) {
                 drawCars(context, view, tracks.cars.values(), {
                     chosen: is('car'),
                     hidden,
-                    lines: itinerary.length <= 2,
+                    lines: itinerary.length <= 2 && !config.demo,
+                    signs: !config.demo,
                 });
                 drawItinerary(context, view, tracks.cars.get(is('car') ?? ''), itinerary);
-                if (areas) drawCounts(context, view, cells);
-                if (!hidden.has('W')) drawBookings(context, view, bookings, is('booking'));
+                if (areas && !config.demo) drawCounts(context, view, cells);
+                const drawWaiting = config.demo ? drawFigures : drawBookings;
+                if (!hidden.has('W')) drawWaiting(context, view, bookings, is('booking'));
                 if (!hidden.has('S')) drawEmergencies(context, view, emergencies, is('emergency'));
                 return moving;
             },
@@ -121,10 +124,10 @@ export function open({ main, signal, query }) {
         },
         signal,
     );
-    // The legend covers a part of a wide map.
+    // The legend, or the demo's story, covers a part of a wide map.
     view.inset =
         view.width > 600
-            ? { left: 220, top: 0, right: 0, bottom: 0 }
+            ? { left: config.demo ? 430 : 220, top: 0, right: 0, bottom: 0 }
             : { left: 0, top: 56, right: 0, bottom: 0 };
 
     const layers = () => ['cars', 'bookings', 'nodes', ...(areas ? ['cells'] : [])];
@@ -176,7 +179,7 @@ export function open({ main, signal, query }) {
         signal,
     );
     onIncidents(signal, () => {
-        emergencies = openIncidents().incidents.flatMap((incident) => {
+        emergencies = alarmingIncidents().flatMap((incident) => {
             const { incident_id: id, position } = incident;
             return position ? [{ id, name: callerOf(incident), ...pointOf(position) }] : [];
         });
@@ -194,7 +197,7 @@ export function open({ main, signal, query }) {
         look();
     }
     host.append(legend, notice, scale, controls(), side, list);
-    if (config.demo) host.append(demoStrip(signal, () => showAreas(false)));
+    if (config.demo) host.append(demoStrip(signal, () => query.has('at') || showAll()));
     count();
     age();
     detail(side, chosen, context(), signal);
@@ -319,7 +322,7 @@ export function open({ main, signal, query }) {
                         onclick: toggle(key),
                         title: `Show or hide: ${name}`,
                     },
-                    glyph(key),
+                    glyph(key === 'W' && config.demo ? 'person' : key),
                     h(
                         'span',
                         name,
@@ -339,7 +342,13 @@ export function open({ main, signal, query }) {
                     onclick: () => showAreas(!areas),
                 },
                 glyph('area'),
-                h('span', 'Areas', areas ? h('small', 'waiting / free cars') : null),
+                h(
+                    'span',
+                    'Areas',
+                    areas
+                        ? h('small', config.demo ? 'by the node that owns them' : 'waiting / free cars')
+                        : null,
+                ),
                 h('i', { 'aria-hidden': 'true' }, 'Areas'),
             ),
             areas ? ownerKey(cells.filter(({ corners }) => touches(around(corners), view.bounds()))) : null,
@@ -376,16 +385,18 @@ export function open({ main, signal, query }) {
         );
     }
 
+    function showAll() {
+        box = null;
+        live.see({ box, layers: layers() });
+    }
+
     function controls() {
         const button = (
             /** @type {Parameters<typeof icon>[0]} */ image,
             /** @type {string} */ label,
             /** @type {() => void} */ onclick,
         ) => h('button', { type: 'button', title: label, 'aria-label': label, onclick }, icon(image));
-        const all = () => {
-            box = null;
-            live.see({ box, layers: layers() });
-        };
+
         return h(
             'div',
             { class: 'controls' },
@@ -396,7 +407,7 @@ export function open({ main, signal, query }) {
             ),
             h(
                 'div',
-                button('fit', 'Show all cars', all),
+                button('fit', 'Show all cars', showAll),
                 button(
                     'terminal',
                     'Copy the request as curl',
@@ -433,7 +444,9 @@ function ownerKey(cells) {
         h('span', 'Nodes'),
         ...named.map((node) => h('span', { class: `node ${nodeColour(node)}` }, node)),
         cells.some(({ owner }) => !owner) ? h('span', { class: 'node node-lost' }, 'no response') : null,
-        cells.some(lacksCars) ? h('span', { class: 'node node-short' }, 'too few cars') : null,
+        !config.demo && cells.some(lacksCars)
+            ? h('span', { class: 'node node-short' }, 'too few cars')
+            : null,
     );
 }
 

@@ -1,6 +1,6 @@
 // What riders and drivers both have: the start of the page, pushes, contacts, and signing out.
 
-import { newKey } from '../api.js';
+import { config, newKey } from '../api.js';
 import { h } from '../dom.js';
 import { signOut, startSession } from '../session.js';
 import { t } from '../texts.js';
@@ -37,7 +37,8 @@ export async function startAccount(options) {
     await recallCity();
     await startNetwork();
     await startEmergencies();
-    watchPosition();
+    // A visitor of the demo is not in its town.
+    if (!config.visitor?.ride) watchPosition();
     contacts = await recall('contacts');
     void installing.then(readContacts);
 }

@@ -1,6 +1,6 @@
 // The rider's page: its start, its first screen, its menu, and what follows from each command.
 
-import { request } from '../api.js';
+import { config, request } from '../api.js';
 import { h } from '../dom.js';
 import { accountRows, emergencyContacts, me, readContacts, startAccount } from '../phone/account.js';
 import { startCommands } from '../phone/commands.js';
@@ -164,6 +164,8 @@ await startDraft();
 await startJourney();
 await startCommands({ applied, refused });
 await startRider();
+if (config.visitor?.ride && !(journey && isOpen(journey.booking)))
+    await setDraft({ step: 'prices', places: config.visitor.ride, method: 'CASH' });
 riderChanges.addEventListener('change', followActive);
 network.addEventListener('move', readRider);
 document.addEventListener('visibilitychange', refreshHome);

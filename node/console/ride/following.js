@@ -29,6 +29,7 @@ import {
 } from '../phone/parts.js';
 import { openEmergency } from '../phone/safety.js';
 import { ask, closePanel, complain, openWhenRead, say } from '../phone/shell.js';
+import { PAID } from '../receipt.js';
 import { t } from '../texts.js';
 import { url } from '../url.js';
 import { setDraft } from './draft.js';
@@ -275,13 +276,7 @@ function paymentText({ payment_id, payment_status, payment_method }) {
         return payment_method === 'CASH' ? t('Please pay your driver in cash') : '';
     if (payment_status === 'FAILED' || payment_status === 'WAITING') return t('Not paid yet');
     if (payment_status === 'WRITTEN_OFF') return t('The office has waived this bill.');
-    if (payment_status !== 'PAID') return '';
-    if (payment_method === 'WALLET') return t('Paid from your wallet');
-    return payment_method === 'ACCOUNT'
-        ? t('On your account')
-        : payment_method === 'CASH'
-          ? t('Paid in cash')
-          : t('Paid by card');
+    return payment_status === 'PAID' ? (PAID[payment_method ?? ''] ?? t('Paid')) : '';
 }
 
 /** @param {Trip} trip @param {number} minor */

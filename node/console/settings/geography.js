@@ -58,8 +58,19 @@ const cityGroups = (classes, others) => [
                 name: 'country',
                 label: 'Country',
                 optional: true,
-                hint: 'It decides miles or kilometres, the clock, and the emergency number. A change converts no price.',
+                hint: 'It decides how distances and times are shown, and the emergency number. A change affects no price.',
                 options: countries(),
+            }),
+            choice({
+                name: 'distance_unit',
+                label: 'Prices are per',
+                optional: true,
+                hint: 'Left open, a new city follows its country, and an existing one keeps its unit. A change converts no price.',
+                options: [
+                    [undefined, 'Left open'],
+                    ['km', 'Kilometre'],
+                    ['mi', 'Mile'],
+                ],
             }),
             choice({
                 name: 'currency',

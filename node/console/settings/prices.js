@@ -50,7 +50,8 @@ export async function readPrices() {
     /** The city under some conditions: theirs, or else the first. */
     const cityOf = (/** @type {Values} */ { cities: ids }) =>
         (cities.find(({ id }) => ids?.includes(id)) ?? cities[0])?.body;
-    const unitIn = (/** @type {Values | undefined} */ city) => config.countries[city?.country] ?? 'km';
+    const unitIn = (/** @type {Values | undefined} */ city) =>
+        city?.distance_unit ?? config.countries[city?.country] ?? base.tariff.distance_unit ?? 'km';
     const units = new Set((cities.length ? cities : [{ body: {} }]).map(({ body }) => unitIn(body)));
     return {
         base,
@@ -61,7 +62,7 @@ export async function readPrices() {
         /** @returns {string} */
         currency: (/** @type {Values} */ where) => cityOf(where)?.currency ?? base.tariff.currency,
         unit: (/** @type {Values} */ where) => unitIn(cityOf(where)),
-        /** Each city applies a price to the unit of its own country. */
+        /** Each city applies a price to its own unit. */
         perDistance: `Per ${[...units].map((unit) => (unit === 'mi' ? 'mile' : 'kilometre')).join(' or ')}`,
         save: (/** @type {{ base?: Values, rules?: Rule[] }} */ parts) =>
             policy.save({ base, rules, ...parts }),
@@ -175,6 +176,12 @@ function tariffGroups({ base, currency, perDistance }, isRule) {
                 price('minimum_minor', 'Minimum fare'),
                 price('per_paused_minute_minor', 'Per minute of waiting'),
                 minutes('wait_free_ms', 'Free waiting at the pickup'),
+                amount({
+                    ...about('round_to_minor', 'Round fares to'),
+                    optional: true,
+                    currency,
+                    hint: 'Such as your smallest coin. Fixed and taximeter prices stay exact.',
+                }),
                 either('taximeter', 'Final price by', 'Distance and time', 'Taximeter'),
             ],
         },
@@ -210,12 +217,14 @@ function tariffGroups({ base, currency, perDistance }, isRule) {
 
 /** Shows what a ride costs, so that a slip of the decimal point stands out. @param {Values} tariff @param {string} currency @param {string} unit */
 function example(
-    { base_minor, per_distance_minor, per_minute_minor, minimum_minor, tax_bp, tax_included },
+    { base_minor, per_distance_minor, per_minute_minor, minimum_minor, tax_bp, tax_included, round_to_minor },
     currency,
     unit,
 ) {
     const fare = Math.max(minimum_minor, base_minor + 5 * per_distance_minor + 12 * per_minute_minor);
-    const total = Math.round(tax_included ? fare : fare * (1 + tax_bp / 10_000));
+    const exact = Math.round(tax_included ? fare : fare * (1 + tax_bp / 10_000));
+    const step = round_to_minor || 1;
+    const total = Math.round(exact / step) * step;
     return Number.isNaN(total)
         ? ''
         : `A ride of 5 ${unit} and 12 minutes costs ${money(total, currency)} with tax.`;

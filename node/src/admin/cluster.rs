@@ -19,7 +19,7 @@ use proto::envelope::Route;
 use proto::ids::IdError;
 use proto::machine::Level;
 use proto::record::admin::map::DiskFault;
-use proto::{BookingId, Code, DriverId, NodeId, OfferId, Point, RiderId, Slot, TripId, ZoneId};
+use proto::{BookingId, DriverId, NodeId, OfferId, Point, RiderId, Slot, TripId, ZoneId};
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -129,7 +129,7 @@ impl ClusterInfo {
     ///
     /// `NOT_READY` until every node knows that level. The client repeats the request.
     pub fn require_level(&self, needed: Level) -> Result<(), Refusal> {
-        check_level(self.ledger.watch_cluster_info().borrow().cluster.level, needed)
+        self.ledger.watch_cluster_info().borrow().cluster.level.require(needed)
     }
 
     /// Returns the cluster as this node knows it.
@@ -250,26 +250,13 @@ fn parse(key: &str) -> Result<LookupKey, String> {
     })
 }
 
-fn check_level(agreed: Level, needed: Level) -> Result<(), Refusal> {
-    if agreed >= needed {
-        return Ok(());
-    }
-    let detail = format!(
-        "this needs feature level {needed}, and the cluster has {agreed}: upgrade all its nodes"
-    );
-    Err(Refusal::new(Code::NotReady, detail))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_new_feature_is_refused_for_a_retry_until_the_cluster_has_its_level() {
-        assert!(check_level(Level(1), Level(2)).is_err_and(|refusal| refusal.code.retryable()));
-        assert_eq!(
-            (check_level(Level(2), Level(2)), check_level(Level(3), Level(2))),
-            (Ok(()), Ok(()))
-        );
+        assert!(Level(1).require(Level(2)).is_err_and(|refusal| refusal.code.retryable()));
+        assert_eq!((Level(2).require(Level(2)), Level(3).require(Level(2))), (Ok(()), Ok(())));
     }
 }

@@ -23,12 +23,14 @@ use domain::policy::zone::QueueZone;
 use domain::rides::terms::{Class, Settings};
 use http_server::auth::revoked::{self, Revoked};
 use http_server::auth::staff::{self, Staff};
+use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::CityId;
 use proto::{RegionId, Scope, Tenancy, Tenant, WallMs};
 use roads::Gazetteer;
 use serde::de::Error as _;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
@@ -71,6 +73,8 @@ pub struct CurrentDocuments {
     vehicles: ArcSwap<Catalog>,
     /// The region of this cluster.
     pub(super) region: RegionId,
+    /// The feature level of the cluster.
+    level: Mutex<Level>,
     regions: ArcSwap<RegionTable>,
     drill: ArcSwap<LastDrill>,
     /// The tenants, and whether the cluster can have any.
@@ -87,7 +91,7 @@ impl CurrentDocuments {
     /// Returns the values of a node that has no documents yet.
     pub(super) fn new(startup_policy: PolicyBody) -> Self {
         // The configuration has been checked, so it compiles.
-        let book = startup_policy.compile(Arc::default());
+        let book = startup_policy.clone().without_rounding().compile(Arc::default());
         let book = book.unwrap_or_else(|_| startup_policy.base.clone().into());
         let policy = Arc::new(ArcSwap::from_pointee(book));
         let body = ArcSwap::from_pointee(startup_policy.clone());
@@ -101,6 +105,7 @@ impl CurrentDocuments {
             places: ArcSwap::default(),
             vehicles: ArcSwap::default(),
             region: RegionId::FIRST,
+            level: Mutex::new(Level::FIRST),
             regions: ArcSwap::default(),
             drill: ArcSwap::default(),
             tenants: Arc::default(),
@@ -117,11 +122,32 @@ impl CurrentDocuments {
         body: PolicyBody,
         cities: Arc<Cities>,
     ) -> Result<(), serde_json::Error> {
-        let book = body.compile(Arc::clone(&cities)).map_err(serde_json::Error::custom)?;
+        // A configuration file can ask for rounding while older nodes would bill without it.
+        let is_upgraded = *self.level.lock() >= Level::SECOND;
+        let usable = if is_upgraded { body.clone() } else { body.clone().without_rounding() };
+        let book = usable.compile(Arc::clone(&cities)).map_err(serde_json::Error::custom)?;
         self.policy.store(Arc::new(book.with_flags(self.flags.load_full())));
         self.body.store(Arc::new(body));
         self.cities.store(cities);
         Ok(())
+    }
+
+    /// Applies the feature level of the cluster.
+    pub(super) fn set_level(&self, level: Level) {
+        let previous = std::mem::replace(&mut *self.level.lock(), level);
+        if previous != level {
+            let body = PolicyBody::clone(&self.body.load());
+            let _compiled_before = self.set_policy_and_cities(body, self.cities.load_full());
+        }
+    }
+
+    /// Refuses a field that nodes of release 0.1.0 cannot read, while the cluster may have such nodes.
+    fn require_second_level(&self, field: &str) -> Result<(), Refusal> {
+        let level = *self.level.lock();
+        level.require(Level::SECOND).map_err(|refusal| Refusal {
+            detail: format!("{field}: {}", refusal.detail),
+            ..refusal
+        })
     }
 
     /// Applies the tenants, so that cities can refer to them.
@@ -481,11 +507,21 @@ fn check_lists(rules: Option<&Value>) -> Result<(), String> {
     Ok(())
 }
 
+/// Checks that the cluster can round prices, if the document of the policy or of a city asks for that.
+fn check_rounding(current: &CurrentDocuments, body: &Value) -> Result<(), Refusal> {
+    let rules = body["rules"].as_array().into_iter().flatten().map(|rule| &rule["set"]);
+    if rules.chain([&body["base"]]).any(|values| !values["tariff"]["round_to_minor"].is_null()) {
+        current.require_second_level("tariff.round_to_minor")?;
+    }
+    Ok(())
+}
+
 fn check_policy(current: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
     check_lists(body.get("rules")).map_err(bad_request)?;
     let body = policy_document::check(&current.startup_policy.base, body)?;
     check_classes(current, "also_vehicles", body.pointer("/base/also_vehicles"))?;
     check_classes_of_rules(current, &body)?;
+    check_rounding(current, &body)?;
     let PolicyBody { base, rules } = policy_document::read(body.clone())?;
     check_conditions(&rules, &current.flags.load())?;
     let tenants = current.tenants();
@@ -516,7 +552,7 @@ fn apply_policy(current: &CurrentDocuments, _: &str, body: Value) -> Result<(), 
     current.set_policy_and_cities(serde_json::from_value(body)?, current.cities.load_full())
 }
 
-fn check_city(current: &CurrentDocuments, id: &str, body: Value) -> Result<Value, Refusal> {
+fn check_city(current: &CurrentDocuments, id: &str, mut body: Value) -> Result<Value, Refusal> {
     // Another spelling of the number would be another document of the same city.
     let known = id.parse().ok().filter(|city: &u16| *city > 0 && city.to_string() == id);
     let Some(city) = known else {
@@ -534,6 +570,23 @@ fn check_city(current: &CurrentDocuments, id: &str, body: Value) -> Result<Value
         .check_city(cities.scope(city), cities.rules(city))
         .map_err(bad_request)?;
     check_classes_of_rules(current, &body)?;
+    check_rounding(current, &body)?;
+    // A new country must not turn the price of a kilometre into the price of a mile.
+    let before = current.cities.load();
+    let unit = |cities: &Cities| {
+        cities.price_unit(city).unwrap_or(current.policy.load().tariff.distance_unit)
+    };
+    let exists = !before.is_globe() && before.has(Scope::All, city);
+    if exists
+        && body["distance_unit"].is_null()
+        && unit(&before) != unit(&cities)
+        && let Some(fields) = body.as_object_mut()
+    {
+        fields.insert("distance_unit".to_owned(), json!(unit(&before)));
+    }
+    if body.get("distance_unit").is_some() {
+        current.require_second_level("distance_unit, or a country with another unit")?;
+    }
     Ok(body)
 }
 
@@ -744,7 +797,6 @@ fn apply_switch(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn a_name_has_a_kind_and_maybe_an_id() {
@@ -887,6 +939,54 @@ mod tests {
         );
         assert!((kind.apply)(&current, id, json!({ "base": {}, "rules": [{}] })).is_err());
         assert_eq!(current.policy.load().pickup_cap_ms, 120_000);
+    }
+
+    fn tariff(current: &CurrentDocuments) -> Value {
+        let book = current.policy.load();
+        json!(domain::rides::terms::tariff(&book, &book, CityId(1)))
+    }
+
+    #[test]
+    fn a_later_country_keeps_the_unit_of_prices() {
+        let current = CurrentDocuments::new(PolicyBody::default());
+        let mut city = json!({
+            "name": "Sampletown", "rings": [[[10.0, 20.0], [10.0, 21.0], [11.0, 21.0]]],
+            "currency": "USD", "languages": ["en"], "time_zone": "America/New_York",
+        });
+        set(&current, "city.1", city.clone()).unwrap();
+        city["country"] = json!("US");
+        assert_eq!(set(&current, "city.1", city.clone()).unwrap_err().code, Code::NotReady);
+        current.set_level(Level::SECOND);
+        // The second edit comes from a file that still lacks the unit.
+        for _ in 0..2 {
+            set(&current, "city.1", city.clone()).unwrap();
+            assert_eq!(tariff(&current)["distance_unit"], "km");
+        }
+        let fresh = CurrentDocuments::new(PolicyBody::default());
+        set(&fresh, "city.1", city.clone()).unwrap();
+        assert_eq!(tariff(&fresh)["distance_unit"], "mi");
+        city["distance_unit"] = json!("mi");
+        set(&current, "city.1", city).unwrap();
+        assert_eq!(tariff(&current)["distance_unit"], "mi");
+    }
+
+    #[test]
+    fn prices_are_rounded_only_from_level_2() {
+        let mut configured = PolicyBody::default();
+        configured.base.tariff.round_to_minor = Some(100);
+        let current = CurrentDocuments::new(configured);
+        assert_eq!(tariff(&current)["round_to_minor"], Value::Null);
+        current.set_level(Level::SECOND);
+        assert_eq!(tariff(&current)["round_to_minor"], 100);
+
+        let current = CurrentDocuments::new(PolicyBody::default());
+        let stored = check_policy(&current, "", json!({ "base": {} })).unwrap();
+        assert_eq!(stored.pointer("/base/tariff/round_to_minor"), None);
+        let rule = json!({ "set": { "tariff": { "round_to_minor": 100 } } });
+        let policy = json!({ "base": {}, "rules": [rule] });
+        assert_eq!(set(&current, "policy", policy.clone()).unwrap_err().code, Code::NotReady);
+        current.set_level(Level::SECOND);
+        set(&current, "policy", policy).unwrap();
     }
 
     #[test]

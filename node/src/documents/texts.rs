@@ -95,6 +95,14 @@ impl Texts {
     }
 }
 
+/// Returns the tag in `offered` for the first language of an `Accept-Language` header that has one.
+pub(crate) fn negotiate_language<'a>(header: &str, offered: &'a [String]) -> Option<&'a String> {
+    parse_accept_language(header).into_iter().filter_map(Language::parse).find_map(|wanted| {
+        let with_distance = |tag: &'a String| Some((wanted.distance(&Language::parse(tag)?)?, tag));
+        offered.iter().filter_map(with_distance).min().map(|(_, tag)| tag)
+    })
+}
+
 /// Returns the languages of an `Accept-Language` header, the preferred one first (RFC 9110).
 fn parse_accept_language(header: &str) -> Vec<&str> {
     let mut languages: Vec<(f32, &str)> = Vec::new();

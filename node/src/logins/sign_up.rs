@@ -9,13 +9,14 @@ use super::owner::LoginOwner;
 use super::tokens::{AnonymousRequest, check_secret};
 use crate::App;
 use crate::city_views::seller;
+use crate::documents::texts::negotiate_language;
 use crate::http::openapi;
 use crate::links::SignUpLink;
 use actors::deps::Context;
 use api::input::Check;
 use api::{Empty, NewSignUp, SignUpInfo, SignUpRedemption, SignedUp};
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use connectors::notifications::links::append_link;
 use connectors::notifications::phone_numbers::InternationalNumber;
@@ -64,6 +65,14 @@ impl Firm {
             let scope = cities.scope(city);
             Self { city, scope, tenant: current.tenants().name(scope).map(str::to_owned) }
         }))
+    }
+
+    /// Returns the phone's preferred language among those of the city. The page's own language would
+    /// not do, because messages exist in more languages than pages.
+    fn language(&self, app: &App, headers: &HeaderMap) -> Option<String> {
+        let accepted = headers.get(header::ACCEPT_LANGUAGE)?.to_str().ok()?;
+        let cities = app.documents.current().cities();
+        negotiate_language(accepted, cities.about(self.city)?.languages).cloned()
     }
 
     fn is_open(&self, app: &App) -> bool {
@@ -123,6 +132,7 @@ access!(request_link: signed);
 pub(super) async fn request_link(
     State(app): State<App>,
     request: AnonymousRequest,
+    headers: HeaderMap,
     sent: JsonBody<NewSignUp>,
 ) -> Reply {
     request.admit_stranger()?;
@@ -137,7 +147,9 @@ pub(super) async fn request_link(
     let (phone, at) = (Phone(admitted?.to_string()), app.clock.wall());
     let link = SignUpLink { phone: phone.clone(), city: firm.city, at, nonce: app.rng.random() };
     let sender = (firm.scope, Some(firm.city));
-    let mut words = app.documents.current().sms(sender, None, Message::SignUp, &BTreeMap::new());
+    let language = firm.language(&app, &headers);
+    let mut words =
+        app.documents.current().sms(sender, language.as_deref(), Message::SignUp, &BTreeMap::new());
     append_link(&mut words.text, &app.links.sign_up(&link), TEXT_MAX);
     let (recipient, until) = (Recipient::Phone(phone), at.plus_ms(SIGN_UP_TTL_MS));
     let sms = Notification::new(recipient, Budget::SignUp, &words.language, words.text, until);
@@ -185,6 +197,7 @@ access!(redeem: signed);
 pub(super) async fn redeem(
     State(app): State<App>,
     request: AnonymousRequest,
+    headers: HeaderMap,
     sent: JsonBody<SignUpRedemption>,
 ) -> Reply {
     let SignUpRedemption { code, secret, name, card_last4, is_new } = sent.value;
@@ -204,7 +217,8 @@ pub(super) async fn redeem(
     let context = Context { scope: firm.scope, ..request.context };
     let secret = Digest::of(&secret);
     let answers = Answers { name: &name, card_last4: card_last4.as_deref(), is_new };
-    let redemption = Redemption { app: &app, context, link: &link, secret };
+    let language = firm.language(&app, &headers);
+    let redemption = Redemption { app: &app, context, link: &link, secret, language };
     let owner = LoginOwner::party(Party::Rider(redemption.prepare_rider(&firm, answers).await?));
     // This uses up the link. It comes last, so that a retry completes the steps before it.
     let change = LoginsChange::SignUp { link_at: link.at, secret };
@@ -228,6 +242,7 @@ struct Redemption<'a> {
     context: Context,
     link: &'a SignUpLink,
     secret: Digest,
+    language: Option<String>,
 }
 
 impl Redemption<'_> {
@@ -256,7 +271,11 @@ impl Redemption<'_> {
         match choice {
             Choice::Open(rider) => self.remove_other_devices(rider).await.map(|()| rider),
             Choice::OpenCaller(rider) => {
-                let changes = RiderChanges { name: Some(name), ..RiderChanges::default() };
+                let changes = RiderChanges {
+                    name: Some(name),
+                    locale: self.language.clone().map(Some),
+                    ..RiderChanges::default()
+                };
                 self.submit(Command::ChangeRider { rider, changes }).await?;
                 self.remove_other_devices(rider).await.map(|()| rider)
             }
@@ -281,7 +300,11 @@ impl Redemption<'_> {
             let changes = RiderChanges { phone: Some(None), ..RiderChanges::default() };
             self.submit(Command::ChangeRider { rider, changes }).await?;
         }
-        let profile = Profile { phone: Some(self.link.phone.clone()), ..Profile::default() };
+        let profile = Profile {
+            phone: Some(self.link.phone.clone()),
+            locale: self.language.clone(),
+            ..Profile::default()
+        };
         self.submit(Command::RegisterRider { rider: new, external_id: None, name, profile })
             .await?;
         Ok(new)
@@ -290,7 +313,7 @@ impl Redemption<'_> {
     /// Signs a rider's devices out and ends their pushes, so that namesakes cannot go on sharing a
     /// record. A lock-out would do both, but would also bar all later sign-ups.
     async fn remove_other_devices(&self, rider: RiderId) -> Result<(), Refusal> {
-        let Self { app, context, link, secret } = *self;
+        let Self { app, context, link, secret, .. } = *self;
         let party = Party::Rider(rider);
         let owner = LoginOwner::party(party);
         let logins = owner.logins(app, context).await?;

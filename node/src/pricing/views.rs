@@ -13,6 +13,7 @@ pub(crate) fn fare_lines(fare: &Fare, surge_bp: u32, currency: Currency) -> api:
         minimum_minor: fare.minimum_minor,
         agreed_minor: fare.agreed_minor,
         waiting_minor: fare.waiting_minor,
+        rounding_minor: fare.rounding_minor(),
         tax_included: fare.tax_included,
         extras_minor: fare.extras_minor,
         tip_minor: fare.tip_minor,

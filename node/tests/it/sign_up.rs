@@ -68,6 +68,26 @@ async fn sign_up_is_on_with_sms_and_countries_unless_the_firm_turns_it_off() {
 }
 
 #[tokio::test]
+async fn a_new_rider_gets_the_first_language_of_their_phone_that_the_city_has() {
+    let firm = Firm::open(SMS).await;
+    let city = json!({
+        "name": "Sampletown", "rings": [[[10.0, 20.0], [10.0, 21.0], [11.0, 21.0]]],
+        "currency": "INR", "languages": ["en", "hi"], "time_zone": "Asia/Kolkata",
+    });
+    let version = firm.operator().get("/v1/documents/city.1").await.json["version"].as_u64();
+    firm.operator().set_document("city.1", version.unwrap_or(0), &city).await.ok();
+    let phone = firm.node.with_header("accept-language", "mr-IN,hi-IN;q=0.9,en;q=0.8");
+    phone.post("/v1/sign-up", &json!({ "phone": ADA })).await.expect(202);
+    let sms = firm.sms(ADA, "/ride/#join=").await;
+    assert!(sms.contains(|sign| ('अ'..='ह').contains(&sign)), "{sms}");
+    let code = sms.split_once("#join=").unwrap().1;
+    let body = json!({ "code": code, "secret": format!("{:032x}", 1), "name": "Noor" });
+    let rider = phone.post("/v1/sign-up/redeem", &body).await.text("person");
+    assert_eq!(firm.operator().read(&format!("/v1/riders/{rider}")).await["locale"], "hi");
+    firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn a_link_signs_in_one_device_within_a_quarter_of_an_hour() {
     let firm = Firm::open(SMS).await;
     let code = firm.sign_up_code(ADA).await;

@@ -117,6 +117,7 @@ pub fn quote() -> Quote {
         daily_allowance_minor: None,
         notice_ms: Tariff::usual_notice_ms(),
         distance_unit: proto::record::pricing::fare::DistanceUnit::Km,
+        round_to_minor: None,
     };
     Quote {
         tariff,

@@ -10,6 +10,7 @@ mod corners;
 mod entries;
 mod localities;
 mod query;
+mod spellings;
 mod words;
 
 pub use words::unmatched_words;
@@ -22,7 +23,7 @@ use proto::Point;
 use query::{Match, Query};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use words::{QueryText, WORDS_MAX, is_number, is_typo, words};
+use words::{QueryText, WORDS_MAX, as_typed, is_number, is_typo, words};
 
 /// Streets with the same name within this distance are one street, in metres.
 const SAME_STREET_RADIUS_M: f64 = 1_000.0;
@@ -104,7 +105,7 @@ pub struct Found {
     /// True if words are unmatched, or if the map lacks the typed house number. Then `name` has the number,
     /// and `at` is the house with the nearest number, or else the middle of the street.
     pub approximate: bool,
-    /// The typed words that do not fit, in lower-case ASCII. A person must confirm such a result.
+    /// The words that do not fit, as they were typed. A person must confirm such a result.
     pub unmatched: Vec<String>,
 }
 
@@ -229,6 +230,7 @@ impl Gazetteer {
             found.name.extend(unit.iter().flat_map(|unit| [", ", unit]));
             found.approximate |= !unread.is_empty();
             found.unmatched.extend_from_slice(&unread);
+            found.unmatched = as_typed(&text, &found.unmatched);
         }
         results
     }
@@ -359,7 +361,9 @@ fn tokenizations(
     let mut all = vec![typed];
     for next in 0..TOKENIZATIONS_MAX {
         let Some(words) = all.get(next).cloned() else { break };
-        for (at, word) in words.iter().enumerate().filter(|(_, word)| !is_number(word)) {
+        for (at, word) in
+            words.iter().enumerate().filter(|(_, word)| word.is_ascii() && !is_number(word))
+        {
             let joined =
                 words.get(at + 1).map(|next| format!("{word}{next}")).filter(|it| begins(it));
             let halves = (2..word.len().saturating_sub(1)).rev().map(|cut| word.split_at(cut));

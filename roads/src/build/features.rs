@@ -21,6 +21,9 @@ pub(super) const FILE_PASSES: u64 = 3;
 /// Equal addresses within this distance are one house, in metres.
 const SAME_HOUSE_RADIUS_M: f64 = 300.0;
 
+/// A street or place within this distance makes a [`Kind::OtherPlace`] of its name needless, in metres.
+const NAMESAKE_RADIUS_M: f64 = 250.0;
+
 type Line = Vec<Point>;
 
 /// A relation that ties houses to their street, in place of `addr:street`.
@@ -125,7 +128,26 @@ pub(super) fn read(
     entrances::locate(&mut all, &doors, network);
     all.retain(|it| it.kind != Kind::Terminal || !it.name.is_empty());
     all.retain(|it| it.kind != Kind::Address || !it.street.is_empty());
-    Ok(join_segments(all))
+    Ok(join_segments(without_namesakes(all)))
+}
+
+/// Makes each [`Kind::OtherPlace`] a business, unless a street or place nearby has its name. A stop on
+/// each side of a junction would otherwise make a booking by SMS ambiguous.
+fn without_namesakes(features: Vec<Feature>) -> Vec<Feature> {
+    let (others, mut kept): (Vec<_>, Vec<_>) =
+        features.into_iter().partition(|it| it.kind == Kind::OtherPlace);
+    let mut points_by_name: BTreeMap<String, Line> = BTreeMap::new();
+    for Feature { name, line, .. } in kept.iter().filter(|it| !it.name.is_empty()) {
+        points_by_name.entry(name.to_lowercase()).or_default().extend(line);
+    }
+    for place in others {
+        let namesakes = points_by_name.entry(place.name.to_lowercase()).or_default();
+        if namesakes.iter().all(|at| metres(*at, place.line[0]) > NAMESAKE_RADIUS_M) {
+            namesakes.extend(&place.line);
+            kept.push(Feature { kind: Kind::Business, ..place });
+        }
+    }
+    kept
 }
 
 /// Returns the streets of a network that was built from tables. Their speeds stand in for their classes.
@@ -146,7 +168,12 @@ pub(super) fn of_network(network: &Network) -> Vec<Feature> {
 /// whole outline, from which [`entrances::locate`] chooses.
 fn with_geometry(meant: &Feature, outer: &[Line], inner: &[Line]) -> Vec<Feature> {
     let is_ring = |line: &&Line| line.len() > 3 && line.first() == line.last();
+    let is_open = |line: &Line| line.first() != line.last();
     let lines: Vec<Line> = match meant.kind.form() {
+        // One railway can have a thousand pieces with its name.
+        Geometry::Point if meant.kind == Kind::OtherPlace && outer.iter().all(is_open) => {
+            Vec::new()
+        }
         Geometry::Point => Vec::from_iter((!outer.is_empty()).then(|| outer.concat())),
         Geometry::Line | Geometry::Street => {
             outer.iter().filter(|line| line.len() > 1).cloned().collect()

@@ -84,6 +84,17 @@ fn classify<'a>(rules: &[Rule], tags: &Tags<'a>) -> Option<(Kind, &'a str)> {
     })
 }
 
+/// Classifies what no rule lists, because callers also name bus stops, junctions and estates. A state
+/// or a country is no place to drive to.
+fn other_place<'a>(tags: &Tags<'a>) -> Option<(Kind, &'a str)> {
+    let is_region = tags.get("boundary") == Some("administrative")
+        || matches!(
+            tags.get("place"),
+            Some("country" | "state" | "province" | "region" | "county")
+        );
+    (!is_region).then(|| (Kind::OtherPlace, tags.get("highway").unwrap_or_default()))
+}
+
 fn text(text: &str) -> String {
     text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
 }
@@ -141,7 +152,10 @@ pub(crate) fn features(tags: &Tags<'_>) -> Vec<Feature> {
     };
     let street = tags.get_first_of(&["addr:street", "addr:place"]);
     let house = tags.get("addr:housenumber").map(|number| point(Kind::Address, number));
-    let place = classify(PLACE_RULES, tags).and_then(|(kind, value)| {
+    let shape = shape(tags);
+    let is_street = shape.as_ref().is_some_and(|shape| shape.kind.is_way());
+    let place = classify(PLACE_RULES, tags).or_else(|| other_place(tags).filter(|_| !is_street));
+    let place = place.and_then(|(kind, value)| {
         let name =
             tags.get("name").or_else(|| names(tags).next()).or_else(|| tags.get("addr:housename"));
         // A terminal without a name is still the entrance of its airport.
@@ -155,7 +169,7 @@ pub(crate) fn features(tags: &Tags<'_>) -> Vec<Feature> {
             ..point(kind, name)
         })
     });
-    let mut features: Vec<Feature> = [shape(tags), place, house].into_iter().flatten().collect();
+    let mut features: Vec<Feature> = [shape, place, house].into_iter().flatten().collect();
     if let Some(street) = street {
         set_street(&mut features, street);
     }

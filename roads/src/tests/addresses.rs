@@ -292,3 +292,52 @@ fn a_very_long_text_has_only_approximate_results() {
         assert!(!found.is_empty() && found.iter().all(|it| it.approximate), "{filler}: {found:?}");
     }
 }
+
+#[test]
+fn finds_any_named_node_or_area_once_and_in_other_spellings() {
+    let points = [
+        "highway=bus_stop, name=Char Nal",
+        "highway=traffic_signals, name=Char Nal",
+        "highway=bus_stop, name=Kiln Marg",
+        "amenity=hospital, name=J. J. Hospital",
+        "amenity=hospital, name=Jade Hospital",
+        "railway=station, name=恵比寿",
+        "amenity=dentist, name=恵比寿医",
+        "shop=bakery, name=𠮷田屋",
+    ];
+    let points = (100..).zip(points).map(|(id, text)| node(id, 50.0005, 8.0, &tags(text)));
+    let roads = drawn(
+        &[
+            nodes(&[(50.0, 8.0), (50.0, 8.02), (50.01, 8.02), (50.01, 8.0)]),
+            points.collect(),
+            way(1, &[1, 2], &tags("name=Kiln Marg")),
+            way(2, &[2, 3], &tags("name=West 6th Mill Street")),
+            way(3, &[4, 1], &tags("name=Forty-Sixth Mill Street")),
+            outline(4, &[1, 2, 3, 1], &tags("landuse=residential, name=Rustom Baug")),
+            outline(5, &[2, 4], &tags("railway=rail, name=Harbour Line")),
+        ]
+        .concat(),
+    );
+    let index = roads.gazetteer();
+    let count = |name| index.places().filter(|place| place.name == name).count();
+    assert_eq!(["Char Nal", "Kiln Marg", "Rustom Baug", "Harbour Line"].map(count), [1, 1, 1, 0]);
+    let options = SearchOptions {
+        near: at(50.0, 8.0),
+        most: 1,
+        serves: &|_| true,
+        order: AddressOrder::NumberFirst,
+    };
+    for (typed, name, unmatched) in [
+        ("char nal bus stop", "Char Nal", ""),
+        ("JJ Hospital", "J. J. Hospital", ""),
+        ("Kiln Road", "Kiln Marg", ""),
+        ("40 W Sixth Mill St", "40 West 6th Mill Street", ""),
+        ("恵比寿駅", "恵比寿", ""),
+        ("𠮷田屋", "𠮷田屋", ""),
+        ("𠮷田屋の前", "𠮷田屋", "の 前"),
+        ("خلف Rustom Baug", "Rustom Baug", "خلف"),
+    ] {
+        let found = Gazetteer::search(&[index], typed, options).remove(0);
+        assert_eq!((&*found.name, &*found.unmatched.join(" ")), (name, unmatched), "{typed}");
+    }
+}

@@ -278,7 +278,13 @@ pub(super) fn receipt(receipt: &Receipt, now: WallMs) -> String {
         ("surge", line(|fare| fare.surge_minor)),
         ("less, for sharing", line(|fare| fare.discount_minor)),
         ("up to the minimum", line(|fare| fare.minimum_minor)),
+        ("agreed price", line(|fare| fare.agreed_minor)),
+        ("waiting", line(|fare| fare.waiting_minor)),
+        ("rounded up by", line(|fare| fare.rounding_minor.max(0).unsigned_abs())),
+        ("rounded down by", line(|fare| fare.rounding_minor.min(0).unsigned_abs())),
         ("tax", line(|fare| fare.tax_minor)),
+        ("extras", line(|fare| fare.extras_minor)),
+        ("tip", line(|fare| fare.tip_minor)),
         ("cancellation fee", receipt.cancellation_fee_minor.and_then(price)),
         (
             if receipt.settled_minor.is_some() { "reduced to" } else { "total" },

@@ -205,3 +205,37 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_price_is_rounded_once_with_its_tax_but_never_to_zero() {
+    for (base_minor, step, tax_included, expected) in [
+        (3_415, 100, true, (3_400, 162, -15)),
+        (3_450, 100, true, (3_500, 167, 50)),
+        (3_252, 100, false, (3_400, 162, -14)),
+        (3_353_569, 10_000, true, (3_350_000, 159_524, -3_569)),
+        (20, 100, true, (100, 5, 80)),
+        (0, 100, true, (0, 0, 0)),
+    ] {
+        let tariff = Tariff {
+            base_minor,
+            minimum_minor: 0,
+            tax_bp: 500,
+            tax_included,
+            round_to_minor: Some(step),
+            ..tariff()
+        };
+        let it = fare(&tariff, ONE_BP, 0, 0, 0);
+        assert_eq!((it.total_minor, it.tax_minor, it.rounding_minor()), expected, "{base_minor}");
+    }
+}
+
+#[test]
+fn beside_a_set_price_only_the_waiting_is_rounded() {
+    let tariff = Tariff { round_to_minor: Some(100), ..tariff() };
+    for (waiting_minor, total_minor) in [(0, 3_415), (49, 3_415), (150, 3_615)] {
+        let lines = Fare { waiting_minor, ..set_price(&tariff, 3_415, 0) };
+        assert_eq!(with_totals(&tariff, lines, 0).total_minor, total_minor);
+    }
+    let dinars = Tariff { currency: "KWD".parse().unwrap(), round_to_minor: Some(25), ..tariff };
+    assert_eq!(chargeable(dinars).round_to_minor, Some(50), "a card cannot be charged 25 fils");
+}

@@ -249,7 +249,8 @@ impl RideOption {
         let margin_minor = quote.total_minor * u64::from(self.policy.quote_range_pct) / 100;
         let lowest_minor = fare::quoted_fare(&Quote { estimate: None, ..*quote }).total_minor;
         let low_minor = lowest_minor.max(quote.total_minor - margin_minor);
-        (!is_fixed).then_some(low_minor..=quote.total_minor + margin_minor)
+        let round = |minor| fare::round_price(&quote.tariff, minor);
+        (!is_fixed).then(|| round(low_minor)..=round(quote.total_minor + margin_minor))
     }
 }
 
@@ -275,11 +276,10 @@ pub fn serving_city(
     Ok(cities.at(scope, pickup).ok_or(Code::NotServed)?)
 }
 
-/// Returns the prices of a policy, in the currency of a city and the unit of its country.
+/// Returns the prices of a policy, in the currency and the unit of a city.
 pub fn tariff(book: &Rulebook, policy: &Policy, city: CityId) -> Tariff {
     let currency = book.cities().about(city).and_then(|about| about.currency);
     let currency = currency.unwrap_or(policy.tariff.currency);
-    let country = book.cities().named_country(city);
-    let distance_unit = country.map_or(policy.tariff.distance_unit, |it| it.distance_unit);
+    let distance_unit = book.cities().price_unit(city).unwrap_or(policy.tariff.distance_unit);
     fare::chargeable(Tariff { currency, distance_unit, ..policy.tariff })
 }

@@ -31,7 +31,7 @@ try {
     assert.match(demo.output, /the extract has no parks/);
     const page = await Page.open(origin);
     await page.open('/console/#/map');
-    await page.see('Sampleton is open');
+    await page.see('Simulated taxis: Sampleton');
     await page.see(/With a rider\s+[1-9]/, '.legend');
     await page.open('/console/#/map?at=60.163,24.938,2');
     await showsGround(page);

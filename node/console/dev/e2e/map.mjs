@@ -79,7 +79,8 @@ await scenario({}, async (stage) => {
     await page.see('“norbury” does not fit');
     assert.equal(await page.run('return field.settled()'), null);
     await type('ArrowDown', 'Enter');
-    await chosen('Mill Street 4');
+    await chosen('mill street 4 norbury (Mill Street 4)');
+    assert(await page.run('return field.value.approximate'));
 
     await type('xyzzy');
     await page.see('No place has this name');

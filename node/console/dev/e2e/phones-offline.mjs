@@ -17,7 +17,13 @@ const settings = ({ url, nodes }) => ({
 
 /** The driver takes all steps without a network, and drives back before it returns. The office gets the cash. */
 async function rideOffline(stage, driver, { token }) {
-    const tariff = { per_distance_minor: 10_000, per_minute_minor: 0, minimum_minor: 0 };
+    const tariff = {
+        per_distance_minor: 10_000,
+        per_minute_minor: 0,
+        minimum_minor: 0,
+        base_minor: 215,
+        round_to_minor: 100,
+    };
     await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] }, [
         { where: { vehicles: ['SEDAN'] }, set: { tariff } },
     ]);
@@ -50,7 +56,8 @@ async function rideOffline(stage, driver, { token }) {
     const { trip_id } = await stage.api('GET', `/v1/bookings/${booking_id}`);
     const { trip_summary, fare, transitions } = await stage.api('GET', `/v1/trips/${trip_id}`);
     assert.deepEqual([trip_summary.distance_km, trip_summary.distance_by], [0.12, 'trail']);
-    assert(Math.abs(fare.total_minor - shown_minor) <= 3, `${shown_minor} shown, ${fare.total_minor} billed`);
+    assert.deepEqual([shown_minor, fare.total_minor], [1_400, 1_400]);
+    assert(Math.abs(fare.rounding_minor + 15) <= 3, `rounded by ${fare.rounding_minor}`);
     assert(transitions[2].age_ms > 0, 'the start counts from its press');
     await driver.click('Done');
 
@@ -59,6 +66,7 @@ async function rideOffline(stage, driver, { token }) {
     await office.fill('Token', stage.token('operator'));
     for (const label of ['Sign in', 'Paid in cash', 'Record the payment']) await office.click(label);
     await office.see('Refund');
+    await office.see(/Rounding.*Total\D+14\.00/s, '.receipt');
 }
 
 await scenario({ settings }, async (stage) => {

@@ -72,21 +72,24 @@ macro_rules! ride {
         "From: {pickup}\nTo: {destination}\nWay: {length} in {minutes} min\nDriver: {driver}, {plate}\n\n\
          Fare: {?fare}\nBase fare: {?base}\nDistance: {?distance}\nTime: {?time}\nPauses: {?pauses}\n\
          Surge: {?surge}\nDiscount for sharing: -{?discount}\nUp to the minimum fare: {?minimum}\n\
-         Waiting: {?waiting}\nTax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\n\
+         Waiting: {?waiting}\nRounding: {?rounding}\n\
+         Tax: {?added_tax}\nExtras: {?extras}\nTip: {?tip}\n\
          Total: {billed}, with {tax} tax at {tax_rate} %\nReduced by the office: -{?reduction}\n\n"
     };
     (hi) => {
         "कहाँ से: {pickup}\nकहाँ तक: {destination}\nरास्ता: {length}, {minutes} मिनट\nड्राइवर: {driver}, {plate}\n\n\
          किराया: {?fare}\nमूल किराया: {?base}\nदूरी: {?distance}\nसमय: {?time}\nठहराव: {?pauses}\n\
          सर्ज: {?surge}\nशेयरिंग की छूट: -{?discount}\nन्यूनतम किराए तक: {?minimum}\n\
-         इंतज़ार: {?waiting}\nटैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\n\
+         इंतज़ार: {?waiting}\nराउंड ऑफ़: {?rounding}\n\
+         टैक्स: {?added_tax}\nअतिरिक्त शुल्क: {?extras}\nटिप: {?tip}\n\
          कुल: {billed}, जिसमें {tax_rate} % की दर से {tax} टैक्स है\nबिल में कटौती: -{?reduction}\n\n"
     };
     (pt) => {
         "De: {pickup}\nPara: {destination}\nPercurso: {length} em {minutes} min\nMotorista: {driver}, {plate}\n\n\
          Preço: {?fare}\nBandeirada: {?base}\nDistância: {?distance}\nTempo: {?time}\nPausas: {?pauses}\n\
          Procura elevada: {?surge}\nDesconto de partilha: -{?discount}\nAté ao preço mínimo: {?minimum}\n\
-         Espera: {?waiting}\nIVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\n\
+         Espera: {?waiting}\nArredondamento: {?rounding}\n\
+         IVA: {?added_tax}\nSuplementos: {?extras}\nGorjeta: {?tip}\n\
          Total: {billed}, com {tax} de IVA a {tax_rate} %\nRedução: -{?reduction}\n\n"
     };
 }

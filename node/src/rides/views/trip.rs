@@ -282,6 +282,7 @@ fn rates(trip: &Trip) -> Option<Box<api::Rates>> {
             },
             waited_ms: trip.waited_ms,
             added_tax_bp: if tariff.tax_included { 0 } else { tariff.tax_bp },
+            round_to_minor: tariff.round_to_minor,
         })
     })
 }

@@ -77,6 +77,11 @@ pub fn money(minor: u64, decimals: u8) -> String {
     }
 }
 
+/// Like [`money`], for an amount that can be negative.
+pub fn signed_money(minor: i64, decimals: u8) -> String {
+    format!("{}{}", if minor < 0 { "-" } else { "" }, money(minor.unsigned_abs(), decimals))
+}
+
 /// The unit in which a tariff prices distance. Distances themselves are always stored in metres.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -157,6 +162,10 @@ pub struct Tariff {
     /// The unit of `per_distance_minor`. A price per mile is not converted, because that would round it.
     #[serde(default)]
     pub distance_unit: DistanceUnit,
+    /// A measured price with its tax is rounded to a multiple of this, so that coins can pay it. It is
+    /// `None` below feature level 2.
+    #[serde(default)]
+    pub round_to_minor: Option<u32>,
 }
 
 impl Tariff {
@@ -256,7 +265,7 @@ pub struct Fare {
     pub discount_minor: u64,
     /// The supplement up to the minimum price.
     pub minimum_minor: u64,
-    /// The [lines](Self::lines_minor) before tax.
+    /// The [lines](Self::lines_minor) and their [rounding](Self::rounding_minor), before tax.
     pub subtotal_minor: u64,
     /// Tax on the subtotal.
     pub tax_minor: u64,
@@ -282,6 +291,14 @@ impl Fare {
         let way_minor = self.base_minor + self.distance_minor + self.time_minor + self.paused_minor;
         let metered_minor = way_minor + self.surge_minor - self.discount_minor + self.minimum_minor;
         metered_minor + self.agreed_minor + self.waiting_minor
+    }
+
+    /// Returns what [`Tariff::round_to_minor`] has added to the lines. It can be negative, and includes
+    /// tax if the lines do.
+    pub const fn rounding_minor(&self) -> i64 {
+        let rounded_minor =
+            if self.tax_included { self.price_minor() } else { self.subtotal_minor };
+        rounded_minor.wrapping_sub(self.lines_minor()).cast_signed()
     }
 
     /// Returns the price of the ride itself: with tax, and without extras and tip.

@@ -2,6 +2,7 @@
 //! there belong to that entry, so they share all its names and postcodes.
 
 use super::localities::{Area, Localities};
+use super::spellings::spellings;
 use super::words::words;
 use super::{AddressOrder, Found, FoundKind, SAME_STREET_RADIUS_M};
 use crate::feature::{Feature, Geometry, Kind};
@@ -49,8 +50,11 @@ fn add_new<T: PartialEq>(all: &mut Vec<T>, more: impl IntoIterator<Item = T>) {
 
 impl Entry {
     pub(super) fn new(found: Found, aliases: &str) -> Self {
-        let mut names = vec![words(&found.name)];
-        add_new(&mut names, aliases.split(';').map(words).filter(|it| !it.is_empty()));
+        let mut names = spellings(words(&found.name));
+        add_new(
+            &mut names,
+            aliases.split(';').map(words).filter(|it| !it.is_empty()).flat_map(spellings),
+        );
         let further = words(&found.detail);
         Self {
             found,

@@ -16,7 +16,8 @@ const UNMATCHED_COST: u32 = 2;
 /// The cost of an incomplete name beside unmatched words. It outweighs one word that fits by chance, as
 /// "The Crown" does in `mill road 4 at the back`.
 const INCOMPLETE_COST: u32 = 3;
-/// Beside unmatched words, a name must fit a word with this many letters, or be complete.
+/// Beside unmatched words, a name must fit a word with this many bytes, or be complete. One Han
+/// character is enough.
 const DISTINCTIVE_LEN_MIN: usize = 3;
 /// A postcode begins with at least this many digits.
 const POSTCODE_DIGITS_MIN: usize = 4;

@@ -1,5 +1,6 @@
 //! Compares typed words with those of the map. Words are folded to lower-case ASCII, so `sao joao` finds
-//! "São João".
+//! "São João". Han characters are not folded, because many have the same Latin reading: both 駅
+//! (station) and 医 (medicine) would be `yi`. Each is a word of its own.
 
 use super::abbreviations::synonyms;
 
@@ -23,7 +24,39 @@ pub(super) fn word_positions(set: WordSet) -> impl Iterator<Item = usize> {
 /// Returns the folded words of a text. Digits are words of their own, so `12a` equals `12 A`.
 pub(super) fn words(text: &str) -> Vec<String> {
     let text: String = text.chars().take(TEXT_CHARS_MAX).collect();
-    let folded = deunicode::deunicode(&text).to_ascii_lowercase().replace('\'', "");
+    let mut words = Vec::new();
+    for part in text.split_inclusive(is_han) {
+        let (others, han) = part.split_at(part.trim_end_matches(is_han).len());
+        words.extend(transliterated_words(others));
+        words.extend((!han.is_empty()).then(|| han.to_owned()));
+    }
+    words
+}
+
+/// Returns true for the CJK ideographs of Unicode, and their mark of repetition.
+const fn is_han(sign: char) -> bool {
+    matches!(sign, '々' | '\u{3400}'..='\u{9fff}' | '\u{f900}'..='\u{faff}' | '\u{20000}'..='\u{3ffff}')
+}
+
+/// Returns folded words as they were typed in `text`, such as خلف for `khlf`.
+pub(super) fn as_typed(text: &str, folded: &[String]) -> Vec<String> {
+    let is_separator = |sign: char| {
+        sign.is_whitespace()
+            || sign.is_numeric()
+            || is_han(sign)
+            || sign.is_ascii_punctuation() && sign != '\''
+    };
+    let original = |word: &String| {
+        text.split(is_separator).find(|part| words(part).contains(word)).unwrap_or(word).to_owned()
+    };
+    let mut typed: Vec<String> = folded.iter().map(original).collect();
+    // One typed word can fold to several.
+    typed.dedup();
+    typed
+}
+
+fn transliterated_words(text: &str) -> Vec<String> {
+    let folded = deunicode::deunicode(text).to_ascii_lowercase().replace('\'', "");
     let class = |byte: &u8| (byte.is_ascii_digit(), byte.is_ascii_alphabetic());
     let runs = folded.as_bytes().chunk_by(|a, b| class(a) == class(b));
     let words = runs.filter(|run| run[0].is_ascii_alphanumeric());
@@ -49,10 +82,12 @@ fn begins_with_typo(word: &[u8], typed: &[u8]) -> bool {
     }
 }
 
-/// Returns true if `typed` may be a mistyped beginning of `word`. Numbers have no typos.
+/// Returns true if `typed` may be a mistyped beginning of `word`. Numbers and Han characters have
+/// no typos.
 pub(super) fn is_typo(word: &str, typed: &str) -> bool {
     typed.len() >= TYPO_LEN_MIN
         && !is_number(typed)
+        && typed.is_ascii()
         && begins_with_typo(word.as_bytes(), typed.as_bytes())
 }
 
@@ -65,7 +100,7 @@ pub fn unmatched_words(text: &str, facts: &[String]) -> Vec<String> {
         let is_whole = |word: &str| word == typed || synonyms.contains(&word);
         !known.iter().any(|word| is_whole(word) || (!is_number(typed) && word.starts_with(typed)))
     });
-    typed
+    as_typed(text, &typed)
 }
 
 /// A text as it is compared.

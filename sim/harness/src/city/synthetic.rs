@@ -12,6 +12,7 @@ use proto::units::Point;
 use rand::SeedableRng;
 use rand::rngs::ChaCha8Rng;
 use roads::{BuildError, Map, Places, Road, Roads, Settings, metres};
+use std::ops::RangeInclusive;
 
 /// The size of the town and its demand.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -26,19 +27,16 @@ pub struct TownSpec {
     pub window: CityMs,
 }
 
-/// Where the riders of a town are, and how far they go.
+/// Where the riders of a town are.
 #[derive(Debug, Clone, Copy)]
 struct DemandPattern {
     /// Distance from the centre to the edge. The busy places shrink and grow with it.
     radius_m: f64,
     /// The share of the riders who start at a busy place, from 0 to 1.
     busy_share: f64,
-    /// The shortest and the longest ride, in a straight line.
-    ride_m: (f64, f64),
 }
 
-const USUAL: DemandPattern =
-    DemandPattern { radius_m: RADIUS_M, busy_share: HOTSPOT_SHARE, ride_m: RIDE_M };
+const USUAL: DemandPattern = DemandPattern { radius_m: RADIUS_M, busy_share: HOTSPOT_SHARE };
 
 /// Speed along the road: 24 km/h.
 const SPEED_MPS: f64 = 6.7;
@@ -48,11 +46,13 @@ const DETOUR_FACTOR: f64 = 1.3;
 const RADIUS_M: f64 = 3_000.0;
 /// The density of the fleet in the even town.
 const CARS_PER_KM2: f64 = 100.0;
-/// The density of the fleet in compact towns. Where many riders wait, nodes send a car from five minutes
+/// The density of the fleet in a district. Where many riders wait, nodes send a car from five minutes
 /// away at most, which covers about 5 km².
-const COMPACT_CARS_PER_KM2: f64 = 10.0;
-/// Straight-line length of a ride in compact towns: 1 to 3 minutes of driving.
-const COMPACT_RIDE_M: (f64, f64) = (300.0, 700.0);
+const DISTRICT_CARS_PER_KM2: f64 = 10.0;
+/// The driving time of a ride in a district, in milliseconds. A run lasts until its last ride ends.
+const DISTRICT_RIDE_MS: RangeInclusive<u64> = 60_000..=180_000;
+/// How many destinations are drawn to find such a ride. About one in five fits.
+const DESTINATION_TRIES: usize = 100;
 /// The share of the riders who start at a busy place.
 const HOTSPOT_SHARE: f64 = 2.0 / 3.0;
 /// Radius of the busy places.
@@ -90,7 +90,7 @@ pub fn town(plan: TownSpec) -> City {
 /// in a large one as in a small one.
 pub fn uniform_town(plan: TownSpec) -> City {
     let radius_m = radius_m(plan.fleet, CARS_PER_KM2);
-    town_of_shape(plan, DemandPattern { radius_m, busy_share: 0.0, ..USUAL })
+    town_of_shape(plan, DemandPattern { radius_m, busy_share: 0.0 })
 }
 
 /// Returns the radius of a disk in which so many cars have this density.
@@ -118,11 +118,7 @@ fn town_of_shape(plan: TownSpec, shape: DemandPattern) -> City {
 /// Creates two towns side by side. Each has half of the riders and half of the cars, and no ride
 /// leaves its town. Cars drive in straight lines.
 pub fn two_towns(plan: TownSpec) -> City {
-    two_towns_of_shape(plan, USUAL)
-}
-
-fn two_towns_of_shape(plan: TownSpec, shape: DemandPattern) -> City {
-    let mut both = town_of_shape(plan, shape);
+    let mut both = town(plan);
     both.name = format!("two synthetic towns, seed {}", plan.seed);
     for (number, car) in both.fleet.iter_mut().enumerate() {
         *car = in_town(number % 2, snap_to_street(*car));
@@ -136,20 +132,8 @@ fn two_towns_of_shape(plan: TownSpec, shape: DemandPattern) -> City {
 
 /// Creates two towns side by side, each with a grid of streets.
 pub fn two_towns_with_streets(plan: TownSpec) -> Result<City, BuildError> {
-    with_streets(two_towns(plan), plan.seed)
-}
-
-/// Creates two towns with streets, whose rides are short. The smaller the fleet, the nearer to the
-/// centres are riders and cars, so that each rider has a free car within reach.
-pub fn two_compact_towns(plan: TownSpec) -> Result<City, BuildError> {
-    let radius_m = radius_m(plan.fleet / 2, COMPACT_CARS_PER_KM2).min(RADIUS_M);
-    let shape = DemandPattern { radius_m, ride_m: COMPACT_RIDE_M, ..USUAL };
-    with_streets(two_towns_of_shape(plan, shape), plan.seed)
-}
-
-fn with_streets(towns: City, seed: u64) -> Result<City, BuildError> {
-    let roads = Routes::streets(Roads::of_map(&two_grids(seed), &Settings::default())?);
-    Ok(City { roads, ..towns })
+    let roads = Routes::streets(Roads::of_map(&two_grids(plan.seed), &Settings::default())?);
+    Ok(City { roads, ..two_towns(plan) })
 }
 
 /// Returns the streets of both towns, and a road that connects them.
@@ -235,8 +219,31 @@ pub fn on_streets(plan: TownSpec, roads: Roads) -> City {
     City { name, requests, fleet, roads: Routes::streets(roads), references: Vec::new() }
 }
 
+/// Creates cars and short rides on the streets around `centre`, at most `radius_max_m` away. A small
+/// fleet gets a smaller district, so that each rider has a free car within reach.
+pub fn district(plan: TownSpec, roads: Roads, centre: Point, radius_max_m: f64) -> City {
+    let radius_m =
+        radius_m(plan.fleet, DISTRICT_CARS_PER_KM2).max(HOTSPOT_RADIUS_M).min(radius_max_m);
+    let mut rng = SeededRng::of(plan.seed, "district");
+    let mut places = Places::new(&roads, plan.seed);
+    let mut draw = || places.near(centre, radius_m).unwrap_or(centre);
+    let fleet = (0..plan.fleet).map(|_| draw()).collect();
+    let new_booking = |_| {
+        let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
+        let pickup = draw();
+        let is_short =
+            |to: &Point| roads.eta_ms(pickup, *to).is_ok_and(|ms| DISTRICT_RIDE_MS.contains(&ms));
+        let dropoff = (0..DESTINATION_TRIES).map(|_| draw()).find(is_short).unwrap_or(centre);
+        Request { at, pickup, dropoff }
+    };
+    let mut requests: Vec<Request> = (0..plan.bookings).map(new_booking).collect();
+    requests.sort_by_key(|request| request.at);
+    let name = roads.source().to_owned();
+    City { name, requests, fleet, roads: Routes::streets(roads), references: Vec::new() }
+}
+
 fn request(rng: &mut SeededRng, plan: TownSpec, shape: DemandPattern) -> Request {
-    let DemandPattern { radius_m, busy_share, ride_m } = shape;
+    let DemandPattern { radius_m, busy_share } = shape;
     let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
     let from = if rng.chance(busy_share) {
         let busy = HOTSPOTS[rng.below(HOTSPOTS.len())];
@@ -245,7 +252,7 @@ fn request(rng: &mut SeededRng, plan: TownSpec, shape: DemandPattern) -> Request
     } else {
         random_point(rng, (0.0, 0.0), radius_m)
     };
-    let length_m = rng.between(ride_m.0, ride_m.1);
+    let length_m = rng.between(RIDE_M.0, RIDE_M.1);
     let angle = rng.between(0.0, std::f64::consts::TAU);
     // Rides that would leave the town go in the opposite direction instead.
     let onward = (from.0 + length_m * angle.sin(), from.1 + length_m * angle.cos());

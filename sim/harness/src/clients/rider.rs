@@ -27,6 +27,9 @@ const PRICES_MAX: usize = 20;
 /// How long a rider's app asks for the outcome of a booking that the rider has given up. It is
 /// twice as long as nodes may take to restart, and on a full machine they take 20 s.
 const OUTCOME_TIMEOUT_MS: u64 = 60_000;
+/// One failed try makes the outcome of such a round unknown, even if all later tries get 429. So the
+/// app asks for up to this many rounds, but only while they end with a 429.
+const OUTCOME_ROUNDS_MAX: usize = 5;
 
 /// How often a rider books again where no region serves them yet: for a hundred seconds.
 const BOOKINGS_MAX: usize = 200;
@@ -258,10 +261,12 @@ async fn book(
         let name = call.name();
         let called_ms = context.history.now_ms();
         let mut response = context.client.send(call, rng).await;
-        if let Err(failure @ Failure::OutcomeUnknown(unknown)) = &response
-            && !is_overload(failure)
-            && context.region.number() == region
-        {
+        for round in 0..OUTCOME_ROUNDS_MAX {
+            let Err(failure @ Failure::OutcomeUnknown(unknown)) = &response else { break };
+            let has_timed_out = round > 0 && !unknown.last.contains(Code::Overloaded.as_str());
+            if is_overload(failure) || has_timed_out || context.region.number() != region {
+                break;
+            }
             // The rider's patience is over, but their app must learn whether there is a booking.
             let again = context.client.api.book(rider, &new_booking).with_key(unknown.key);
             let again = again.within_ms(OUTCOME_TIMEOUT_MS);

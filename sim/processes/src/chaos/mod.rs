@@ -38,6 +38,7 @@ mod network;
 pub mod notifications;
 pub mod report;
 mod run;
+mod towns;
 mod view;
 
 pub use args::{Args, Net};

@@ -9,12 +9,13 @@ use super::locate::LocationProber;
 use super::network::Network;
 use super::notifications::NotificationServices;
 use super::report::{ChaosReport, ChaosReportInputs, Setup};
+use super::towns;
 use super::view::ProgressView;
 use crate::bench::machine::Machine;
 use crate::chaos::counter_series::CounterSeries;
 use crate::chaos::cpu_limit::SmallDisk;
 use crate::chaos::invariants;
-use crate::demo::{Failure, cities, cluster_key, millis, payments};
+use crate::demo::{Failure, cluster_key, millis, payments};
 use crate::events::{EventConsumer, NatsServer};
 use crate::nodes::flags;
 use crate::nodes::injector::FaultInjector;
@@ -413,12 +414,12 @@ impl Settings {
         city: &City,
     ) -> Result<(People, Probes), Failure> {
         let all = async {
-            cities::open(injector, client, &[], self.seed).await?;
+            towns::open(injector, client, self.seed).await?;
             let people = workload.register(city).await?;
             if let Some(payments) = workload.payments() {
                 let mut rng = SeededRng::of(self.seed, "wallets");
                 for rider in people.riders.iter().step_by(WALLET_ONE_IN) {
-                    use_wallet(client, &payments, *rider, &cities::currencies(), &mut rng).await?;
+                    use_wallet(client, &payments, *rider, &towns::currencies(), &mut rng).await?;
                 }
             }
             let mut groups = injector.partitions(client).await.groups();

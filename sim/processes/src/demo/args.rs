@@ -4,7 +4,7 @@ use super::machine::Capacity;
 use super::page::PageAddress;
 use super::regions::crowd;
 use super::schedule::{PlannedFaults, WIPE_NODES_MIN};
-use super::{DemoError, Settings, SteadyLoad, osm};
+use super::{DemoError, Settings, SteadyLoad, baltimore, osm};
 use crate::report::progress::print_status;
 use indicatif::ProgressBar;
 use rand::SeedableRng;
@@ -24,17 +24,18 @@ use std::time::Duration;
 
 /// Run simulated riders and drivers against real nodes, kill some, and check the result.
 ///
-/// Without flags, it needs no files and takes about a minute, or longer on a slow machine. Three nodes
-/// serve two invented towns, each with its own currency and prices. One node is killed and
-/// restarted, and one loses its disk and is replaced. The first line on stderr is the address of a
-/// page that shows the run in a browser. The exit status is 0 if no check failed and every
-/// partition has all its replicas at the end. It is 1 if a check or the run failed, and 2 if a flag
-/// or a file is wrong.
+/// Without flags, it needs no files and takes about a minute, or longer on a slow machine. Three
+/// nodes dispatch taxis on the streets of Baltimore (map data © OpenStreetMap contributors). One
+/// node is killed and restarted, and one loses its disk and is replaced. The demo prints the
+/// address of a page that shows the run in a browser. In a terminal, it waits 20 s after the report
+/// for you to ask it to stay. The exit status is 0 if no check failed and every partition has all
+/// its replicas at the end. It is 1 if a check or the run failed, and 2 if a flag or a file is
+/// wrong.
 ///
-/// The demo sizes the two towns for this machine: 400 short rides at speed 20. A slower machine gets
+/// The demo sizes the town for this machine: 400 short rides at speed 20. A slower machine gets
 /// fewer, down to 50, and then a lower speed. The run fails if it serves under 95 % of the riders.
 /// With flags that set load, speed, data or faults, it only reports that share. With --speed,
-/// --seconds, --bookings or --fleet-size, the towns are 6 km across on any machine, with longer rides.
+/// --seconds, --bookings or --fleet-size, the town has the same size on any machine.
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = LONG_HELP)]
 pub struct Args {
@@ -53,24 +54,24 @@ pub struct Args {
     pub speed: Option<f64>,
 
     /// Stop new bookings after this many seconds of wall time. Current rides are completed.
-    /// [default: 600 seconds of city time in towns sized for this machine, 1000 in other invented
-    /// ones, all demand for files]
+    /// [default: 600 seconds of city time in a town sized for this machine, 1000 in other
+    /// towns, all demand for files]
     #[arg(long, value_name = "SECONDS")]
     pub seconds: Option<u64>,
 
-    /// Number of bookings [default: 50 to 400 in towns sized for this machine, 400 in other invented
-    /// ones]. With files, a random sample of this size.
+    /// Number of bookings [default: 50 to 400 in a town sized for this machine, 400 in other
+    /// towns]. With files, a random sample of this size.
     #[arg(long, value_name = "N")]
     pub bookings: Option<usize>,
 
-    /// Number of cars [default: 40 to 320 in towns sized for this machine, 240 in other invented
-    /// ones]. With files, a random sample of this size.
+    /// Number of cars [default: 40 to 320 in a town sized for this machine, 240 in other
+    /// towns]. With files, a random sample of this size.
     #[arg(long, value_name = "N")]
     pub fleet_size: Option<usize>,
 
     /// Open the city of an OpenStreetMap extract (.osm.pbf, .osm, .osm.gz) to visitors, until Ctrl-C.
     /// Simulated cars drive on its streets in real time, and serve the rides that you book at the desk
-    /// or on the rider's page. No node is killed, and nothing is checked.
+    /// or on the rider's page. Nothing is checked, and only you kill nodes.
     #[arg(long, value_name = "FILE", help_heading = "City from files", conflicts_with_all = [
         "data", "demand", "fleet", "network", "roads", "seconds", "bookings", "kills",
         "kill_all", "regions", "riders", "operations", "no_page", "sink", "details", "json",
@@ -105,7 +106,7 @@ pub struct Args {
     pub roads: Option<Option<PathBuf>>,
 
     /// How long a rider waits for a driver to be found, in seconds of city time. [default: 900 in
-    /// towns sized for this machine, else 300]
+    /// a town sized for this machine, else 300]
     #[arg(long, value_name = "SECONDS")]
     pub patience_s: Option<u64>,
 
@@ -175,7 +176,7 @@ pub struct Args {
     pub no_page: bool,
 
     /// Keep the nodes and the page after the report, until Ctrl-C. All drivers and some riders
-    /// continue, and you can book rides yourself.
+    /// continue, and you can book a ride and kill nodes yourself.
     #[arg(long, conflicts_with = "no_page", help_heading = "Page")]
     pub stay: bool,
 
@@ -254,14 +255,14 @@ Examples:
 const NODES: u16 = 3;
 /// The share of riders that a run must serve if no flag sets load, speed, data or faults.
 const SERVED_MIN: f64 = 0.95;
-/// How long riders of towns that are sized for the machine wait for a driver. A failover does not get
+/// How long riders of a town that is sized for the machine wait for a driver. A failover does not get
 /// faster with the city: at speed 20, one of 5 s costs a rider 100 s, and they may meet both.
 const SIZED_PATIENCE_MS: u64 = 900_000;
 /// How long they take to get in, and to get out.
 const SIZED_BOARDING_MS: u64 = 15_000;
 /// Their pause between two polls during a ride. The run lasts until the last one has seen its end.
 const SIZED_RIDING_POLL: Duration = Duration::from_secs(3);
-/// The defaults of other invented towns. At speed 40 this is half a minute of bookings, and twenty
+/// The defaults of other towns. At speed 40 this is half a minute of bookings, and twenty
 /// seconds until the last ride ends. At the peak, three of four cars are busy.
 const TOWN_BOOKINGS: usize = 400;
 const TOWN_FLEET: usize = 240;
@@ -283,7 +284,8 @@ const STRAIGHT_LINE_MODEL: (f64, f64) = (16.0 / 3.6, 1.4);
 impl Args {
     /// Checks the flags, and creates the city. Starts nothing.
     pub(super) fn check(mut self, capacity: Capacity) -> Result<Settings, DemoError> {
-        let sized = self.is_auto_sized().then(|| capacity.size_towns(self.seed));
+        let served_min = self.served_min();
+        let sized = self.is_auto_sized().then(|| capacity.size_town(self.seed));
         if self.speed.is_none() && self.osm.is_none() {
             self.speed = Some(sized.map_or_else(|| capacity.speed(), |(_, speed)| speed));
         }
@@ -331,9 +333,9 @@ impl Args {
         }
         let planned_faults = self.planned_faults();
         let steady = self.steady();
-        let two_towns = self.has_two_towns();
+
         let city = match sized {
-            Some((plan, _)) => synthetic::two_compact_towns(plan)?,
+            Some((plan, _)) => baltimore::city(plan, baltimore::build_roads()?),
             None => self.city()?,
         };
         if city.requests.is_empty() || city.fleet.is_empty() {
@@ -353,12 +355,12 @@ impl Args {
         Ok(Settings {
             sink: sink.map(|at| if at.contains(':') { at.into() } else { format!("{at}:4222") }),
             city,
-            two_towns,
+            is_baltimore: self.is_baltimore(),
             is_osm: self.osm.is_some(),
             provider: None,
             centre: None,
             habits: self.habits(sized.is_some()),
-            served_min: (sized.is_some() && !self.sets_habits_or_faults()).then_some(SERVED_MIN),
+            served_min,
             nodes: usize::from(self.nodes),
             seed: self.seed,
             planned_faults,
@@ -380,15 +382,20 @@ impl Args {
         })
     }
 
-    /// Whether the demo chooses both the size and the speed of its towns.
+    /// Whether the demo chooses both the size and the speed of its town.
     fn is_auto_sized(&self) -> bool {
-        self.has_two_towns()
+        self.is_baltimore()
             && self.speed.is_none()
             && self.seconds.is_none()
             && self.bookings.is_none()
             && self.fleet_size.is_none()
             && self.fleet.is_none()
             && self.network.is_none()
+    }
+
+    /// Returns the share of riders that the run must serve. `None` if it only reports that share.
+    fn served_min(&self) -> Option<f64> {
+        (self.is_auto_sized() && !self.sets_habits_or_faults()).then_some(SERVED_MIN)
     }
 
     /// Whether a flag changes how people behave, or what happens to the nodes.
@@ -452,9 +459,8 @@ impl Args {
         self.speed.unwrap_or(1.0)
     }
 
-    /// Whether the riders are invented for two towns. Runs whose results are compared with others
-    /// have one.
-    fn has_two_towns(&self) -> bool {
+    /// Whether the run is in Baltimore. Runs with published results keep their invented town.
+    fn is_baltimore(&self) -> bool {
         let from_files = self.data.is_some()
             || self.demand.is_some()
             || self.roads.is_some()
@@ -473,14 +479,16 @@ impl Args {
         if !from_files {
             if self.fleet.is_some() || self.network.is_some() {
                 return Err(DemoError::Usage(
-                    "--fleet and --network need --demand or --data: the invented town has both"
+                    "--fleet and --network need --demand or --data: the demo's town has both"
                         .into(),
                 ));
             }
             let streets = self.open_roads()?;
             return Ok(match streets {
                 Some(roads) => synthetic::on_streets(self.plan(), roads),
-                None if self.has_two_towns() => synthetic::two_towns_with_streets(self.plan())?,
+                None if self.is_baltimore() => {
+                    baltimore::city(self.plan(), baltimore::build_roads()?)
+                }
                 None => synthetic::town(self.plan()),
             });
         }

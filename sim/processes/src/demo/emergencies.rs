@@ -71,10 +71,7 @@ impl EmergencyCalls {
     /// Reads everything back.
     pub(super) async fn records(&self, injector: &FaultInjector) -> Option<IncidentsAtEnd> {
         let emergencies = self.0.as_ref()?;
-        let names = (0..injector.node_count())
-            .map(|node_index| injector.cluster().name(node_index))
-            .collect();
-        Some(Box::pin(emergencies.records(names)).await)
+        Some(Box::pin(emergencies.records(injector.names())).await)
     }
 }
 

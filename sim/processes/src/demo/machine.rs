@@ -12,13 +12,13 @@ use std::thread;
 
 /// City seconds in a wall second.
 const SPEEDS: RangeInclusive<f64> = 4.0..=40.0;
-/// The highest speed of towns that are sized for the machine, and how long their riders book. That is
+/// The highest speed of a town that is sized for the machine, and how long its riders book. That is
 /// 30 s of wall time, which the two faults need one after the other.
 const SIZED_SPEED_MAX: f64 = 20.0;
 const SIZED_WINDOW: CityMs = CityMs(600_000);
-/// The bookings of these towns.
+/// The bookings of this town.
 const BOOKINGS: RangeInclusive<f64> = 50.0..=400.0;
-/// Their cars for 100 bookings. A ride keeps a car for half of the window, so about 50 are busy.
+/// Its cars for 100 bookings. A ride keeps a car for half of the window, so about 50 are busy.
 const CARS_PER_100_BOOKINGS: usize = 80;
 /// How long the measurement takes.
 const MEASURE_MS: u64 = 400;
@@ -49,13 +49,13 @@ impl Capacity {
         (self.0 / MESSAGES_PER_SPEED).round().clamp(*SPEEDS.start(), *SPEEDS.end())
     }
 
-    /// Returns the towns that this machine serves, and their speed. A lower speed makes the run
-    /// longer, so the towns shrink first.
-    pub(super) fn size_towns(self, seed: u64) -> (TownSpec, f64) {
+    /// Returns the town that this machine serves, and its speed. A lower speed makes the run
+    /// longer, so the town shrinks first.
+    pub(super) fn size_town(self, seed: u64) -> (TownSpec, f64) {
         let at_speed_1 = self.0 / MESSAGES_PER_BOOKING * SIZED_WINDOW.0 as f64 / 1_000.0;
         let bookings = (at_speed_1 / SIZED_SPEED_MAX).clamp(*BOOKINGS.start(), *BOOKINGS.end());
         let speed = (at_speed_1 / bookings).round().clamp(*SPEEDS.start(), SIZED_SPEED_MAX);
-        // In tens, so that a machine tends to get the same towns in each run.
+        // In tens, so that a machine tends to get the same town in each run.
         let bookings = saturating_u32((bookings / 10.0).round()) as usize * 10;
         let fleet = bookings * CARS_PER_100_BOOKINGS / 100;
         (TownSpec { seed, fleet, bookings, window: SIZED_WINDOW }, speed)
@@ -82,11 +82,11 @@ fn messages(clock: &dyn Clock) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_harness::city::synthetic::{town_of, two_compact_towns};
+    use crate::demo::baltimore;
     use sim_harness::clients::context::Habits;
 
     #[test]
-    fn a_slower_machine_gets_smaller_towns_and_only_then_a_lower_speed() {
+    fn a_slower_machine_gets_a_smaller_town_and_only_then_a_lower_speed() {
         for (messages, bookings, speed) in [
             (1e9, 400, 20.0),
             (30_000.0, 200, 20.0),
@@ -95,23 +95,25 @@ mod tests {
             (3_750.0, 50, 10.0),
             (0.0, 50, 4.0),
         ] {
-            let (plan, chosen) = Capacity(messages).size_towns(1);
+            let (plan, chosen) = Capacity(messages).size_town(1);
             assert_eq!((plan.bookings, chosen), (bookings, speed), "{messages}");
         }
     }
 
     /// A model without nodes: each rider gets the car within reach that can come first.
     #[test]
-    fn each_rider_of_the_sized_towns_soon_has_a_free_car_within_reach() {
+    fn each_rider_of_the_sized_town_soon_has_a_free_car_within_reach() {
         let boarding_ms = Habits::usual(1.0).boarding_ms;
         for (seed, messages) in [(1, 0.0), (2, 11_000.0), (3, 1e9)] {
-            let city = two_compact_towns(Capacity(messages).size_towns(seed).0).unwrap();
+            let city = baltimore::city(
+                Capacity(messages).size_town(seed).0,
+                baltimore::build_roads().unwrap(),
+            );
             let eta_ms = |from, to| city.roads.roads().unwrap().eta_ms(from, to).unwrap();
             let mut cars: Vec<_> = city.fleet.iter().map(|at| (*at, 0)).collect();
             for ride in &city.requests {
                 let (leaves_ms, way_ms, car) = cars
                     .iter_mut()
-                    .filter(|(at, _)| town_of(*at) == town_of(ride.pickup))
                     .map(|car| (ride.at.0.max(car.1), eta_ms(car.0, ride.pickup), car))
                     .filter(|(_, way_ms, _)| *way_ms <= 300_000)
                     .min_by_key(|(leaves_ms, way_ms, _)| (*leaves_ms, *way_ms))

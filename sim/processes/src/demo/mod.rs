@@ -1,5 +1,5 @@
 //! `hansom demo`: shows the main functions in one command. It starts real nodes on loopback in a
-//! temporary directory, and runs two cities with different prices against them. Meanwhile it kills
+//! temporary directory, and runs simulated taxis in Baltimore against them. Meanwhile it kills
 //! and restarts one node, and deletes the disk of another. Then it waits until every partition has
 //! all its replicas, reads all records back, checks them, and prints one table. The exit status is
 //! 0 only if no invariant is violated and no partition lacks a replica. A page shows the run in a
@@ -12,8 +12,9 @@
 //! ```
 
 mod args;
+mod baltimore;
 mod bills;
-pub(crate) mod cities;
+pub(crate) mod documents;
 pub(crate) mod emergencies;
 mod error;
 mod machine;
@@ -53,7 +54,7 @@ pub(crate) use seal_keys::seal_keys;
 use sim_harness::checker::incidents::check_incidents;
 use sim_harness::checker::payments::check_payments;
 use sim_harness::checker::{self, liveness};
-use sim_harness::city::{City, synthetic};
+use sim_harness::city::City;
 use sim_harness::clients::client::Client;
 use sim_harness::clients::constant_load::ConstantLoad;
 use sim_harness::clients::context::Habits;
@@ -94,23 +95,28 @@ async fn run_until_stopped(
     check: LocalCheck,
 ) -> Result<bool, DemoError> {
     let settings = args.check(Capacity::measure(&*clock))?;
-    let stays = settings.stays;
+
     let page = match settings.page {
         Some(at) => {
             let timeline = Timeline::new(Arc::clone(&clock));
             let page = DemoPage::open(at, check, timeline).await?;
             print_status(&page.url());
+            if settings.stays || settings.is_osm {
+                page.timeline().stay();
+            }
             Some(page)
         }
         None => None,
     };
     raise_file_limit();
-    if settings.is_osm {
+    if let Some(page) = &page
+        && settings.is_osm
+    {
         let (town, injector, _run_dir) = tokio::select! {
-            open = Box::pin(osm::open(settings, &clock, page.as_ref())) => open?,
+            open = Box::pin(osm::open(settings, &clock, Some(page))) => open?,
             stopped = shutdown_signal() => return Err(stopped),
         };
-        let stayed = Box::pin(town.run_until_interrupted(&injector, page.as_ref(), &clock)).await;
+        let stayed = Box::pin(town.run_until_interrupted(&injector, page)).await;
         // The nodes end before their directory is deleted.
         drop(injector);
         return stayed.map(|()| true);
@@ -119,13 +125,10 @@ async fn run_until_stopped(
         ended = Box::pin(settings.run(&clock, page.as_ref())) => ended?,
         stopped = shutdown_signal() => return Err(stopped),
     };
-    if stays {
-        Box::pin(finished.town.clone().run_until_interrupted(
-            &finished.injector,
-            page.as_ref(),
-            &clock,
-        ))
-        .await?;
+    if let Some(page) = &page
+        && stay::is_wanted(page.timeline()).await
+    {
+        Box::pin(finished.town.run_until_interrupted(&finished.injector, page)).await?;
     }
     Ok(finished.report.green)
 }
@@ -156,8 +159,8 @@ pub(crate) struct SteadyLoad {
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
     pub(crate) city: City,
-    /// Whether the city is two towns, each of which gets a document with prices.
-    pub(crate) two_towns: bool,
+    /// Whether the city is Baltimore, whose run has prices, payments and emergencies.
+    pub(crate) is_baltimore: bool,
     /// Whether the city is that of `--osm`, which has no checked run.
     pub(crate) is_osm: bool,
     /// The payment provider. `None` until it runs, and in runs without payments.
@@ -222,14 +225,14 @@ impl Settings {
         page: Option<&DemoPage>,
     ) -> Result<FinishedRun, DemoError> {
         let json = self.json.clone();
-        let (details, stays) = (self.details, self.stays);
+        let details = self.details;
         let finished = match self.two_regions {
             true => Box::pin(regions::run(self, clock, page)).await?,
             false => self.run_once(clock, page).await?,
         };
         let report = &finished.report;
         if let Some(page) = page {
-            page.timeline().end(report, stays);
+            page.timeline().end(report, stay::offer_duration());
         }
         print(report, details, json.as_deref())?;
         if let Some(page) = page {
@@ -264,7 +267,11 @@ impl Settings {
         let requests = self.city.requests.len();
         let fleet = self.city.fleet.len();
         let assumption = self.city.roads.assumption();
-        let split = self.city.busy_cells();
+        let split = if self.is_baltimore {
+            baltimore::split_cells(&self.city)
+        } else {
+            self.city.busy_cells()
+        };
         let run = RunSettings {
             city: self.city.name.clone(),
             seed: self.seed,
@@ -292,7 +299,7 @@ impl Settings {
         if let Some(directory) = &self.console_dir {
             flags.extend(["--console-dir".to_owned(), directory.display().to_string()]);
         }
-        if self.two_towns {
+        if self.is_baltimore {
             let at = Ipv4Addr::LOCALHOST.into();
             self.provider = Some(payments::start(at, &run_dir.path, self.seed, clock).await?);
             flags.extend(payments::flags(&run_dir.path));
@@ -361,7 +368,7 @@ impl Settings {
         let limits = ScaledPolicy::for_habits(&self.habits, &self.city.roads).limits();
         let Self {
             city,
-            two_towns,
+            is_baltimore,
             provider,
             centre,
             habits,
@@ -382,20 +389,21 @@ impl Settings {
             seed,
         )?
         .steady(steady.map(|open| open.load))
-        .in_cities(if two_towns { synthetic::town_of } else { |_| 1 })
         .with_trip_backups(true)
         .with_payments(provider.clone())?;
         let cards = workload.payments();
         let client = workload.client().clone();
-        let names: Vec<String> =
-            (0..nodes).map(|node_index| injector.cluster().name(node_index)).collect();
-        timeline.start(run.speed, &[names], &format!("{}, {} cars", run.city, run.fleet));
+        timeline.start(
+            run.speed,
+            &[injector.names()],
+            &format!("{}, {} cars", run.city, run.fleet),
+        );
         injector.all_ready(&client).await?;
         print_status("nodes are ready; registering drivers and riders");
         let (people, probes) = tokio::select! {
             both = async {
-                if two_towns {
-                    cities::open(injector, &client, &["SEDAN"], seed).await?;
+                if is_baltimore {
+                    baltimore::create(injector, &client, &city, seed).await?;
                 }
                 let people = workload.register(&city).await?;
                 let probes = place_probes(injector, &client, planned_faults, &people.riders, seed).await?;
@@ -406,9 +414,16 @@ impl Settings {
         let closes = Duration::from_secs_f64(city.last_request().0 as f64 / 1000.0 / habits.speed);
         let demand = steady.map_or(closes, |open| open.duration);
         let references = city.references.clone();
-        let fleet = city.fleet.clone();
+        let sample_ride = is_baltimore.then(baltimore::sample_ride);
         let services = (provider.clone(), centre.clone());
-        let town = Town { city: city.clone(), people: people.clone(), habits, seed, services };
+        let town = Town {
+            city: city.clone(),
+            people: people.clone(),
+            habits,
+            seed,
+            services,
+            sample_ride,
+        };
         let open = workload.open(city, &people).await?;
         let riders = steady.is_none().then_some(run.requests as u64);
         let mut progress = Progress::new(riders, Arc::clone(&counters), client.clone(), nodes);
@@ -476,10 +491,6 @@ impl Settings {
             died = injector.wait_for_exit() => return Err(died.into()),
         };
         let node_counters = injector.counters(&client, nodes).await;
-        let cities = match two_towns {
-            true => cities::rides(&client, &people.drivers, &fleet, seed).await,
-            false => Vec::new(),
-        };
         let bills = match habits.speed <= bills::SPEED_MAX {
             true => Some(bills::compare(&client, &at_end, seed).await),
             false => None,
@@ -517,8 +528,7 @@ impl Settings {
         });
         let payments = paid.as_ref().map(|paid| PaymentStats::of(&history.read(), paid));
         let phones = Some(PhoneBackupStats::of(&seen));
-        let report =
-            Report { liveness, cities, bills, payments, incidents, events, phones, ..report };
+        let report = Report { liveness, bills, payments, incidents, events, phones, ..report };
         Ok((report.require_served_share(self.served_min), history, town))
     }
 }

@@ -4,15 +4,14 @@
 use super::output::RunDir;
 use super::page::DemoPage;
 use super::stay::Town;
-use super::{DemoError, Failure, Settings, StartedRun, cities};
+use super::{DemoError, Failure, Settings, StartedRun, documents};
 use crate::nodes::injector::FaultInjector;
 use crate::report::progress::print_status;
 use indicatif::{ProgressBar, ProgressStyle};
 use jiff::tz::TimeZone;
-use proto::record::admin::map::MapBox;
 use proto::units::Clock;
 use roads::Roads;
-use serde_json::{Value, json};
+use serde_json::json;
 use sim_harness::city::City;
 use sim_harness::city::clock::CityMs;
 use sim_harness::city::synthetic::{self, TownSpec};
@@ -28,18 +27,19 @@ const KM_PER_CAR: u64 = 20;
 const CARS: RangeInclusive<usize> = 18..=200;
 /// Number of rides that the riders take in turn.
 const RIDES: usize = 500;
-/// Distance from the outermost streets to the border of the city, in degrees.
-const MARGIN: f64 = 0.002;
 /// The longest drive to a pickup, in milliseconds. A visitor may book far from all cars.
 const PICKUP_CAP_MS: u32 = 30 * 60_000;
 
-/// Builds the streets of an extract, and invents cars and rides on them.
-pub(super) fn build_city(
-    extract: &Path,
-    cars: Option<usize>,
-    seed: u64,
-) -> Result<City, DemoError> {
-    print_status(&format!("building the streets and the map of {}", extract.display()));
+/// The streets of an extract.
+pub(super) struct Streets {
+    pub(super) roads: Roads,
+    /// Each direction counts.
+    length_km: u64,
+}
+
+/// Builds the streets and the map of an extract, and shows the progress.
+pub(super) fn build_streets(extract: &Path) -> Result<Streets, DemoError> {
+    print_status(&format!("building the streets and the map of {}", name_of(extract)));
     let bar = ProgressBar::no_length();
     // The template is a valid constant. Without the style, the bar would work as well.
     if let Ok(style) = ProgressStyle::with_template("{elapsed_precise} [{bar:40}] {msg}") {
@@ -51,13 +51,22 @@ pub(super) fn build_city(
         roads::BuildInput { sources: vec![extract.to_owned()], ..roads::BuildInput::default() };
     let built = roads::build(&plan, &file, &bar);
     bar.finish_and_clear();
-    let km = built?.edge_km;
-    let roads = Roads::open(&file, &roads::Settings::default())?;
+    let length_km = built?.edge_km;
+    Ok(Streets { roads: Roads::open(&file, &roads::Settings::default())?, length_km })
+}
+
+/// Builds the streets of an extract, and invents cars and rides on them.
+pub(super) fn build_city(
+    extract: &Path,
+    cars: Option<usize>,
+    seed: u64,
+) -> Result<City, DemoError> {
+    let Streets { roads, length_km } = build_streets(extract)?;
     let lacks = roads.missing_map_data();
     if !lacks.is_empty() {
         print_status(&format!("the extract has no {}; the demo runs without", lacks.join(", no ")));
     }
-    let usual = usize::try_from(km / KM_PER_CAR).unwrap_or(usize::MAX);
+    let usual = usize::try_from(length_km / KM_PER_CAR).unwrap_or(usize::MAX);
     let fleet = cars.unwrap_or(usual.clamp(*CARS.start(), *CARS.end()));
     let plan = TownSpec { seed, fleet, bookings: RIDES, window: CityMs(1) };
     Ok(City { name: name_of(extract), ..synthetic::on_streets(plan, roads) })
@@ -75,27 +84,13 @@ fn name_of(extract: &Path) -> String {
     if name.is_empty() { "Demo".to_owned() } else { name.chars().take(24).collect() }
 }
 
-/// Returns the documents of one city around streets. Its times are those of this machine.
-fn documents(name: &str, MapBox { south_west, north_east }: MapBox) -> Vec<(String, Value)> {
-    let (south, west) = (south_west.lat() - MARGIN, south_west.lng() - MARGIN);
-    let (north, east) = (north_east.lat() + MARGIN, north_east.lng() + MARGIN);
-    let city = json!({
-        "name": name, "rings": [[[south, west], [south, east], [north, east], [north, west]]],
-        "currency": "EUR", "languages": ["en"], "classes": ["SEDAN"],
-        "time_zone": TimeZone::system().iana_name().unwrap_or("UTC"),
-    });
-    let base = json!({ "payment_methods": ["CASH"], "pickup_cap_ms": PICKUP_CAP_MS });
-    let policy = json!({ "base": base, "rules": cities::prices()[..1] });
-    vec![("city.1".to_owned(), city), ("policy".to_owned(), policy)]
-}
-
 /// Starts the nodes and registers the people. Returns what lives on until the demo is interrupted.
 pub(super) async fn open(
     mut settings: Settings,
     clock: &Arc<dyn Clock>,
     page: Option<&DemoPage>,
 ) -> Result<(Town, FaultInjector, RunDir), DemoError> {
-    let StartedRun { mut run_dir, injector, run, .. } = settings.start(clock, page).await?;
+    let StartedRun { mut run_dir, injector, .. } = settings.start(clock, page).await?;
     let registered = tokio::select! {
         people = register(&settings, &injector, clock) => people,
         died = injector.wait_for_exit() => Err(died.into()),
@@ -104,13 +99,12 @@ pub(super) async fn open(
         run_dir.keep();
         failure.with_logs(&run_dir.path, injector.log_tails())
     })?;
-    if let Some(page) = page {
-        let names = (0..run.nodes).map(|node_index| injector.cluster().name(node_index)).collect();
-        page.timeline().start(run.speed, &[names], &format!("{}, {} cars", run.city, run.fleet));
-        page.timeline().open(&format!("{} is open, with {} simulated cars.", run.city, run.fleet));
-    }
     let Settings { city, habits, seed, .. } = settings;
-    Ok((Town { city, people, habits, seed, services: (None, None) }, injector, run_dir))
+    Ok((
+        Town { city, people, habits, seed, services: (None, None), sample_ride: None },
+        injector,
+        run_dir,
+    ))
 }
 
 async fn register(
@@ -125,9 +119,9 @@ async fn register(
             .steady(Some(Town::load(city)));
     injector.all_ready(workload.client()).await?;
     print_status("nodes are ready; registering drivers and riders");
-    let bounds = city.roads.roads().map(Roads::bounds);
-    let documents = bounds.map(|bounds| documents(&city.name, bounds)).unwrap_or_default();
-    let inside = (city.fleet[0].lat(), city.fleet[0].lng());
-    cities::set(injector, workload.client(), documents, inside, *seed).await?;
+    let zone = TimeZone::system();
+    let locale = json!({ "currency": "EUR", "time_zone": zone.iana_name().unwrap_or("UTC") });
+    let base = json!({ "payment_methods": ["CASH"], "pickup_cap_ms": PICKUP_CAP_MS });
+    documents::create_city(injector, workload.client(), city, locale, base, *seed).await?;
     Ok(workload.register(city).await?)
 }

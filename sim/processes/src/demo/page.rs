@@ -1,6 +1,7 @@
 //! The page that shows a run in a browser. The process of the demo serves it, so it survives each
-//! kill. [`timeline`] has the events of the run, for `GET /demo/events`. `proxy` forwards all other
-//! requests to a living node.
+//! kill. [`timeline`] has the events of the run, for `GET /demo/events`. A visitor sends
+//! `POST /demo/stay` and `POST /demo/kill/{node}`, which nodes do not have. `proxy` forwards all
+//! other requests to a living node.
 //!
 //! # Not done
 //! * WebSockets are not forwarded. The page uses none.
@@ -11,15 +12,17 @@ pub(super) mod timeline;
 use super::DemoError;
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
 use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
 use proto::Code;
 use proxy::{Proxy, refusal};
+use serde_json::Value;
 use sim_harness::clients::addresses::NodeAddresses;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -27,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use timeline::Timeline;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 
 /// The usual port.
@@ -63,6 +66,34 @@ struct PageState {
     check: LocalCheck,
     proxy: Proxy,
     timeline: Arc<Timeline>,
+    /// `None` during the checked run, and from a kill until all replicas are back.
+    kill_offer: Mutex<Option<KillOffer>>,
+}
+
+/// The nodes of which a visitor may kill one.
+#[derive(Debug)]
+struct KillOffer {
+    nodes: Vec<String>,
+    /// Gets the index of the chosen node.
+    chosen: oneshot::Sender<usize>,
+}
+
+impl PageState {
+    fn kill(&self, node: &str) -> Response {
+        let mut offer = self.kill_offer.lock();
+        let Some(open) = offer.take() else {
+            let detail =
+                "no node was killed; wait until the checked run is over, and all replicas are back";
+            return refusal(StatusCode::CONFLICT, Code::NotReady, detail);
+        };
+        let Some(index) = open.nodes.iter().position(|name| name == node) else {
+            let detail = format!("no node was killed; name one of {}", open.nodes.join(", "));
+            *offer = Some(open);
+            return refusal(StatusCode::NOT_FOUND, Code::NodeNotFound, &detail);
+        };
+        let _demo_has_ended = open.chosen.send(index);
+        StatusCode::NO_CONTENT.into_response()
+    }
 }
 
 impl DemoPage {
@@ -79,7 +110,7 @@ impl DemoPage {
         let listener = listen(at).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let proxy = Proxy::new().map_err(|error| failed(io::Error::other(error)))?;
-        let site = Arc::new(PageState { check, proxy, timeline });
+        let site = Arc::new(PageState { check, proxy, timeline, kill_offer: Mutex::default() });
         let mut accepts = JoinSet::new();
         accepts
             .spawn(accept(listener, Router::new().fallback(serve).with_state(Arc::clone(&site))));
@@ -103,6 +134,19 @@ impl DemoPage {
     /// Forwards requests to these nodes from now on.
     pub(super) fn show(&self, nodes: NodeAddresses) {
         self.site.proxy.forward_to(nodes);
+    }
+
+    /// Tells the pages who the visitor is, as `visitor` in their `config.json`.
+    pub(super) fn set_visitor(&self, visitor: Value) {
+        self.site.proxy.set_visitor(visitor);
+    }
+
+    /// Lets the visitor kill one of these nodes. The receiver gets its index.
+    pub(super) fn offer_kill(&self, nodes: Vec<String>) -> oneshot::Receiver<usize> {
+        let (chosen, receiver) = oneshot::channel();
+        *self.site.kill_offer.lock() = Some(KillOffer { nodes, chosen });
+        self.site.timeline.killable();
+        receiver
     }
 
     /// The events that the page shows.
@@ -147,10 +191,16 @@ async fn serve(State(site): State<Arc<PageState>>, request: Request) -> Response
     if let Err(why) = (site.check)(&parts) {
         return refusal(StatusCode::FORBIDDEN, Code::Forbidden, why);
     }
-    if parts.uri.path() == "/demo/events" {
-        return timeline::events(&site.timeline).into_response();
+    let path: Vec<&str> = parts.uri.path().split('/').skip(1).collect();
+    match (&parts.method, path.as_slice()) {
+        (&Method::GET, ["demo", "events"]) => timeline::events(&site.timeline),
+        (&Method::POST, ["demo", "stay"]) => {
+            site.timeline.stay();
+            StatusCode::NO_CONTENT.into_response()
+        }
+        (&Method::POST, ["demo", "kill", node]) => site.kill(node),
+        _ => site.proxy.forward(parts, body).await,
     }
-    site.proxy.forward(parts, body).await
 }
 
 #[cfg(test)]

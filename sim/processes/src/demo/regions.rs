@@ -235,8 +235,14 @@ async fn run_scenario(
     };
     let demand = Duration::from_secs_f64(city.last_request().0 as f64 / 1_000.0 / habits.speed);
     let references = city.references.clone();
-    let town =
-        Town { city: city.clone(), people: people.clone(), habits, seed, services: (None, None) };
+    let town = Town {
+        city: city.clone(),
+        people: people.clone(),
+        habits,
+        seed,
+        services: (None, None),
+        sample_ride: None,
+    };
     let limits = ScaledPolicy::for_habits(&habits, &city.roads).limits();
     let open = workload.open(city, &people).await?;
     let riders = Some(run.requests as u64);

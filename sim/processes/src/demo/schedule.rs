@@ -18,10 +18,11 @@ use sim_harness::clients::client::Client;
 use sim_harness::clients::counters::ClientCounters;
 use sim_harness::random::SeededRng;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// How long a killed node stays down by default.
-const DOWNTIME: Duration = Duration::from_secs(5);
+pub(super) const DOWNTIME: Duration = Duration::from_secs(5);
 /// The longest time that a node stays down with `--kills`.
 const DOWNTIME_MAX_MS: f64 = 10_000.0;
 /// After a restarted node is ready and all nodes see it, older requests may still be under way. The
@@ -133,7 +134,7 @@ impl ScheduleRunner<'_> {
 
     /// Injects a crash. Also returns the time until every partition had all its replicas again, or
     /// `None` if that took too long.
-    async fn inject(
+    pub(super) async fn inject(
         &mut self,
         crash: Crash,
         probes: &Probes,
@@ -148,6 +149,8 @@ impl ScheduleRunner<'_> {
         let partitions = injector.partitions(client).await;
         let led: Vec<u16> = victims.iter().flat_map(|node| partitions.led_by(node)).collect();
         let loses_disk = matches!(crash, Crash::DiskLoss { .. });
+        let unserved =
+            AtomicUsize::new(probes.groups().iter().filter(|group| led.contains(group)).count());
         let on_event = |event| {
             let (kind, node_index, text) = match event {
                 CrashEvent::Killed(index) if loses_disk => {
@@ -166,7 +169,13 @@ impl ScheduleRunner<'_> {
                 CrashEvent::Failover(first) => {
                     let leader =
                         victims.iter().find(|node| partitions.led_by(node).contains(&first.group));
-                    return timeline.failover(leader.map_or("", String::as_str), &first);
+                    timeline.failover(leader.map_or("", String::as_str), &first);
+                    if let Some(gap_ms) = first.after_ms
+                        && unserved.fetch_sub(1, Ordering::Relaxed) == 1
+                    {
+                        timeline.recovered(gap_ms);
+                    }
+                    return;
                 }
             };
             report(kind, node_index, &format!("{} {text}", name(node_index)));

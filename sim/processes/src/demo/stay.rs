@@ -1,30 +1,80 @@
-//! The phase for visitors, after the report with `--stay` or at once with `--osm`. All drivers go on, and
-//! some riders book again and again to keep the map alive. Nothing is checked, so a visitor can book at the
-//! desk or on the rider's page, and a simulated car serves the ride.
+//! The phase for visitors: after the report if they ask for it, or at once with `--osm`. All drivers
+//! go on, and some riders book again and again to keep the map alive. Nothing is checked, so a
+//! visitor can book a ride, which a simulated car serves, and kill nodes.
 
 use super::page::DemoPage;
-use super::{DemoError, shutdown_signal};
+use super::page::timeline::Timeline;
+use super::schedule::{DOWNTIME, ScheduleRunner};
+use super::{DemoError, Failure, shutdown_signal};
 use crate::nodes::injector::FaultInjector;
-use crate::report::progress::print_status;
-use proto::units::Clock;
+use crate::nodes::injector::crash::Crash;
+use crate::nodes::takeover::{ProbeKind, Probes};
+use crate::report::progress::{Printer, print_status};
+use api::NewRider;
+use indicatif::ProgressBar;
+use rustix::termios::{QueueSelector, tcflush, tcgetpgrp};
+use serde_json::{Value, json};
 use sim_harness::city::City;
-use sim_harness::clients::addresses::NodeAddresses;
+use sim_harness::clients::client::Client;
 use sim_harness::clients::constant_load::ConstantLoad;
-use sim_harness::clients::context::{Habits, WorkloadError};
+use sim_harness::clients::context::Habits;
 use sim_harness::clients::counters::ClientCounters;
-use sim_harness::clients::workload::{OpenCity, People, Workload};
+use sim_harness::clients::register::send_expecting_success;
+use sim_harness::clients::workload::{People, Workload};
 use sim_harness::history::History;
 use sim_harness::payments::{Faults, ProviderServer};
+use sim_harness::random::SeededRng;
 use sim_harness::sos::centre::CentreServer;
 use std::convert::Infallible;
+use std::io::{self, IsTerminal};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::timeout;
 
-/// Maximum number of riders. A third of the load of the run leaves room for a browser on the same machine.
+/// Maximum number of riders. A third of the run's load leaves room for a browser on the same machine.
 const RIDERS_MAX: usize = 40;
+/// How long the demo waits in a terminal for the visitor to ask it to stay.
+const OFFER_DURATION: Duration = Duration::from_secs(20);
+/// How often the terminal says that replicas are still missing after a kill.
+const REPLICATION_WARNING_MS: u64 = 30_000;
+
+/// Returns how long the demo waits after its report. That is zero unless it runs in the foreground
+/// of a terminal: a script must not wait, and a background job would be stopped when it reads.
+pub(super) fn offer_duration() -> Duration {
+    let is_foreground = tcgetpgrp(io::stdin()) == Ok(rustix::process::getpgrp());
+    if is_foreground && io::stderr().is_terminal() { OFFER_DURATION } else { Duration::ZERO }
+}
+
+/// Offers to stay after the report. Returns true if the visitor wants that, by flag, on the page or
+/// with the Enter key.
+pub(super) async fn is_wanted(timeline: &Arc<Timeline>) -> bool {
+    let mut stays = timeline.stays();
+    let offer = offer_duration();
+    if *stays.borrow() || offer.is_zero() {
+        return *stays.borrow();
+    }
+    // Keys that were pressed during the build or the run are no answer.
+    let _best_effort = tcflush(io::stdin(), QueueSelector::IFlush);
+    print_status(&format!(
+        "\nPress Enter to book a ride and kill a node yourself. Otherwise the demo ends in {} s.",
+        offer.as_secs()
+    ));
+    let timeline = Arc::clone(timeline);
+    // A read cannot be cancelled, and tokio would wait for its own blocking threads at exit.
+    std::thread::spawn(move || {
+        if io::stdin().lines().map_while(Result::ok).any(|line| line.is_empty()) {
+            timeline.stay();
+        }
+    });
+    tokio::select! {
+        asked = timeout(offer, stays.wait_for(|stays| *stays)) => asked.is_ok(),
+        _interrupted = shutdown_signal() => false,
+    }
+}
 
 /// A city with its registered users.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(super) struct Town {
     pub(super) city: City,
     pub(super) people: People,
@@ -32,6 +82,8 @@ pub(super) struct Town {
     pub(super) seed: u64,
     /// The payment provider and the dispatch centre, which end when they are dropped.
     pub(super) services: (Option<Arc<ProviderServer>>, Option<Arc<CentreServer>>),
+    /// The places that the rider's page suggests. Without them, it uses the browser's position.
+    pub(super) sample_ride: Option<Value>,
 }
 
 impl Town {
@@ -43,64 +95,104 @@ impl Town {
 
     /// Keeps the city open until the process is interrupted.
     pub(super) async fn run_until_interrupted(
-        self,
+        &self,
         injector: &FaultInjector,
-        page: Option<&DemoPage>,
-        clock: &Arc<dyn Clock>,
+        page: &DemoPage,
     ) -> Result<(), DemoError> {
-        let services = self.services.clone();
-        if let (Some(provider), _) = &services {
+        if let (Some(provider), _) = &self.services {
             provider.set_faults(Faults::default());
         }
-        print_status("the nodes and the page stay until Ctrl-C, and some riders continue to book");
-        if let Some(origin) = page.map(DemoPage::origin) {
-            print_status(&format!(
-                "book a ride yourself: {origin}/ride/ or {origin}/console/#/desk"
-            ));
-        }
-        let living = async {
-            let failed = self.run_clients(injector.addresses(), clock).await;
-            print_status(&format!(
-                "the simulated riders and drivers failed; the nodes keep running: {failed}"
-            ));
+        let visit = async {
+            if let Err(error) = Box::pin(self.host_visitor(injector, page)).await {
+                print_status(&format!(
+                    "the simulated city failed; the nodes keep running: {error}"
+                ));
+            }
             std::future::pending::<Infallible>().await
         };
         tokio::select! {
             stopped = shutdown_signal() => {
                 if matches!(stopped, DemoError::Interrupted) { Ok(()) } else { Err(stopped) }
             }
-            never = living => match never {},
+            never = visit => match never {},
         }
     }
 
-    /// Runs drivers and riders until the future is dropped. Returns only if they cannot start.
-    async fn run_clients(
-        mut self,
-        addresses: NodeAddresses,
-        clock: &Arc<dyn Clock>,
-    ) -> WorkloadError {
-        self.people.riders.truncate(Self::load(&self.city).riders);
-        let (_open, closing) = watch::channel(false);
-        match self.open(addresses, clock).await {
-            Ok(open) => {
-                let _never_closed = open.run(closing).await;
-                std::future::pending().await
-            }
-            Err(error) => error,
-        }
-    }
-
-    async fn open(
-        self,
-        addresses: NodeAddresses,
-        clock: &Arc<dyn Clock>,
-    ) -> Result<OpenCity, WorkloadError> {
-        let Self { city, people, habits, seed, .. } = self;
-        let history = Arc::new(History::disabled(Arc::clone(clock)));
-        let counters = Arc::new(ClientCounters::new(addresses.node_count()));
+    /// Runs drivers and riders, and the visitor's kills, until the future is dropped.
+    async fn host_visitor(&self, injector: &FaultInjector, page: &DemoPage) -> Result<(), Failure> {
+        let Self { city, habits, .. } = self;
         // The run has used the idempotency keys that come from its seed.
-        let workload =
-            Workload::new(addresses, history, counters, Arc::clone(clock), habits, !seed)?;
-        workload.steady(Some(Self::load(&city))).open(city, &people).await
+        let seed = !self.seed;
+        let clock = Arc::clone(&injector.clock);
+        let history = Arc::new(History::disabled(Arc::clone(&clock)));
+        let counters = Arc::new(ClientCounters::new(injector.node_count()));
+        let workload = Workload::new(
+            injector.addresses(),
+            history,
+            Arc::clone(&counters),
+            clock,
+            *habits,
+            seed,
+        )?;
+        let client = workload.client().clone();
+
+        let visitor = NewRider { name: "Visitor".into(), ..NewRider::default() };
+        let call = client.api.register_rider_with(&visitor);
+        let visitor =
+            send_expecting_success(&client, call, &mut SeededRng::of(seed, "visitor")).await?;
+        page.set_visitor(
+            json!({ "rider_id": visitor.rider_id.to_string(), "ride": self.sample_ride }),
+        );
+
+        let load = Self::load(city);
+        let mut people = self.people.clone();
+        people.riders.truncate(load.riders);
+        let open = workload.steady(Some(load)).open(city.clone(), &people).await?;
+        let text = format!("{}, {} cars", city.name, city.fleet.len());
+        page.timeline().visit(habits.speed, &injector.names(), &text);
+        print_status("the nodes and the page stay until Ctrl-C, and nothing more is checked");
+        print_status(&format!("book a ride yourself, and kill a node: {}", page.url()));
+
+        let (_open, closing) = watch::channel(false);
+        tokio::select! {
+            _never_closed = open.run(closing) => Ok(()),
+            never = page.timeline().follow(&counters, None) => match never {},
+            result = kill_on_request(injector, &client, &counters, page, seed) => result,
+        }
+    }
+}
+
+/// Kills and restarts the nodes that the visitor chooses. Each kill waits for all replicas, because a
+/// second fault could cost a partition its majority.
+async fn kill_on_request(
+    injector: &FaultInjector,
+    client: &Client,
+    counters: &ClientCounters,
+    page: &DemoPage,
+    seed: u64,
+) -> Result<(), Failure> {
+    let mut groups = injector.partitions(client).await.groups();
+    groups.remove(&0);
+    let clock = Arc::clone(&injector.clock);
+    let probes = Probes::register(client, (&groups, ProbeKind::Reads), clock, seed).await?;
+    let mut runner = ScheduleRunner {
+        injector,
+        client,
+        counters,
+        printer: &Printer(ProgressBar::hidden()),
+        timeline: page.timeline(),
+        probes: Some(&probes),
+        demand: Duration::ZERO,
+        began: injector.clock.mono(),
+        rng: SeededRng::of(seed, "nemesis"),
+        request_rng: SeededRng::of(seed, "partitions"),
+    };
+    loop {
+        let (lacking, _) = injector.wait_replicated(client, REPLICATION_WARNING_MS).await;
+        if let Some(partition) = lacking.first() {
+            print_status(&format!("no node can be killed while replicas are missing: {partition}"));
+        } else if let Ok(node_index) = page.offer_kill(injector.names()).await {
+            runner.inject(Crash::Restart { node_index, downtime: DOWNTIME }, &probes).await?;
+        }
     }
 }

@@ -61,6 +61,11 @@ impl FaultInjector {
         self.cluster().addresses().node_count()
     }
 
+    /// Returns the name of the node at each node index, such as `n1`.
+    pub(crate) fn names(&self) -> Vec<String> {
+        (0..self.node_count()).map(|node_index| self.cluster().name(node_index)).collect()
+    }
+
     pub(crate) fn log_tails(&self) -> String {
         self.cluster().log_tails()
     }

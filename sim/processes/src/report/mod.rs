@@ -113,18 +113,6 @@ pub struct TrafficStats {
     pub late_ms: u64,
 }
 
-/// The completed rides of a city, and what its riders pay for them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct CityRides {
-    /// The name of the city.
-    pub city: String,
-    /// Number of completed rides.
-    pub rides: usize,
-    /// The sum of their bills, tax included, in minor units of the currency.
-    pub total_minor: u64,
-    pub currency: String,
-}
-
 /// Bills of completed rides beside the prices that were shown before.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct BillStats {
@@ -190,8 +178,7 @@ pub struct Report {
     pub service: ServiceStats,
     /// How many bookings the liveness invariant covered. `None` in a comparison of policies.
     pub liveness: Option<Coverage>,
-    /// The rides of each city. Empty if the run has no city with a document.
-    pub cities: Vec<CityRides>,
+
     /// How riders paid. `None` if no ride was paid by card.
     pub payments: Option<PaymentStats>,
     /// The emergencies. `None` if the run has none.
@@ -268,7 +255,7 @@ impl Report {
         Self {
             service,
             liveness: None,
-            cities: Vec::new(),
+
             payments: None,
             incidents: None,
             events: None,

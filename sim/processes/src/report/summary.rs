@@ -3,9 +3,8 @@
 //! checker proved. `hansom demo --details` prints the whole table.
 
 use super::faults::{FaultReport, failover_times};
-use super::{CityRides, IncidentStats, PaymentStats, RegionLossStats, Report};
+use super::{IncidentStats, PaymentStats, RegionLossStats, Report};
 use crate::nodes::takeover::FirstSuccess;
-use proto::record::pricing::fare::{Currency, money};
 
 /// A heading with its lines.
 type Section = (&'static str, Vec<String>);
@@ -109,19 +108,9 @@ impl Report {
             service.served_share * 100.0,
             service.wait_s.p50 / 60.0
         )];
-        let revenue = |CityRides { city, total_minor, currency, .. }: &CityRides| {
-            let decimals = currency.parse().map_or(2, Currency::decimals);
-            format!("{} {currency} in {city}", money(*total_minor, decimals))
-        };
-        let revenue: Vec<String> = self.cities.iter().map(revenue).collect();
         if let Some(PaymentStats { paid, cash, unpaid, .. }) = &self.payments {
             let unpaid = if *unpaid > 0 { format!(", {unpaid} did not") } else { String::new() };
-            let sums = if revenue.is_empty() {
-                revenue.concat()
-            } else {
-                format!(": {}", revenue.join(", "))
-            };
-            lines.push(format!("{paid} paid by card, {cash} in cash{unpaid}{sums}"));
+            lines.push(format!("{paid} paid by card, {cash} in cash{unpaid}"));
         }
         if let Some(IncidentStats { raised: raised @ 1.., reported, .. }) = &self.incidents {
             lines.push(format!(

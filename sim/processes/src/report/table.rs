@@ -1,12 +1,11 @@
 //! The table at the end of a run. It is readable in a log, and every row is a figure with its unit.
 
 use super::{
-    BillStats, CityRides, EventStats, IncidentStats, NodeStats, PaymentStats, PhoneBackupStats,
+    BillStats, EventStats, IncidentStats, NodeStats, PaymentStats, PhoneBackupStats,
     RegionLossStats, Report, RunSettings, ServiceStats, TrafficStats,
 };
 use crate::stats::Distribution;
 use comfy_table::{ContentArrangement, Table, presets};
-use proto::record::pricing::fare::{Currency, money};
 use sim_harness::checker::Violation;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -67,11 +66,6 @@ impl Report {
         self.service.rows(&mut row);
         if let Some([name, value]) = self.liveness.map(|coverage| coverage.row()) {
             row(&name, value);
-        }
-        for CityRides { city, rides, total_minor, currency } in &self.cities {
-            let decimals = currency.parse().map_or(2, Currency::decimals);
-            let revenue = money(*total_minor, decimals);
-            row(&format!("rides in {city}"), format!("{rides}, revenue {revenue} {currency}"));
         }
         for [name, value] in self.payments.iter().flat_map(PaymentStats::rows) {
             row(&name, value);

@@ -11,6 +11,7 @@ use crate::clients::network::Connection;
 use crate::history::dispatch::{DispatchObservation, STALL_MS};
 use crate::history::{IncidentObservation, ObservedState, Operation, Step};
 use crate::random::SeededRng;
+use api::client::Failure;
 use api::{DriverMessage, DriverStatus, Fix, Offer, Trip};
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use proto::TripId;
@@ -35,6 +36,8 @@ const RECONNECT_BACKOFF_MS: f64 = 300.0;
 /// The pause grows with each node in a row that does not respond, up to this many times. While a
 /// whole region is down, thousands of phones would otherwise keep the machine busy.
 const REDIAL_TIMES_MAX: u32 = 10;
+/// The pause before a trip is read again, after all tries of a read have failed.
+const REREAD_DELAY: Duration = Duration::from_secs(1);
 
 /// Read buffer of a socket. An offer has some 600 bytes. The library's default of 128 KiB would
 /// need half a gigabyte for a large fleet.
@@ -406,7 +409,8 @@ async fn respond(
     }
 }
 
-/// Takes a trip that no response to an accept has brought, because it was lost.
+/// Takes a trip that no response to an accept has brought, because it was lost. Like the driver's
+/// page, it repeats the read until the cluster responds.
 async fn adopt_trip(
     context: &ClientContext,
     me: &DriverState,
@@ -414,7 +418,14 @@ async fn adopt_trip(
     mut rng: SeededRng,
     jobs: &mpsc::Sender<Trip>,
 ) {
-    if let Ok(trip) = context.client.send(context.client.api.trip(trip), &mut rng).await
+    let response = loop {
+        let response = context.client.send(context.client.api.trip(trip), &mut rng).await;
+        if jobs.is_closed() || !matches!(response, Err(Failure::OutcomeUnknown(_))) {
+            break response;
+        }
+        tokio::time::sleep(REREAD_DELAY).await;
+    };
+    if let Ok(trip) = response
         && !trip.status.is_over()
         && trip.driver_id == me.id
     {

@@ -9,9 +9,13 @@ struct Cli {
     args: Args,
 }
 
-fn parse(line: &str) -> Result<Settings, DemoError> {
+fn args(line: &str) -> Args {
     let words = std::iter::once("demo").chain(line.split_whitespace());
-    Cli::try_parse_from(words).expect("clap accepts the flags").args.check(Capacity(30_000.0))
+    Cli::try_parse_from(words).expect("clap accepts the flags").args
+}
+
+fn parse(line: &str) -> Result<Settings, DemoError> {
+    args(line).check(Capacity(30_000.0))
 }
 
 fn refusal(line: &str) -> String {
@@ -26,10 +30,11 @@ fn without_flags_there_is_a_town() {
     assert_eq!((settings.city.requests.len(), settings.city.fleet.len()), (200, 160));
     assert_eq!(settings.habits.speed, 20.0);
     assert!(settings.city.last_request() <= CityMs(600_000));
-    assert!(settings.two_towns && settings.city.roads.roads().is_some(), "the map has streets");
+    assert!(settings.is_baltimore && settings.city.roads.roads().is_some(), "the map has streets");
     let planned_faults = PlannedFaults { kill: true, wipe: true, kills: 0, kill_all: false };
     assert_eq!((settings.nodes, settings.planned_faults), (3, planned_faults));
-    assert!(settings.steady.is_none());
+    assert!(settings.steady.is_none() && !settings.two_regions);
+    assert_eq!(settings.served_min, Some(0.95));
 }
 
 #[test]
@@ -43,19 +48,19 @@ fn towns_with_a_given_speed_do_not_depend_on_the_machine() {
 #[test]
 fn a_share_of_riders_is_required_unless_a_flag_sets_load_speed_data_or_faults() {
     for line in ["", "--seed 7 --stay --details --keep --json -"] {
-        assert_eq!(parse(line).unwrap().served_min, Some(0.95), "{line}");
+        assert_eq!(args(line).served_min(), Some(0.95), "{line}");
     }
     let lines = "--speed 20,--seconds 9,--bookings 9,--fleet-size 9,--riders 9,--patience-s 9,\
                  --acceptance 0.5,--share-pct 9,--roads,--nodes 1,--no-kill,\
                  --no-wipe,--kill-all,--kills 1,--regions 2";
     for line in lines.split(',') {
-        assert_eq!(parse(line).unwrap().served_min, None, "{line}");
+        assert_eq!(args(line).served_min(), None, "{line}");
     }
 }
 
 #[test]
 fn what_is_done_to_the_nodes_follows_the_flags() {
-    let planned_faults = |line: &str| parse(line).unwrap().planned_faults;
+    let planned_faults = |line: &str| args(line).planned_faults();
     assert_eq!(planned_faults("--no-kill"), PlannedFaults::default());
     assert_eq!(
         planned_faults("--no-wipe"),
@@ -96,14 +101,13 @@ fn the_page_is_served_on_loopback_unless_disabled() {
 #[test]
 fn a_region_is_lost_in_a_town_of_its_own() {
     let settings = parse("--regions 2").unwrap();
-    assert!(settings.two_regions && !settings.two_towns);
+    assert!(settings.two_regions && !settings.is_baltimore);
     assert_eq!((settings.crowd, settings.city.requests.len()), (0, TOWN_BOOKINGS));
     let crowded = parse("--regions 2 --under-way 1000").unwrap();
     assert_eq!((crowded.crowd, crowded.city.requests.len()), (1_000, 1_050));
     assert_eq!(crowded.city.fleet.len(), 1_100);
     let beside = |n: usize| crowded.city.fleet[n] == crowded.city.requests[n].pickup;
     assert!((0..1_050).all(beside), "each rider finds a car");
-    assert!(!parse("").unwrap().two_regions);
 }
 
 #[test]

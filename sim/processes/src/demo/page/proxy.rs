@@ -57,6 +57,8 @@ pub(super) struct Proxy {
     nodes: OnceLock<NodeAddresses>,
     /// The node index of the node that responded last.
     last: AtomicUsize,
+    /// `None` until the city is open for visitors.
+    visitor: OnceLock<Value>,
 }
 
 /// Why there is no response.
@@ -76,12 +78,21 @@ impl Proxy {
             // An old connection to a killed node would fail only after the request was sent.
             .pool_max_idle_per_host(0)
             .build()?;
-        Ok(Self { http, nodes: OnceLock::new(), last: AtomicUsize::new(0) })
+        Ok(Self {
+            http,
+            nodes: OnceLock::new(),
+            last: AtomicUsize::new(0),
+            visitor: OnceLock::new(),
+        })
     }
 
     /// Forwards requests to these nodes from now on. Later calls change nothing.
     pub(super) fn forward_to(&self, nodes: NodeAddresses) {
         let _has_some = self.nodes.set(nodes);
+    }
+
+    pub(super) fn set_visitor(&self, visitor: Value) {
+        let _has_one = self.visitor.set(visitor);
     }
 
     /// Returns the response of a living node. The node that responded last is tried first.
@@ -103,7 +114,7 @@ impl Proxy {
                         && PAGES.iter().any(|page| parts.uri.path().starts_with(page)) => {}
                 Ok(response) => {
                     self.last.store(node_index, Ordering::Relaxed);
-                    return browser_response(parts.uri.path(), response).await;
+                    return browser_response(parts.uri.path(), response, self.visitor.get()).await;
                 }
                 Err(ForwardError::Sent) if !may_repeat => {
                     let detail = "the node died before it responded; the change may have happened";
@@ -139,7 +150,11 @@ impl Proxy {
 }
 
 /// Returns a node's response for the browser. The body follows as it arrives.
-async fn browser_response(path: &str, response: reqwest::Response) -> Response {
+async fn browser_response(
+    path: &str,
+    response: reqwest::Response,
+    visitor: Option<&Value>,
+) -> Response {
     let response: axum::http::Response<reqwest::Body> = response.into();
     let (mut head, body) = response.into_parts();
     for name in DROPPED_RESPONSE_HEADERS {
@@ -147,13 +162,13 @@ async fn browser_response(path: &str, response: reqwest::Response) -> Response {
     }
     let body = Body::new(body);
     if path.ends_with("/config.json") && head.status.is_success() {
-        return demo_config(head, body).await;
+        return demo_config(head, body, visitor).await;
     }
     Response::from_parts(head, body)
 }
 
 /// Returns the configuration of the page, changed so that it shows the demo.
-async fn demo_config(mut head: response::Parts, body: Body) -> Response {
+async fn demo_config(mut head: response::Parts, body: Body, visitor: Option<&Value>) -> Response {
     let Ok(text) = to_bytes(body, CONFIG_MAX).await else {
         let detail = "the node died during its response; try again";
         return refusal(StatusCode::SERVICE_UNAVAILABLE, Code::Retry, detail);
@@ -162,6 +177,7 @@ async fn demo_config(mut head: response::Parts, body: Body) -> Response {
         return Response::from_parts(head, text.into());
     };
     config.insert("demo".to_owned(), true.into());
+    config.extend(visitor.map(|visitor| ("visitor".to_owned(), visitor.clone())));
     // Both belong to the node's version.
     head.headers.remove(header::CONTENT_LENGTH);
     head.headers.remove(header::ETAG);

@@ -175,3 +175,17 @@ async fn a_tab_that_opens_late_gets_all_events_of_the_run() {
     assert!(text.contains(r#""partition":8,"node":"n1","gap_ms":830"#), "{text}");
     assert!(timeline.was_open());
 }
+
+#[tokio::test]
+async fn a_visitor_kills_one_node_for_each_offer_and_other_sites_kill_none() {
+    let page = page_of(&[]).await;
+    let kill = |node| request(&page, reqwest::Method::POST, &format!("/demo/kill/{node}"));
+    let status = async |request: reqwest::RequestBuilder| request.send().await.unwrap().status();
+    assert_eq!(status(kill("n1")).await, 409, "the checked run is not over");
+    let chosen = page.offer_kill(vec!["n1".into(), "n4".into()]);
+    assert_eq!(status(kill("n1").header("origin", "http://evil.example")).await, 403);
+    assert_eq!(status(kill("n2")).await, 404);
+    assert_eq!(status(kill("n4")).await, 204);
+    assert_eq!(chosen.await, Ok(1));
+    assert_eq!(status(kill("n1")).await, 409, "n4 is not back yet");
+}

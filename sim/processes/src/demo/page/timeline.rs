@@ -65,6 +65,13 @@ enum EventData<'a> {
         regions: &'a [Vec<String>],
         text: &'a str,
     },
+    /// The unchecked phase for visitors begins. Later events belong to it.
+    Visit {
+        started_at_ms: u64,
+        speed: f64,
+        nodes: &'a [String],
+        text: &'a str,
+    },
     Fault {
         at_ms: u64,
         kind: FaultKind,
@@ -90,9 +97,17 @@ enum EventData<'a> {
         green: bool,
         verdict: String,
         rows: Vec<[String; 2]>,
-        /// Whether the city stays open for visitors.
-        stays: bool,
+        /// When the process exits, unless it stays.
+        exits_at_ms: u64,
     },
+    /// All partitions of the last lost node respond again.
+    Recovered {
+        gap_ms: u64,
+    },
+    /// The demo will stay after its report.
+    Stay,
+    /// The visitor may kill a node, until the next fault.
+    Killable,
 }
 
 impl EventData<'_> {
@@ -103,6 +118,10 @@ impl EventData<'_> {
             Self::Failover { .. } => "failover",
             Self::Progress { .. } => PROGRESS,
             Self::End { .. } => END,
+            Self::Visit { .. } => "visit",
+            Self::Recovered { .. } => "recovered",
+            Self::Stay => "stay",
+            Self::Killable => "killable",
         }
     }
 }
@@ -163,6 +182,7 @@ pub(in crate::demo) struct Timeline {
     /// The number of open tabs that have not got the last event.
     waiting: watch::Sender<usize>,
     was_open: AtomicBool,
+    stays: watch::Sender<bool>,
 }
 
 impl Timeline {
@@ -173,6 +193,7 @@ impl Timeline {
             added: watch::Sender::default(),
             waiting: watch::Sender::default(),
             was_open: AtomicBool::new(false),
+            stays: watch::Sender::default(),
         })
     }
 
@@ -233,8 +254,8 @@ impl Timeline {
         });
     }
 
-    /// The run has ended with this report.
-    pub(in crate::demo) fn end(&self, report: &Report, stays: bool) {
+    /// The run has ended with this report. The process waits for `offer` whether it should stay.
+    pub(in crate::demo) fn end(&self, report: &Report, offer: Duration) {
         let at_ms = self.now_ms();
         let verdict = report.verdict();
         self.add(&EventData::End {
@@ -242,14 +263,34 @@ impl Timeline {
             green: report.green,
             verdict,
             rows: report.rows(),
-            stays,
+            exits_at_ms: at_ms + u64::try_from(offer.as_millis()).unwrap_or(0),
         });
     }
 
-    /// The city is open for visitors, without a run before.
-    pub(in crate::demo) fn open(&self, text: &str) {
-        let (at_ms, verdict) = (self.now_ms(), text.to_owned());
-        self.add(&EventData::End { at_ms, green: true, verdict, rows: Vec::new(), stays: true });
+    /// The last partition of a lost node responds again, `gap_ms` after the loss.
+    pub(in crate::demo) fn recovered(&self, gap_ms: u64) {
+        self.add(&EventData::Recovered { gap_ms });
+    }
+
+    /// The visitor has asked the demo to stay after its report.
+    pub(in crate::demo) fn stay(&self) {
+        if !self.stays.send_replace(true) {
+            self.add(&EventData::Stay);
+        }
+    }
+
+    /// Returns a receiver that says whether [`Self::stay`] was called.
+    pub(in crate::demo) fn stays(&self) -> watch::Receiver<bool> {
+        self.stays.subscribe()
+    }
+
+    /// The city is open for visitors.
+    pub(in crate::demo) fn visit(&self, speed: f64, nodes: &[String], text: &str) {
+        self.add(&EventData::Visit { started_at_ms: self.now_ms(), speed, nodes, text });
+    }
+
+    pub(super) fn killable(&self) {
+        self.add(&EventData::Killable);
     }
 
     /// Waits until all open tabs have the last event, but at most two seconds.
@@ -349,7 +390,7 @@ mod tests {
             green: true,
             verdict: "GREEN".into(),
             rows: vec![],
-            stays: false,
+            exits_at_ms: 1,
         };
         timeline.add(&end);
         let (_event, tab) = tab.next().await.unwrap();

@@ -2,7 +2,7 @@
 name: hansom
 
 x-container: &container
-  image: hansom:@VERSION@
+  image: hansom:dev
   pull_policy: never
   read_only: true
   cap_drop: [ALL]
@@ -17,8 +17,16 @@ x-node: &node
   # A node repairs some damage by exiting.
   restart: unless-stopped
   ulimits: { nofile: 65536 }
+  depends_on: { init: { condition: service_completed_successfully } }
 
 services:
+  # Writes the settings and new keys at the first start, and keeps them after that.
+  init:
+    <<: *container
+    build: { context: ., dockerfile: packaging/container/Dockerfile, args: { ORIGIN: source } }
+    command: [init, /etc/hansom, --if-missing, --seeds, "a:7101,b:7101,c:7101"]
+    volumes: ["config:/etc/hansom"]
+
   a:
     <<: *node
     environment: { <<: *links, HANSOM_PEER: "a:7101", HANSOM_HTTP_ADVERTISED: "a:8001" }
