@@ -1,5 +1,6 @@
 # Runs .ci/run, which has all the checks. This file only installs its tools and keeps its cache.
-# It passes actionlint, but has not yet run on GitHub.
+# The job `lint` repeats the fastest checks, so that they report within minutes.
+# The file passes actionlint, but has not yet run on GitHub.
 name: CI
 
 on:
@@ -20,6 +21,18 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  lint:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - run: cargo fmt --all --check
+      - run: .ci/markdown --check
+      - run: cargo lint
+
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 150

@@ -4,61 +4,14 @@
 use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::Refusal;
-use proto::envelope::{Subject, decode_response};
 use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
 use proto::record::notifications::{Device, EmergencyContact};
-use proto::record::people::party::{PIN_COUNT, Pin};
 use proto::record::phone_backup::{Backup, BackupKey};
 use proto::record::{CityId, Trip};
-use proto::rpc::{LastPosition, Push, Request, Rpc, Session};
-use proto::{BookingId, DriverId, GroupId, IncidentId, Scope, TripId, WallMs};
+use proto::rpc::{LastPosition, Push, Session};
+use proto::{BookingId, DriverId, GroupId, IncidentId, TripId, WallMs};
 use std::sync::Arc;
-
-/// Who a request is for, its trace, and its deadline.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Context {
-    /// One id for all requests that one client request causes.
-    pub trace: u128,
-    /// Who the request is for.
-    pub subject: Subject,
-    /// How long the caller waits, in milliseconds.
-    pub deadline_ms: u32,
-    /// The records that the request may be about. The router of the caller's node enforces it.
-    pub scope: Scope,
-}
-
-impl Context {
-    /// Returns the same context with another deadline.
-    pub const fn within_ms(self, deadline_ms: u32) -> Self {
-        Self { deadline_ms, ..self }
-    }
-
-    /// Returns the same context for any record. The caller has checked in another way that the
-    /// request is within the scope.
-    pub const fn unscoped(self) -> Self {
-        Self { scope: Scope::All, ..self }
-    }
-}
-
-/// Sends a request to its owner and returns the response. The request is served here, forwarded or
-/// refused.
-pub trait Router: Send + Sync + 'static {
-    /// Returns the encoded response to a request.
-    fn send(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>>;
-}
-
-impl dyn Router {
-    /// Returns the typed response to a request.
-    pub async fn request<A: Rpc>(
-        &self,
-        request: A,
-        context: Context,
-    ) -> Result<A::Response, Refusal> {
-        let bytes = self.send(request.wrap(), context).await?;
-        decode_response(&bytes)
-    }
-}
 
 /// The client sockets of this node.
 pub trait Sockets: Send + Sync + 'static {
@@ -165,26 +118,6 @@ pub trait Fencing: Send + Sync + 'static {
     /// Returns the check that a command must pass before it is proposed. The check may take the
     /// replacement booking out of the command. `None` if the command cannot concern a stale ride.
     fn check<'a>(&'a self, command: &'a mut Command) -> Option<BoxFuture<'a, Result<(), Refusal>>>;
-}
-
-/// Creates ids. Randomness comes from outside, so that a simulation can replay it.
-pub trait RandomSource: Send + Sync + 'static {
-    /// Returns 64 random bits.
-    fn random(&self) -> u64;
-
-    /// Returns a new secret.
-    fn secret(&self) -> proto::cipher::Secret {
-        let mut bytes = [0; 32];
-        bytes.as_chunks_mut().0.fill_with(|| self.random().to_le_bytes());
-        proto::cipher::Secret(bytes)
-    }
-
-    /// Returns four secret digits, which start a ride or prove a delivery.
-    fn pin(&self) -> Pin {
-        let [a, b, c, d, e, f, g, h, ..] = self.secret().0;
-        let number = u64::from_le_bytes([a, b, c, d, e, f, g, h]) % u64::from(PIN_COUNT);
-        Pin(u16::try_from(number).unwrap_or_default())
-    }
 }
 
 /// Returns when the cluster was last restored from a backup, or recovered with losses.

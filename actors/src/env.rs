@@ -2,7 +2,7 @@
 //! reaches the ledger, the network or another actor.
 
 use crate::counters::Counters;
-use crate::deps::{ClusterLevel, RandomSource, RecoveredAt};
+use crate::deps::{ClusterLevel, RecoveredAt};
 use crate::eta::Estimator;
 use crate::stages::{DispatchPart, Stage, Stages};
 use arc_swap::ArcSwap;
@@ -10,6 +10,7 @@ use domain::policy::rulebook::Rulebook;
 use domain::seeded_bugs::SeededBugs;
 use futures_util::FutureExt;
 use ledger::Pace;
+use proto::random::RandomSource;
 use proto::units::Clock;
 use proto::{BookingId, NodeId, OfferId, RegionId, Scope, Slot, TripId, WallMs};
 use std::collections::BTreeSet;

@@ -21,7 +21,7 @@
 //! dispatch -> driver    Claim, Hold, Release     driver -> dispatch  Assign, OfferEnded
 //! dispatch -> queue     Next                     driver -> supply    UpdateAvailability
 //! trip     -> driver    SetProgress, Release     trip   -> payments  Resume
-//! trip     -> reassign  TripAdvanced             trip   -> dispatch  Recover (the driver cancelled)
+//! trip     -> reassign  TripAdvanced             trip   -> dispatch  Recover (driver cancelled)
 //! ```
 //!
 //! An actor's file shows its messages, its state and `handle`, in that order. Its fields are all that it

@@ -7,6 +7,7 @@ use crate::store::{Store, has_responded};
 use domain::load_shedding::{Overload, Work};
 use domain::matching::dispatch::SEARCH_BACKOFF_MS;
 use ledger::Pace;
+use membership::Membership;
 use parking_lot::{Mutex, MutexGuard};
 use proto::code::{Code, RETRY_AFTER_MS, Refusal};
 use proto::record::command::Idempotency;
@@ -50,7 +51,12 @@ pub(crate) struct LoadShedder {
 
 impl LoadShedder {
     /// Measures until the runtime stops. It must run on the thread for consensus.
-    pub(crate) async fn measure_lag(self: Arc<Self>, threads: Handle, pace: Pace) {
+    pub(crate) async fn measure_lag(
+        self: Arc<Self>,
+        threads: Handle,
+        pace: Pace,
+        membership: Membership,
+    ) {
         let clock = &self.env.clock;
         loop {
             let is_calm = self.overload().mean_us() < LOW_LAG_US;
@@ -64,7 +70,16 @@ impl LoadShedder {
             // a pace apart, so both waits together are one pace on average.
             let pace_us = u64::try_from(pace.interval().as_micros()).unwrap_or(0);
             let waited_us = clock.precise_us().saturating_sub(sent_us).saturating_sub(pace_us);
-            self.overload().record_lag(clock.mono(), waited_us);
+            let view = membership.view();
+            // A node with stuck workers never withdraws its request, but it loses its weight.
+            let peers = view.members().iter().filter(|it| it.id != view.me() && it.weight > 0);
+            let mut overload = self.overload();
+            overload.set_overloaded_peers(
+                peers.filter(|it| it.is_overloaded).count(),
+                view.members().len(),
+            );
+            overload.record_lag(clock.mono(), waited_us);
+            membership.set_overloaded(overload.needs_backpressure());
         }
     }
 

@@ -2,11 +2,10 @@
 //! store the position.
 
 use crate::ITEMS_PER_REQUEST_MAX;
-use crate::deps::{Context, Router};
 use futures_util::future::join_all;
 use ledger::Partitions;
 use membership::Membership;
-use proto::rpc::{GetDriverCells, GetPositions, LastPosition, Rpc};
+use proto::rpc::{Context, GetDriverCells, GetPositions, LastPosition, Router, Rpc};
 use proto::{DriverId, NodeId};
 use std::collections::BTreeMap;
 

@@ -21,7 +21,7 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Sends what the outbox of a rider has on this node's replica.
     pub(crate) fn flush(self: &Arc<Self>, id: RiderId) {
-        let Some(rider) = self.store.applied::<Rider>(Key::Rider(id)) else { return };
+        let Some(rider) = self.store.read_local::<Rider>(Key::Rider(id)) else { return };
         if let Some(rating) = rider.owed {
             let sent = Command::RatingSent { rider: id, trip: rating.trip };
             self.deliver(id, Command::AddRating { rating }, |_| sent);
@@ -34,7 +34,7 @@ impl Outbox {
             let trip = earning.payment.trip();
             // The release creates the hold that this message ends, so it must be first. The trip's
             // actor calls this function again after it.
-            if self.store.applied(Key::Trip(trip)).is_none_or(|trip: Trip| !trip.release_due) {
+            if self.store.read_local(Key::Trip(trip)).is_none_or(|trip: Trip| !trip.release_due) {
                 let sent = Command::EarningSent { rider: id, earning };
                 self.deliver(id, Command::ApplyEarning { earning }, |_| sent);
             }

@@ -3,7 +3,6 @@
 //! A *one-way* request needs no response and may be lost, such as a driver's new availability. A ride
 //! causes about seven. They are batched while the thread has other work, into one message for each node.
 
-use crate::deps::{Context, Router};
 use crate::env::Env;
 use crate::locate::DriverLocator;
 use futures_util::future::join_all;
@@ -13,7 +12,7 @@ use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::envelope::{Route, Subject};
 use proto::record::Trip;
-use proto::rpc::{ActorRequest, GetTrip, LastPosition, OneWay, Request, Rpc};
+use proto::rpc::{ActorRequest, Context, GetTrip, LastPosition, OneWay, Request, Router, Rpc};
 use proto::{DriverId, NodeId, Scope, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;

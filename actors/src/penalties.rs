@@ -30,10 +30,11 @@ pub(crate) fn ban_for_strikes(
 /// Bans the rider of a booking that they have just cancelled, if that was a strike too many.
 pub(crate) fn penalise_rider(env: &Arc<Env>, store: &Arc<Store>, booking: BookingId) {
     // This node has just applied the cancellation.
-    let Some(booking) = store.applied::<Booking>(Key::Booking(booking)) else { return };
-    let Some(rider) = store.applied::<Rider>(Key::Rider(booking.rider)) else { return };
+    let Some(booking) = store.read_local::<Booking>(Key::Booking(booking)) else { return };
+    let Some(rider) = store.read_local::<Rider>(Key::Rider(booking.rider)) else { return };
     let party = Party::Rider(rider.id);
-    let Some(command) = ban_for_strikes(env, party, booking.need.city, rider.strikes) else {
+    let Some(command) = ban_for_strikes(env, party, booking.requirements.city, rider.strikes)
+    else {
         return;
     };
     let store = Arc::clone(store);

@@ -2,8 +2,8 @@
 
 use crate::counters::Counters;
 use crate::deps::{
-    Alarms, CityPredicate, ClusterLevel, Context, Explanations, Fencing, Notifications,
-    RandomSource, RecoveredAt, Router, Sockets, Vault,
+    Alarms, CityPredicate, ClusterLevel, Explanations, Fencing, Notifications, RecoveredAt,
+    Sockets, Vault,
 };
 use crate::dispatch::Dispatcher;
 use crate::dispatch::candidates::Matcher;
@@ -40,8 +40,9 @@ use ledger::{Pace, Partitions, TaskMonitor};
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::code::Refusal;
+use proto::random::RandomSource;
 use proto::record::admin::map::NodeStats;
-use proto::rpc::ActorRequest;
+use proto::rpc::{ActorRequest, Context, Router};
 use proto::units::Clock;
 use proto::{NodeId, RegionId};
 use std::collections::BTreeSet;
@@ -143,7 +144,8 @@ impl Runtime {
         let mut tasks = JoinSet::new();
         tasks.spawn(deps.monitor.must_run("availability", cells.look_up_availability(lookups)));
         spawn_periodic_tasks(&mut tasks, &infra, &handlers);
-        let probe = handlers.shedder.clone().measure_lag(Handle::current(), deps.pace);
+        let probe =
+            handlers.shedder.clone().measure_lag(Handle::current(), deps.pace, deps.membership);
         tasks.spawn_on(deps.monitor.must_run("overload", probe), &deps.control_runtime);
         Self {
             admission: Admission::new(&handlers),
@@ -374,7 +376,8 @@ where
     S: Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
-    let (env, service) = (Arc::clone(env), Arc::clone(service));
+    let env = Arc::clone(env);
+    let service = Arc::clone(service);
     async move {
         while env.catch_panic(name, run(Arc::clone(&service))).await.is_none() {
             tokio::time::sleep(RETRY_DELAY).await;

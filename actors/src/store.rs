@@ -1,4 +1,4 @@
-//! The ledger's interface for the actors: typed commands, typed entities, and one kind of refusal.
+//! The actors' typed interface to the ledger, our replicated store. It encodes commands, decodes records, and converts all errors to [`Refusal`].
 
 use crate::deps::{Fencing, Notifications};
 use crate::env::Env;
@@ -30,13 +30,12 @@ use proto::{BookingId, DriverId, PaymentId, RiderId, Scope, Slot, TripId, WallMs
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
-/// Maximum number of entries in one page, for any request. With 64 offers each they still fit a
-/// frame.
+/// Maximum number of entries in one page, for any request. A full page of bookings with 64 offers each still fits into one RPC frame.
 const PAGE_SIZE_MAX: usize = 50;
-/// Maximum number of surge tables in one response: 720 KB if all are full.
+/// Maximum number of surge tables (a city's supply and demand in one minute) in one response. Together they take at most 720 KB.
 const SURGE_TABLES_MAX: u16 = 8;
 
-/// Converts a refusal of the ledger to one that clients get.
+/// Converts a ledger error to the error that clients get.
 pub fn refusal(refused: Refused) -> Refusal {
     let detail = refused.to_string();
     match refused {
@@ -57,15 +56,16 @@ fn decode_values<T: DeserializeOwned>(page: &[ledger::Pair]) -> Result<Vec<T>, R
     page.iter().map(|(_, value)| codec::decode(value).map_err(malformed)).collect()
 }
 
-/// Decodes a piece of a trail from the archive.
-pub(crate) fn piece((key, piece): ledger::Pair) -> Result<(WallMs, TrailPiece), Refusal> {
+/// Decodes an archived batch of a trip's GPS points.
+pub(crate) fn decode_trail_piece(entry: ledger::Pair) -> Result<(WallMs, TrailPiece), Refusal> {
+    let (key, piece) = entry;
     let Ok(Key::TripTrail(_, at)) = Key::from_bytes(&key) else {
         return Err(malformed("not a piece of a trail"));
     };
     Ok((at, codec::decode(&piece).map_err(malformed)?))
 }
 
-/// Returns a record as this node's replica has applied it, also from the archive.
+/// Reads a live or archived record from the local replica. The result may be stale.
 pub(crate) fn read_applied<T: DeserializeOwned>(
     partitions: &Partitions,
     key: Key,
@@ -74,14 +74,13 @@ pub(crate) fn read_applied<T: DeserializeOwned>(
     bytes.map_err(refusal)?.map(|bytes| codec::decode(&bytes).map_err(malformed)).transpose()
 }
 
-/// The response to an idempotency key, and where it is.
+/// The stored response for an idempotency key, from either the state machine or the archive.
 enum LocatedResponse {
     Live(StoredResponse),
     Archived(StoredResponse),
 }
 
-/// Searches this node's replica for the response to a key. The archive comes second, because the
-/// response may move there at any moment.
+/// Looks up the stored response for an idempotency key in the local replica. The archive is read last, so that a response that is archived between the two reads is still found.
 fn stored_response(
     partitions: &Partitions,
     party: Party,
@@ -101,7 +100,7 @@ pub fn has_responded(partitions: &Partitions, rider: RiderId, key: u64) -> Resul
     Ok(stored_response(partitions, Party::Rider(rider), key)?.is_some())
 }
 
-/// Typed reads and proposals. Async reads are linearizable; [`applied`](Self::applied) reads the local replica.
+/// Typed reads and proposals. Async reads are linearizable; [`Self::read_local`] reads the local replica.
 #[derive(Clone)]
 pub(crate) struct Store {
     pub(crate) env: Arc<Env>,
@@ -112,8 +111,7 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Proposes a command to the partition of its subject. Once it is durable, returns the record
-    /// that it has changed.
+    /// Proposes a command to the partition of the record that it changes. Once the command is committed, returns that record.
     pub(crate) async fn propose<T: TryFrom<Entity, Error = Refusal>>(
         &self,
         idempotency: Option<Idempotency>,
@@ -122,7 +120,7 @@ impl Store {
         self.commit(idempotency, command).await?.try_into()
     }
 
-    /// Like [`propose`](Self::propose), for a command with any kind of outcome.
+    /// Like [`propose`](Self::propose), but returns the record as an [`Entity`] of any type.
     pub(crate) async fn commit(
         &self,
         idempotency: Option<Idempotency>,
@@ -135,25 +133,25 @@ impl Store {
         let group = partitions.group(command.subject().slot());
         let mut proposal = Proposal::new(idempotency, command);
         proposal.secret = proposal.command.may_add_person().then(|| self.env.rng.secret());
-        if let Some(requested) = idempotency {
-            // The position is read first. Whatever is stored later, the state machine still has, or it
-            // knows that it may have lost it.
-            let (mut until, _) = partitions.ledger().applied_until(group).map_err(refusal)?;
+        if let Some(idempotency) = idempotency {
+            // The stored responses for old idempotency keys move to the archive, which the state machine cannot read. So we look the key up here, and tell the state machine up to which log position we have searched. That position is read first, so that the lookup covers every response up to it.
+            let (mut searched_until, _) =
+                partitions.ledger().applied_until(group).map_err(refusal)?;
             let party = self.idempotency_owner(proposal.command.subject())?;
-            let stored = party.map(|party| stored_response(partitions, party, requested.key));
+            let stored = party.map(|party| stored_response(partitions, party, idempotency.key));
             let now = self.env.clock.trusted();
             match stored.transpose()?.flatten() {
                 Some(LocatedResponse::Live(response)) if now.since(response.at) <= RETENTION_MS => {
-                    until = response.position.saturating_sub(1);
+                    searched_until = response.position.saturating_sub(1);
                 }
                 Some(LocatedResponse::Archived(response)) => {
-                    if let Some(outcome) = replay_response(&response, requested, now) {
+                    if let Some(outcome) = replay_response(&response, idempotency, now) {
                         return Ok(outcome?);
                     }
                 }
                 Some(LocatedResponse::Live(_)) | None => {}
             }
-            proposal.searched_until = Some(until);
+            proposal.searched_until = Some(searched_until);
         }
         let bytes = codec::encode(&proposal);
         let committed = partitions.ledger().propose(group, bytes).await.map_err(refusal)?;
@@ -174,8 +172,7 @@ impl Store {
         Ok(outcome?)
     }
 
-    /// Returns the party whose responses include those about a record. `None` if there is no such
-    /// record.
+    /// Returns the rider or driver under whom the idempotency keys for a record are stored. `None` if there is no such record.
     #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
     fn idempotency_owner(&self, subject: Key) -> Result<Option<Party>, Refusal> {
         let partitions = &self.partitions;
@@ -190,8 +187,7 @@ impl Store {
         Ok(rider.map(Party::Rider))
     }
 
-    /// Responds to a command about an archived booking. The response is the one stored under its
-    /// idempotency key, or the result of the command on a copy of the record.
+    /// Handles a command for a booking that is already archived, and so can no longer change. A repeated request gets its stored response. Any other command runs on a temporary copy of the booking.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only rides are archived and changed")]
     async fn respond_from_history(
         &self,
@@ -205,35 +201,34 @@ impl Store {
             _ => return Err(malformed("not a booking")),
         };
         let booking = self.booking(booking).await?;
-        if let Some(requested) = idempotency
-            && let Some(outcome) = self.responded_before(booking.rider, requested).await?
+        if let Some(idempotency) = idempotency
+            && let Some(outcome) = self.previous_response(booking.rider, idempotency).await?
         {
             return Ok(outcome);
         }
         let mut trips = Vec::new();
         for trip in reassign::trips(&booking) {
-            trips.push(self.applied_or(Key::Trip(trip), Code::TripNotFound)?);
+            trips.push(self.read_local_or_refuse(Key::Trip(trip), Code::TripNotFound)?);
         }
         Ok(Machine::respond_from_history(at, booking, trips, command))
     }
 
-    /// Returns the first response to a rider's idempotency key. The state machine would return the
-    /// same if it still had the booking.
-    pub(crate) async fn responded_before(
+    /// Returns the stored response if a rider has used this idempotency key before. It also searches the archive.
+    pub(crate) async fn previous_response(
         &self,
         rider: RiderId,
-        requested: Idempotency,
+        idempotency: Idempotency,
     ) -> Result<Option<Outcome>, Refusal> {
         let at = self.env.clock.trusted();
         let party = Party::Rider(rider);
-        let response = match self.find(party.key(requested.key)).await? {
-            None => read_applied(&self.partitions, party.old_key(requested.key))?,
+        let response = match self.find(party.key(idempotency.key)).await? {
+            None => read_applied(&self.partitions, party.old_key(idempotency.key))?,
             live => live,
         };
-        Ok(response.and_then(|response| replay_response(&response, requested, at)))
+        Ok(response.and_then(|response| replay_response(&response, idempotency, at)))
     }
 
-    /// Returns a page of a partition's live records.
+    /// Returns a page of a partition's live (not yet archived) records.
     pub(crate) async fn list(&self, query: &ListQuery) -> Result<ListPage, Refusal> {
         let partitions = &self.partitions;
         let group = partitions.group(query.slot);
@@ -243,7 +238,7 @@ impl Store {
         listing::page(query, now, records, |key| live.get(&key.to_bytes())).map_err(malformed)
     }
 
-    /// Returns the most urgent jobs of a partition.
+    /// Returns a partition's most urgent bookings, for display to human dispatchers.
     pub(crate) async fn jobs(&self, query: JobQuery) -> Result<JobPage, Refusal> {
         let partitions = &self.partitions;
         let live = partitions.ledger().live(partitions.group(query.slot)).await.map_err(refusal)?;
@@ -260,10 +255,10 @@ impl Store {
         let RiderBookings { rider, before, max } = request;
         let before = before.map(|before| Key::RiderBooking(rider, before).to_bytes());
         let page = self.archived(rider.slot(), Key::of_rider(rider), before, max).await?;
-        self.applied_or::<Rider>(Key::Rider(rider), Code::RiderNotFound)?;
+        self.read_local_or_refuse::<Rider>(Key::Rider(rider), Code::RiderNotFound)?;
         let bookings = page.into_iter().map(|(key, _)| match Key::from_bytes(&key) {
             Ok(Key::RiderBooking(_, id)) => {
-                self.applied_or(Key::Booking(id), Code::BookingNotFound)
+                self.read_local_or_refuse(Key::Booking(id), Code::BookingNotFound)
             }
             Ok(_) | Err(_) => Err(malformed("not an entry of a rider's list")),
         });
@@ -275,7 +270,7 @@ impl Store {
         let DriverTrips { driver, before, max } = request;
         let before = before.map(|(at, trip)| Key::DriverTrip(driver, at, trip).to_bytes());
         let page = self.archived(driver.slot(), Key::of_driver(driver), before, max).await?;
-        self.applied_or::<Driver>(Key::Driver(driver), Code::DriverNotFound)?;
+        self.read_local_or_refuse::<Driver>(Key::Driver(driver), Code::DriverNotFound)?;
         decode_values(&page)
     }
 
@@ -288,7 +283,7 @@ impl Store {
         let before = before.map(|at| Key::Adjustment(driver, at, 0).to_bytes());
         let page =
             self.archived(driver.slot(), Key::adjustments_prefix(driver), before, max).await?;
-        self.applied_or::<Driver>(Key::Driver(driver), Code::DriverNotFound)?;
+        self.read_local_or_refuse::<Driver>(Key::Driver(driver), Code::DriverNotFound)?;
         decode_values(&page)
     }
 
@@ -302,7 +297,7 @@ impl Store {
         decode_values(&self.archived(rider.slot(), Key::wallet_prefix(rider), before, max).await?)
     }
 
-    /// Returns surge tables of a city, newest first.
+    /// Returns a city's surge tables (its supply and demand in each minute), newest first.
     pub(crate) async fn surge_tables(
         &self,
         request: GetSurgeTables,
@@ -327,7 +322,7 @@ impl Store {
         page.await.map_err(refusal)
     }
 
-    /// Proposes a command for a payment. A payment that is settled by now is returned as it is.
+    /// Proposes a command for a payment. If the payment has been completed and archived meanwhile, returns it unchanged.
     pub(crate) async fn propose_payment(
         &self,
         payment: PaymentId,
@@ -340,14 +335,15 @@ impl Store {
         }
     }
 
-    /// Returns the accounts of a partition.
+    /// Returns the bookkeeping accounts within `scope`, summed over the partition that contains `slot`.
     pub(crate) async fn accounts(&self, slot: Slot, scope: Scope) -> Result<Accounts, Refusal> {
         let partitions = &self.partitions;
         let live = partitions.ledger().live(partitions.group(slot)).await.map_err(refusal)?;
         let first = Key::accounts_prefix();
         let mut all = Accounts::default();
-        let own = live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
-        for (key, value) in own {
+        let entries =
+            live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
+        for (key, value) in entries {
             if scope.owns(Key::from_bytes(key).map_err(malformed)?.slot()) {
                 accounts::merge(&mut all, &codec::decode(value).map_err(malformed)?);
             }
@@ -359,16 +355,13 @@ impl Store {
         self.find(key).await?.ok_or_else(|| missing.into())
     }
 
-    /// Returns a record as this node's replica has applied it, without a quorum. The record may be
-    /// older than what was acknowledged, but never older than an event that the caller has read
-    /// here before.
-    pub(crate) fn applied<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+    /// Reads a record from the local replica, without a quorum. The record may be stale, but it reflects every event that the caller has already read on this node.
+    pub(crate) fn read_local<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
         read_applied(&self.partitions, key).ok()?
     }
 
-    /// Like `applied`, but refuses with `missing` if there is no such record. Call it right after a linearizable
-    /// read of the same partition. That read's barrier then covers this one too.
-    pub(crate) fn applied_or<T: DeserializeOwned>(
+    /// Like [`Self::read_local`], but fails with `missing` if there is no such record. Call it right after a linearizable read of the same partition, which ensures that the local replica is up to date.
+    pub(crate) fn read_local_or_refuse<T: DeserializeOwned>(
         &self,
         key: Key,
         missing: Code,
@@ -376,10 +369,9 @@ impl Store {
         read_applied(&self.partitions, key)?.ok_or_else(|| missing.into())
     }
 
-    /// Like `applied`, but only if this node leads the record's partition. Its replica then has all that was
-    /// acknowledged, unless it has lost the lead and has not noticed yet.
+    /// Like [`Self::read_local`], but returns `None` unless this node leads the record's partition. The record is stale only if this node has lost the leadership without noticing yet.
     pub(crate) fn applied_as_leader<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
-        (self.partitions.leader(key.slot()) == Some(self.env.node)).then(|| self.applied(key))?
+        (self.partitions.leader(key.slot()) == Some(self.env.node)).then(|| self.read_local(key))?
     }
 
     async fn find<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>, Refusal> {
@@ -414,7 +406,7 @@ impl Store {
         self.find(Key::Refunds(payment)).await
     }
 
-    /// Returns a party's contact details. The ledger knows no sockets, so `is_connected` is false.
+    /// Returns the contact details of a rider or driver. `is_connected` is always false, because connections are not stored in the ledger.
     pub(crate) async fn contacts(&self, party: Party) -> Result<RecipientDetails, Refusal> {
         let Profile { phone, locale, .. } = match party {
             Party::Rider(rider) => self.rider(rider).await?.profile,

@@ -35,7 +35,7 @@ async fn main() -> ExitCode {
 /// Takes a ride from registration to receipt. The client retries each call with the same
 /// idempotency key, and learns the other nodes from the one at `address`.
 pub(crate) async fn take_ride(address: String) -> Result<(), Box<dyn Error>> {
-    // Idempotency keys are derived from this number, so each client needs its own.
+    // Idempotency keys are derived from this number, so each client needs a different seed.
     let random_seed = SysRng.try_next_u64()?;
     let clock = Arc::new(SystemClock::new());
     let client = Client::new(Config::new(vec![address], random_seed.into()), clock.clone())?;
@@ -51,7 +51,7 @@ pub(crate) async fn take_ride(address: String) -> Result<(), Box<dyn Error>> {
     let booking = client.book(rider, &NewBooking::sedan(pickup, destination)).await?.booking_id;
     println!("booked {booking}");
 
-    // Only a driver with a recent position gets offers. An app receives them on its WebSocket.
+    // Only a driver with a recent position gets offers. This example polls for offers; a real app receives them on its WebSocket.
     let offer = loop {
         client.ping(driver, Fix::at(pickup, clock.wall())).await?;
         if let Some(offer) = client.offers(driver).await?.offers.pop() {

@@ -13,7 +13,7 @@
 //! | all others | | unknown |
 //!
 //! What clients can cause at a service has a budget, which its caller checks with a
-//! `domain::quota::FairRate` or `FairPool` before the call.
+//! `proto::quota::FairRate` or `FairPool` before the call.
 
 use reqwest::header::{DATE, HeaderMap, HeaderName, RETRY_AFTER};
 use reqwest::{Certificate, Client, ClientBuilder, RequestBuilder, Url, redirect};
@@ -48,7 +48,7 @@ pub struct Response {
     pub json: Value,
     /// True if the body is a web page, as proxies and login portals send.
     pub is_html: bool,
-    /// How long the service wants no repeat.
+    /// The value of the `Retry-After` header.
     pub retry_after: Option<Duration>,
 }
 

@@ -10,10 +10,9 @@
 
 pub mod events;
 pub mod http_client;
-pub mod limiter;
 pub mod map;
 pub mod notifications;
 pub mod payments;
 pub mod secret;
 pub mod sos;
-pub mod stream;
+mod stream;

@@ -4,7 +4,7 @@
 
 use crate::http_client::{ServiceClient, builder};
 use api::{FoundPlace, LatLng, PlaceKind};
-use domain::quota::{FairPool, Holder};
+use proto::quota::{FairPool, Holder};
 use reqwest::{Client, Url};
 use serde_json::Value;
 use std::time::Duration;
@@ -80,7 +80,8 @@ fn place(feature: &Value, is_number_first: bool) -> Option<(FoundPlace, Vec<Stri
         None => (PlaceKind::Address, house?, town),
     };
     let facts = feature["properties"].as_object()?.values().filter_map(Value::as_str);
-    let (address, unmatched) = (String::new(), Vec::new());
+    let address = String::new();
+    let unmatched = Vec::new();
     let place = FoundPlace { kind, name, detail, address, at, approximate: false, unmatched };
     Some((place, facts.map(str::to_owned).collect()))
 }

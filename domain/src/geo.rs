@@ -305,7 +305,9 @@ impl CellShape {
 }
 
 /// Returns the line through two points, in the form of [`CellShape::edges`].
-fn line_through((a_north, a_east): (f64, f64), (b_north, b_east): (f64, f64)) -> (f64, f64) {
+fn line_through(a: (f64, f64), b: (f64, f64)) -> (f64, f64) {
+    let (a_north, a_east) = a;
+    let (b_north, b_east) = b;
     let area = a_north * b_east - a_east * b_north;
     ((b_east - a_east) / area, (a_north - b_north) / area)
 }

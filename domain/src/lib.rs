@@ -24,8 +24,7 @@
 //!   [`regions`]: how the copies of a person in several regions are merged.
 //! * [`admin`]: lists of records for operators, and what the live map shows.
 //! * [`policy`]: the settings of all of these, where each city is, and which rides it serves.
-//! * [`load_shedding`]: what an overloaded node delays or refuses. [`quota`]: how tenants and people
-//!   share a limited resource.
+//! * [`load_shedding`]: what an overloaded node delays or refuses.
 //! * [`seeded_bugs`]: bugs that a test build has on purpose, to prove that the checkers find them.
 //!
 //! The **actors** are in the crate `actors`. They
@@ -45,7 +44,6 @@ pub mod phone_backup;
 pub mod policy;
 pub mod positions;
 pub mod pricing;
-pub mod quota;
 pub mod regions;
 pub mod rides;
 pub mod seeded_bugs;

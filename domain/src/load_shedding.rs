@@ -26,6 +26,12 @@ const OVERLOAD_LAG_US: u64 = 20_000;
 /// With a longer mean wait than this, new rides get a driver too late, in microseconds. Finding a
 /// driver takes the claim window and some eight waits.
 const SEVERE_LAG_US: u64 = 50_000;
+/// From this lasting mean wait on, in microseconds, a node asks its peers to refuse bookings too.
+/// Their rides need its cells, drivers and sockets, so its own refusals may not be enough.
+const BACKPRESSURE_LAG_US: u64 = 100_000;
+/// A node follows that request if at least one in this many members makes it. In a large cluster,
+/// most rides do without any one node.
+const BACKPRESSURE_ONE_IN: usize = 5;
 /// A single window shows lasting overload if its waits add up to this without the longest, in
 /// microseconds.
 const SUSTAINED_LAG_US: u64 = 500_000;
@@ -128,6 +134,8 @@ pub struct Overload {
     saturated_ms: u64,
     /// The calm time that must still pass until positions are no longer shed, in milliseconds.
     positions_shed_ms: u64,
+    needs_backpressure: bool,
+    has_overloaded_peers: bool,
 }
 
 impl Default for Overload {
@@ -145,6 +153,8 @@ impl Default for Overload {
             new_bookings: BookingLimit::default(),
             saturated_ms: 0,
             positions_shed_ms: 0,
+            needs_backpressure: false,
+            has_overloaded_peers: false,
         }
     }
 }
@@ -158,6 +168,16 @@ impl Overload {
     /// Returns true if riders should get their car's position less often.
     pub const fn sheds_positions(&self) -> bool {
         self.positions_shed_ms > 0
+    }
+
+    /// Returns true if this node asks its peers to admit fewer bookings.
+    pub const fn needs_backpressure(&self) -> bool {
+        self.needs_backpressure
+    }
+
+    /// Records how many of the cluster's `members` ask this node to admit fewer bookings.
+    pub const fn set_overloaded_peers(&mut self, overloaded: usize, members: usize) {
+        self.has_overloaded_peers = overloaded > 0 && overloaded * BACKPRESSURE_ONE_IN >= members;
     }
 
     /// Returns true if some reads may be refused.
@@ -208,7 +228,13 @@ impl Overload {
                 _ => (self.repeat_rate + REPEAT_RATE_INCREASE).min(REPEAT_RATE_MAX),
             };
         }
-        self.new_bookings.adapt(self.mean_us, stays_behind, counted_ms);
+        self.needs_backpressure = self.mean_us.min(previous_mean_us) > BACKPRESSURE_LAG_US
+            || self.needs_backpressure && self.is_far_behind();
+        if self.has_overloaded_peers {
+            self.new_bookings.adapt(self.mean_us.max(BACKPRESSURE_LAG_US), true, counted_ms);
+        } else {
+            self.new_bookings.adapt(self.mean_us, stays_behind, counted_ms);
+        }
         let is_saturated = self.mean_us > OVERLOAD_LAG_US && self.reads.is_at_minimum();
         self.saturated_ms = if is_saturated { self.saturated_ms + counted_ms } else { 0 };
         if self.saturated_ms >= SHED_POSITIONS_AFTER_MS {
@@ -347,6 +373,22 @@ mod tests {
         assert_eq!(admitted, 10);
         node.overload.end_booking();
         assert!(try_book(&mut node.overload, node.now));
+    }
+
+    #[test]
+    fn a_calm_node_limits_bookings_while_a_fifth_of_the_cluster_is_overloaded() {
+        let mut busy = Node::default();
+        for (lag_us, asks) in [(300_000, false), (300_000, true), (60_000, true), (40_000, false)] {
+            busy.windows(1, lag_us);
+            assert_eq!(busy.overload.needs_backpressure(), asks, "{lag_us}");
+        }
+        let mut calm = Node::default();
+        for (overloaded, members, is_limited) in [(1, 6, false), (1, 3, true), (0, 3, false)] {
+            calm.overload.set_overloaded_peers(overloaded, members);
+            calm.run(11_000, 0);
+            assert_eq!(calm.overload.limits_bookings(), is_limited, "{overloaded} of {members}");
+            assert!(!calm.overload.needs_backpressure() && !calm.overload.limits_reads());
+        }
     }
 
     #[test]

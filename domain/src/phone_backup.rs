@@ -1,8 +1,6 @@
-//! Trips on drivers' phones: what the region does in an exchange with a phone, and which version of
-//! a trip wins. If a region loses its disks, another one takes the trips back from the phones.
+//! Each driver's phone keeps a backup of its trips, from which another region can restore them after an outage. This module decides how a region and a phone synchronise, and which version of a trip wins. The phone is a key-value store: a key names a trip and its version, and the value is the encrypted copy.
 //!
-//! The leader of the driver's partition considers the trips whose keys the phone sends, and the
-//! trips that the driver is bound to here. [`decide`] returns the next step for one of them:
+//! The leader of the driver's partition checks each trip whose keys the phone sends, and each trip for which the driver is reserved here. [`decide`] returns the next [`Step`] for one trip:
 //!
 //! | the phone has | region: under way | region: over | region: unknown |
 //! |---|---|---|---|
@@ -19,14 +17,11 @@
 //! | a version with a step or edit that is unknown here | restore | restore |
 //! | neither | store | give up |
 //!
-//! An unknown trip that is too old to come back is given up at once. So a leftover copy, which may
-//! not even open any more, neither binds the driver nor stays on the phone.
+//! If an unknown trip is too old to restore, the region gives up at once: it releases the driver, and the phone deletes the copy. The region skips `get`, because it may no longer be able to decrypt the values.
 //!
 //! # Versions
 //!
-//! [`join`] is the maximum of a total order, so neither order nor repetition changes its result.
-//! Each step makes a trip longer, so a version loses against all that follow from it. A region
-//! never returns to fewer steps. So a region and the number of its step name one step for ever.
+//! [`join`] picks the maximum of a total order, so merging is commutative and idempotent. Each trip step appends a transition, so a version loses against all its descendants. A region never goes back to a version with fewer steps, so a region id and a sequence number identify a step uniquely.
 //!
 //! An *edit* changes a ride without a step, as a new price or note does. It ranks below all steps. So if two regions
 //! have the same trip, and one takes a step while the other makes an edit, the edit is lost.
@@ -40,15 +35,15 @@ use proto::record::{Booking, BookingState, Driver, OfferState, Rider, Trip};
 use proto::{TripId, WallMs, codec};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// How long after its assignment a trip can come back from a phone, in milliseconds: 24 hours.
+/// How long after its assignment a trip can be restored from the driver's phone, in milliseconds: 24 hours.
 pub const RESTORABLE_MS: u64 = 24 * 60 * 60 * 1_000;
-/// More than the clocks of two nodes can differ, in milliseconds: an hour.
+/// An upper bound on the clock skew between two nodes, in milliseconds: an hour.
 const CLOCK_SKEW_MAX_MS: u64 = 60 * 60 * 1_000;
 
 /// What the region knows of a trip, in its state or in its archive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RegionTrip {
-    /// Nothing.
+    /// The region has no record of the trip.
     Unknown,
     /// The trip is under way, at this version.
     UnderWay(Version),
@@ -56,55 +51,52 @@ pub enum RegionTrip {
     Over(Version),
 }
 
-/// What the phone has said. Keys of other trips are skipped.
+/// The keys and values that a phone has sent. [`decide`] ignores those of other trips.
 #[derive(Debug, Clone, Copy)]
-pub struct OnPhone<'a> {
-    /// The keys of trips under way. A phone skips a trip whose end it has, also if it still has
-    /// earlier versions. Otherwise a region at an earlier version would let the trip go on.
+pub struct PhoneReport<'a> {
+    /// The keys of trips under way. Once a phone knows that a trip has ended, it omits all keys of that trip. Otherwise a region with an older version could find its own key here, and let the trip go on.
     pub keys: &'a [BackupKey],
     /// The keys of the values that the phone has sent. `None` if the trip's values were not
     /// requested yet.
     pub values: Option<&'a [BackupKey]>,
 }
 
-/// The next step for a trip.
+/// The next action that synchronises a trip between the region and the driver's phone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// The phone has what it needs.
+    /// The phone is up to date.
     Nothing,
-    /// The phone sends all values of the trip.
+    /// The phone sends all its copies of the trip.
     Get,
     /// The phone stores the region's version, and then deletes these keys.
     Store {
-        /// Other versions.
+        /// The phone's other versions of the trip.
         delete: Vec<BackupKey>,
     },
     /// The phone stores how the trip has ended, and then deletes these keys.
     Finish {
-        /// Versions from before the end.
+        /// Versions from before the trip ended.
         delete: Vec<BackupKey>,
     },
-    /// The region takes the trip back, or joins both versions. After that, call [`decide`] with an
-    /// empty list of values. If the region's version has won, it would otherwise decide the same.
+    /// The region restores the trip, or merges both versions. Afterwards, call [`decide`] with an empty list of values. With the same values, it would return `Restore` for ever if the region's version has won.
     Restore {
-        /// The key of the value.
+        /// The key of the copy to restore.
         from: BackupKey,
     },
-    /// The region ends the trip as another one has ended it.
+    /// Another region has ended the trip, so this region ends its own copy.
     Settle {
-        /// The key of the value.
+        /// The key of the copy that records the trip's end.
         from: BackupKey,
     },
-    /// Nobody has the trip under way. If the driver is bound to it, the region releases them. If
-    /// they are bound to another trip, that one goes on.
+    /// The trip cannot be restored. If the driver is reserved for it, the region releases them. Their other trips go on.
     GiveUp {
         /// Versions that nobody needs any more.
         delete: Vec<BackupKey>,
     },
 }
 
-/// Returns the next step for a trip: see the tables above.
-pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &RegionTrip, now: WallMs) -> Step {
+/// Compares the phone's and the region's versions of a trip, and returns the next action to synchronise them. See the module's tables.
+pub fn decide(trip: TripId, phone: PhoneReport<'_>, known: &RegionTrip, now: WallMs) -> Step {
     let of_trip = |key: &&BackupKey| key.trip == trip;
     let sent: Vec<&BackupKey> = phone.values.into_iter().flatten().filter(of_trip).collect();
     let all = phone.keys.iter().filter(of_trip).chain(sent.iter().copied());
@@ -121,16 +113,16 @@ pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &RegionTrip, now: WallMs)
         RegionTrip::Over(_) if live.is_empty() => Step::Nothing,
         RegionTrip::Over(_) => Step::Finish { delete: others(None) },
         RegionTrip::UnderWay(ours) => {
-            let is_news = |key: &BackupKey| !key.over && !ours.has(&key.version);
+            let is_unseen = |key: &BackupKey| !key.over && !ours.has(&key.version);
             let needs_copies =
-                live.is_empty() || !ended.is_empty() || live.iter().any(|key| is_news(key));
+                live.is_empty() || !ended.is_empty() || live.iter().any(|key| is_unseen(key));
             if needs_copies && phone.values.is_none() {
                 return Step::Get;
             }
             if let Some(from) = latest(&|key| key.over) {
                 return Step::Settle { from };
             }
-            if let Some(from) = latest(&is_news) {
+            if let Some(from) = latest(&is_unseen) {
                 return Step::Restore { from };
             }
             let delete = others(Some(ours));
@@ -149,7 +141,7 @@ pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &RegionTrip, now: WallMs)
     }
 }
 
-/// The version that wins a join.
+/// Which of two versions of a trip is kept when they are merged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Winner {
     /// The region's version.
@@ -158,8 +150,7 @@ pub enum Winner {
     Theirs,
 }
 
-/// Returns which version of a trip under way wins: the one with more steps, then the one with the
-/// later state, then the one whose steps have the greater encoding, and then the one with the later edit.
+/// Returns which version of a trip under way wins. The version with more transitions wins. Ties are broken by the state, then by the transitions' encoded bytes, and then by the last edit.
 pub fn join(ours: &Trip, theirs: &Trip) -> Winner {
     let rank = |trip: &Trip| {
         (trip.transitions.len(), trip.state, codec::encode(&trip.transitions), trip.last_edit)
@@ -167,8 +158,7 @@ pub fn join(ours: &Trip, theirs: &Trip) -> Winner {
     if rank(theirs) > rank(ours) { Winner::Theirs } else { Winner::Ours }
 }
 
-/// Replaces a trip with the version that has won a join. What only this region knows stays: its meters, the wrong
-/// codes that it has counted, and who collects the fare here.
+/// Replaces a trip with the phone's version, after that has won in [`join`]. Keeps what only this region knows: the measured distances, the counts of wrong PINs, and who collects the fare here.
 pub fn adopt(ours: &mut Trip, theirs: Trip) {
     let old = std::mem::replace(ours, theirs);
     ours.quote.is_accepted &= old.quote.is_accepted || ours.collection == old.collection;
@@ -181,8 +171,7 @@ pub fn adopt(ours: &mut Trip, theirs: Trip) {
     }
 }
 
-/// Returns true if a rider can't go on with a trip that a phone brings back. It is too old, or one
-/// of the rider's other trips is later or the same.
+/// Returns true if it is too late to restore a trip: the trip is too old, or the rider has already had this trip or a later one. `others` are the rider's known trips.
 pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: WallMs) -> bool {
     // Ids of different regions do not sort by time.
     let creation = |trip: TripId| (trip.created_at(), trip);
@@ -190,8 +179,7 @@ pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: 
         || others.any(|other| creation(other) >= creation(trip))
 }
 
-/// Returns what a phone stores of a trip's rider, booking and trip. Money and ratings belong to
-/// the region, and the phone has the trail itself. A copy is the same whichever region makes it.
+/// Returns the rider, booking and trip as a phone stores them. It leaves out money and unsent ratings, which stay in the region, and measured distances, because the phone records the positions itself. All regions make the same copy.
 pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
     let rider = Rider {
         active: None,
@@ -211,7 +199,7 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
     RideCopy { rider, booking, trip }
 }
 
-/// Returns the content of a phone's copy. `None` if the trip is under way, and its driver is not known.
+/// Returns the backup that a phone stores for a ride. A trip under way needs `driver`, and yields `None` without it.
 pub fn value(ride: RideCopy, driver: Option<Driver>) -> Option<Backup> {
     if ride.trip.state.is_over() {
         return Some(Backup::Over(ended(&ride.trip)));
@@ -219,7 +207,7 @@ pub fn value(ride: RideCopy, driver: Option<Driver>) -> Option<Backup> {
     Some(Backup::UnderWay { driver: Box::new(driver_copy(driver?)), ride: Box::new(ride) })
 }
 
-/// Returns what a phone stores of its driver.
+/// Returns the part of a driver's record that is backed up on their phone.
 pub fn driver_copy(driver: Driver) -> Driver {
     Driver {
         jobs: Vec::new(),
@@ -234,7 +222,7 @@ pub fn driver_copy(driver: Driver) -> Driver {
     }
 }
 
-/// Returns true if a copy has one ride under way, whose records name each other.
+/// Returns true if the copy's trip is under way, and its rider, booking and trip refer to each other.
 pub fn is_consistent(copy: &RideCopy) -> bool {
     let RideCopy { rider, booking, trip } = copy;
     let Trip { id, offer, driver, .. } = *trip;
@@ -263,7 +251,7 @@ mod tests {
     fn step(listed: &str, sent: Option<&str>, known: &str) -> Step {
         let listed = keys(listed);
         let sent = sent.map(keys);
-        let phone = OnPhone { keys: &listed, values: sent.as_deref() };
+        let phone = PhoneReport { keys: &listed, values: sent.as_deref() };
         let known = match keys(known).pop() {
             None => RegionTrip::Unknown,
             Some(BackupKey { version, over: true, .. }) => RegionTrip::Over(version),
@@ -285,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_phone_gets_what_it_lacks() {
+    fn outdated_phone_receives_the_current_version() {
         assert_eq!(step("1.2", None, "1.2"), Step::Nothing);
         assert_eq!(step("1.1", None, "1.2"), store("1.1"));
         assert_eq!(step("1.1 1.2", None, "1.2"), store("1.1"), "it stopped before the deletion");
@@ -297,19 +285,19 @@ mod tests {
     }
 
     #[test]
-    fn a_region_gets_what_it_lacks() {
+    fn region_restores_versions_that_only_the_phone_has() {
         assert_eq!(step("1.3", None, ""), Step::Get);
         assert_eq!(step("1.3", Some("1.3"), ""), restore("1.3"));
         assert_eq!(step("1.2 1.3", Some("1.2 1.3"), ""), restore("1.3"));
         assert_eq!(step("1.1-2.3", None, "1.2"), Step::Get);
         assert_eq!(step("1.1-2.3", Some("1.1-2.3"), "1.2"), restore("1.1-2.3"));
-        // The region has joined both versions.
+        // The region has merged both versions.
         assert_eq!(step("1.1-2.3", Some(""), "1.1-2.3"), Step::Nothing);
         assert_eq!(step("1.1-2.3", Some(""), "1.4"), store("1.1-2.3"));
     }
 
     #[test]
-    fn an_edit_is_news_until_the_next_step() {
+    fn edit_counts_as_newer_until_the_next_trip_step() {
         assert_eq!(step("1.3", None, "1.3~7.1"), store("1.3"));
         assert_eq!(step("1.3~7.1", None, "1.3"), Step::Get);
         assert_eq!(step("1.3~7.1 1.3~10.1", Some("1.3~10.1 1.3~7.1"), "1.3"), restore("1.3~10.1"));
@@ -317,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_region_hears_of_ends_and_of_lost_phones() {
+    fn handles_trips_that_ended_elsewhere_or_are_missing_on_the_phone() {
         let settle = Step::Settle { from: keys("1.3-2.4+over").remove(0) };
         assert_eq!(step("", None, "1.3"), Step::Get);
         assert_eq!(step("", Some("1.3-2.4+over"), "1.3"), settle);
@@ -325,7 +313,7 @@ mod tests {
         assert_eq!(step("", Some(""), "1.3"), store(""), "a new phone");
         assert_eq!(step("", Some("1.2"), "1.3"), store("1.2"));
         assert_eq!(step("", Some("1.3-2.4"), "1.3"), restore("1.3-2.4"));
-        // The leader stopped after it had bound the driver.
+        // The leader stopped after it had reserved the driver.
         assert_eq!(step("", None, ""), Step::Get);
         assert_eq!(step("", Some(""), ""), give_up(""));
         assert_eq!(step("", Some("1.4+over"), ""), give_up(""));
@@ -334,27 +322,27 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_is_too_old_leaves_the_phone_and_binds_nobody() {
+    fn expired_copy_is_deleted_without_being_restored() {
         let trip: TripId = TRIP.parse().unwrap();
         let old = keys("1.2 1.3");
         let after = |ms| {
-            decide(trip, OnPhone { keys: &old, values: None }, &RegionTrip::Unknown, WallMs(ms))
+            decide(trip, PhoneReport { keys: &old, values: None }, &RegionTrip::Unknown, WallMs(ms))
         };
-        // Until then, the state machine decides, because it has the time of the log.
+        // Within the margin for clock skew, the copy is still fetched, and the state machine judges its age by the log's time.
         assert_eq!(after(RESTORABLE_MS + CLOCK_SKEW_MAX_MS), Step::Get);
         assert_eq!(after(RESTORABLE_MS + CLOCK_SKEW_MAX_MS + 1), give_up("1.2 1.3"));
     }
 
     #[test]
-    fn keys_of_other_trips_do_not_count() {
+    fn keys_of_other_trips_are_ignored() {
         let other = keys("1.3");
-        let phone = OnPhone { keys: &other, values: Some(&other) };
+        let phone = PhoneReport { keys: &other, values: Some(&other) };
         let trip = TripId::from_raw(7);
         assert_eq!(decide(trip, phone, &RegionTrip::Unknown, WallMs(0)), give_up(""));
     }
 
     #[test]
-    fn the_time_of_an_id_decides_which_trip_is_later() {
+    fn a_trip_is_outdated_after_a_day_or_by_a_newer_trip_from_any_region() {
         let trip = |region: u16, ms| {
             let region = proto::RegionId::new(region).unwrap();
             TripId::generate(proto::Slot(1), WallMs(ms), 0).made_in(region)

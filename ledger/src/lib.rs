@@ -21,7 +21,7 @@
 //! # Storage
 //!
 //! The votes and entries of all groups are in one write-ahead log. Snapshots and segments of
-//! archived history are in a second store. Both are [`LogStore`]s, inside an [`Encrypted`]. An index in [`SledPages`] finds
+//! archived history are in a second store. Both are [`LogStore`]s, inside an [`Encrypted`]. A [`SledIndex`] finds
 //! the archived records, and is rebuilt if it is lost. [`MemoryDisk`] is a disk for simulations
 //! that loses unsynced writes. A directory belongs to one node. Damage is an error
 //! when the store is opened, with group and key. Nothing is skipped. A damaged segment of history is
@@ -48,7 +48,8 @@ pub use partitions::Partitions;
 pub use peers::{FRAME_BYTES_MAX, Lane, Peers, Receive, Unreachable};
 pub use replicated::Replicated;
 pub use store::{
-    Batch, CappedStore, DirectoryError, DiskId, Encrypted, KeyId, KeysInUse, LogStore, MemoryDisk,
-    MemoryPages, MemoryStore, Pages, Pair, SledPages, StorageKeys, Store, StoreError, StoreReader,
+    Batch, CappedStore, DirectoryError, DiskId, Encrypted, IndexStore, KeyId, KeysInUse, LogStore,
+    MemoryDisk, MemoryIndex, MemoryStore, Pair, SledIndex, StorageKeys, Store, StoreError,
+    StoreReader,
 };
 pub use task_monitor::{TaskMonitor, restart_on_panic};

@@ -1,15 +1,14 @@
-//! The pace of a node: the least time between two rounds of its threads.
+//! Adaptive batching. A busy node's threads work in rounds, and the *pace* is the minimum interval between two rounds.
 //!
 //! Waking a thread, a system call, a sync and a cold cache cost nearly the same for one command as for fifty. So a
 //! node that is short of CPU lets work collect for some milliseconds. Network cards do the same with their
 //! interrupts (adaptive interrupt coalescing), and databases with their logs (group commit).
 //!
-//! The pace is the smaller of two times:
+//! The pace is the smaller of two intervals:
 //!
 //! * The *needed* pace grows while the node's threads wait for a core, and shrinks while they do not (an integral
 //!   controller). Where that wait is not measured, as in a simulation, it stays at the maximum.
-//! * The *useful* pace follows the work that rounds make cheaper: log entries, and positions on drivers' sockets.
-//!   So a quiet node has no pace even on a crowded machine. Gateways cause none, because they send batches.
+//! * The *useful* pace grows with the load that batching makes cheaper: log entries, and positions from drivers' WebSockets. So a quiet node does not wait, even on a busy machine. Positions from gateways do not count, because they already arrive in batches.
 //!
 //! A pace delays work, and never reorders it.
 
@@ -17,23 +16,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Up to this many log entries a second no pace is useful. On three nodes, that is 13 rides a second.
+/// The load, in log entries a second, up to which a node works without a batching delay. On three nodes, that is 13 rides a second.
 const QUIET_PER_S: u32 = 150;
-/// From this many log entries a second on, the maximum is useful. The useful pace grows evenly in between.
+/// The load, in log entries a second, that allows the maximum batching delay. The allowed delay grows linearly from [`QUIET_PER_S`] to this rate.
 const BUSY_PER_S: u32 = 400;
-/// This many sockets, each with a position a second, count as one log entry a second.
+/// How many drivers' WebSockets count as the same load as one log entry a second. Each socket sends one position a second.
 const SOCKETS_PER_ENTRY: u32 = 2;
-/// The rate is a moving average over about this time, in milliseconds. A short burst causes no pace.
+/// The rate of log entries is a moving average over about this many milliseconds, so that a short burst does not start batching.
 const AVERAGING_WINDOW_MS: u64 = 1_000;
-/// The needed pace never falls below this, in microseconds. Shorter rounds collect too little to pay for their sleep.
+/// The batching interval of a busy node with CPU to spare, in microseconds. A shorter interval collects too little work to be worth the sleep.
 const NEEDED_MIN_US: u64 = 6_000;
-/// The share of their time that threads may wait for a core before the needed pace grows, in percent.
+/// The share of their time that threads may wait for a CPU core before the batching interval grows, in percent.
 const CPU_WAIT_TARGET_PCT: u64 = 20;
-/// The needed pace changes by the wait above or below the target, divided by this. A thread that waits
-/// for 40 % of a second adds 10 ms.
+/// Each measurement of CPU wait changes the batching interval by (wait - target) / this divisor. A thread that waits for 40 % of a second adds 10 ms.
 const GAIN_DIVISOR: u64 = 20;
 
-/// The pace of one node. Clones share the same value. The default is always 0.
+/// A node's adaptive batching interval. Clones share the same value. `Pace::default()` always has the interval 0.
 #[derive(Debug, Clone, Default)]
 pub struct Pace(Arc<PaceState>);
 
@@ -46,16 +44,16 @@ struct PaceState {
 }
 
 impl Pace {
-    /// The usual maximum, in milliseconds. A command waits for four to five paces.
+    /// The default for the longest batching interval, in milliseconds. A command is batched four or five times on its way, so its latency grows by that many intervals.
     pub const DEFAULT_MAX_MS: u8 = 20;
 
-    /// Creates a pace that grows to `max_ms` milliseconds on a busy node that is short of CPU.
+    /// Creates a batching interval that grows to `max_ms` milliseconds on a busy node that is short of CPU.
     pub fn with_max_ms(max_ms: u8) -> Self {
         let max_us = u64::from(max_ms) * 1_000;
         Self(Arc::new(PaceState { max_us, needed_us: max_us.into(), ..PaceState::default() }))
     }
 
-    /// Returns the current pace.
+    /// Returns the current minimum time between two batches.
     pub fn interval(&self) -> Duration {
         let PaceState { max_us, needed_us, entries_per_s, open_sockets } = &*self.0;
         let rate = entries_per_s.load(Ordering::Relaxed)
@@ -65,9 +63,9 @@ impl Pace {
         Duration::from_micros(useful_us.min(needed_us.load(Ordering::Relaxed)))
     }
 
-    /// Records that a thread was ready but had no core for `waited_us` of the last `lasted_us` microseconds.
-    pub fn record_cpu_wait(&self, waited_us: u64, lasted_us: u64) {
-        let target_us = lasted_us * CPU_WAIT_TARGET_PCT / 100;
+    /// Records that a thread was ready but had no core for `waited_us` of the last `elapsed_us` microseconds.
+    pub fn record_cpu_wait(&self, waited_us: u64, elapsed_us: u64) {
+        let target_us = elapsed_us * CPU_WAIT_TARGET_PCT / 100;
         let raised_us = self.0.needed_us.load(Ordering::Relaxed) + waited_us / GAIN_DIVISOR;
         let needed_us = raised_us.saturating_sub(target_us / GAIN_DIVISOR).max(NEEDED_MIN_US);
         // If two threads get here at once, one sample is lost. The next ones make up for it.
@@ -79,12 +77,12 @@ impl Pace {
         self.0.open_sockets.store(u32::try_from(count).unwrap_or(u32::MAX), Ordering::Relaxed);
     }
 
-    /// Counts the log entries that the node has applied in the last `lasted_ms` milliseconds.
-    pub(crate) fn record_applied(&self, entries: u64, lasted_ms: u64) {
+    /// Counts the log entries that the node has applied in the last `elapsed_ms` milliseconds.
+    pub(crate) fn record_applied(&self, entries: u64, elapsed_ms: u64) {
         let before = u64::from(self.0.entries_per_s.load(Ordering::Relaxed));
         let rate =
-            (before * AVERAGING_WINDOW_MS + entries * 1_000) / (AVERAGING_WINDOW_MS + lasted_ms);
-        // With this limit, the pace ends two seconds after the load, however high that was.
+            (before * AVERAGING_WINDOW_MS + entries * 1_000) / (AVERAGING_WINDOW_MS + elapsed_ms);
+        // The rate is capped, so that batching stops within two seconds after the load ends, however high the load was.
         let rate = u32::try_from(rate).unwrap_or(u32::MAX).min(2 * BUSY_PER_S);
         self.0.entries_per_s.store(rate, Ordering::Relaxed);
     }
@@ -95,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_node_that_stays_busy_has_a_pace() {
+    fn only_sustained_load_starts_batching() {
         let pace = Pace::with_max_ms(20);
         let after = |entries_per_s: u64, tenths| {
             (0..tenths).for_each(|_| pace.record_applied(entries_per_s / 10, 100));
@@ -109,16 +107,16 @@ mod tests {
     }
 
     #[test]
-    fn the_pace_of_a_busy_node_follows_its_wait_for_a_core() {
+    fn a_busy_node_batches_longer_when_its_threads_wait_for_cpu() {
         let pace = Pace::with_max_ms(20);
         let after = |wait_pct: u64, tenths| {
             (0..tenths).for_each(|_| pace.record_cpu_wait(wait_pct * 1_000, 100_000));
             pace.interval().as_millis()
         };
         pace.set_open_sockets(5);
-        assert_eq!(after(90, 100), 0, "a village with a noisy neighbour");
+        assert_eq!(after(90, 100), 0, "a quiet node on a busy machine");
         pace.set_open_sockets(5_000);
-        assert_eq!(after(0, 30), 6, "a city with cores to spare");
+        assert_eq!(after(0, 30), 6, "a busy node with cores to spare");
         assert_eq!(after(CPU_WAIT_TARGET_PCT + 20, 10), 16);
         assert_eq!(after(CPU_WAIT_TARGET_PCT, 100), 16);
         assert_eq!(after(90, 10), 20);

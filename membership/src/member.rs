@@ -31,6 +31,8 @@ pub struct Member {
     pub unreachable: BTreeSet<NodeId>,
     /// The Raft groups that it leads, each with its term. Empty while all links and all members of those groups work.
     pub leads: BTreeMap<GroupId, u64>,
+    /// True while it is so far behind with its work that it asks the others to send less.
+    pub is_overloaded: bool,
 }
 
 impl Member {
@@ -48,6 +50,7 @@ impl Member {
             split_version: 0,
             unreachable: BTreeSet::new(),
             leads: BTreeMap::new(),
+            is_overloaded: false,
         }
     }
 }

@@ -18,7 +18,7 @@ use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -64,6 +64,7 @@ struct Shared {
     weight: AtomicU32,
     unreachable: ArcSwap<BTreeSet<NodeId>>,
     leads: ArcSwap<BTreeMap<GroupId, u64>>,
+    is_overloaded: AtomicBool,
     /// The address for peers.
     peer: Arc<ArcSwap<SocketAddr>>,
     seeds: ArcSwap<BTreeSet<SocketAddr>>,
@@ -86,8 +87,18 @@ impl Shared {
         let weight = AtomicU32::new(view.member(view.me()).map_or(0, |me| me.weight));
         let peer = view.member(view.me()).map_or(([0; 4], 0).into(), |me| me.peer);
         let peer = Arc::new(ArcSwap::from_pointee(peer));
-        let (unreachable, leads, seeds) = Default::default();
-        Arc::new(Self { current, splits, weight, unreachable, leads, peer, seeds, changes })
+        let (unreachable, leads, is_overloaded, seeds) = Default::default();
+        Arc::new(Self {
+            current,
+            splits,
+            weight,
+            unreachable,
+            leads,
+            is_overloaded,
+            peer,
+            seeds,
+            changes,
+        })
     }
 
     /// Publishes a view with the newest split table, if it differs from the last view. Returns both
@@ -188,6 +199,11 @@ impl Membership {
     /// Sets [`Member::leads`]. The others receive it with the next gossip.
     pub fn set_leads(&self, terms: BTreeMap<GroupId, u64>) {
         self.shared.leads.store(Arc::new(terms));
+    }
+
+    /// Sets [`Member::is_overloaded`]. The others receive it with the next gossip.
+    pub fn set_overloaded(&self, is_overloaded: bool) {
+        self.shared.is_overloaded.store(is_overloaded, Ordering::Relaxed);
     }
 
     /// Changes the address under which the other members reach this one, after its host name has
@@ -291,6 +307,7 @@ impl GossipObserver {
                     self.announce_weight(shared, &gossip).await;
                     self.announce_unreachable(shared, &gossip).await;
                     self.announce_leads(shared, &gossip).await;
+                    self.announce_overload(shared, &gossip).await;
                     self.log_split_mismatches();
                     self.announce_peer(shared, &gossip).await;
                     self.contact_seeds(shared, &gossip);
@@ -366,6 +383,18 @@ impl GossipObserver {
             gossip
                 .with_chitchat(|chitchat| {
                     chitchat.self_node_state().set(properties::UNREACHABLE_KEY, &text)
+                })
+                .await;
+        }
+    }
+
+    /// Gossips whether this member is overloaded if that has changed.
+    async fn announce_overload(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
+        let is_overloaded = shared.is_overloaded.load(Ordering::Relaxed);
+        if self.roster.set_overloaded(is_overloaded) {
+            gossip
+                .with_chitchat(|chitchat| {
+                    chitchat.self_node_state().set(properties::OVERLOADED_KEY, is_overloaded)
                 })
                 .await;
         }

@@ -20,6 +20,8 @@ pub(crate) const SPLIT_KEY: &str = "split";
 pub(crate) const UNREACHABLE_KEY: &str = "unreachable";
 /// The Raft groups that the member leads. Sent again when they change. Older builds do not send it.
 pub(crate) const LEADS_KEY: &str = "leads";
+/// Whether the member is overloaded. Missing until it first is, and from older builds.
+pub(crate) const OVERLOADED_KEY: &str = "overloaded";
 /// Present once a member has said goodbye.
 pub(crate) const LEFT_KEY: &str = "left";
 
@@ -46,6 +48,7 @@ pub(crate) fn initial_properties(me: &Member) -> Vec<(String, String)> {
         split_version,
         unreachable,
         leads,
+        is_overloaded: _,
     } = me;
     vec![
         (PEER_KEY.to_owned(), peer.to_string()),
@@ -95,6 +98,7 @@ pub(crate) fn read<'a>(
         split_version: fact(SPLIT_KEY)?.parse().ok()?,
         unreachable: unreachable.collect::<Option<_>>()?,
         leads: leads.collect::<Option<_>>()?,
+        is_overloaded: fact(OVERLOADED_KEY) == Some("true"),
     };
     Some(GossipedMember { member, left: fact(LEFT_KEY).is_some() })
 }
@@ -118,6 +122,7 @@ mod tests {
             split_version: 77,
             unreachable: [NodeId(1), NodeId(12)].into(),
             leads: [(GroupId(2), 7), (GroupId(5), 1)].into(),
+            is_overloaded: false,
         }
     }
 

@@ -67,6 +67,11 @@ impl Roster {
         std::mem::replace(&mut self.me.leads, terms.clone()) != *terms
     }
 
+    /// Sets whether this member is overloaded. Returns false if that is unchanged.
+    pub(crate) const fn set_overloaded(&mut self, is_overloaded: bool) -> bool {
+        std::mem::replace(&mut self.me.is_overloaded, is_overloaded) != is_overloaded
+    }
+
     /// Sets this member's address for peers. Returns false if it is unchanged.
     pub(crate) fn set_peer(&mut self, peer: SocketAddr) -> bool {
         std::mem::replace(&mut self.me.peer, peer) != peer

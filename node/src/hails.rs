@@ -66,6 +66,6 @@ pub(crate) async fn hail(
         let plan = terms::plan(request, app.documents.current(), now)?;
         terms::decide(&plan, &bookings::look_up(&app, &plan, None).await?)
     };
-    let served = bookings::send(&app, &call, (rider, None), draft.await, idempotency).await;
+    let served = bookings::send(&app, &call, rider, None, draft.await, idempotency).await;
     call.respond(StatusCode::CREATED, served, |_, booking| Ok(Hail { booking_id: booking.id }))
 }

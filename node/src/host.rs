@@ -7,7 +7,6 @@ use crate::regions::RegionService;
 use crate::telemetry::metrics::{HttpLabels, Metrics, PathLabels};
 use crate::telemetry::traces::otlp::{KeyValue, SERVER, Status};
 use crate::telemetry::traces::{Traces, span};
-use actors::deps::RandomSource;
 use axum::extract::Request;
 use axum::http::HeaderValue;
 use http_server::endpoint::{Endpoint, Gate, ResponseFuture};
@@ -16,6 +15,7 @@ use http_server::request_trace::RequestTrace;
 use http_server::state::{CompletedRequest, Host, HttpState};
 use proto::Scope;
 use proto::code::{Code, Refusal};
+use proto::random::RandomSource;
 use proto::units::Clock;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -95,8 +95,9 @@ impl NodeHost {
         let CompletedRequest { method, route, response, .. } = request;
         let Some(RequestTrace { id, parent, began_us }) = request.trace else { return };
         let Some(traces) = self.traces.as_ref().filter(|traces| traces.samples(id)) else { return };
-        let times = (began_us, self.clock.wall_us());
-        let mut span = span(id, self.rng.random().max(1), format!("{method} {route}"), times);
+        let ended_us = self.clock.wall_us();
+        let mut span =
+            span(id, self.rng.random().max(1), format!("{method} {route}"), began_us, ended_us);
         span.kind = SERVER;
         span.parent_span_id = parent.map_or(Vec::new(), |parent| parent.to_be_bytes().into());
         let status = response.status();

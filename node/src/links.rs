@@ -10,7 +10,6 @@ use crate::phone_backup::SealKeys;
 use actors::deps::Vault as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use connectors::limiter::Limiter;
 use domain::logins::sign_up::FailedAttempts;
 use forwarding::random::SeededRandom;
 use governor::Quota;
@@ -19,6 +18,7 @@ use http_server::problem::invalid_link;
 use membership::{KeyRing, Seal};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::limiter::Limiter;
 use proto::record::logins::{Generation, Grant};
 use proto::record::{Booking, CityId, Phone};
 use proto::slot::frozen_hash;
@@ -66,7 +66,8 @@ pub(crate) enum TrackingTarget {
 impl TrackingTarget {
     /// `by` is `None` for a link that the cluster sends by itself.
     pub(crate) fn booking(booking: &Booking, by: Option<Grant>) -> Self {
-        let (id, generation) = (booking.id, booking.link_generation);
+        let id = booking.id;
+        let generation = booking.link_generation;
         by.map_or(Self::Booking(id, generation), |by| Self::GrantedBooking(id, generation, by))
     }
 }
@@ -109,9 +110,10 @@ impl TokenSeal {
 
     fn open<T: DeserializeOwned>(&self, token: &str) -> Option<T> {
         let sealed = BASE64.decode(Some(token).filter(|it| it.len() <= TOKEN_LEN_MAX)?).ok()?;
-        let message = match self.keys.has_keys() {
-            true => self.keys.open_bytes(self.context.as_bytes(), &sealed),
-            false => self.fallback.open(&sealed),
+        let message = if self.keys.has_keys() {
+            self.keys.open_bytes(self.context.as_bytes(), &sealed)
+        } else {
+            self.fallback.open(&sealed)
         };
         codec::decode(&message?).ok()
     }
@@ -120,9 +122,10 @@ impl TokenSeal {
 /// Removes the details of a refusal to read a link's records, because they may have ids.
 pub(crate) fn without_details(refusal: Refusal) -> Refusal {
     let code = refusal.code;
-    match code.retryable() || code == Code::WrongRegion {
-        true => Refusal { region: refusal.region, ..code.into() },
-        false => invalid_link(),
+    if code.retryable() || code == Code::WrongRegion {
+        Refusal { region: refusal.region, ..code.into() }
+    } else {
+        invalid_link()
     }
 }
 
@@ -145,7 +148,8 @@ pub(crate) struct Links {
 impl Links {
     pub(crate) fn new(
         config: Arc<Config>,
-        (seal_keys, fallback): (Arc<SealKeys>, KeyRing),
+        seal_keys: Arc<SealKeys>,
+        fallback: KeyRing,
         rng: Arc<SeededRandom>,
         clock: &Arc<dyn Clock>,
     ) -> Self {

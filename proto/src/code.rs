@@ -240,6 +240,16 @@ codes! {
     NameMismatch = 3014, "NAME_MISMATCH", final;
     /// The rider has a saved card, and `card_last4` is missing or wrong.
     CardDigitsRequired = 3015, "CARD_DIGITS_REQUIRED", final;
+    /// The agreed price is above ten times the usual price, or too precise for its currency.
+    InvalidAgreedPrice = 4014, "INVALID_AGREED_PRICE", final;
+    /// The tip is above the price of the ride, or too precise for its currency.
+    InvalidTip = 4015, "INVALID_TIP", final;
+    /// This delivery needs its proof: `otp` for `CODE`, or `reference` for `REFERENCE`.
+    ProofRequired = 5022, "PROOF_REQUIRED", final;
+    /// The reading is above ten times the expected price, or too precise for its currency.
+    InvalidMeterReading = 5023, "INVALID_METER_READING", final;
+    /// The settlement is more than the amount due.
+    SettlementTooLarge = 6022, "SETTLEMENT_TOO_LARGE", final;
 }
 
 impl fmt::Display for Code {
@@ -284,10 +294,7 @@ impl Refusal {
     /// Returns the refusal for a caller whose request has had a part of its effect. `OVERLOADED`
     /// would say that nothing was executed, so it becomes `RETRY`.
     pub fn after_effect(self) -> Self {
-        match self.code == Code::Overloaded {
-            true => Self { code: Code::Retry, ..self },
-            false => self,
-        }
+        if self.code == Code::Overloaded { Self { code: Code::Retry, ..self } } else { self }
     }
 }
 

@@ -92,9 +92,9 @@ impl Envelope {
     }
 }
 
-/// The reply to a request.
+/// The response to an [`Envelope`], with its checksum and the node that served it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reply {
+pub struct ResponseEnvelope {
     /// The node that served or refused the request.
     pub served_by: NodeId,
     /// How many times the request was forwarded.
@@ -105,7 +105,7 @@ pub struct Reply {
     pub result: Result<Bytes, Refusal>,
 }
 
-impl Reply {
+impl ResponseEnvelope {
     /// Creates a reply with the response's checksum. A response that is too large becomes a
     /// refusal.
     pub fn seal(served_by: NodeId, hops: u8, result: Result<Bytes, Refusal>) -> Self {
@@ -167,7 +167,7 @@ mod tests {
         let payload = Bytes::from(vec![0; PAYLOAD_MAX + 1]);
         let sealed = Envelope::seal(Route::Cell(1), Subject::Anonymous, 7, 500, payload.clone());
         assert_eq!(sealed.map_err(|r| r.code), Err(Code::TooLarge));
-        let reply = Reply::seal(NodeId(1), 0, Ok(payload));
+        let reply = ResponseEnvelope::seal(NodeId(1), 0, Ok(payload));
         assert_eq!(reply.open().map_err(|r| r.code), Err(Code::TooLarge));
     }
 

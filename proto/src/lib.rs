@@ -9,6 +9,8 @@
 //!   [`mod@plus_code`]: places as short texts.
 //! * [`time`]: the order and the time of day of log entries.
 //! * [`code`]: the reasons for refusing a request, each with a stable number.
+//! * [`limiter`] and [`quota`]: rate limits, and fair shares of a limited resource.
+//! * [`random`]: the source of ids and secrets.
 //! * [`cipher`]: the encryption of stored values.
 //! * [`codec`]: the only place where values are converted to bytes.
 //! * [`record`]: stored data, and the data that nodes send each other.
@@ -29,8 +31,11 @@ pub mod digits;
 pub mod edge;
 pub mod envelope;
 pub mod ids;
+pub mod limiter;
 pub mod machine;
 pub mod plus_code;
+pub mod quota;
+pub mod random;
 pub mod record;
 pub mod rpc;
 #[cfg(feature = "schema")]

@@ -26,6 +26,22 @@ impl Level {
     /// The highest level that this build supports.
     pub const KNOWN: Self = Self::SECOND;
 
+    /// Returns the code that may be stored, or sent to a peer, at this level.
+    ///
+    /// Release 0.1.0 reports several causes as `BAD_REQUEST`. Below level 2 we do the same, because
+    /// all replicas must store the same outcome.
+    pub fn compatible_code(self, code: Code) -> Code {
+        let was_bad_request = matches!(
+            code,
+            Code::InvalidAgreedPrice
+                | Code::InvalidTip
+                | Code::ProofRequired
+                | Code::InvalidMeterReading
+                | Code::SettlementTooLarge
+        );
+        if was_bad_request && self < Self::SECOND { Code::BadRequest } else { code }
+    }
+
     /// Refuses a feature with `NOT_READY` while this level is below the `needed` one.
     pub fn require(self, needed: Self) -> Result<(), Refusal> {
         if self >= needed {

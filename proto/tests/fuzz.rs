@@ -9,7 +9,7 @@ use fuzz::corrupted;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use proto::edge::FrameBuffer;
-use proto::envelope::{Envelope, Reply};
+use proto::envelope::{Envelope, ResponseEnvelope};
 use proto::record::admin::map;
 use proto::record::command::{Outcome, Proposal, StoredResponse};
 use proto::record::events::event::Event;
@@ -99,7 +99,7 @@ fn fuzz_what_travels_between_nodes() {
         }
     });
     each(frozen("reply.hex"), |bytes| {
-        if let Ok(reply) = codec::plain::decode::<Reply>(bytes) {
+        if let Ok(reply) = codec::plain::decode::<ResponseEnvelope>(bytes) {
             let _checked = reply.open();
         }
     });

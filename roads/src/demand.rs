@@ -11,7 +11,7 @@
 //! junction is used, as in the published results that ours are compared with.
 
 use crate::input::SourceError;
-use crate::table::Table;
+use crate::table::{PointColumns, Table};
 use indicatif::ProgressBar;
 use proto::Point;
 use std::path::Path;
@@ -123,10 +123,10 @@ fn open(path: &Path) -> Result<Table, SourceError> {
 }
 
 /// Returns the columns of a place: its junction if the table has one, else its GPS position.
-fn place_columns(table: &Table, prefix: &str) -> Result<(usize, usize), SourceError> {
+fn place_columns(table: &Table, prefix: &str) -> Result<PointColumns, SourceError> {
     let node = if table.has_column(&format!("{prefix}node_lat")) { "node_" } else { "" };
     let column = |name: &str| table.column(&format!("{prefix}{node}{name}"));
-    Ok((column("lat")?, column("lon")?))
+    Ok(PointColumns { lat: column("lat")?, lng: column("lon")? })
 }
 
 #[cfg(test)]

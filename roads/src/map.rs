@@ -3,7 +3,7 @@
 
 use crate::geometry::whole;
 use crate::input::SourceError;
-use crate::table::Table;
+use crate::table::{PointColumns, Table};
 use indicatif::ProgressBar;
 use proto::Point;
 use rand::{Rng, RngExt};
@@ -67,7 +67,7 @@ impl Map {
         let table = Table::open(nodes, bar)?;
         let [node, lat, lng] = NODE_COLUMNS;
         let node = table.column(node)?;
-        let place = (table.column(lat)?, table.column(lng)?);
+        let place = PointColumns { lat: table.column(lat)?, lng: table.column(lng)? };
         let mut expected = 0;
         let junctions = table.collect(|row| {
             let number: u32 = row.number(node)?;

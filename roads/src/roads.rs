@@ -270,7 +270,8 @@ impl Roads {
     /// Returns the parts of edges that the fastest drive follows. If there is no way, the drive does not move.
     fn fastest_legs(&self, from: &Snap, to: &Snap) -> Vec<Leg> {
         let streets = self.streets();
-        let (starts, goals) = (streets.departures(from), streets.arrivals(to));
+        let starts = streets.departures(from);
+        let goals = streets.arrivals(to);
         let costs = |ends: &[Endpoint]| ends.iter().map(Endpoint::head_start).collect::<Vec<_>>();
         let nearest = |ends: &[Endpoint], state: u32| {
             ends.iter().filter(|end| end.state == state).min_by_key(|end| end.ms).copied()

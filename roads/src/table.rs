@@ -17,6 +17,13 @@ pub(crate) struct Table {
     rows: Reader<Box<dyn BufRead + Send>>,
 }
 
+/// The indexes of the two columns that hold a point.
+#[derive(Clone, Copy)]
+pub(crate) struct PointColumns {
+    pub(crate) lat: usize,
+    pub(crate) lng: usize,
+}
+
 /// One row, with the data that an error needs to name its position.
 pub(crate) struct Row<'a> {
     path: &'a Path,
@@ -126,7 +133,8 @@ impl Row<'_> {
         }
     }
 
-    pub(crate) fn point(&self, (lat, lng): (usize, usize)) -> Result<Point, SourceError> {
+    pub(crate) fn point(&self, columns: PointColumns) -> Result<Point, SourceError> {
+        let PointColumns { lat, lng } = columns;
         let degrees_lat = self.number(lat)?;
         let degrees_lng = self.number(lng)?;
         Point::from_degrees(degrees_lat, degrees_lng)

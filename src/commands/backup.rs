@@ -183,9 +183,10 @@ async fn verify(chosen: &BackupSelector, keys: &StorageKeysFile) -> Result<Strin
     }
     let bar = progress(manifest.objects.len());
     let check = async |object: &String| {
-        let read = match decrypts {
-            true => repository.open_object(object, &keys).await,
-            false => repository.get(object).await,
+        let read = if decrypts {
+            repository.open_object(object, &keys).await
+        } else {
+            repository.get(object).await
         };
         read.map(|_| bar.inc(1))
     };
@@ -194,7 +195,8 @@ async fn verify(chosen: &BackupSelector, keys: &StorageKeysFile) -> Result<Strin
         .buffer_unordered(CONCURRENCY)
         .try_collect::<()>()
         .await?;
-    let (count, size) = (manifest.objects.len(), HumanBytes(manifest.bytes));
+    let count = manifest.objects.len();
+    let size = HumanBytes(manifest.bytes);
     let how = if decrypts { "read, checked and decrypted" } else { "read and checked" };
     Ok(format!("{name}: no damage. {count} objects with {size} were {how}."))
 }

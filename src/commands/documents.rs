@@ -163,8 +163,9 @@ pub(crate) async fn run_documents_command(args: DocumentsArgs) -> ExitCode {
             finish("hansom documents get", &options, found, content)
         }
         Some(DocumentsAction::Set { name, file, based_on, border, dry_run, reason, options }) => {
-            let files = (file.as_path(), border.as_deref());
-            let set = set_file(&options, &name, files, based_on, dry_run, reason.why).await;
+            let set =
+                set_file(&options, &name, &file, border.as_deref(), based_on, dry_run, reason.why)
+                    .await;
             let table = if dry_run { content } else { stored_message };
             finish("hansom documents set", &options, set, table)
         }
@@ -238,15 +239,17 @@ fn base_version(
 async fn set_file(
     options: &QueryOptions,
     name: &str,
-    (file, border): (&Path, Option<&Path>),
+    file: &Path,
+    border: Option<&Path>,
     based_on: Option<u64>,
     dry_run: bool,
     why: String,
 ) -> Result<DocumentView, DocumentsError> {
     let is_file = file.as_os_str() != "-";
-    let text = match is_file {
-        true => std::fs::read_to_string(file),
-        false => std::io::read_to_string(std::io::stdin()),
+    let text = if is_file {
+        std::fs::read_to_string(file)
+    } else {
+        std::io::read_to_string(std::io::stdin())
     };
     let text = text.map_err(|source| DocumentsError::Read { file: file.to_owned(), source })?;
     let mut body: Value = serde_json::from_str(&text)

@@ -103,7 +103,8 @@ pub(crate) fn run(args: &InitArgs) -> ExitCode {
 }
 
 fn write(InitArgs { directory, seeds, if_missing }: &InitArgs) -> Result<String, InitError> {
-    let (file, push_key) = (directory.join(FILE), directory.join(PUSH_KEY));
+    let file = directory.join(FILE);
+    let push_key = directory.join(PUSH_KEY);
     let sets = KEY_SETS.map(|name| directory.join(name));
     let paths = [&file, &push_key].into_iter().chain(&sets);
     let (present, missing): (Vec<_>, Vec<_>) = paths.cloned().partition(|path| path.exists());
@@ -120,9 +121,10 @@ fn write(InitArgs { directory, seeds, if_missing }: &InitArgs) -> Result<String,
         new_key(set, "first".to_owned())?;
     }
     let seeds: Vec<String> = seeds.iter().map(|seed| format!("\"{seed}\"")).collect();
-    let first = match seeds.is_empty() {
-        true => SINGLE.to_owned(),
-        false => format!("seeds = [{}]", seeds.join(", ")),
+    let first = if seeds.is_empty() {
+        SINGLE.to_owned()
+    } else {
+        format!("seeds = [{}]", seeds.join(", "))
     };
     let text = format!(
         "# The settings of a Hansom node. Paths are relative to this file.\n\
@@ -132,7 +134,8 @@ fn write(InitArgs { directory, seeds, if_missing }: &InitArgs) -> Result<String,
     );
     write_private(&push_key, &private_key).map_err(failed)?;
     write_private(&file, &text).map_err(failed)?;
-    let (file, tokens) = (file.display(), sets[0].display());
+    let file = file.display();
+    let tokens = sets[0].display();
     let growth = if seeds.is_empty() {
         "This is a cluster of one node. Before you copy these files to a second node, replace \
          `single` with `seeds`,\nset `no_bootstrap`, and restart the first node.\n"

@@ -286,7 +286,8 @@ fn check_refunds(line: &StatementLine, known: &Payment) -> Option<String> {
 /// Says what a look-up has changed. The event of the service that should have said it was lost.
 fn describe_correction(before: &Payment, after: &Payment) -> Option<String> {
     let sums = |payment: &Payment| (payment.refunded_minor, payment.disputed_minor);
-    let ((refunded, disputed), (had_refunded, had_disputed)) = (sums(after), sums(before));
+    let (refunded, disputed) = sums(after);
+    let (had_refunded, had_disputed) = sums(before);
     (sums(after) != sums(before)).then(|| {
         format!(
             "{refunded} are refunded and {disputed} disputed, but the cluster had {had_refunded} \

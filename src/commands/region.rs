@@ -160,9 +160,10 @@ pub(crate) async fn run_region_command(args: RegionArgs) -> ExitCode {
 }
 
 async fn set(options: &QueryOptions, file: &Path) -> Result<Regions, RegionError> {
-    let text = match file.as_os_str() == "-" {
-        true => std::io::read_to_string(std::io::stdin()),
-        false => std::fs::read_to_string(file),
+    let text = if file.as_os_str() == "-" {
+        std::io::read_to_string(std::io::stdin())
+    } else {
+        std::fs::read_to_string(file)
     };
     let text = text.map_err(|source| RegionError::Read { file: file.to_owned(), source })?;
     let regions: RegionsFile = serde_json::from_str(&text)

@@ -363,9 +363,10 @@ impl<'a> Phone<'a> {
             return;
         }
         self.trouble = why.to_owned();
-        let next = match why == NoResponse::NoConnection.to_string() {
-            true => "\n  is a node running, and is --node right?",
-            false => "",
+        let next = if why == NoResponse::NoConnection.to_string() {
+            "\n  is a node running, and is --node right?"
+        } else {
+            ""
         };
         print::print_message(format_args!(
             "no node has accepted the emergency yet, trying again: {why}{next}"

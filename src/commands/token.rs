@@ -112,8 +112,10 @@ impl SigningKeys {
     ) -> Result<NodeOption, TokenError> {
         if let Some(keys) = self.keys {
             let until_s = SystemClock::new().wall().0 / 1_000 + lifetime_s;
-            let holder = (Some(command.into()), Some(PLATFORM.into()));
-            target.bearer.token = Some(Secret(sign(&keys, role, holder, self.cluster, until_s)?));
+            let subject = Some(command.into());
+            let tenant = Some(PLATFORM.into());
+            target.bearer.token =
+                Some(Secret(sign(&keys, role, subject, tenant, self.cluster, until_s)?));
         }
         Ok(target)
     }
@@ -148,9 +150,10 @@ fn key_file(text: &str) -> Result<PathBuf, String> {
 fn parse_site(text: &str) -> Result<String, String> {
     let url = reqwest::Url::parse(text).map_err(|error| error.to_string())?;
     let is_plain = url.query().is_none() && url.fragment().is_none();
-    match matches!(url.scheme(), "http" | "https") && is_plain {
-        true => Ok(url.as_str().trim_end_matches('/').to_owned()),
-        false => Err("expected a URL such as https://hansom.example.com".to_owned()),
+    if matches!(url.scheme(), "http" | "https") && is_plain {
+        Ok(url.as_str().trim_end_matches('/').to_owned())
+    } else {
+        Err("expected a URL such as https://hansom.example.com".to_owned())
     }
 }
 
@@ -170,7 +173,7 @@ pub(crate) fn run(command: TokenCommand) -> ExitCode {
                 now_s.saturating_add(u64::from(hours) * 3_600)
             };
             let token =
-                sign(&keys, role, (subject, tenant), cluster, expires_at.unwrap_or_else(in_hours));
+                sign(&keys, role, subject, tenant, cluster, expires_at.unwrap_or_else(in_hours));
             match link {
                 Some(site) => token.map(|token| console_link(&site, &token)),
                 None => token,
@@ -239,7 +242,8 @@ fn copy_permissions(file: &File, replaced: &Path) -> io::Result<()> {
 fn sign(
     path: &Path,
     role: Role,
-    (subject, tenant): (Option<String>, Option<String>),
+    subject: Option<String>,
+    tenant: Option<String>,
     cluster: String,
     exp: u64,
 ) -> Result<String, TokenError> {
@@ -279,7 +283,7 @@ mod tests {
         let mut keys = auth::read_keys(&path).unwrap();
         keys.push(serde_json::json!({ "kty": "RSA", "kid": "theirs", "n": "AQAB", "e": "AQAB" }));
         std::fs::write(&path, serde_json::json!({ "keys": keys }).to_string()).unwrap();
-        let token = sign(&path, Role::Gateway, (None, None), "hansom".to_owned(), 1).unwrap();
+        let token = sign(&path, Role::Gateway, None, None, "hansom".to_owned(), 1).unwrap();
         let header = jsonwebtoken::decode_header(&token).unwrap();
         assert_eq!(header.kid.as_deref(), Some("ours"));
     }

@@ -3,8 +3,8 @@
 
 use crate::support::nodes::{Cluster, SECRET, hansom, number};
 use clap::Parser;
-use connectors::stream::BoxStream;
 use forwarding::clock::SystemClock;
+use forwarding::net::BoxStream;
 use forwarding::net::{Net, Tcp};
 use forwarding::peer::encryption::EncryptedStream;
 use forwarding::peer::handshake::{self, HandshakeError, HandshakeRefusal, Identity};
@@ -160,7 +160,7 @@ async fn send_handshake(
 ) -> (BoxStream, Result<(), HandshakeError>) {
     let mut stream = Tcp.connect(address).await.unwrap();
     let rng = SeededRandom::from_os().unwrap();
-    match handshake::dial(&mut stream, me, (NodeId(expected), handshake::Priority::Normal), &rng)
+    match handshake::dial(&mut stream, me, NodeId(expected), handshake::Priority::Normal, &rng)
         .await
     {
         Ok(session) => (Box::new(EncryptedStream::new(stream, session)), Ok(())),

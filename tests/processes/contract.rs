@@ -677,6 +677,8 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         .filter(|(_, code)| code != "TOO_MANY_REVOCATIONS")
         // These clusters send no SMS. `node/tests/it/sign_up.rs` and the browser test `sign-up` reach them.
         .filter(|(endpoint, _)| endpoint != "POST /v1/sign-up/redeem")
+        // These clusters have no taximeters. `node/tests/it/hails.rs` reaches it.
+        .filter(|(_, code)| code != "INVALID_METER_READING")
         // It takes three waiting bills. `node/tests/it/bills.rs` reaches it.
         .filter(|(_, code)| code != "BILLS_WAITING")
         // A share can be paid for three days. `domain/tests/wallets.rs` reaches the end of them.

@@ -59,7 +59,7 @@ async fn is_free(cluster: &Cluster, driver: &str) -> bool {
 }
 
 #[tokio::test]
-async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_others_are_free() {
+async fn exactly_one_of_fifty_concurrent_accepts_wins_and_the_other_drivers_are_freed() {
     let cluster = Cluster::start_alone(3, FAN_OUT).await;
     let drivers = create_drivers(&cluster, DRIVERS, SQUARE).await;
     let mut phones = Vec::new();

@@ -78,7 +78,7 @@ impl DuplicatingClients {
 }
 
 #[tokio::test]
-async fn every_change_that_is_sent_again_and_again_happens_once() {
+async fn every_retried_write_takes_effect_once() {
     let mut cluster = Cluster::start(3, &[LONG_OFFERS]).await;
     let mut crowd = DuplicatingClients {
         client: Client::builder().no_proxy().timeout(Duration::from_secs(3)).build().unwrap(),
@@ -86,7 +86,7 @@ async fn every_change_that_is_sent_again_and_again_happens_once() {
         rng: ChaCha8Rng::seed_from_u64(7),
         changes: 0,
     };
-    // In each ride, another node is killed, at another step.
+    // Each ride kills a different node at a different step.
     for n in 0..count_for_tier(3, 6) {
         let victim = cluster.running()[n % 3];
         let dies_at = crowd.changes + (n * 5 + 2) % CHANGES;

@@ -148,7 +148,7 @@ async fn a_node_is_drained_through_any_node_then_stopped_and_removed_for_good() 
 }
 
 #[tokio::test]
-async fn any_node_serves_any_booking_driver_trip_and_coordinate_over_one_forward_at_most() {
+async fn any_node_serves_any_request_with_at_most_one_forward() {
     let cluster = Cluster::start(3, &[]).await;
     cluster.wait_until_balanced().await;
     let mut paths = Vec::new();
@@ -180,7 +180,7 @@ async fn any_node_serves_any_booking_driver_trip_and_coordinate_over_one_forward
     }
     for node in cluster.running() {
         for (path, home) in &paths {
-            // A node that the machine has paused lacks its partitions for a moment.
+            // On a busy machine, a node can stall and briefly lose its leadership, so the check is retried.
             eventually(&format!("node {node} queries only node {home} for {path}"), async || {
                 let response = cluster.get(node, path).await.expect(200);
                 assert_eq!(response.header("x-hansom-node"), format!("n{node}"));

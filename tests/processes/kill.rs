@@ -24,19 +24,19 @@ async fn read(cluster: &Cluster, paths: &[String]) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn what_a_killed_node_acked_is_served_by_the_others_and_goes_on_there() {
+async fn acknowledged_rides_survive_a_killed_node_and_continue_on_the_others() {
     let mut cluster = Cluster::start(3, &[]).await;
     let dead = 2;
     let north = north_of(SQUARE, 9_000.0);
     let south = north_of(SQUARE, -9_000.0);
 
-    // The node that dies leads a trip in progress, whose driver another node leads.
+    // The node that will die owns a trip in progress. Another node owns that trip's driver.
     let rider = cluster.rider_at(dead, "ada").await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let booking = cluster.book(&rider, SQUARE).await;
     let trip = cluster.accept(&driver).await;
     cluster.step(&driver, &trip, &["arrive", "start", "pause", "resume"]).await;
-    // It also leads a cancelled booking, and the driver of a trip that another node leads.
+    // The node that will die also owns a cancelled booking, and a driver whose trip is on another node.
     let other = cluster.rider_at(dead, "bob").await;
     let cancelled = cluster.book(&other, south).await;
     let path = format!("/v1/bookings/{cancelled}/cancel");
@@ -155,7 +155,7 @@ async fn a_search_goes_on_after_the_node_that_ran_it_has_come_back() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_lost_all_its_nodes_at_once_comes_back_whole() {
+async fn no_data_is_lost_when_all_nodes_are_killed_at_once() {
     let mut cluster = Cluster::start(3, &[]).await;
     let Ride { driver, rider, booking, trip, .. } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["arrive", "start"]).await;

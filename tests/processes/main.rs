@@ -16,6 +16,19 @@
 )]
 mod support;
 
+/// A filter that matches no test passes silently, so say which tests are missing. The test harness has
+/// no hook for that, and compiling them as ignored tests would slow down every `cargo test`.
+#[cfg(not(feature = "slow-tests"))]
+#[expect(unsafe_code, clippy::print_stderr, reason = "a constructor, which runs before `main`")]
+#[unsafe(link_section = ".init_array")]
+#[used]
+static PRINT_TIER_NOTE: extern "C" fn() = {
+    extern "C" fn print_note() {
+        eprintln!("note: most process tests are left out; add `--features slow-tests` to run them");
+    }
+    print_note
+};
+
 // The first tier. Where one of these modules has tests of the second, they are marked.
 mod bad_bodies;
 mod bad_http;

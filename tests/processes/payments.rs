@@ -48,7 +48,7 @@ impl Cluster {
 }
 
 #[tokio::test]
-async fn a_ride_is_charged_once_although_the_leader_of_its_payment_dies() {
+async fn a_ride_is_charged_once_when_the_leader_dies_during_payment() {
     let emulator = Emulator::start(&[]).await;
     let mut cluster = Cluster::start(3, &[&table_from("payments", emulator.file())]).await;
     cluster.enable_card_payments().await;

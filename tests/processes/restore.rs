@@ -143,7 +143,7 @@ pub(crate) fn contains(folder: &Path, text: &str) -> bool {
 }
 
 #[tokio::test]
-async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_nobody_twice() {
+async fn backups_taken_under_load_restore_from_a_folder_and_s3_without_double_charges() {
     let emulator = Emulator::start(&[]).await;
     let mut fixture = BackupFixture::new(b"A");
     let (folder, keys) = (fixture.path("backups"), fixture.flag());
@@ -161,7 +161,7 @@ async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_
     let incident = format!("/v1/sos/{}", proto::IncidentId::from_raw(1));
     let tap = json!({ "entries": [{ "n": 0, "at_ms": 1_700_000_000_000_u64, "raised": { "lat": 40.7, "lng": -73.9 } }] });
     cluster.post(&incident, Caller::Nobody, &tap).await;
-    // The riders of the load have no cards.
+    // The riders of the background load have no cards, so allow cash.
     cluster.set_policy(json!({ "payment_methods": ["CASH", "CARD"] })).await;
     let load = Load::during(&mut cluster, async |cluster, load| {
         for url in [&folder].into_iter().chain(&s3) {
@@ -180,7 +180,7 @@ async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_
     })
     .await;
 
-    // This is lost with the disks, but the provider and the consumer remember it.
+    // The end of this trip will be lost with the disks, but the payment provider and the event consumer will remember it.
     let payment = format!("/v1/payments/{}", trip.replace("trp_", "pay_"));
     cluster.step(&driver, &trip, &["end"]).await;
     cluster.wait_for_field(&payment, "status", "PAID").await;
@@ -193,7 +193,7 @@ async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_
         cluster.get(1, &incident).await.expect(200);
     }
 
-    // Payments are off, so no request with an idempotency key has found the first charge.
+    // A restore switches payments off, so the node must find the first charge without repeating its request.
     assert_eq!(cluster.get(1, "/v1/documents/off.payments").await.expect(200).json["body"], true);
     consumer.events.clear();
     cluster.step(&driver, &trip, &["end"]).await;

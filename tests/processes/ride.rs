@@ -124,7 +124,7 @@ fn body_of(offer: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn one_driver_and_many_riders_never_meet_in_two_trips_at_once() {
+async fn a_driver_never_has_two_trips_at_once_when_many_riders_compete() {
     let cluster = Cluster::start(3, &[]).await;
     let driver = cluster.free_driver_at(2, "dee", SQUARE).await;
     let mut bookings = Vec::new();

@@ -161,7 +161,8 @@ async fn a_read_that_may_be_old_is_served_by_any_node_and_marked_as_old() {
                 let new = cluster.get(node, path).await.expect(200);
                 assert_eq!(new.header("x-hansom-stale"), "");
                 let old = cluster.get(node, &format!("{path}?stale_ok=true")).await.expect(200);
-                let same = old.json == new.json || path.contains("bookings"); // it is being dispatched
+                // It is being dispatched.
+                let same = old.json == new.json || path.contains("bookings");
                 (same && old.header("x-hansom-stale") == "true").then_some(old)
             })
             .await;

@@ -59,7 +59,7 @@ async fn one_restarted_node_of_five_accepts_an_emergency_alone() {
     let shown = cluster.request_sos(4, &format!("GET {path}")).send().await.expect(200);
     assert_eq!(shown.json["caller"]["name"], "ada", "{}", shown.text);
 
-    // It is on the disk, and the others fetch it.
+    // The emergency is on disk, so it survives another kill, and the other nodes fetch it.
     cluster.kill(4);
     (1..=5).for_each(|node| cluster.spawn(node));
     cluster.wait_until_converged().await;

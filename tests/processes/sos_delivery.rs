@@ -34,7 +34,7 @@ async fn respond(State(centres): State<Arc<Centres>>, uri: Uri, headers: HeaderM
 }
 
 #[tokio::test]
-async fn one_restarted_node_of_five_alone_reports_an_emergency_to_all_centres_at_once() {
+async fn the_only_live_node_of_five_reports_an_emergency_to_all_centres_at_once() {
     let centres = Arc::<Centres>::default();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap();

@@ -89,7 +89,7 @@ async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
     show("read", reads);
     show("acknowledged write", writes);
     cluster.wait_until_balanced().await;
-    // The nodes that gave partitions back have measured how long these had no leader.
+    // The nodes that gave partitions back have measured how long those partitions had no leader.
     let mut gaps = 0;
     for node in cluster.running() {
         gaps += cluster.metric(node, "hansom_leadership_return_seconds_count").await;
@@ -143,7 +143,7 @@ async fn a_node_without_its_disk_is_replaced_by_a_new_one() {
 
 #[tokio::test]
 #[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
-async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
+async fn a_minority_acknowledges_no_write_and_loses_no_data() {
     let mut cluster = Cluster::start_alone(3, &[MANY_PARTITIONS]).await;
     let mut riders = Vec::new();
     for home in 1..=3 {
@@ -161,8 +161,7 @@ async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
     let request = |rider: &String| {
         cluster.request(1, "POST /v1/bookings").rider(rider).key("once").json(&body)
     };
-    // First, node 1 still acts as the leader of its partitions. Later, it has detected that it is
-    // not.
+    // First, node 1 still acts as the leader of its partitions. In later rounds, it has detected that it has lost its majority.
     for round in 0..3 {
         for rider in &riders[1..] {
             let requested = now();

@@ -26,11 +26,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
     ("ledger", &["membership", "proto"], &["fuzz", "samples"]),
     ("domain", &["proto"], &["samples"]),
     ("actors", &["domain", "ledger", "membership", "proto"], &["samples"]),
-    (
-        "forwarding",
-        &["actors", "connectors", "domain", "ledger", "membership", "proto"],
-        &["api", "fuzz", "samples"],
-    ),
+    ("forwarding", &["ledger", "membership", "proto"], &["api", "fuzz", "samples"]),
     (
         "http-server",
         &["actors", "api", "connectors", "domain", "forwarding", "proto"],
@@ -124,6 +120,7 @@ const TOP_LEVEL_ENTRIES: &[&str] = &[
     ".cargo",
     ".ci",
     ".dockerignore",
+    ".git-blame-ignore-revs",
     ".github",
     ".gitignore",
     "ARCHITECTURE.md",
@@ -550,4 +547,27 @@ fn modules_of_one_folder_have_no_import_cycles() {
         &imports::cycles(&files(&[".rs"])),
         "move what both need into a module of its own:",
     );
+}
+
+/// No formatter wraps comments: rustfmt's `wrap_comments` is unstable, and Prettier has no such option.
+#[test]
+fn no_comment_is_wider_than_the_code() {
+    let languages: [(&[&str], &[&str], usize); 3] = [
+        (&[".rs"], &["//"], 100),
+        (&[".js", ".mjs", ".css", "types.d.ts"], &["//", "/*", "* "], 110),
+        (&[".toml", ".yml", ".yaml", "run", "build", "check"], &["#"], 100),
+    ];
+    let mut wrong = Vec::new();
+    for (endings, markers, width) in languages {
+        for (path, source) in files(endings) {
+            for (line, number) in source.lines().zip(1..) {
+                let is_comment = markers.iter().any(|it| line.trim_start().starts_with(it));
+                let is_link_or_table = line.contains("://") || line.ends_with('|');
+                if is_comment && !is_link_or_table && line.chars().count() > width {
+                    wrong.push(format!("{path}:{number}"));
+                }
+            }
+        }
+    }
+    fail_if_any(&wrong, "wrap these comments:");
 }

@@ -25,19 +25,23 @@ impl Matcher {
         chosen: Option<DriverId>,
     ) {
         let Env { policy, clock, .. } = &*self.env;
-        let (policy, now, slot) = (policy.load().of(booking), clock.wall(), booking.id.slot());
+        let policy = policy.load().of(booking);
+        let now = clock.wall();
+        let slot = booking.id.slot();
         if !self.advice_calls.lock().admit(&policy, slot, now) {
             return;
         }
         if !self.shedder.overload().admits(clock.mono(), Work::RepeatedSearch) {
             return;
         }
-        let (pickup, need, scope) = (booking.pickup.point, booking.need, self.env.scope_of(slot));
+        let pickup = booking.pickup.point;
+        let requirements = booking.requirements;
+        let scope = self.env.scope_of(slot);
         let rested_before = advice::rested_before(&policy, now);
         let query = NearbyQuery {
             center: advice::area_center(pickup),
             radius_m: advice::RADIUS_M,
-            need: Some(need),
+            requirements: Some(requirements),
             seek: StatusFilter::Rested(rested_before),
             max: advice::CANDIDATES,
             fresh_ms: None,
@@ -52,7 +56,7 @@ impl Matcher {
             if cars.is_empty() {
                 return;
             }
-            let eta = this.env.eta.of(need.city);
+            let eta = this.env.eta.of(requirements.city);
             let Some(place) = eta.nearest_stop(&policy, query.center) else { return };
             let points: Vec<Point> = cars.iter().map(|car| car.point).collect();
             let rested = cars.into_iter().zip(eta.to_one(&policy, &points, place));

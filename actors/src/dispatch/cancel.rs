@@ -29,11 +29,10 @@ impl Dispatcher {
         if rider.is_some_and(|rider| rider != booking.rider) {
             return Err(Code::Unauthorized.into());
         }
-        let attempts = match booking.state.is_searching() {
-            true => self.current_attempts(id).await,
-            false => Vec::new(),
-        };
-        let (car, region) = (self.locate_waiting_car(&booking).await, self.env.region);
+        let attempts =
+            if booking.state.is_searching() { self.current_attempts(id).await } else { Vec::new() };
+        let car = self.locate_waiting_car(&booking).await;
+        let region = self.env.region;
         let by = if rider.is_some() { Initiator::Rider } else { Initiator::System };
         let command =
             Command::CancelBooking { booking: id, by, reason, attempts, car, region, staff };
@@ -69,7 +68,7 @@ impl Dispatcher {
 
     /// Returns where the car of a booking is, if its driver says that they wait at the pickup.
     async fn locate_waiting_car(&self, booking: &Booking) -> Option<Point> {
-        let trip = self.store.applied::<Trip>(Key::Trip(booking.trip?));
+        let trip = self.store.read_local::<Trip>(Key::Trip(booking.trip?));
         let trip = trip.filter(|trip| trip.state == TripState::Arrived)?;
         let seen = self.offers.peers.last_position(trip.driver).await?;
         Some(self.waiting_cars.position(&trip, seen))

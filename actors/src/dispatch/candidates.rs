@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use proto::record::matching::explain::SearchedNode;
 use proto::record::positions::cell::{Candidate, Competition, Demand, StatusFilter};
 use proto::record::positions::is_coarse;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::{Booking, Trip};
 use proto::rpc::{Found, Search};
 use proto::{DriverId, NodeId, Point, Scope};
@@ -56,7 +56,7 @@ pub(super) struct BookingSearch {
 #[derive(Clone, Copy)]
 struct CarQuery {
     scope: Scope,
-    need: Need,
+    requirements: Requirements,
     pickup: Point,
     radius_m: u32,
     max: u16,
@@ -93,14 +93,14 @@ impl Matcher {
     pub(super) async fn candidates(&self, policy: &Policy, search: BookingSearch) -> Findings {
         let began_us = self.env.stage_begins();
         let BookingSearch { demand, radius_m, passed_over, is_late } = search;
-        let Demand { booking, pickup, need, age_ms, .. } = demand;
+        let Demand { booking, pickup, requirements, age_ms, .. } = demand;
         let scope = self.env.scope_of(booking.slot());
         let max = dispatch::candidates_max(policy, radius_m);
-        let wanted = CarQuery { scope, need, pickup, radius_m, max };
+        let wanted = CarQuery { scope, requirements, pickup, radius_m, max };
         let turn = queue::request_turn(&self.peers, scope, policy, &demand, passed_over);
         let ((mut nearby, requested), turn) =
             join(self.search_cells(policy, wanted, Some(demand)), turn).await;
-        let queued = queue::apply_queue_order(policy, (scope, pickup), turn, is_late, &mut nearby);
+        let queued = queue::apply_queue_order(policy, scope, pickup, turn, is_late, &mut nearby);
         let estimates_us = self.env.stage_begins();
         let findings =
             Findings { requested, ..self.add_driving_times(policy, wanted, nearby, queued) };
@@ -117,15 +117,16 @@ impl Matcher {
     pub async fn outlook(
         &self,
         policy: &Policy,
-        need: Need,
-        (pickup, dropoff): (Point, Option<Point>),
+        requirements: Requirements,
+        pickup: Point,
+        dropoff: Option<Point>,
     ) -> Outlook {
-        let scope = self.env.policy.load().cities().scope(need.city);
-        let pickup_cap_ms = self.env.eta.of(need.city).pickup_cap_ms(policy);
+        let scope = self.env.policy.load().cities().scope(requirements.city);
+        let pickup_cap_ms = self.env.eta.of(requirements.city).pickup_cap_ms(policy);
         let wait_max_ms = u64::from(policy.pickup_cap_ms);
         let mut shared = self
             .searcher
-            .cars_to_share(policy, need, (pickup, dropoff), wait_max_ms, SearchPurpose::Quote)
+            .cars_to_share(policy, requirements, pickup, dropoff, wait_max_ms, SearchPurpose::Quote)
             .await;
         for car in &mut shared {
             car.eta_ms = car.eta_ms.next_multiple_of(60_000).min(wait_max_ms);
@@ -143,11 +144,10 @@ impl Matcher {
             let is_shed = radius_m > WIDEST_RADIUS_M
                 && !self.shedder.overload().admits(self.env.clock.mono(), work);
             let radius_m = if is_shed { WIDEST_RADIUS_M } else { radius_m };
-            let wanted = CarQuery { scope, need, pickup, radius_m, max };
+            let wanted = CarQuery { scope, requirements, pickup, radius_m, max };
             let (mut nearby, _) = self.search_cells(policy, wanted, None).await;
             let turn = queue::likely_turn(policy, scope, pickup, &nearby.candidates);
-            let queued =
-                queue::apply_queue_order(policy, (scope, pickup), turn, false, &mut nearby);
+            let queued = queue::apply_queue_order(policy, scope, pickup, turn, false, &mut nearby);
             for car in nearby.candidates.iter_mut().chain(&mut nearby.busy) {
                 *car = car.moved_to(blur_position(car.point));
             }
@@ -155,7 +155,7 @@ impl Matcher {
             // The time that a ride still takes reveals no place, so only the way from its end is blurred.
             for car in findings.candidates.iter_mut().filter(|car| car.free_in_ms > 0) {
                 let end = blur_position(car.candidate.point);
-                car.eta_ms = self.env.eta.of(need.city).to_one(policy, &[end], pickup)[0];
+                car.eta_ms = self.env.eta.of(requirements.city).to_one(policy, &[end], pickup)[0];
             }
             findings.candidates.extend(&shared);
             outlook = Outlook::of(&of_booking, attempt, findings);
@@ -171,8 +171,8 @@ impl Matcher {
         let (car, has_ended) =
             join(self.peers.last_position(trip.driver), self.peers.has_earlier_trip_ended(trip))
                 .await;
-        let (policy, eta) =
-            (self.env.policy.load().of(booking), self.env.eta.of(booking.need.city));
+        let policy = self.env.policy.load().of(booking);
+        let eta = self.env.eta.of(booking.requirements.city);
         // A coarse fix does not prove that the driver is far away.
         let car = car.filter(|car| !is_coarse(car.accuracy_m));
         let pickup = booking.pickup.point;
@@ -191,12 +191,14 @@ impl Matcher {
         radius_m: u32,
     ) -> Vec<Prospect> {
         let Env { policy, eta, clock, .. } = &*self.env;
-        let (policy, eta) = (policy.load().of(booking), eta.of(booking.need.city));
-        let (pickup, scope) = (booking.pickup.point, self.env.scope_of(booking.id.slot()));
+        let policy = policy.load().of(booking);
+        let eta = eta.of(booking.requirements.city);
+        let pickup = booking.pickup.point;
+        let scope = self.env.scope_of(booking.id.slot());
         let wanted = NearbyQuery {
             center: pickup,
             radius_m,
-            need: Some(booking.need),
+            requirements: Some(booking.requirements),
             seek: StatusFilter::Free,
             max: REASSIGN_CANDIDATES,
             fresh_ms: None,
@@ -221,10 +223,11 @@ impl Matcher {
         wanted: CarQuery,
         post: Option<Demand>,
     ) -> (NearbyResult, Vec<SearchedNode>) {
-        let CarQuery { scope, need, pickup, radius_m, max } = wanted;
-        let (me, placement) = (self.env.node, self.searcher.topology.placement());
+        let CarQuery { scope, requirements, pickup, radius_m, max } = wanted;
+        let me = self.env.node;
+        let placement = self.searcher.topology.placement();
         // The drivers who wait in a queue nearby are removed from the result.
-        let max = queue::search_limit(policy, scope, (pickup, radius_m), max);
+        let max = queue::search_limit(policy, scope, pickup, radius_m, max);
         // Only an owner can take a demand. A search without one is for a quote.
         let (prefer, seek, margin_m) = match post {
             Some(_) => (ReadPreference::Owner, StatusFilter::Free, 0),
@@ -234,7 +237,7 @@ impl Matcher {
             node: me,
             center: pickup,
             radius_m,
-            need: Some(need),
+            requirements: Some(requirements),
             seek,
             max,
             fresh_ms: policy.fresh_ms,
@@ -252,7 +255,8 @@ impl Matcher {
             }
         }
         let responses = if post.is_none() && radius_m >= WIDEST_RADIUS_M {
-            self.query_unless_empty(SearchKey::new(need, pickup, radius_m), request, owners).await
+            self.query_unless_empty(SearchKey::new(requirements, pickup, radius_m), request, owners)
+                .await
         } else {
             self.searcher.query_owners(request, owners).await
         };
@@ -280,7 +284,8 @@ impl Matcher {
         request: Search,
         mut owners: BTreeMap<NodeId, Vec<u64>>,
     ) -> Vec<OwnerResponse> {
-        let (me, now) = (self.env.node, self.env.clock.mono());
+        let me = self.env.node;
+        let now = self.env.clock.mono();
         owners.retain(|node, _| *node == me || !self.empty_nodes.lock().contains(key, *node, now));
         let responses = self.searcher.query_owners(request, owners).await;
         for (node, _, response) in &responses {
@@ -302,12 +307,12 @@ impl Matcher {
         nearby: NearbyResult,
         queued: bool,
     ) -> Findings {
-        let CarQuery { scope, need, pickup, radius_m, max } = wanted;
+        let CarQuery { scope, requirements, pickup, radius_m, max } = wanted;
         let NearbyResult {
             mut candidates, mut ending, busy, partial, dropped, competition, ..
         } = nearby;
         candidates.truncate(max.into());
-        let etas_ms = self.env.eta.of(need.city).to_one(policy, &candidates, pickup);
+        let etas_ms = self.env.eta.of(requirements.city).to_one(policy, &candidates, pickup);
         let now = self.env.clock.wall();
         let prospects = candidates.into_iter().zip(etas_ms);
         let mut candidates: Vec<Prospect> = prospects
@@ -321,7 +326,7 @@ impl Matcher {
             });
             candidates.extend(self.searcher.ending_prospects(
                 policy,
-                Some(need.city),
+                Some(requirements.city),
                 ending,
                 pickup,
             ));
@@ -337,7 +342,7 @@ impl Matcher {
         wanted: CarQuery,
         cars: Vec<Candidate>,
     ) -> Vec<DriverId> {
-        let eta = self.env.eta.of(wanted.need.city);
+        let eta = self.env.eta.of(wanted.requirements.city);
         let cap_ms = u64::from(eta.pickup_cap_ms(policy));
         let straight_ms =
             |car: &Candidate| eta_ms(car.distance_m, policy.speed_cms, policy.detour_pct);

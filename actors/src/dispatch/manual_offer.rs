@@ -8,7 +8,7 @@ use super::offer::Offers;
 use super::{Dispatcher, Message};
 use crate::env::Env;
 use domain::geo::distance_m;
-use domain::matching::dispatch::{CHOSEN_PRIORITY_MS, RankedCandidate};
+use domain::matching::dispatch::{MANUAL_PRIORITY_MS, RankedCandidate};
 use domain::rides::booking::promise::why_unfit;
 use domain::rides::booking::{check_searching, pending};
 use domain::rides::driver::can_accept;
@@ -37,7 +37,7 @@ impl Dispatcher {
         let booking = self.store.booking(id).await?;
         let now = self.env.clock.wall();
         if let Some(requested) = idempotency
-            && let Some(first) = self.store.responded_before(booking.rider, requested).await?
+            && let Some(first) = self.store.previous_response(booking.rider, requested).await?
         {
             first.map_err(for_staff)?;
             let booking = self.store.booking(id).await?;
@@ -45,7 +45,7 @@ impl Dispatcher {
         }
         check_searching(&booking)?;
         let mut chosen = self.offers.check_driver(&booking, driver, now).await?;
-        match self.offers.claim(id, chosen, CHOSEN_PRIORITY_MS, false).await {
+        match self.offers.claim(id, chosen, MANUAL_PRIORITY_MS, false).await {
             Some(ClaimResponse::Granted) => {}
             Some(ClaimResponse::GrantedAway) => chosen.is_away = true,
             Some(ClaimResponse::Lost(_) | ClaimResponse::Busy(_)) => {
@@ -110,7 +110,7 @@ impl Offers {
         }
         let Env { policy, eta, .. } = &*self.env;
         let record = self.peers.request(GetDriver { driver }).await?;
-        if let Some(filter) = why_unfit(&record, &booking.need) {
+        if let Some(filter) = why_unfit(&record, &booking.requirements) {
             let detail = format!("the driver does not fit the booking: {}", filter.as_str());
             return Err(Refusal::new(Code::DriverUnsuitable, detail));
         }
@@ -118,7 +118,7 @@ impl Offers {
         let seen = self.peers.last_position(driver).await;
         let car @ LastPosition { point, .. } = seen.ok_or(Code::DriverNotSeen)?;
         let pickup = booking.pickup.point;
-        let eta_ms = eta.of(booking.need.city).to_one(&policy.load(), &[car], pickup)[0];
+        let eta_ms = eta.of(booking.requirements.city).to_one(&policy.load(), &[car], pickup)[0];
         Ok(RankedCandidate {
             driver,
             rank: None,

@@ -1,6 +1,4 @@
-//! The dispatch actor: carries out what the dispatch core decides for one booking that searches for
-//! a driver. Changes of the booking itself (assign, cancel) go directly to the ledger. The actor
-//! only receives that the booking is settled, and then stops.
+//! The dispatch actor finds a driver for one booking. The state machine [`Dispatch`] decides, and the actor does the I/O. Assignments and cancellations bypass the actor and go directly to the ledger. The actor is then told that the booking is *resolved* (assigned, cancelled or expired), and stops.
 
 mod advice;
 mod cancel;
@@ -24,7 +22,7 @@ use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
 use crate::supply::search::SearchPurpose;
 use candidates::{BookingSearch, Matcher};
 use domain::matching::dispatch::{
-    AskedDrivers, Dispatch, Effect, Event, Origin, Prospect, RankedCandidate, Start,
+    AskedDrivers, Dispatch, DispatchOptions, Effect, Event, InitialState, Prospect, RankedCandidate,
 };
 use domain::matching::reassign::Event as ReassignEvent;
 use domain::rides::booking;
@@ -38,9 +36,9 @@ use proto::code::Refusal;
 use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
 use proto::record::positions::cell::Candidate;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Attempt, Booking, BookingState, Key, Offer};
-use proto::rpc::{CreateBooking, HoldResponse, OfferNews, Withdraw};
+use proto::rpc::{CreateBooking, HoldResponse, OfferFailure, Withdraw};
 use proto::{BookingId, Code, GroupId, MonoMs, OfferId, Point, TripId};
 use reassign::ReassignActor;
 use std::sync::Arc;
@@ -50,38 +48,35 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 use waiting_cars::WaitingCars;
 
-/// Time limit for releasing the drivers of ended offers: one release with its timeout of a second,
-/// and a part of another. A cancel that takes longer returns `RETRY`.
+/// How long to wait until the drivers of a booking's ended offers are released. It covers one try, which times out after a second, and part of a retry. If a cancellation exceeds this limit, the client gets `RETRY`.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// After this time, a booking gives up its permit at its next event.
+/// How long a new booking may hold its load-shedding permit while it looks for its first driver. An expired permit is returned at the booking's next event.
 const PERMIT_TIMEOUT_MS: u64 = 2_000;
 
-/// Receives the response of a driver's actor to an offer. `None` after a timeout.
-type HoldReply = oneshot::Sender<Option<HoldResponse>>;
+/// The channel that tells an operator whether their offer has reserved the driver. It carries `None` if the driver's actor did not respond.
+type HoldReplySender = oneshot::Sender<Option<HoldResponse>>;
 
 pub(crate) enum Message {
     /// The booking has just been created.
     Begin(Box<Booking>, BookingPermit),
-    /// Read the record and continue from it. This node has just become the leader of the partition,
-    /// or the booking must search again.
+    /// Resume the search from the booking's stored record. Sent when this node becomes the partition's leader, or when the booking must search again.
     Recover,
-    /// An event for the dispatch core.
+    /// An event for the state machine.
     Event(Event),
     /// An operator has offered the booking to a driver of their choice. The offer is recorded.
-    ManualOffer(Box<Offer>, HoldReply),
+    ManualOffer(Box<Offer>, HoldReplySender),
     /// A driver has become free.
     Wake(Candidate),
-    /// The booking is settled. Contains the offer that won it, or `None` if it was cancelled or
-    /// expired.
-    Settled(Option<OfferId>),
-    /// The timer for this time fired.
+    /// The booking no longer needs a driver. Contains the winning offer, or `None` if the booking was cancelled or has expired.
+    BookingResolved(Option<OfferId>),
+    /// A timer has fired. Contains the time for which it was set.
     Timer(MonoMs),
-    /// Record that no driver was found, or try that again.
+    /// Mark the booking as expired, because no driver was found. Also sent to retry after a failed commit.
     Expire,
-    /// Return the attempts so far, for the booking's record.
+    /// Return the search attempts so far, one for each radius, to be stored in the booking's record.
     Attempts(oneshot::Sender<Vec<Attempt>>),
-    /// Return the full explanation.
+    /// Return the details of the search: which drivers were considered, and with what result.
     Explain(oneshot::Sender<Explanation>),
 }
 
@@ -95,7 +90,7 @@ pub(crate) struct DispatchActor {
     id: BookingId,
     /// `None` before the dispatch begins and after it ends.
     running: Option<ActiveSearch>,
-    /// Counts a new booking against the node's limit, with the time at which it expires.
+    /// The permit that counts this booking against the node's limit on new bookings, and when the permit expires.
     permit: Option<(BookingPermit, MonoMs)>,
     offers: Offers,
     env: Arc<Env>,
@@ -107,20 +102,27 @@ pub(crate) struct DispatchActor {
 }
 
 struct ActiveSearch {
-    /// The booking when the dispatch began. The fields that are read never change.
+    /// A snapshot of the booking from when the dispatch began. The actor reads only fields that never change.
     booking: Booking,
     dispatch: Dispatch,
     /// The term in which this node leads the booking's partition.
     term: u64,
-    /// The earliest timer that is set, so that each deadline sets only one.
+    /// When the earliest pending timer fires. It prevents duplicate timers for one deadline.
     due_at: Option<MonoMs>,
     expire_backoff: Backoff,
-    /// The operator's offer that is being sent, and who waits for the response to it.
-    manual: Option<(OfferId, HoldReply)>,
-    /// The end is recorded, and the message about it is in the mailbox.
-    settled: bool,
-    /// The booking got a driver.
-    found: bool,
+    /// An operator's manual offer that is about to be sent, and the channel on which the operator awaits the result.
+    manual: Option<(OfferId, HoldReplySender)>,
+    /// True once the end of the search is committed, and `BookingResolved` is in the mailbox.
+    is_resolved: bool,
+    /// `Unassigned` until the booking gets a driver.
+    end: SearchEnd,
+}
+
+/// Whether a booking has a driver when its search ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SearchEnd {
+    Assigned,
+    Unassigned,
 }
 
 impl Actor for DispatchActor {
@@ -142,19 +144,19 @@ impl Actor for DispatchActor {
                 if let Some(running) = &mut self.running {
                     running.manual = Some((offer.id, reply));
                 }
-                self.step(ctx, Event::Chosen(*offer)).await;
+                self.step(ctx, Event::ManualOffer(*offer)).await;
             }
             Message::Wake(candidate) => self.car_became_free(ctx, candidate).await,
-            Message::Settled(won) => {
-                if won.is_some()
+            Message::BookingResolved(winner) => {
+                if winner.is_some()
                     && let Some(running) = &mut self.running
                 {
-                    running.found = true;
+                    running.end = SearchEnd::Assigned;
                     self.env.counters.assignments.add(1);
                     let Env { stages, clock, .. } = &*self.env;
                     stages.assigned(clock.wall().since(running.booking.opened_at));
                 }
-                self.step(ctx, Event::Settled(won)).await;
+                self.step(ctx, Event::BookingResolved(winner)).await;
             }
             Message::Timer(at) => {
                 if let Some(running) = &mut self.running
@@ -178,7 +180,7 @@ impl Actor for DispatchActor {
         }
     }
 
-    /// Saves the explanation of an unfinished search, for example when another node becomes leader.
+    /// If the actor stops in mid-search, for example after a change of leader, saves which drivers it has considered so far.
     fn stopped(&mut self) {
         if let Some(running) = &self.running {
             self.save_explanation(running);
@@ -195,14 +197,14 @@ impl Actor for DispatchActor {
 }
 
 impl DispatchActor {
-    /// Continues from the booking's record.
+    /// Reads the booking from the ledger, and resumes its search if it still needs a driver.
     async fn recover(&mut self, ctx: &Context<Self>) {
         match self.store.booking(self.id).await {
             Ok(booking) if booking.state.is_searching() => {
                 self.begin(ctx, booking).await;
             }
             Ok(booking) => {
-                // A booking with a driver may have an offer to a better one in progress.
+                // An assigned booking may have a pending offer to a better driver. The reassign actor handles that offer.
                 let is_assigned = matches!(booking.state, BookingState::Assigned { .. });
                 if is_assigned && booking::pending(&booking).next().is_some() {
                     self.reassigns.send(self.id, reassign::Message::Recover);
@@ -228,32 +230,33 @@ impl DispatchActor {
 
     async fn begin(&mut self, ctx: &Context<Self>, booking: Booking) {
         let now = self.env.clock.mono();
-        // A ride for later does not expire by a time that is in doubt. Any other rider may have left long ago.
+        // A forward jump of the wall clock must not expire a scheduled ride, so its age uses `trusted()`, which ignores a doubtful jump. Other bookings use the wall clock, because their riders may really have left long ago.
         let wall = if booking.schedule.is_some() {
             self.env.clock.trusted()
         } else {
             self.env.clock.wall()
         };
         let age_ms = wall.since(booking.opened_at);
-        let usual = self.env.policy.load().of(&booking);
-        let zone = usual.queue_zones.at(self.env.scope_of(self.id.slot()), booking.pickup.point);
-        let start = Start {
+        let base_policy = self.env.policy.load().of(&booking);
+        let zone =
+            base_policy.queue_zones.at(self.env.scope_of(self.id.slot()), booking.pickup.point);
+        let start = InitialState {
             age_ms,
             ride_ms: booking.quote.estimate.map_or(0, |it| u64::from(it.duration_s) * 1_000),
             attempt: booking.attempt,
             asked: AskedDrivers::of(&booking),
             pending: booking::pending(&booking).cloned().collect(),
-            origin: Origin {
+            options: DispatchOptions {
                 is_replacement: booking.replaces.is_some(),
                 is_scheduled: schedule::is_booked_ahead(&booking),
-                must_poll: booking.need.company != Company::Alone || zone.is_some(),
-                late_after_ms: schedule::late_after_ms(&usual, &booking),
-                promise: promise::of(&usual, &booking),
+                must_poll: booking.requirements.sharing != SharingMode::Private || zone.is_some(),
+                late_after_ms: schedule::late_after_ms(&base_policy, &booking),
+                promise: promise::of(&base_policy, &booking),
             },
         };
         let mut effects = Vec::new();
-        let mut policy = schedule::policy_of(&usual, &booking);
-        policy.pickup_cap_ms = self.env.eta.of(booking.need.city).pickup_cap_ms(&policy);
+        let mut policy = schedule::policy_of(&base_policy, &booking);
+        policy.pickup_cap_ms = self.env.eta.of(booking.requirements.city).pickup_cap_ms(&policy);
         if self.env.seeded_bugs.has(SeededBug::ShortPickupCap) {
             policy.pickup_cap_ms /= 4;
         }
@@ -270,8 +273,8 @@ impl DispatchActor {
             due_at: None,
             expire_backoff: Backoff::up_to(BACKOFF_MAX_MS),
             manual: None,
-            settled: false,
-            found: false,
+            is_resolved: false,
+            end: SearchEnd::Unassigned,
         });
         self.perform_effects(ctx, effects).await;
     }
@@ -280,52 +283,58 @@ impl DispatchActor {
         let Some(ActiveSearch { booking, .. }) = &self.running else { return };
         let Env { eta, policy, clock, .. } = &*self.env;
         if policy.load().queue_zones.at(self.env.scope_of(booking.id.slot()), car.point).is_some() {
-            return; // Drivers in a queue zone are offered in queue order.
+            return; // In a queue zone, such as a taxi rank, drivers get offers in order of arrival.
         }
-        let eta = eta.of(booking.need.city);
+        let eta = eta.of(booking.requirements.city);
         let eta_ms = eta.to_one(&policy.load(), &[car], booking.pickup.point)[0];
         let prospect = Prospect::free(car, eta_ms, clock.wall()).with_inaccuracy(&policy.load());
-        self.step(ctx, Event::Woken(prospect)).await;
+        self.step(ctx, Event::DriverFreed(prospect)).await;
     }
 
     async fn step(&mut self, ctx: &Context<Self>, event: Event) {
         let Some(running) = &mut self.running else { return };
         let mut effects = Vec::new();
         let now = self.env.clock.mono();
-        let is_offer_out = matches!(event, Event::Held(_, Some(HoldResponse::Held)));
-        let has_timed_out = matches!(&event, Event::Found(found) if found.partial)
-            || matches!(event, Event::Claimed(_, None) | Event::Held(_, None));
+        let is_offer_delivered = matches!(event, Event::HoldCompleted(_, Some(HoldResponse::Held)));
+        let has_timed_out = matches!(&event, Event::SearchCompleted(found) if found.partial)
+            || matches!(event, Event::ClaimCompleted(_, None) | Event::HoldCompleted(_, None));
         running.dispatch.step(now, event, &mut effects);
-        // On a node that is far behind, a timeout is a sign of overload, and not of a shortage of cars.
-        // On a calm node it points to a silent peer, which must not use up the permits.
+        // A booking that only waits for a free car returns its load-shedding permit. The exception is a booking whose request has timed out while this node is overloaded, because that booking is still part of the load. On a healthy node, a timeout points to an unresponsive peer, which must not use up the permits.
         let is_delayed = has_timed_out && self.matcher.shedder.overload().is_far_behind();
         let waits_for_car = running.dispatch.is_idle() && !is_delayed;
-        self.permit.take_if(|(_, until)| is_offer_out || waits_for_car || now >= *until);
+        self.permit.take_if(|(_, until)| is_offer_delivered || waits_for_car || now >= *until);
         self.perform_effects(ctx, effects).await;
     }
 
-    /// Performs effects in order. Requests to other actors run in tasks.
+    /// Performs the I/O that the state machine has asked for, in order. Requests to other actors run in background tasks.
     async fn perform_effects(&mut self, ctx: &Context<Self>, effects: Vec<Effect>) {
         for effect in effects {
             let Some(running) = &self.running else { return };
             match effect {
                 Effect::Search { radius_m } => self.search(ctx, running, radius_m),
                 Effect::Locate(driver) => {
-                    let (offers, booking) = (self.offers.clone(), running.booking.clone());
+                    let offers = self.offers.clone();
+                    let booking = running.booking.clone();
                     let now = self.env.clock.wall();
                     ctx.pipe_to_self(async move {
-                        Event::Located(offers.check_driver(&booking, driver, now).await.ok())
+                        Event::DriverLocated(offers.check_driver(&booking, driver, now).await.ok())
                     });
                 }
                 Effect::Claim { candidate, priority_ms, contended } => {
-                    if let Some(taken) = self.offers.taken_since(&candidate) {
-                        ctx.send(taken);
+                    if let Some(busy) = self.offers.busy_since_search(&candidate) {
+                        ctx.send(busy);
                     } else {
-                        let claim = (self.id, candidate);
-                        self.offers.spawn_claim(ctx, claim, priority_ms, contended, Event::Claimed);
+                        self.offers.spawn_claim(
+                            ctx,
+                            self.id,
+                            candidate,
+                            priority_ms,
+                            contended,
+                            Event::ClaimCompleted,
+                        );
                     }
                 }
-                Effect::Start { candidate, attempt } => {
+                Effect::RecordOffer { candidate, attempt } => {
                     self.record_offer(ctx, running, candidate, attempt);
                 }
                 Effect::Hold(offer) => {
@@ -335,7 +344,7 @@ impl DispatchActor {
                         .and_then(|it| it.manual.take_if(|(id, _)| *id == offer.id));
                     self.offers.spawn_send(ctx, *offer, |offer, response| {
                         let _caller_gone = manual.map(|(_, reply)| reply.send(response));
-                        Event::Held(offer, response)
+                        Event::HoldCompleted(offer, response)
                     });
                 }
                 Effect::EndOffer(offer, cause) => {
@@ -350,12 +359,18 @@ impl DispatchActor {
                 Effect::Expire => self.expire(ctx).await,
                 Effect::WakeAt(at) => self.wake_at(ctx, at),
                 Effect::Finish => {
-                    let outcome = if running.found { "ASSIGNED" } else { "ENDED" };
+                    let outcome = match running.end {
+                        SearchEnd::Assigned => "ASSIGNED",
+                        SearchEnd::Unassigned => "ENDED",
+                    };
                     let began_us = running.booking.opened_at.0.saturating_mul(1_000);
                     self.env.stage_ended(self.id, DispatchPart::Dispatch, began_us, outcome);
                     debug!(outcome, "dispatch finished");
-                    let circle = (running.booking.pickup.point, running.dispatch.radius_m());
-                    withdraw(&self.peers, self.id, circle, running.found);
+                    let circle = Circle {
+                        center: running.booking.pickup.point,
+                        radius_m: running.dispatch.radius_m(),
+                    };
+                    withdraw(&self.peers, self.id, circle, running.end);
                     self.save_explanation(running);
                     self.running = None;
                     ctx.stop_when_drained();
@@ -376,12 +391,12 @@ impl DispatchActor {
 
     fn search(&self, ctx: &Context<Self>, running: &ActiveSearch, radius_m: u32) {
         let pickup = running.booking.pickup.point;
-        let need = self.offers.requirements_of(&running.booking);
+        let requirements = self.offers.requirements_of(&running.booking);
         let now = self.env.clock.mono();
-        let demand = running.dispatch.demand(now, self.id, pickup, need);
+        let demand = running.dispatch.demand(now, self.id, pickup, requirements);
         let age_ms = demand.age_ms;
         if !self.matcher.shedder.may_search(age_ms) {
-            ctx.send(Event::Deferred);
+            ctx.send(Event::SearchDeferred);
             return;
         }
         let dropoff = running.booking.destination_point();
@@ -400,22 +415,22 @@ impl DispatchActor {
             let alone = matcher.candidates(&policy, search);
             let sharing = matcher.searcher.cars_to_share(
                 &policy,
-                need,
-                (pickup, dropoff),
+                requirements,
+                pickup,
+                dropoff,
                 wait_max_ms,
                 SearchPurpose::Booking,
             );
             let (mut found, shared) = join(alone, sharing).await;
-            // A car with other jobs cannot wait for the time of a pickup, and has no place in a queue.
+            // A car that serves other bookings cannot wait for a scheduled pickup, and must not jump a queue of drivers.
             let may_join = |car: &Prospect| car.eta_ms >= early_ms && !found.queued;
             found.candidates.extend(shared.into_iter().filter(may_join));
             debug!(candidates = found.candidates.len(), found.partial, "search completed");
-            Event::Found(found)
+            Event::SearchCompleted(found)
         });
     }
 
-    /// Records the offer before the driver is held. If the booking rejects the offer, the driver is
-    /// not asked.
+    /// Commits a new offer to the booking's record, in a background task. The driver gets the offer only after that commit.
     fn record_offer(
         &self,
         ctx: &Context<Self>,
@@ -426,27 +441,25 @@ impl DispatchActor {
         let offer = self.offers.create(&running.booking, candidate, attempt);
         let command =
             Command::OfferStart { offer: offer.clone(), attempts: self.attempts(running) };
-        let (id, driver) = (self.id, candidate.driver);
+        let id = self.id;
+        let driver = candidate.driver;
         self.offers.spawn_record(ctx, offer, command, move |offers, ctx, recorded| {
             if matches!(recorded, Err(Code::BookingEnded | Code::BookingAssigned)) {
-                // The actor normally receives a message when its booking is settled. This covers a
-                // lost message: for a settled booking, `Expire` only reads how it was settled.
+                // The actor normally gets `BookingResolved`, but that message may have been lost. For a resolved booking, `Expire` changes nothing and only reads the result.
                 ctx.send(Message::Expire);
             }
             let offer = match recorded {
-                // The record has an earlier offer to this driver. It was committed after this node
-                // had given up on it, so nobody has sent it.
+                // The booking already has an offer to this driver, which was committed after its proposal had timed out. That offer is still unsent, so use it.
                 Err(Code::OfferExpired) => offers.pending_offer_to(id, driver),
                 recorded => recorded.ok(),
             };
-            ctx.send(Event::Started(driver, offer));
+            ctx.send(Event::OfferRecorded(driver, offer));
         });
     }
 
-    /// Records that no driver was found, and retries until that succeeds. If a driver accepted
-    /// first, the result contains that offer. In both cases the booking is settled.
+    /// Marks the booking as expired because no driver was found, and retries until the command is committed. If a driver has accepted first, the booking stays assigned. Either way, the search ends.
     async fn expire(&mut self, ctx: &Context<Self>) {
-        let Some(running) = self.running.as_ref().filter(|running| !running.settled) else {
+        let Some(running) = self.running.as_ref().filter(|running| !running.is_resolved) else {
             return;
         };
         let attempts = self.attempts(running);
@@ -455,7 +468,7 @@ impl DispatchActor {
         let Some(running) = &mut self.running else { return };
         match expired {
             Ok(booking) => {
-                let won = match booking.state {
+                let winner = match booking.state {
                     BookingState::Assigned { offer, .. } => Some(offer),
                     BookingState::Scheduled
                     | BookingState::Open
@@ -465,11 +478,10 @@ impl DispatchActor {
                     | BookingState::Completed
                     | BookingState::Paid => None,
                 };
-                running.settled = true;
-                ctx.send(Message::Settled(won));
-                if won.is_none() {
-                    // An offer may be in progress whose recording was never confirmed to this
-                    // actor.
+                running.is_resolved = true;
+                ctx.send(Message::BookingResolved(winner));
+                if winner.is_none() {
+                    // An offer may have been committed without this actor learning of it, so release the drivers of all offers in the record.
                     let offers = self.offers.clone();
                     ctx.spawn(async move {
                         let _late = timeout(RELEASE_TIMEOUT, offers.release_all(&booking)).await;
@@ -484,17 +496,32 @@ impl DispatchActor {
     }
 }
 
-/// Removes a booking from the demand boards of a circle. Posts that the message does not reach expire.
-fn withdraw(peers: &Arc<Peers>, booking: BookingId, (pickup, radius_m): (Point, u32), found: bool) {
+#[derive(Clone, Copy)]
+struct Circle {
+    center: Point,
+    radius_m: u32,
+}
+
+impl Circle {
+    /// Returns a circle that just covers a point.
+    const fn at(center: Point) -> Self {
+        Self { center, radius_m: 1 }
+    }
+}
+
+/// Removes a booking from the demand boards (the lists of waiting bookings) of all cells in a circle. If a message is lost, the booking's entry on that board expires by itself.
+fn withdraw(peers: &Arc<Peers>, booking: BookingId, circle: Circle, end: SearchEnd) {
+    let Circle { center: pickup, radius_m } = circle;
+    let found = end == SearchEnd::Assigned;
     for node in peers.membership.view().owners_within(pickup, radius_m).into_keys() {
         peers.send_one_way(Withdraw { node, booking, pickup, radius_m, found });
     }
 }
 
-/// Makes a trip's actor read its record. It is a callback because `trip` depends on this module.
+/// Tells a trip's actor to reload the trip and do any pending work. A callback avoids a dependency cycle with the module `trip`.
 pub(crate) type RecoverTrip = Arc<dyn Fn(TripId) + Send + Sync>;
 
-/// The entry point to the dispatch and reassign actors of this node.
+/// The entry point to this node's dispatch actors, which find a booking's driver, and its reassign actors, which look for a better driver afterwards.
 pub(crate) struct Dispatcher {
     actors: Arc<Mailboxes<DispatchActor>>,
     reassigns: Arc<Mailboxes<ReassignActor>>,
@@ -518,8 +545,9 @@ impl Dispatcher {
     ) -> Arc<Self> {
         let reassigns = ReassignActor::mailboxes(infra, matcher.clone(), recover_trip.clone());
         let actors = infra.mailboxes({
-            let (matcher, explanations, reassigns) =
-                (matcher.clone(), explanations.clone(), reassigns.clone());
+            let matcher = matcher.clone();
+            let explanations = explanations.clone();
+            let reassigns = reassigns.clone();
             move |infra, id| DispatchActor {
                 id,
                 running: None,
@@ -561,55 +589,53 @@ impl Dispatcher {
         };
         let booking: Booking = self.store.propose(idempotency, command).await?;
         if let Some(old) = replaces {
-            // First, so that a driver with an offer of the old booking is free for the new one.
+            // Clean up before the new search starts, so that a driver with an offer of the old booking is free for the new one.
             Box::pin(self.clean_up_cancelled(old)).await;
         }
         if !booking.state.is_searching() {
-            // A booking for later has no actor until it is due.
+            // A scheduled booking gets its actor only when it is due.
         } else if booking.id == id && replaces.is_none() {
-            // This command has created the booking. A repeat returns an old snapshot.
+            // The booking has the id generated above, so this request created it and `booking` is up to date. A repeated request gets the first response, which may be stale.
             self.env.stage_ended(booking.id, DispatchPart::Create, received_us, "OK");
             self.actors
                 .send(id, Message::Begin(Box::new(booking.clone()), self.shedder.booking_permit()));
         } else if !self.has_actor(booking.id) {
-            // The first command may have been committed after this node gave up on it. Then
-            // nothing searches for a driver yet. A replacement may have changed during the clean-up.
+            // Start from the stored record, because `booking` may be stale. Either this is a repeated request, whose first try may have timed out before it started the search, or this is a replacement booking, which may have changed during the clean-up.
             self.recover(booking.id);
         }
         Ok(booking)
     }
 
-    /// Returns true if a booking has an actor of any kind.
+    /// Returns true if a booking has a dispatch actor or a reassign actor.
     pub(crate) fn has_actor(&self, id: BookingId) -> bool {
         self.actors.contains(id) || self.reassigns.contains(id)
     }
 
-    /// Reports that a booking has the driver of this offer. Its search ends.
+    /// Ends a booking's search, because the driver who accepted `offer` has been assigned.
     pub(crate) fn booking_assigned(&self, id: BookingId, offer: OfferId) {
-        self.actors.send_if_running(id, Message::Settled(Some(offer)));
+        self.actors.send_if_running(id, Message::BookingResolved(Some(offer)));
     }
 
-    /// Reports that a booking needs no driver any more.
+    /// Tells a booking's dispatch actor that a driver is no longer needed.
     pub(crate) fn stop_search(&self, id: BookingId) {
-        self.actors.send_if_running(id, Message::Settled(None));
+        self.actors.send_if_running(id, Message::BookingResolved(None));
     }
 
-    /// Reports that an offer ended, to the actor that made it.
-    pub(crate) fn offer_ended(&self, id: BookingId, offer: OfferId, news: OfferNews) {
-        if !self.actors.send_if_running(id, Event::News(offer, news).into()) {
-            self.reassigns.send_if_running(id, ReassignEvent::News(offer, news).into());
+    /// Tells the booking's dispatch actor, or else its reassign actor, that an offer has ended.
+    pub(crate) fn offer_ended(&self, id: BookingId, offer: OfferId, reason: OfferFailure) {
+        if !self.actors.send_if_running(id, Event::OfferEnded(offer, reason).into()) {
+            self.reassigns.send_if_running(id, ReassignEvent::OfferEnded(offer, reason).into());
         }
     }
 
-    /// Reports to a waiting booking that a driver has become free. If it waits no longer, the board has
-    /// missed its withdrawal, and gets another.
+    /// Tells a waiting booking that a driver has become free. If the booking's search is already over, tells the car's map cell again to remove the booking from its waiting list.
     pub(crate) fn wake(&self, booking: BookingId, car: Candidate) {
         if !self.actors.send_if_running(booking, Message::Wake(car)) {
-            withdraw(&self.offers.peers, booking, (car.point, 1), false);
+            withdraw(&self.offers.peers, booking, Circle::at(car.point), SearchEnd::Unassigned);
         }
     }
 
-    /// Makes waiting bookings post themselves again when cells get new owners.
+    /// Whenever map cells move to other nodes, makes the waiting bookings register with the new owners.
     pub(crate) async fn follow_ring(self: Arc<Self>) {
         let mut views = self.offers.peers.membership.watch();
         let versions = |view: &View| (view.ring_version(), view.split_version());
@@ -622,11 +648,10 @@ impl Dispatcher {
         }
     }
 
-    /// Attends to a scheduled or moved booking that is due, and starts its search if it opens. After a failure, the
-    /// next scan for open work tries again.
+    /// Opens a booking that is now due, and starts its search. The booking was either scheduled or transferred between regions. After a failure, the next recovery scan tries again.
     pub(crate) fn open_scheduled(self: &Arc<Self>, id: BookingId) {
-        let Some(booking) = self.store.applied::<Booking>(Key::Booking(id)) else { return };
-        let is_served = (self.serves)(booking.need.city);
+        let Some(booking) = self.store.read_local::<Booking>(Key::Booking(id)) else { return };
+        let is_served = (self.serves)(booking.requirements.city);
         let this = Arc::clone(self);
         self.env.spawn("open scheduled booking", async move {
             let command = Command::OpenBooking { booking: id, is_served };

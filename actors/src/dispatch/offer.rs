@@ -1,5 +1,4 @@
-//! The steps of an offer to a driver: claim the driver, create the offer, send it. All actors that
-//! search for a booking's driver use them.
+//! The steps of an offer: *claim* the driver (reserve them briefly, in memory), commit the offer to the booking's record, and send it to the driver's actor. All actors that search for a driver share these steps.
 
 use crate::env::Env;
 use crate::infra::Infra;
@@ -16,8 +15,8 @@ use domain::rides::booking::{pending, schedule};
 use domain::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency, OfferEndCause};
-use proto::record::rides::booking::Need;
-use proto::record::rides::itinerary::{Company, JobSpec};
+use proto::record::rides::booking::Requirements;
+use proto::record::rides::itinerary::{JobSpec, SharingMode};
 use proto::record::{Booking, Driver, DriverStatus, Key, Offer};
 use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldResponse};
 use proto::{BookingId, DriverId, OfferId, WallMs};
@@ -25,24 +24,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;
 
-/// How long to retry until an offer reaches its driver's actor, in milliseconds: a takeover of the
-/// partition, with reserve. After that, the booking asks other drivers first.
+/// How long to retry sending an offer to its driver's actor, in milliseconds. It covers a leader election with some margin. After that, the booking asks other drivers first.
 const DELIVERY_TIMEOUT_MS: u64 = 4_000;
-/// Timeout of a hold, in milliseconds: one commit, even on a busy disk.
+/// Timeout of one `HoldDriver` request, in milliseconds. It allows one commit, even on a busy disk.
 const HOLD_TIMEOUT_MS: u32 = 1_000;
-/// The longest pause between two holds, in milliseconds. An overloaded node refuses at once, and
-/// hundreds of offers may wait for it.
+/// The longest backoff between tries of `HoldDriver`, in milliseconds. An overloaded node refuses at once, and hundreds of offers may be retrying against it.
 const HOLD_BACKOFF_MAX_MS: u64 = 400;
-/// Pauses before an offer is recorded again: it is recorded four times at most. Each try waits for
-/// the ledger for a second at most.
+/// The delays between the four tries to record an offer. Each try waits at most a second for the ledger.
 const RECORD_RETRY_DELAYS: [Duration; 3] = [Duration::from_millis(BACKOFF_MIN_MS); 3];
 
-/// Calls `record` until its outcome is known, with [`RECORD_RETRY_DELAYS`], as long as `is_running` returns
-/// true.
+/// Calls `record`, and retries while the outcome of the commit is unknown and `is_running` returns true. [`RECORD_RETRY_DELAYS`] limits the retries.
 ///
-/// The ledger may commit an offer after its caller has given up. Nobody would send that offer, and
-/// its driver could get no other one for the same booking. A new actor sends the offers that it
-/// finds in the record, so the task of a stopped one must not add any.
+/// The ledger may commit an offer after the proposal has timed out. That offer would stay unsent, and block the booking's further offers to the driver. The retries end when the booking's actor stops, because the next actor sends only the offers that were committed before it started.
 async fn retry_until_known<T, F>(
     record: impl Fn() -> F,
     is_running: impl Fn() -> bool,
@@ -53,21 +46,27 @@ where
     retry(RECORD_RETRY_DELAYS, record, |refusal| refusal.code == Code::Retry && is_running()).await
 }
 
-/// Returns the load and the deadlines of an offer that is made `now` to a driver who needs `eta_s`.
-fn job_spec(policy: &Policy, booking: &Booking, need: Need, eta_s: u32, now: WallMs) -> JobSpec {
+/// Returns the seats and the deadlines for an offer that is made `now`, to a driver who is `eta_s` seconds from the pickup.
+fn job_spec(
+    policy: &Policy,
+    booking: &Booking,
+    requirements: Requirements,
+    eta_s: u32,
+    now: WallMs,
+) -> JobSpec {
     let early_ms = booking.pickup_at().map_or(0, |at| at.since(now));
     let wait_ms = early_ms.max(u64::from(eta_s) * 1_000);
     let age_ms = u32::try_from(now.since(booking.opened_at)).unwrap_or(u32::MAX);
-    let limits = match need.company {
-        Company::Alone => Limits { detour_max_ms: 0, ..Limits::of(policy, wait_ms) },
-        Company::Riders | Company::Goods => {
+    let limits = match requirements.sharing {
+        SharingMode::Private => Limits { detour_max_ms: 0, ..Limits::of(policy, wait_ms) },
+        SharingMode::Riders | SharingMode::Goods => {
             let left_ms = cost::remaining_wait_ms(&schedule::policy_of(policy, booking), age_ms);
             Limits::of(policy, left_ms.unwrap_or(u64::MAX))
         }
     };
     let direct_ms = booking.quote.estimate.map_or(0, |it| u64::from(it.duration_s) * 1_000);
     let (pickup_by, dropoff_by) = insertion::deadlines(now, wait_ms, direct_ms, limits);
-    JobSpec { company: need.company, load: need.seats, pickup_by, dropoff_by }
+    JobSpec { sharing: requirements.sharing, load: requirements.seats, pickup_by, dropoff_by }
 }
 
 /// Claims drivers, and records, sends and releases offers.
@@ -83,24 +82,22 @@ impl Offers {
         Self { env: infra.env.clone(), store: infra.store.clone(), peers: infra.peers.clone() }
     }
 
-    /// Returns `Taken` if this node's replica shows that a driver is no longer free, as they were
-    /// when they were found. `None` if the driver's actor must be called.
+    /// Returns `DriverBusy` if this node's replica shows that a candidate has become busy since the search. Returns `None` if the driver's actor must be asked.
     ///
-    /// Replicas learn of an offer before cells do. Where many bookings want few drivers, most
-    /// claims were for drivers with an offer. Only a newer version than that of the cell counts, so
-    /// a replica that is behind hides no driver whom a cell knows to be free again.
-    pub(super) fn taken_since(&self, found: &RankedCandidate) -> Option<Event> {
-        // A driver whose ride ends soon is not free, as the booking knows.
+    /// When many bookings want few drivers, most claims would go to drivers who already have an offer. Raft replicas learn of an offer before the position index does, so this check saves those claims. The replica may lag, so its record counts only if it is newer than the search result.
+    pub(super) fn busy_since_search(&self, found: &RankedCandidate) -> Option<Event> {
+        // Skip a driver who would take this ride after their current one, and so is known to be busy. Also skip version 0, which means that the version is unknown.
         if found.is_next || found.version == 0 {
             return None;
         }
-        let driver: Driver = self.store.applied(Key::Driver(found.driver))?;
+        let driver: Driver = self.store.read_local(Key::Driver(found.driver))?;
         let is_free = driver.status() == DriverStatus::Free;
         let with = driver.jobs.last().map(|job| job.offer.booking);
-        (driver.version > found.version && !is_free).then_some(Event::Taken(found.driver, with))
+        (driver.version > found.version && !is_free)
+            .then_some(Event::DriverBusy(found.driver, with))
     }
 
-    /// Claims a driver for a booking. Returns `None` if there was no response.
+    /// Asks a driver's actor to reserve the driver briefly for a booking, ahead of an offer. Returns `None` if there was no response.
     pub(super) async fn claim(
         &self,
         booking: BookingId,
@@ -125,11 +122,12 @@ impl Offers {
         response
     }
 
-    /// Claims a driver in a task, and sends the response to the actor as an `event`.
+    /// Runs [`Self::claim`] in a background task. `event` turns the response into a message for the calling actor.
     pub(super) fn spawn_claim<A: Actor, E: Into<A::Message> + 'static>(
         &self,
         ctx: &Context<A>,
-        (booking, candidate): (BookingId, RankedCandidate),
+        booking: BookingId,
+        candidate: RankedCandidate,
         priority_ms: i64,
         contended: bool,
         event: fn(DriverId, Option<ClaimResponse>) -> E,
@@ -141,13 +139,15 @@ impl Offers {
     }
 
     /// Returns what a booking needs of a car.
-    pub(super) fn requirements_of(&self, booking: &Booking) -> Need {
+    pub(super) fn requirements_of(&self, booking: &Booking) -> Requirements {
         match self.env.seeded_bugs {
             bugs if bugs.has(SeededBug::PrivateRideShared) => {
-                Need { company: Company::Riders, ..booking.need }
+                Requirements { sharing: SharingMode::Riders, ..booking.requirements }
             }
-            bugs if bugs.has(SeededBug::HoldIgnoresRoom) => Need { seats: 1, ..booking.need },
-            _ => booking.need,
+            bugs if bugs.has(SeededBug::HoldIgnoresRoom) => {
+                Requirements { seats: 1, ..booking.requirements }
+            }
+            _ => booking.requirements,
         }
     }
 
@@ -186,8 +186,7 @@ impl Offers {
         }
     }
 
-    /// Records an offer with the command that creates it, before its driver is asked. Without an
-    /// outcome it proposes the command again, as long as `is_running` returns true.
+    /// Commits `command`, which adds `offer` to the booking's record. Retries a few times while the outcome is unknown and `is_running` returns true.
     pub(super) async fn record(
         &self,
         offer: &Offer,
@@ -203,7 +202,7 @@ impl Offers {
         recorded
     }
 
-    /// Records an offer in a task of the actor, and calls `then` there with the result.
+    /// Runs [`Self::record`] in a background task, which then passes the result to `then`.
     pub(super) fn spawn_record<A: Actor>(
         &self,
         ctx: &Context<A>,
@@ -211,7 +210,8 @@ impl Offers {
         command: Command,
         then: impl FnOnce(&Self, &Context<A>, Result<Offer, Code>) + Send + 'static,
     ) {
-        let (this, actor) = (self.clone(), ctx.clone());
+        let this = self.clone();
+        let actor = ctx.clone();
         ctx.spawn(async move {
             let recorded = this.record(&offer, None, command, || actor.is_running()).await;
             let recorded =
@@ -233,29 +233,29 @@ impl Offers {
         ended.inspect_err(|error| debug!(%offer, %error, "failed to end an offer")).is_ok()
     }
 
-    /// Returns the pending offer of a booking to a driver, as this node's replica has it.
+    /// Reads a booking's pending offer to a driver from the local replica.
     pub(super) fn pending_offer_to(&self, booking: BookingId, driver: DriverId) -> Option<Offer> {
-        let booking: Booking = self.store.applied(Key::Booking(booking))?;
+        let booking: Booking = self.store.read_local(Key::Booking(booking))?;
         pending(&booking).find(|offer| offer.driver == driver).cloned()
     }
 
-    /// Sends an offer in a task, and sends the response to the actor as an `event`.
+    /// Sends an offer to its driver in a background task. `event` turns the response into a message for the calling actor.
     pub(super) fn spawn_send<A: Actor, E: Into<A::Message>>(
         &self,
         ctx: &Context<A>,
         offer: Offer,
         event: impl FnOnce(OfferId, Option<HoldResponse>) -> E + Send + 'static,
     ) {
-        let (this, actor) = (self.clone(), ctx.clone());
+        let this = self.clone();
+        let actor = ctx.clone();
         ctx.pipe_to_self(
             async move { event(offer.id, this.send(&offer, || actor.is_running()).await) },
         );
     }
 
-    /// Sends an offer to its driver. Without a response it retries for a while,
-    /// as long as `is_running` returns true.
+    /// Sends an offer to the driver's actor. Retries for up to [`DELIVERY_TIMEOUT_MS`], as long as `is_running` returns true.
     async fn send(&self, offer: &Offer, is_running: impl Fn() -> bool) -> Option<HoldResponse> {
-        // An offer that the booking has given up since must not reach the driver.
+        // Stop retrying when the offer expires, because an expired offer must not reach the driver.
         let until = self.env.clock.mono().plus_ms(DELIVERY_TIMEOUT_MS.min(offer.ttl_ms.into()));
         let Offer { booking, driver, .. } = *offer;
         let began_us = self.env.stage_begins();
@@ -284,8 +284,7 @@ mod tests {
     use std::future::ready;
     use tokio::time::timeout;
 
-    /// Records an offer whose outcome is unknown for the first `unknown` times. Its actor stops
-    /// during try `stops`. Returns the result, and how often the offer was recorded.
+    /// Simulates recording an offer: the first `unknown` tries return `RETRY`, and later tries return `known`. The calling actor stops during try number `stops`. Returns the result and the number of tries.
     async fn record(unknown: u32, known: Result<(), Code>, stops: u32) -> (Result<(), Code>, u32) {
         let tries = Cell::new(0);
         let propose = || {
@@ -298,7 +297,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_offer_is_recorded_again_until_its_outcome_is_known() {
+    async fn recording_an_offer_is_retried_while_its_outcome_is_unknown() {
         let never = u32::MAX;
         assert_eq!(record(0, Ok(()), never).await, (Ok(()), 1));
         assert_eq!(record(2, Ok(()), never).await, (Ok(()), 3));
@@ -309,7 +308,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_overloaded_node_gets_an_offer_a_few_times_and_a_new_leader_gets_it_soon() {
+    async fn sending_an_offer_to_an_overloaded_node_is_tried_10_to_15_times() {
         let tries = Cell::new(0);
         let refuse = || {
             tries.set(tries.get() + 1);

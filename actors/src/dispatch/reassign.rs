@@ -18,9 +18,9 @@ use crate::retry::RETRY_DELAY;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
 use domain::matching::dispatch::cost::BookingFactors;
-use domain::matching::dispatch::{Origin, RankedCandidate};
+use domain::matching::dispatch::{DispatchOptions, RankedCandidate};
 use domain::matching::reassign::{
-    Effect, Event, ReassignSearch, Start, grace_ms, may_gain, may_replace, window_ms,
+    Effect, Event, InitialState, ReassignSearch, grace_ms, may_gain, may_replace, window_ms,
 };
 use domain::policy::Policy;
 use domain::rides::booking::{accepted_offer, pending, reassign, schedule};
@@ -81,7 +81,7 @@ impl Actor for ReassignActor {
             Message::Restarted => {
                 self.recover(ctx).await;
                 let trip =
-                    self.running.as_ref().and_then(|it| self.store.applied(Key::Trip(it.trip)));
+                    self.running.as_ref().and_then(|it| self.store.read_local(Key::Trip(it.trip)));
                 if let Some(trip) = trip.filter(|trip: &Trip| trip.state != TripState::Assigned) {
                     ctx.send(Message::TripAdvanced(trip.id));
                 }
@@ -107,7 +107,7 @@ impl Actor for ReassignActor {
             Message::TripAdvanced(trip)
                 if self.running.as_ref().is_some_and(|it| it.trip == trip) =>
             {
-                let booking: Option<Booking> = self.store.applied(Key::Booking(self.id));
+                let booking: Option<Booking> = self.store.read_local(Key::Booking(self.id));
                 match driver_kept_event(trip, booking.and_then(|booking| booking.trip)) {
                     Some(event) => self.step(ctx, event).await,
                     None => self.recover(ctx).await,
@@ -158,7 +158,8 @@ impl ReassignActor {
             return ctx.stop_when_drained();
         };
         let Env { clock, policy, .. } = &*self.env;
-        let (policy, now) = (Policy::clone(&policy.load().of(&booking)), clock.wall());
+        let policy = Policy::clone(&policy.load().of(&booking));
+        let now = clock.wall();
         let won = accepted_offer(&booking);
         // The driver of a ride for later has accepted with time to spare, so there is no gain.
         let is_for_now = booking.pickup_at().is_none();
@@ -166,9 +167,9 @@ impl ReassignActor {
         let on_time = won.filter(|offer| is_for_now && now < offer.spec.pickup_by);
         let driven_ms = on_time.map_or(u64::MAX, |offer| now.since(offer.created_at));
         let is_next =
-            self.store.applied(Key::Trip(trip)).is_some_and(|it: Trip| it.after.is_some());
+            self.store.read_local(Key::Trip(trip)).is_some_and(|it: Trip| it.after.is_some());
         let is_scheduled = schedule::is_booked_ahead(&booking);
-        let start = Start {
+        let start = InitialState {
             may_replace: may_replace(&policy, self.env.scope_of(self.id.slot()), &booking),
             changes: u16::try_from(reassign::changes(&booking)).unwrap_or(u16::MAX),
             attempt: booking.attempt,
@@ -181,7 +182,7 @@ impl ReassignActor {
             factors: BookingFactors {
                 age_ms: u32::try_from(now.since(booking.opened_at)).unwrap_or(u32::MAX),
                 ride_ms: booking.quote.estimate.map_or(0, |it| u64::from(it.duration_s) * 1_000),
-                origin: Origin { is_scheduled, ..Origin::default() },
+                options: DispatchOptions { is_scheduled, ..DispatchOptions::default() },
                 ..BookingFactors::default()
             },
         };
@@ -206,20 +207,30 @@ impl ReassignActor {
             match effect {
                 Effect::Locate => self.locate_driver(ctx, running),
                 Effect::Search { radius_m } => {
-                    let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
+                    let matcher = Arc::clone(&self.matcher);
+                    let booking = running.booking.clone();
                     ctx.pipe_to_self(async move {
-                        Event::Found(matcher.find_alternative_drivers(&booking, radius_m).await)
+                        Event::SearchCompleted(
+                            matcher.find_alternative_drivers(&booking, radius_m).await,
+                        )
                     });
                 }
                 // Always as contended, so that bookings without a driver can come first.
                 Effect::Claim { candidate, priority_ms } => {
-                    let claim = (self.id, candidate);
-                    self.offers.spawn_claim(ctx, claim, priority_ms, true, Event::Claimed);
+                    let contended = true;
+                    self.offers.spawn_claim(
+                        ctx,
+                        self.id,
+                        candidate,
+                        priority_ms,
+                        contended,
+                        Event::ClaimCompleted,
+                    );
                 }
-                Effect::Start { candidate, attempt, changes_max } => {
+                Effect::RecordOffer { candidate, attempt, changes_max } => {
                     self.record_offer(ctx, running, candidate, attempt, changes_max);
                 }
-                Effect::Hold(offer) => self.offers.spawn_send(ctx, *offer, Event::Held),
+                Effect::Hold(offer) => self.offers.spawn_send(ctx, *offer, Event::HoldCompleted),
                 Effect::EndOffer(offer, cause) => {
                     if !self.offers.record_end(self.id, offer, cause).await {
                         recover_later(ctx);
@@ -242,7 +253,7 @@ impl ReassignActor {
     }
 
     fn locate_driver(&self, ctx: &Context<Self>, running: &ActiveSearch) {
-        let trip = self.store.applied::<Trip>(Key::Trip(running.trip));
+        let trip = self.store.read_local::<Trip>(Key::Trip(running.trip));
         let Some(trip) = trip.filter(|trip| trip.state == TripState::Assigned) else {
             // This actor has missed the message, and would otherwise watch for ever.
             ctx.send(Message::TripAdvanced(running.trip));
@@ -252,10 +263,11 @@ impl ReassignActor {
             ctx.send(Event::Kept);
             return;
         }
-        let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
-        ctx.pipe_to_self(
-            async move { Event::Located(matcher.locate_driver(&booking, &trip).await) },
-        );
+        let matcher = Arc::clone(&self.matcher);
+        let booking = running.booking.clone();
+        ctx.pipe_to_self(async move {
+            Event::DriverLocated(matcher.locate_driver(&booking, &trip).await)
+        });
     }
 
     /// Records the offer before the driver is held.
@@ -272,7 +284,7 @@ impl ReassignActor {
         let command = Command::Reassign { offer: offer.clone(), max, rest_ms };
         self.offers.spawn_record(ctx, offer, command, move |_, ctx, recorded| match recorded {
             Err(code) if code.retryable() => recover_later(ctx), // It may have been recorded.
-            recorded => ctx.send(Event::Started(candidate.driver, recorded.ok())),
+            recorded => ctx.send(Event::OfferRecorded(candidate.driver, recorded.ok())),
         });
     }
 }
@@ -309,7 +321,8 @@ impl Dispatcher {
             return;
         }
         let Env { policy, clock, .. } = &*self.env;
-        let (book, due_in_ms) = (policy.load(), trip.spec.pickup_by.since(clock.wall()));
+        let book = policy.load();
+        let due_in_ms = trip.spec.pickup_by.since(clock.wall());
         // Most drivers are so near that no other can gain enough.
         let may_gain = trip.after.is_some() || may_gain(&book, due_in_ms);
         let may_replace = |booking: Booking| {
@@ -320,7 +333,7 @@ impl Dispatcher {
         let is_overdue = due_in_ms == 0 && has_had_time;
         if (is_overdue || may_gain && trip.pickup_at.is_none())
             && !is_abandoned(&self.env, trip)
-            && self.store.applied(Key::Booking(trip.booking)).is_some_and(may_replace)
+            && self.store.read_local(Key::Booking(trip.booking)).is_some_and(may_replace)
         {
             self.reassigns.send(trip.booking, message());
         }

@@ -1,9 +1,8 @@
-//! Completes an accept: once the record says *accepted*, the booking is called until it gives a
-//! definite response.
+//! Completes a driver's acceptance of an offer. Once the acceptance is committed, the actor repeats `AssignBooking` until the booking assigns or refuses the driver.
 
 use super::{DriverActor, Message, recover_later, reply};
 use crate::retry::{BACKOFF_MAX_MS, Backoff, retry};
-use crate::supervisor::{Context, Reply};
+use crate::supervisor::{Context, ReplySender};
 use proto::OfferId;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
@@ -13,7 +12,7 @@ use proto::rpc::{AssignBooking, Push};
 use std::sync::Arc;
 use tracing::warn;
 
-/// Maximum number of callers that wait for one accept: a phone that retries, through a few nodes.
+/// How many duplicate requests to accept one offer may wait for the result. It is enough for a phone that retries through a few nodes.
 const ACCEPT_WAITERS_MAX: usize = 16;
 
 impl DriverActor {
@@ -22,13 +21,12 @@ impl DriverActor {
         ctx: &Context<Self>,
         offer: OfferId,
         idempotency: Option<Idempotency>,
-        to: Reply<Trip>,
+        to: ReplySender<Trip>,
     ) {
         let driver = self.id;
-        let key = idempotency.map(|requested| requested.key);
+        let key = idempotency.map(|idempotency| idempotency.key);
         let accept = Command::Accept { driver, offer, key };
-        // The result contains the booking even if the record has changed since. A repeat of an old
-        // accept gets the first result again.
+        // A repeated request gets the stored response to the first request. So `accepted` contains the offer even if the driver's record has changed since.
         let accepted: Driver = match self.store.propose(idempotency, accept).await {
             Ok(accepted) => accepted,
             Err(refusal) => {
@@ -51,7 +49,7 @@ impl DriverActor {
                 if waiters.len() < ACCEPT_WAITERS_MAX {
                     waiters.push(to);
                 } else {
-                    // The driver is bound already, and `OVERLOADED` would deny that.
+                    // The acceptance is already committed, and `OVERLOADED` would tell the client that nothing has changed.
                     reply(to, Err(Code::Retry.into()));
                 }
             }
@@ -66,24 +64,27 @@ impl DriverActor {
         }
     }
 
-    /// Calls the booking until it gives a definite response, in a separate task.
+    /// Spawns a task that repeats `AssignBooking` until the booking assigns or refuses the driver.
     pub(super) fn request_assignment(&self, ctx: &Context<Self>, driver: &Driver, job: &Job) {
-        let (booking, offer, after) = (job.offer.booking, job.offer.id, job.after);
+        let booking = job.offer.booking;
+        let offer = job.offer.id;
+        let after = job.after;
         let request = AssignBooking { booking, offer, driver: self.id, card: driver.card(), after };
-        let (peers, actor) = (Arc::clone(&self.peers), ctx.clone());
+        let peers = Arc::clone(&self.peers);
+        let actor = ctx.clone();
         ctx.spawn(async move {
             let assign = || peers.request(request.clone());
-            // If this actor stops, its successor continues the accept.
-            let should_retry = |refusal: &Refusal| !is_definite(refusal) && actor.is_running();
+            // If this actor stops, the driver's next actor repeats the request.
+            let should_retry =
+                |refusal: &Refusal| !is_final_rejection(refusal) && actor.is_running();
             let decision = retry(Backoff::up_to(BACKOFF_MAX_MS), assign, should_retry).await;
-            if decision.as_ref().err().is_none_or(is_definite) {
+            if decision.as_ref().err().is_none_or(is_final_rejection) {
                 actor.send(Message::BookingResponded { offer, decision: Box::new(decision) });
             }
         });
     }
 
-    /// Stores the booking's response, which keeps or frees the driver, and then sends a push to the
-    /// phone.
+    /// Commits the result of `AssignBooking`: the driver either gets the trip or becomes free. Then tells the driver's phone and the waiting callers.
     pub(super) async fn complete_assignment(
         &mut self,
         ctx: &Context<Self>,
@@ -98,7 +99,7 @@ impl DriverActor {
             }
             Err(_) => Command::Release { driver, offer, ended: None, with_strike: false },
         };
-        // The booking may already have released the driver, with a push to the phone.
+        // If the booking has already released the driver, the phone has been told, and needs no second message.
         let was_held = self.has_offer(offer);
         let stored = self.propose(None, command).await;
         let waiters = match self.assigning.take() {
@@ -109,13 +110,13 @@ impl DriverActor {
             }
         };
         if let Err(refusal) = stored {
-            // The record still says *accepted*, so the booking is called again.
+            // The driver's record still shows an accepted offer without a trip, so recovery sends `AssignBooking` again.
             recover_later(ctx);
             warn!(
                 %driver, %offer, error = %refusal,
                 "failed to commit assignment result, retrying"
             );
-            // The driver is bound already.
+            // The acceptance is already committed, so the error must not say that nothing has changed.
             let refusal = refusal.after_effect();
             for to in waiters {
                 reply(to, Err(refusal.clone()));
@@ -135,7 +136,7 @@ impl DriverActor {
     }
 }
 
-/// Returns true if the booking itself has refused. Nothing else frees a driver who has accepted.
-const fn is_definite(refusal: &Refusal) -> bool {
+/// Returns true if the error proves that the driver did not get the booking. After any other error, such as a timeout, the trip may exist, so the driver must stay reserved.
+const fn is_final_rejection(refusal: &Refusal) -> bool {
     matches!(refusal.code, Code::OfferTaken | Code::OfferExpired | Code::BookingNotFound)
 }

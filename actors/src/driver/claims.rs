@@ -1,7 +1,7 @@
-//! Claims on a driver: decides which of the claiming bookings gets the driver.
+//! Before a booking makes an offer, it *claims* the driver: it asks for a short reservation, which is kept only in memory. This module decides between competing claims.
 
 use super::{DriverActor, Message, reply};
-use crate::supervisor::{Context, Reply};
+use crate::supervisor::{Context, ReplySender};
 use domain::matching::claim;
 use domain::matching::claim::Claim;
 use proto::record::Key;
@@ -15,31 +15,32 @@ impl DriverActor {
         &mut self,
         ctx: &Context<Self>,
         claim: Claim,
-        joins: Option<u64>,
-        reply: Reply<ClaimResponse>,
+        itinerary_version: Option<u64>,
+        reply: ReplySender<ClaimResponse>,
     ) {
         self.next_ticket += 1;
         let ticket = self.next_ticket;
         self.claimants.insert(ticket, reply);
         let now = self.env.clock.mono();
         if !self.is_free()
-            && let Some(driver) = self.store.applied(Key::Driver(self.id))
+            && let Some(driver) = self.store.read_local(Key::Driver(self.id))
         {
-            // A change may be committed after this actor has given up on it.
+            // The cached record may be stale, because a command can be committed after its proposal has timed out.
             self.set_record(driver);
         }
-        // A refused offer costs the booking a backoff, so it must learn now if its insertion is out of date.
-        let is_current = self.record.as_ref().is_some_and(|driver| joins == Some(driver.version));
+        // A booking may claim a busy driver, if its ride fits with the driver's remaining stops. If the driver's record has changed since the booking checked that, refuse the claim now. Refusing the offer later would make the booking avoid this driver for a while.
+        let is_current =
+            self.record.as_ref().is_some_and(|driver| itinerary_version == Some(driver.version));
         let free = self.is_free() || is_current && self.has_room();
         let claim = Claim { ticket, ..claim };
         let mut effects = Vec::new();
         self.claims.claim(now, claim, free, &self.env.policy.load(), &mut effects);
-        self.act_on_claims(ctx, effects);
+        self.perform_claim_effects(ctx, effects);
     }
 
-    /// Adds what the claims do not know: the driver's booking, and whether only a push notification reaches them.
-    fn complete_response(&self, response: ClaimResponse) -> ClaimResponse {
-        let contacts = || self.store.applied::<Contacts>(Key::Contacts(Party::Driver(self.id)));
+    /// Completes the response to a claim. For a busy driver, it adds their current booking. For a granted claim, it notes if only a push notification can reach the driver.
+    fn add_driver_details(&self, response: ClaimResponse) -> ClaimResponse {
+        let contacts = || self.store.read_local::<Contacts>(Key::Contacts(Party::Driver(self.id)));
         if response == ClaimResponse::Granted
             && !self.tracker.presence.has_live_session(self.id, self.env.clock.mono())
             && contacts().is_some_and(|it| self.store.notifications.can_push(self.id, &it.devices))
@@ -49,15 +50,19 @@ impl DriverActor {
         response.or_busy_with(self.current_booking())
     }
 
-    pub(super) fn close_claims(&mut self, ctx: &Context<Self>) {
+    pub(super) fn close_claim_window(&mut self, ctx: &Context<Self>) {
         let now = self.env.clock.mono();
         let free = self.is_free() || self.has_room();
         let mut effects = Vec::new();
         self.claims.tick(now, free, &self.env.policy.load(), &mut effects);
-        self.act_on_claims(ctx, effects);
+        self.perform_claim_effects(ctx, effects);
     }
 
-    pub(super) fn act_on_claims(&mut self, ctx: &Context<Self>, effects: Vec<claim::Effect>) {
+    pub(super) fn perform_claim_effects(
+        &mut self,
+        ctx: &Context<Self>,
+        effects: Vec<claim::Effect>,
+    ) {
         let counters = &self.env.counters;
         for effect in effects {
             match effect {
@@ -71,7 +76,7 @@ impl DriverActor {
                     };
                     counter.add(1);
                     if let Some(to) = self.claimants.remove(&ticket) {
-                        reply(to, Ok(self.complete_response(response)));
+                        reply(to, Ok(self.add_driver_details(response)));
                     }
                 }
                 claim::Effect::WakeAt(at) => {

@@ -1,6 +1,4 @@
-//! The driver actor: the only writer of a registered driver's record. It collects claims, runs the
-//! offer timer, and completes accepts. Once the record says *accepted*, it calls the booking until the
-//! booking gives a definite response, however long that takes.
+//! The driver actor is the only writer of a registered driver's record. It decides between bookings that claim the driver, times offers out, and completes acceptances. Once an acceptance is committed, the actor repeats `AssignBooking` until the booking decides, however long that takes.
 
 mod accepts;
 mod advice;
@@ -20,18 +18,18 @@ use crate::infra::Infra;
 use crate::peers::Peers;
 use crate::retry::RETRY_DELAY;
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender};
 use crate::supply::replicas::Topology;
 use domain::matching::claim::{Claim, Claims};
 use domain::rides::driver::has_open_work;
-use domain::rides::itinerary::room_beside;
+use domain::rides::itinerary::spare_capacity;
 use ledger::Partitions;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::trip::Ended;
 use proto::record::{Driver, Duty, Job, JobState, Key, Offer, Trip};
-use proto::rpc::{ClaimResponse, HoldResponse, OfferNews, Push, TellBooking};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferFailure, Push, TellBooking};
 use proto::{BookingId, DriverId, GroupId, OfferId, TripId, WallMs};
 use push_queue::PushQueue;
 use std::collections::BTreeMap;
@@ -40,7 +38,7 @@ use std::time::Duration;
 use tracing::debug;
 use tracker::DriverTracker;
 
-/// An actor without work stops after this time, also while its driver is on a trip. It takes about 10 KB.
+/// How long a driver's actor may be idle before it stops. It stops even during a trip, because each actor takes about 10 KB.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) enum Message {
@@ -48,61 +46,60 @@ pub(crate) enum Message {
         booking: BookingId,
         score_ms: i64,
         contended: bool,
-        /// The version of the record whose itinerary the booking would join.
-        joins: Option<u64>,
-        reply: Reply<ClaimResponse>,
+        /// Set if the booking wants a driver who already has a ride: the version of the driver's record that the search saw.
+        itinerary_version: Option<u64>,
+        reply: ReplySender<ClaimResponse>,
     },
     Hold {
         offer: Box<Offer>,
-        reply: Reply<HoldResponse>,
+        reply: ReplySender<HoldResponse>,
     },
     Accept {
         offer: OfferId,
         idempotency: Option<Idempotency>,
-        reply: Reply<Trip>,
+        reply: ReplySender<Trip>,
     },
     Decline {
         offer: OfferId,
         idempotency: Option<Idempotency>,
-        reply: Reply<Driver>,
+        reply: ReplySender<Driver>,
     },
     Release {
         offer: OfferId,
         ended: Option<Ended>,
-        /// The driver has cancelled the trip.
+        /// True if the driver has cancelled the trip, and that counts towards a penalty.
         with_strike: bool,
-        reply: Reply<()>,
+        reply: ReplySender<()>,
     },
     /// See [`Drivers::change`].
     Change {
         command: Box<Command>,
         idempotency: Option<Idempotency>,
-        reply: Reply<Driver>,
+        reply: ReplySender<Driver>,
     },
-    /// Bind the driver to a trip that their phone has brought back. The copy is used if this region
-    /// does not know the driver.
+    /// After a region failover, reserve the driver for a trip from their phone's backup. `copy` is the driver's record from that backup, and is used if this region does not know the driver.
     Readmit {
         copy: Box<Driver>,
         offer: Box<Offer>,
-        /// The trip, and the one that it follows.
-        trip: (TripId, Option<TripId>),
-        reply: Reply<Driver>,
+        trip: TripId,
+        /// The driver's current trip, if `trip` is queued behind it.
+        after: Option<TripId>,
+        reply: ReplySender<Driver>,
     },
-    /// That trip goes on.
+    /// A trip from the phone's backup has been restored, and continues in this region.
     Resumed(Box<Trip>),
-    /// Do the pending work in the driver's record. This node has just become the leader of the
-    /// partition, or the outcome of a command is unknown.
+    /// Reload the driver's record, and resume its unfinished offers and acceptances. Sent when this node becomes the partition's leader, or when the outcome of a command is unknown.
     Recover,
-    /// The previous actor failed, and may not have published its last change.
+    /// This actor has restarted after a failure, so the position index may have missed the driver's last change.
     Restarted,
-    /// The booking gave its definite response to an accepted offer.
+    /// The final response to `AssignBooking`: the new trip, or why the driver did not get the booking.
     BookingResponded {
         offer: OfferId,
         decision: Box<Result<Trip, Refusal>>,
     },
     /// The time limit of an offer has passed.
     OfferTimeout(OfferId),
-    /// A claim window may have ended.
+    /// The time for collecting competing claims may be over.
     ClaimWindowEnded,
     /// Stop if there is no work.
     IdleCheck,
@@ -110,15 +107,15 @@ pub(crate) enum Message {
 
 pub(crate) struct DriverActor {
     id: DriverId,
-    /// The record as last committed. `None` until it was read, or if there is no record.
+    /// A cache of the driver's committed record. `None` before the first read, or if the driver is unknown.
     record: Option<Driver>,
     claims: Claims,
-    claimants: BTreeMap<u64, Reply<ClaimResponse>>,
+    claimants: BTreeMap<u64, ReplySender<ClaimResponse>>,
     next_ticket: u64,
-    /// The accept that the booking is being called about, and the callers that wait for it.
-    assigning: Option<(OfferId, Vec<Reply<Trip>>)>,
+    /// The accepted offer whose `AssignBooking` is in flight, and the callers that wait for the result.
+    assigning: Option<(OfferId, Vec<ReplySender<Trip>>)>,
     phone: PushQueue,
-    /// When an offer or a ride ended last, as far as this actor has seen it.
+    /// When this actor last saw an offer or a ride end.
     freed_at: WallMs,
     /// The offer whose timer is running.
     timed_offer: Option<OfferId>,
@@ -164,19 +161,19 @@ impl Actor for DriverActor {
                 }
             }
         }
-        if let Message::Readmit { copy, offer, trip, reply: to } = message {
-            // The strikes of a driver who comes back are old.
-            let response = self.readmit(ctx, copy, offer, trip).await;
+        if let Message::Readmit { copy, offer, trip, after, reply: to } = message {
+            // Skip `penalise`: a restored record may count old refusals and cancellations, which must not cause a new penalty.
+            let response = self.readmit(ctx, copy, offer, trip, after).await;
             reply(to, response);
             return;
         }
         let strikes_before = self.strikes();
         match message {
-            Message::Claim { booking, score_ms, contended, joins, reply } => {
+            Message::Claim { booking, score_ms, contended, itinerary_version, reply } => {
                 let claim = Claim { ticket: 0, booking, score_ms, contended };
-                self.claim(ctx, claim, joins, reply);
+                self.claim(ctx, claim, itinerary_version, reply);
             }
-            Message::ClaimWindowEnded => self.close_claims(ctx),
+            Message::ClaimWindowEnded => self.close_claim_window(ctx),
             Message::Hold { offer, reply: to } => {
                 let response = self.hold(ctx, *offer).await;
                 reply(to, response);
@@ -196,7 +193,7 @@ impl Actor for DriverActor {
                 let had_no_trip = ended.is_none();
                 let response = self.release(ctx, offer, ended, with_strike).await;
                 if had_no_trip {
-                    // The caller needs to know that the phone gets no more pushes about this offer.
+                    // Reply only after the queued messages to the phone are flushed, so that none about this offer follows the reply.
                     let flushed = self.phone.wait_until_flushed();
                     ctx.spawn(async move {
                         flushed.await;
@@ -250,7 +247,7 @@ impl Actor for DriverActor {
     }
 }
 
-fn reply<T>(to: Reply<T>, response: Result<T, Refusal>) {
+fn reply<T>(to: ReplySender<T>, response: Result<T, Refusal>) {
     let _caller_gone = to.send(response);
 }
 
@@ -279,8 +276,7 @@ fn refuse(message: Message, refusal: Refusal) {
 }
 
 impl DriverActor {
-    /// Returns the leader's applied record, if that is enough for a message. A claim promises nothing, and the
-    /// release of a known job is decided in `apply`.
+    /// Reads the driver's record from the leader's local replica, if a stale read is safe for this message. That holds for `Claim`, which commits nothing. It also holds for `Release` of a known offer, which the state machine checks again.
     fn read_without_quorum(&self, message: &Message) -> Option<Driver> {
         let applied = || self.store.applied_as_leader::<Driver>(Key::Driver(self.id));
         if let Message::Release { offer, .. } = message {
@@ -300,33 +296,32 @@ impl DriverActor {
         }
     }
 
-    /// Changes the driver's record. An offer that ends because of it counts as declined.
+    /// Commits a change to the driver's record. If the change ends an offer, tells the offer's booking that the driver has declined.
     async fn change(
         &mut self,
         command: Command,
         idempotency: Option<Idempotency>,
     ) -> Result<Driver, Refusal> {
-        let had = self.record.iter().flat_map(|driver| &driver.jobs);
-        let had: Vec<_> = had.map(|it| (it.offer.booking, it.offer.id)).collect();
+        let offers_before = self.record.iter().flat_map(|driver| &driver.jobs);
+        let offers_before: Vec<_> =
+            offers_before.map(|it| (it.offer.booking, it.offer.id)).collect();
         self.propose(idempotency, command).await?;
         let driver = self.record.clone().ok_or(Code::DriverNotFound)?;
-        for (booking, offer) in had {
+        for (booking, offer) in offers_before {
             if driver.job(offer).is_none() {
-                self.notify_booking(booking, offer, OfferNews::Declined);
+                self.report_failed_offer(booking, offer, OfferFailure::Declined);
             }
         }
         Ok(driver)
     }
 
-    /// Starts the work that the driver's record requires and that is not in progress. This
-    /// continues where the last leader of the partition stopped, or after a command with an unknown
-    /// outcome.
+    /// Restarts any missing offer timers and `AssignBooking` requests from the driver's record. They can be missing after a change of leader, or after a command with an unknown outcome.
     fn recover(&mut self, ctx: &Context<Self>) {
         let Some(driver) = self.record.clone() else { return };
         for job in &driver.jobs {
             match job.state {
                 JobState::Offered if self.timed_offer != Some(job.offer.id) => {
-                    // The timer starts again, so a hold lasts at most its time limit once per leader.
+                    // The old timer is lost, so the offer gets its full time again under each new leader.
                     self.start_offer_timer(ctx, &job.offer);
                     self.phone.push(ctx, Push::Offer(job.offer.clone()));
                 }
@@ -337,11 +332,10 @@ impl DriverActor {
         self.drop_next_ride_if_ineligible(ctx);
     }
 
-    /// Starts the timer of an offer.
     fn start_offer_timer(&mut self, ctx: &Context<Self>, offer: &Offer) {
         let id = offer.id;
         let ttl_ms = u64::from(offer.ttl_ms);
-        // If the booking has sent the offer again, the first timer still ends it.
+        // If the same offer arrives twice, its first deadline stays.
         if self.timed_offer.replace(id) != Some(id) {
             let ends_at = self.env.clock.mono().plus_ms(ttl_ms);
             self.tracker.presence.set_timer(self.id, id, ends_at);
@@ -349,7 +343,7 @@ impl DriverActor {
         ctx.send_after(Duration::from_millis(ttl_ms), Message::OfferTimeout(id));
     }
 
-    /// Calls the booking of an accepted offer, unless that is in progress.
+    /// Sends `AssignBooking` for an accepted offer, unless that request is already in flight.
     fn resume_assignment(&mut self, ctx: &Context<Self>, driver: &Driver, job: &Job) {
         if self.assigning.as_ref().is_some_and(|(assigning, _)| *assigning == job.offer.id) {
             return;
@@ -362,7 +356,7 @@ impl DriverActor {
         }
     }
 
-    /// Proposes a command about this driver, and stores the record that results.
+    /// Proposes a command about this driver, and caches the resulting record.
     async fn propose(
         &mut self,
         idempotency: Option<Idempotency>,
@@ -383,15 +377,14 @@ impl DriverActor {
         }
     }
 
-    /// Reads the record again after a result that did not contain it.
+    /// Reloads the cached record from the ledger. If the read fails, the cache stays as it is.
     async fn refresh(&mut self) {
         if let Ok(driver) = self.store.driver(self.id).await {
             self.set_record(driver);
         }
     }
 
-    /// Stores the record. If it is newer, sends the driver's availability to the cell that last saw
-    /// them.
+    /// Caches the driver's record, unless the cache has a later version. For a new version, also sends the driver's availability to the map cell of their last position.
     fn set_record(&mut self, driver: Driver) {
         let newer = self.record.as_ref().is_none_or(|known| known.version < driver.version);
         if newer {
@@ -420,7 +413,7 @@ impl DriverActor {
         self.record.as_ref().is_some_and(|driver| driver.job(offer).is_some())
     }
 
-    /// Returns the booking of the driver's latest job.
+    /// Returns the booking of the driver's newest open offer or ride.
     fn current_booking(&self) -> Option<BookingId> {
         self.record.as_ref()?.jobs.last().map(|job| job.offer.booking)
     }
@@ -429,25 +422,25 @@ impl DriverActor {
         self.record.as_ref().is_some_and(|driver| driver.status() == DriverStatus::Free)
     }
 
-    /// Returns the driver's strikes.
+    /// Returns the number of unaccepted offers and cancelled trips that count towards a penalty.
     fn strikes(&self) -> u8 {
         self.record.as_ref().map_or(0, |driver| driver.strikes)
     }
 
-    /// Returns true if the driver can take a next ride, or a further shared ride or delivery.
+    /// Returns true if a busy driver can take one more booking, either after their current ride or shared with it.
     fn has_room(&self) -> bool {
         let has_room =
-            |driver| room_beside(driver).is_some() || self.tracker.has_rider_aboard(driver);
+            |driver| spare_capacity(driver).is_some() || self.tracker.has_rider_aboard(driver);
         self.record.as_ref().is_some_and(has_room)
     }
 
-    fn notify_booking(&self, booking: BookingId, offer: OfferId, news: OfferNews) {
+    fn report_failed_offer(&self, booking: BookingId, offer: OfferId, reason: OfferFailure) {
         // If the message is lost, the booking's own timer ends the offer.
-        self.peers.send_one_way(TellBooking { booking, offer, news });
+        self.peers.send_one_way(TellBooking { booking, offer, reason });
     }
 }
 
-/// Checks the driver's record after a pause, because the outcome of a command is unknown.
+/// Schedules `Recover` after a delay, to find out whether a command with an unknown outcome was committed.
 fn recover_later(ctx: &Context<DriverActor>) {
     ctx.send_after(RETRY_DELAY, Message::Recover);
 }

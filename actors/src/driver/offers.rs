@@ -1,4 +1,4 @@
-//! The offer to a driver: hold, expiry, decline and release.
+//! The driver's side of an offer: storing it, and ending it when it expires, is declined, or is released by its booking or trip.
 
 use super::{DriverActor, Message, recover_later};
 use crate::retry::RETRY_DELAY;
@@ -11,14 +11,13 @@ use proto::record::command::{Command, Idempotency};
 use proto::record::rides::driver::OfferEnd;
 use proto::record::rides::trip::Ended;
 use proto::record::{Driver, Offer};
-use proto::rpc::{HoldResponse, OfferNews, Push};
+use proto::rpc::{HoldResponse, OfferFailure, Push};
 use tracing::warn;
 
 impl DriverActor {
-    /// Stores a recorded offer at the driver, if it fits their jobs.
+    /// Stores an offer in the driver's record and sends it to their phone, if it fits with the rides that they already have.
     ///
-    /// A reservation for another booking does not count. Recording an offer may take longer than
-    /// its own reservation lasts, and a refusal costs the booking a backoff.
+    /// This succeeds even if another booking has claimed (briefly reserved) the driver meanwhile. The offer's own claim may have expired during a slow commit, and a refusal would make its booking avoid this driver for a while.
     pub(super) async fn hold(
         &mut self,
         ctx: &Context<Self>,
@@ -29,15 +28,15 @@ impl DriverActor {
         let now = self.env.clock.wall();
         let is_unverified = |driver: &Driver| !driver::is_verified(driver, now);
         if !self.has_offer(offer.id) && self.record.as_ref().is_some_and(is_unverified) {
-            // The verification ended while the driver was on duty. A trip still goes on.
+            // The driver's verification expired while they were on duty, so take them off duty. A trip under way continues.
             let off_duty = Command::SetDuty { driver: self.id, online: false };
             let _on_a_trip = self.change(off_duty, None).await;
-            self.claims.settle(booking);
+            self.claims.end_reservation(booking);
             self.env.counters.holds_refused.add(1);
             return Ok(HoldResponse::Busy);
         }
         let held = self.propose(None, Command::Hold { offer: offer.clone() }).await;
-        self.claims.settle(booking);
+        self.claims.end_reservation(booking);
         match held {
             Ok(()) => {
                 self.start_offer_timer(ctx, &offer);
@@ -48,14 +47,13 @@ impl DriverActor {
                 Ok(HoldResponse::Held)
             }
             Err(refusal) => {
-                let busy = matches!(refusal.code, Code::DriverBusy | Code::DriverOffline);
-                let response = match (busy, refusal.code == Code::OfferExpired) {
-                    (true, _) => HoldResponse::Busy,
-                    (false, true) => HoldResponse::Gone,
-                    (false, false) => {
-                        recover_later(ctx);
-                        return Err(refusal);
-                    }
+                let response = if matches!(refusal.code, Code::DriverBusy | Code::DriverOffline) {
+                    HoldResponse::Busy
+                } else if refusal.code == Code::OfferExpired {
+                    HoldResponse::Gone
+                } else {
+                    recover_later(ctx);
+                    return Err(refusal);
                 };
                 self.env.counters.holds_refused.add(1);
                 Ok(response)
@@ -80,7 +78,7 @@ impl DriverActor {
             return;
         }
         if !self.has_offer(offer) {
-            self.notify_booking(booking, offer, OfferNews::Expired);
+            self.report_failed_offer(booking, offer, OfferFailure::Expired);
             let ended = Push::OfferEnded { offer, how: OfferEnd::Expired };
             self.phone.push(ctx, ended);
         }
@@ -96,7 +94,7 @@ impl DriverActor {
             self.record.as_ref().and_then(|driver| driver.job(offer)).map(|job| job.offer.booking);
         self.propose(idempotency, Command::Decline { driver, offer }).await?;
         if let Some(booking) = booking {
-            self.notify_booking(booking, offer, OfferNews::Declined);
+            self.report_failed_offer(booking, offer, OfferFailure::Declined);
         }
         self.record.clone().ok_or_else(|| Code::DriverNotFound.into())
     }
@@ -113,12 +111,12 @@ impl DriverActor {
         let known = |known: &Driver| driver::outcome(known, offer).is_some();
         let is_over = !was_held && self.record.as_ref().is_some_and(known);
         if is_over && !self.env.seeded_bugs.has(SeededBug::ReleasePostsAgain) {
-            return Ok(()); // An end is final, so an old record of it is enough.
+            // An ended offer never reopens, so even a stale record proves that it is released.
+            return Ok(());
         }
         self.propose(None, Command::Release { driver, offer, ended, with_strike }).await?;
         if was_held {
-            // Also sent after a finished ride, so that the phone shows what comes next even if it
-            // reads the log late.
+            // Tell the phone even if the ride has finished normally, because the trip's events may reach the phone late.
             let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
             self.phone.push(ctx, Push::OfferEnded { offer, how });
         }

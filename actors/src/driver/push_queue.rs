@@ -60,7 +60,8 @@ impl PushQueue {
         mut push: Push,
         matchable_since: Option<WallMs>,
     ) {
-        let (driver, tracker) = (self.driver, &self.tracker);
+        let driver = self.driver;
+        let tracker = &self.tracker;
         let Some(session) = tracker.presence.session(driver) else { return };
         let (written, last) = oneshot::channel::<()>();
         let before = self.last.replace(last.shared());

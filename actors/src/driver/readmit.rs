@@ -7,7 +7,7 @@ use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::rides::driver::OfferEnd;
 use proto::record::{Driver, Offer, Trip};
-use proto::rpc::{OfferNews, Push};
+use proto::rpc::{OfferFailure, Push};
 
 impl DriverActor {
     /// Binds the driver to the trip. An offer that they have not responded to ends.
@@ -16,14 +16,15 @@ impl DriverActor {
         ctx: &Context<Self>,
         copy: Box<Driver>,
         offer: Box<Offer>,
-        (trip, after): (TripId, Option<TripId>),
+        trip: TripId,
+        after: Option<TripId>,
     ) -> Result<Driver, Refusal> {
         let held =
             self.record.as_ref().and_then(Driver::offered).filter(|held| held.id != offer.id);
         let requested = held.map(|held| (held.booking, held.id));
         self.propose(None, Command::Readmit { driver: copy, offer, trip, after }).await?;
         if let Some((booking, offer)) = requested {
-            self.notify_booking(booking, offer, OfferNews::Declined);
+            self.report_failed_offer(booking, offer, OfferFailure::Declined);
             let ended = Push::OfferEnded { offer, how: OfferEnd::Taken };
             self.phone.push(ctx, ended);
         }

@@ -29,9 +29,10 @@ const DRIVERS_PER_PAGE: usize = 256;
 
 /// Returns the command that takes a silent driver off duty.
 fn off_duty(driver: DriverId, has_left: bool) -> Command {
-    match has_left {
-        true => Command::SetDuty { driver, online: false },
-        false => Command::EndSilentDuty { driver },
+    if has_left {
+        Command::SetDuty { driver, online: false }
+    } else {
+        Command::EndSilentDuty { driver }
     }
 }
 

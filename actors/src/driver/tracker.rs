@@ -188,7 +188,9 @@ impl DriverTracker {
             let Ok(permit) = Arc::clone(&self.query_permits).try_acquire_owned() else {
                 return;
             };
-            let (this, driver, offer) = (Arc::clone(self), driver.id, job.offer.id);
+            let this = Arc::clone(self);
+            let driver = driver.id;
+            let offer = job.offer.id;
             if !self.presence.expect_progress(driver, offer) {
                 continue;
             }
@@ -238,7 +240,7 @@ impl DriverTracker {
     /// booking. That happens with more than three nodes, and the other offers are still a fair
     /// sample.
     pub(super) fn matchable_since(&self, offer: &Offer, free_since: WallMs) -> Option<WallMs> {
-        let booking: Booking = self.store.applied(Key::Booking(offer.booking))?;
+        let booking: Booking = self.store.read_local(Key::Booking(offer.booking))?;
         let pending = |(known, state): &(Offer, OfferState)| {
             known.id == offer.id || *state == OfferState::Pending
         };

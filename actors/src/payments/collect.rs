@@ -1,7 +1,7 @@
-//! The steps of a charge.
+//! Charges a card at most once. The actor creates a *payment intent* at the provider, commits the intent's id, and only then confirms the intent. An intent can succeed only once, so any later leader can safely confirm it again.
 
 use super::{NextPoll, Processor, RetryState};
-use domain::payments::payment::{check_settlement, deadline, share_intents};
+use domain::payments::payment::{can_share_intent, check_settlement, deadline};
 use domain::payments::provider::{
     Intent, IntentRef, IntentState, NewIntent, Payer, Provider, ProviderError,
 };
@@ -16,25 +16,24 @@ use proto::record::payments::{Card, Charge, Failure, PaymentState};
 use proto::rpc::Challenge;
 use tracing::{debug, error, warn};
 
-/// The first delays between polls of a payment without a result, in milliseconds.
+/// The first delays between polls of the provider for a pending payment, in milliseconds.
 const FIRST_POLL_DELAYS_MS: [u64; 3] = [1_000, 2_000, 4_000];
-/// The later delays.
+/// The delay between polls after [`FIRST_POLL_DELAYS_MS`].
 const POLL_INTERVAL_MS: u64 = 10_000;
-/// The delays after [`FAST_POLLS`] polls. A failure of the provider has then left thousands of
-/// payments. Stripe serves a hundred requests a second, and each charge needs two.
+/// The delay between polls after the first [`FAST_POLLS`]. A long outage of the provider leaves thousands of open payments, and their polls must fit the provider's rate limit. Stripe serves a hundred requests a second, and each charge needs two.
 const SLOW_POLL_INTERVAL_MS: u64 = 120_000;
-/// Number of polls after which a payment waits longer: five minutes.
+/// Number of polls before polling slows down. They take five minutes.
 const FAST_POLLS: u32 = 33;
-/// The delay while the payer authenticates. The app requests a poll too, and so does the provider.
+/// The delay between polls while the payer authenticates with their bank. It can be long, because the app and the provider also trigger a poll.
 const AUTHENTICATION_POLL_MS: u64 = 5 * 60 * 1_000;
-/// After this time, an attempt without the payer's authentication has failed.
+/// How long the payer has to authenticate with their bank before the payment attempt fails.
 const AUTHENTICATION_TIMEOUT_MS: u64 = 15 * 60 * 1_000;
 
-/// A payment after the actor has done what is possible now.
+/// The result of one processing step: the payment's state, and what it waits for.
 #[derive(Debug)]
 pub(super) struct Progress {
     pub(super) payment: Payment,
-    /// The payer needs it to authenticate.
+    /// What the payer needs to authenticate with their bank, if the bank asks for that.
     pub(super) challenge: Option<Challenge>,
     pub(super) next_poll: NextPoll,
 }
@@ -45,7 +44,7 @@ impl Progress {
     }
 }
 
-/// Why the actor cannot continue now.
+/// Why a step in processing a payment has failed.
 #[derive(Debug)]
 pub(super) enum StepError {
     /// The ledger did not store or read a record.
@@ -67,8 +66,8 @@ impl From<ProviderError> for StepError {
 }
 
 impl From<StepError> for Refusal {
-    fn from(stop: StepError) -> Self {
-        match stop {
+    fn from(error: StepError) -> Self {
+        match error {
             StepError::Ledger(refusal) => refusal,
             StepError::Provider(error) => {
                 let detail = format!("{error}; send the request again to see the result");
@@ -78,14 +77,14 @@ impl From<StepError> for Refusal {
     }
 }
 
-/// Returns the payment's committed intent. `None` if it has none.
+/// Returns a reference to the provider's payment intent, if its id is stored in the payment.
 pub(super) fn intent_of(payment: &Payment) -> Option<IntentRef> {
     let provider = payment.card.as_ref()?.provider.clone();
     Some(IntentRef { provider, intent: payment.intent.clone()? })
 }
 
 impl RetryState {
-    /// Returns the delay after another call without a result.
+    /// Counts one more poll of the provider, and returns the delay before the next poll.
     pub(super) fn next_delay_ms(&mut self) -> u64 {
         let next_poll = usize::try_from(self.polls).ok().and_then(|n| FIRST_POLL_DELAYS_MS.get(n));
         let later = if self.polls < FAST_POLLS { POLL_INTERVAL_MS } else { SLOW_POLL_INTERVAL_MS };
@@ -93,10 +92,7 @@ impl RetryState {
         next_poll.copied().unwrap_or(later)
     }
 
-    /// Returns the idempotency key of a request. A provider may repeat a stored 5xx response for
-    /// the same key, so the next try has another one. After a lost response, it has the same one.
-    /// So two actors of one payment use the same keys in the same order, and get the same
-    /// responses.
+    /// Returns the idempotency key for a request to the provider. A provider may replay a stored 5xx response for the same key, so the key changes after such a failure. After a lost response, the key stays. So if an old and a new leader both process a payment, they use the same keys in the same order, and get the same responses.
     pub(super) fn key(&mut self, request: &str) -> String {
         if self.request != request {
             request.clone_into(&mut self.request);
@@ -108,7 +104,7 @@ impl RetryState {
         }
     }
 
-    /// Notes the result of the request with that key.
+    /// Passes `result` through. If the provider has failed, counts that, so that the next try gets a new idempotency key.
     pub(super) fn record_result<T>(
         &mut self,
         result: Result<T, ProviderError>,
@@ -119,9 +115,7 @@ impl RetryState {
         result
     }
 
-    /// Returns the delay after an error of the provider, or the reason if the provider has refused
-    /// the request for good. If the settings lack the provider, the log names the payment, because
-    /// only an operator can help.
+    /// Decides whether to retry after an error from the provider. Returns the delay in milliseconds, or `Err` with the reason if the error is permanent. An unconfigured provider is logged once, because only an operator can fix that.
     pub(super) fn on_error(
         &mut self,
         payment: &Payment,
@@ -146,7 +140,7 @@ impl RetryState {
 }
 
 impl Processor {
-    /// Charges the card of a payment under way, as far as that is possible now.
+    /// Tries to charge the card for a pending payment. If there is no final result yet, returns when to poll again.
     pub(super) async fn collect(
         &self,
         state: &mut RetryState,
@@ -160,7 +154,7 @@ impl Processor {
             Err(StepError::Provider(error)) => error,
         };
         if error == ProviderError::TooSmall && payment.intent.is_none() {
-            // The rider has done nothing wrong, and no card could ever pay it.
+            // No card can be charged so small an amount, so it must not become the rider's debt.
             let minor = payment.total_minor;
             warn!(
                 payment = %self.id, amount_minor = minor,
@@ -194,10 +188,10 @@ impl Processor {
         if intent.state == IntentState::Ready
             && let Some(committed) = intent_of(&payment)
         {
-            // The payer asks for each later attempt in the app.
+            // The first attempt is automatic. The payer starts each later attempt in the app, and so is present to authenticate.
             let return_url = state.return_url.clone();
             let payer = if attempt == 1 { Payer::Absent } else { Payer::Present { return_url } };
-            self.may_move_money()?;
+            self.ensure_payments_enabled()?;
             intent = self.call(|provider| provider.confirm(committed, payer)).await?;
         }
         let result = match intent.state {
@@ -220,8 +214,7 @@ impl Processor {
         Ok(Progress::done(self.record_charge(result).await?))
     }
 
-    /// Returns the payment with its committed intent. Creates one if there is none, or if it was
-    /// cancelled.
+    /// Returns the payment and its payment intent at the provider. If the intent is missing or cancelled, first creates a new intent and commits its id.
     async fn ensure_intent(
         &self,
         state: &mut RetryState,
@@ -237,7 +230,7 @@ impl Processor {
             replaces = Some(intent.reference);
         }
         let Payment { total_minor: minor, currency, attempt, .. } = payment;
-        // With the same key, the provider would return the cancelled one again.
+        // An intent that replaces a cancelled one needs a new idempotency key, or the provider would return the cancelled intent again.
         let after = replaces.iter().map(|old| format!("-after-{old}")).collect::<String>();
         let mut key = state.key(&format!("{}-{attempt}{after}", self.id));
         let confirms_early = self.env.seeded_bugs.has(SeededBug::ConfirmBeforeCommit);
@@ -245,10 +238,10 @@ impl Processor {
             key = format!("{key}-{}", self.env.rng.random());
         }
         let new = NewIntent { payment: self.id, key, minor, currency, card: card.clone() };
-        let created = match self.lost_intent(&payment, &new).await? {
+        let created = match self.find_unrecorded_intent(&payment, &new).await? {
             Some(found) => found,
             None => {
-                self.may_move_money()?;
+                self.ensure_payments_enabled()?;
                 state.record_result(self.call(|provider| provider.create(new)).await)?
             }
         };
@@ -261,7 +254,7 @@ impl Processor {
         let command = Command::SetIntent { payment, intent: reference.clone(), replaces };
         let payment = self.store.propose_payment(payment, None, command).await?;
         match intent_of(&payment) {
-            // Another leader was faster. The new intent is never confirmed.
+            // Another leader has committed its intent first. Use that intent, and never confirm ours.
             Some(committed) if committed.intent != reference => {
                 let intent = self.call(|provider| provider.look_up(committed)).await?;
                 Ok((payment, intent))
@@ -270,16 +263,15 @@ impl Processor {
         }
     }
 
-    /// Returns an intent for this payment that the ledger does not know, because a new one could charge the rider again.
+    /// Asks the provider whether this payment has an intent that the ledger does not know. Creating a second intent could charge the rider twice.
     ///
-    /// The cluster may have created it before a restore, or the ride may have ended in another region too. Idempotency
-    /// keys protect only the same attempt on the same day, and a bill may have waited in one of the regions.
-    async fn lost_intent(
+    /// Such an intent can exist if the cluster was restored from a backup, or if the ride also ended in another region. Idempotency keys are not enough: they cover only the same attempt on the same day, and one region may have delayed its charge for longer.
+    async fn find_unrecorded_intent(
         &self,
         payment: &Payment,
         new: &NewIntent,
     ) -> Result<Option<Intent>, ProviderError> {
-        // A trip with a date in the future began under a wrong clock, perhaps before the restore.
+        // A creation time in the future comes from a wrong clock, so that trip may also be older than the restore from backup.
         let created_at = self.id.created_at();
         let is_restored = (self.env.recovered_at)()
             .is_some_and(|at| created_at <= at || self.env.clock.wall() < created_at);
@@ -289,7 +281,7 @@ impl Processor {
         let found = self.call(|provider| provider.find(new.clone())).await?;
         Ok(found.filter(|intent| match intent.state {
             IntentState::Succeeded | IntentState::Processing => true,
-            // It may have the amount from before a settlement.
+            // If staff have changed the bill, this unpaid intent may still have the old amount.
             IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating(_) => {
                 payment.total_minor == payment.billed_minor
             }
@@ -297,11 +289,12 @@ impl Processor {
         }))
     }
 
-    /// Fails while an operator has payments off. The payment or refund then waits.
-    pub(super) fn may_move_money(&self) -> Result<(), ProviderError> {
-        match self.env.are_payments_off() {
-            true => Err(ProviderError::Unavailable("payments are off".to_owned())),
-            false => Ok(()),
+    /// Fails while an operator has switched payments off. The payment or refund then waits.
+    pub(super) fn ensure_payments_enabled(&self) -> Result<(), ProviderError> {
+        if self.env.are_payments_off() {
+            Err(ProviderError::Unavailable("payments are off".to_owned()))
+        } else {
+            Ok(())
         }
     }
 
@@ -342,7 +335,7 @@ impl Processor {
         }
     }
 
-    /// Checks whether the card was charged after all: the payer may authenticate late.
+    /// Checks whether a failed payment has succeeded after all, because the payer may authenticate with their bank late.
     async fn look_up_failed(&self, payment: Payment) -> Result<Progress, StepError> {
         let Some(committed) = intent_of(&payment) else { return Ok(Progress::done(payment)) };
         let intent = self.call(|provider| provider.look_up(committed)).await?;
@@ -356,7 +349,7 @@ impl Processor {
         }
     }
 
-    /// Pays a waiting bill or begins the next attempt at the payer's request, unless one is under way.
+    /// At the payer's request, pays a bill that awaits approval, or retries a failed payment. If an attempt is already under way, reports its state instead.
     pub(super) async fn pay(
         &self,
         state: &mut RetryState,
@@ -369,10 +362,10 @@ impl Processor {
             return Err(Code::Unauthorized.into());
         }
         state.return_url = return_url;
-        if let Some(requested) = idempotency
-            && let Some(first) = self.store.responded_before(rider, requested).await?
+        if let Some(idempotency) = idempotency
+            && let Some(first) = self.store.previous_response(rider, idempotency).await?
         {
-            // The request has begun its attempt before, so it begins no other.
+            // This is a repeated request, so it must not begin another attempt.
             first?;
             return self.look_up(state).await;
         }
@@ -388,18 +381,18 @@ impl Processor {
         match readiness {
             Ok(RetryReadiness::Ready { cancelled }) => {
                 let command = Command::PayAgain { payment: self.id, cancelled };
-                self.decide(state, idempotency, command).await
+                self.commit_and_collect(state, idempotency, command).await
             }
             Ok(RetryReadiness::UnderWay) => self.look_up(state).await,
             Err(StepError::Provider(ProviderError::Refused(why))) => {
                 error!(payment = %self.id, error = why, "payment retry rejected by provider");
                 Ok(Progress::done(payment))
             }
-            Err(stop) => Err(stop.into()),
+            Err(error) => Err(error.into()),
         }
     }
 
-    /// Stores the office's decision about a waiting or failed bill. An intent for the old amount is cancelled first.
+    /// Lets staff set the final amount of a bill that awaits approval or has failed. Any payment intent for the old amount is cancelled first.
     pub(super) async fn settle_bill(
         &self,
         state: &mut RetryState,
@@ -407,14 +400,18 @@ impl Processor {
         idempotency: Option<Idempotency>,
     ) -> Result<(), Refusal> {
         let payment = self.store.payment(self.id).await?;
-        if let Some(requested) = idempotency
-            && let Some(first) = self.store.responded_before(payment.payer, requested).await?
+        if let Some(idempotency) = idempotency
+            && let Some(first) = self.store.previous_response(payment.payer, idempotency).await?
         {
             return Ok(first.map(drop)?);
         }
-        check_settlement(&payment, minor).map_err(|code| match code == Code::BadRequest {
-            true => Limit::new(payment.currency, payment.total_minor).refusal("amount_minor"),
-            false => code.into(),
+        check_settlement(&payment, minor).map_err(|code| {
+            if code == Code::SettlementTooLarge {
+                let code = (self.env.level)().compatible_code(code);
+                Limit::new(payment.currency, payment.total_minor).refusal(code, "amount_minor")
+            } else {
+                code.into()
+            }
         })?;
         self.cancel_intent(state, &payment).await?;
         let command = Command::SettleBill { payment: self.id, minor, intent: payment.intent };
@@ -423,7 +420,7 @@ impl Processor {
         Ok(())
     }
 
-    /// Acts for a payment whose deadline has passed: charges a waiting bill, or writes off a failed tip.
+    /// If a payment's deadline has passed, charges a bill that was awaiting approval, or writes off a failed tip.
     pub(super) async fn expire(
         &self,
         state: &mut RetryState,
@@ -434,12 +431,13 @@ impl Processor {
         } else if self.id.is_tip() {
             self.write_off(state, None).await
         } else {
-            self.decide(state, None, Command::ChargeAfterNotice { payment: self.id }).await
+            self.commit_and_collect(state, None, Command::ChargeAfterNotice { payment: self.id })
+                .await
         }
     }
 
-    /// Commits the decision of the payer or the deadline, and charges the card if that follows from it.
-    async fn decide(
+    /// Commits a decision to pay, which the payer has made or a deadline has triggered. Then charges the card if necessary.
+    async fn commit_and_collect(
         &self,
         state: &mut RetryState,
         idempotency: Option<Idempotency>,
@@ -447,14 +445,14 @@ impl Processor {
     ) -> Result<Progress, Refusal> {
         let payment = self.store.propose_payment(self.id, idempotency, decision).await?;
         self.outbox.flush(payment.payer);
-        match payment.state == PaymentState::Processing {
-            true => self.collect(state, payment).await,
-            false => Ok(Progress::done(payment)),
+        if payment.state == PaymentState::Processing {
+            self.collect(state, payment).await
+        } else {
+            Ok(Progress::done(payment))
         }
     }
 
-    /// Gives the saved card to the intent, which clears the old decline. So a later look-up can
-    /// tell an old decline from a new one.
+    /// Checks whether the payment can be tried again, and puts the rider's saved card on the payment intent. That clears the intent's old decline, which a later poll could mistake for a new one. If the intent cannot be used with that card, cancels the intent.
     async fn prepare_retry(
         &self,
         state: &RetryState,
@@ -463,9 +461,10 @@ impl Processor {
     ) -> Result<RetryReadiness, StepError> {
         let is_under_way = payment.state == PaymentState::Processing;
         let Some(committed) = intent_of(payment) else {
-            return Ok(match is_under_way {
-                true => RetryReadiness::UnderWay,
-                false => RetryReadiness::Ready { cancelled: None },
+            return Ok(if is_under_way {
+                RetryReadiness::UnderWay
+            } else {
+                RetryReadiness::Ready { cancelled: None }
             });
         };
         let intent = self.call(|provider| provider.look_up(committed.clone())).await?;
@@ -474,7 +473,7 @@ impl Processor {
                 return Ok(RetryReadiness::UnderWay);
             }
             IntentState::Ready if is_under_way => return Ok(RetryReadiness::UnderWay),
-            // A payer who asks for the bank's page cannot finish an attempt that has none.
+            // The payer is already authenticating with this card, so let that attempt continue. Start anew only if they need a redirect to the bank's page, and the attempt has no URL for it.
             IntentState::Authenticating(Challenge { redirect_url, .. })
                 if is_under_way
                     && payment.card.as_ref() == Some(&saved)
@@ -487,13 +486,15 @@ impl Processor {
             }
             IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating(_) => {}
         }
-        if payment.card.as_ref().is_some_and(|card| share_intents(card, &saved)) {
+        if payment.card.as_ref().is_some_and(|card| can_share_intent(card, &saved)) {
             self.call(|provider| provider.set_card(committed, saved)).await?;
             return Ok(RetryReadiness::Ready { cancelled: None });
         }
-        let left = self.call(|provider| provider.cancel(committed)).await?;
-        match left.state {
-            IntentState::Cancelled => Ok(RetryReadiness::Ready { cancelled: Some(left.reference) }),
+        let after_cancel = self.call(|provider| provider.cancel(committed)).await?;
+        match after_cancel.state {
+            IntentState::Cancelled => {
+                Ok(RetryReadiness::Ready { cancelled: Some(after_cancel.reference) })
+            }
             IntentState::Ready
             | IntentState::Declined(_)
             | IntentState::Authenticating(_)
@@ -538,16 +539,17 @@ impl Processor {
         Ok(Progress::done(payment))
     }
 
-    /// Makes sure that the card will not be charged. Fails if it was, or is being charged at this moment.
+    /// Cancels the payment intent, so that the card can no longer be charged. Fails if the charge has already succeeded or is in progress.
     async fn cancel_intent(
         &self,
         state: &mut RetryState,
         payment: &Payment,
     ) -> Result<(), Refusal> {
         let Some(committed) = intent_of(payment) else { return Ok(()) };
-        let left = self.call(|provider| provider.cancel(committed)).await;
-        let left = left.map_err(|error| Refusal::from(StepError::Provider(error)))?;
-        if left.state == IntentState::Cancelled {
+        let after_cancel = self.call(|provider| provider.cancel(committed)).await;
+        let after_cancel =
+            after_cancel.map_err(|error| Refusal::from(StepError::Provider(error)))?;
+        if after_cancel.state == IntentState::Cancelled {
             return Ok(());
         }
         if self.look_up(state).await?.payment.state == PaymentState::Paid {
@@ -557,9 +559,9 @@ impl Processor {
     }
 }
 
-/// Whether the next attempt can begin.
+/// Whether a new attempt to charge the card can begin.
 enum RetryReadiness {
-    /// It can. `cancelled` is the intent, if it was cancelled.
+    /// The next attempt can begin. `cancelled` is the id of the previous intent, if that was cancelled.
     Ready { cancelled: Option<String> },
     /// The last attempt is still under way, or has succeeded.
     UnderWay,

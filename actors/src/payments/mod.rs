@@ -20,14 +20,14 @@ use crate::env::Env;
 use crate::infra::Infra;
 use crate::outbox::Outbox;
 use crate::store::{Store, read_applied};
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender};
 use collect::Progress;
 use domain::payments::provider::Provider;
-use domain::quota::{FairPool, Holder, Permit};
 use futures_util::future::join_all;
 use ledger::Partitions;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::quota::{FairPool, Holder, Permit};
 use proto::record::command::Idempotency;
 use proto::record::payments::PaymentState;
 use proto::record::{Key, Payment, Refunds, Trip};
@@ -68,18 +68,18 @@ pub(crate) enum Message {
         rider: RiderId,
         idempotency: Option<Idempotency>,
         return_url: Option<String>,
-        reply: Reply<PaymentReply>,
+        reply: ReplySender<PaymentReply>,
     },
     /// Query the provider for the state. With `audit`, also for the refunds and disputes.
-    LookUp { audit: bool, reply: Reply<PaymentReply> },
+    LookUp { audit: bool, reply: ReplySender<PaymentReply> },
     /// Cancel the intent and give up the amount.
-    WriteOff { idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
+    WriteOff { idempotency: Option<Idempotency>, reply: ReplySender<PaymentReply> },
     /// Cancel the intent and mark the amount as paid in cash.
-    RecordCash { idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
+    RecordCash { idempotency: Option<Idempotency>, reply: ReplySender<PaymentReply> },
     /// Store the office's decision about a waiting or failed bill.
-    Settle { minor: u64, idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
+    Settle { minor: u64, idempotency: Option<Idempotency>, reply: ReplySender<PaymentReply> },
     /// Refund an amount, or all that is left.
-    Refund { minor: Option<u64>, idempotency: Option<Idempotency>, reply: Reply<Refunds> },
+    Refund { minor: Option<u64>, idempotency: Option<Idempotency>, reply: ReplySender<Refunds> },
 }
 
 impl Message {
@@ -205,7 +205,7 @@ impl Actor for PaymentActor {
 
     fn booking(&self, _: &Message) -> Option<BookingId> {
         let Processor { id, store, .. } = &self.processor;
-        store.applied(Key::Payment(*id)).map(|payment: Payment| payment.booking)
+        store.read_local(Key::Payment(*id)).map(|payment: Payment| payment.booking)
     }
 
     fn partition(id: PaymentId, partitions: &Partitions) -> Option<GroupId> {
@@ -242,7 +242,7 @@ impl Processor {
     /// payment as it is, and the work continues.
     async fn respond(
         &self,
-        reply: Reply<PaymentReply>,
+        reply: ReplySender<PaymentReply>,
         work: impl Future<Output = Result<Progress, Refusal>>,
     ) -> NextPoll {
         let mut work = pin!(work);
@@ -381,7 +381,7 @@ impl Payments {
     pub(crate) async fn request<T>(
         &self,
         id: PaymentId,
-        message: impl FnOnce(Reply<T>) -> Message,
+        message: impl FnOnce(ReplySender<T>) -> Message,
     ) -> Result<T, Refusal> {
         let _permit = self.in_flight.admit_caller(id)?;
         // A payment that does not exist needs no actor.
@@ -406,9 +406,10 @@ impl Payments {
             match self.store.payment(id).await {
                 Ok(payment) => {
                     // The barrier of the payment covers its refunds.
-                    let refunds = match payment.state == PaymentState::Paid {
-                        true => read_applied(&self.store.partitions, Key::Refunds(id))?,
-                        false => None,
+                    let refunds = if payment.state == PaymentState::Paid {
+                        read_applied(&self.store.partitions, Key::Refunds(id))?
+                    } else {
+                        None
                     };
                     Ok(Some(PaymentReply { payment, refunds, challenge: None }))
                 }

@@ -3,7 +3,7 @@
 
 use super::collect::{StepError, intent_of};
 use super::{NextPoll, Processor, RESPONSE_TIMEOUT, RetryState};
-use crate::supervisor::Reply;
+use crate::supervisor::ReplySender;
 use domain::payments::payment::{no_refunds, reconcile_refunds, settle_refund};
 use domain::payments::provider::{NewRefund, ProviderError};
 use domain::seeded_bugs::SeededBug;
@@ -23,7 +23,7 @@ impl Processor {
         state: &mut RetryState,
         minor: Option<u64>,
         idempotency: Option<Idempotency>,
-        reply: Reply<Refunds>,
+        reply: ReplySender<Refunds>,
     ) -> NextPoll {
         let (payment, started) = match self.start_refund(minor, idempotency).await {
             Ok(started) => started,
@@ -56,10 +56,12 @@ impl Processor {
         let command = Command::StartRefund { payment: Box::new(payment.clone()), minor };
         let started = self.store.propose::<Refunds>(idempotency, command).await?;
         let last = self.store.refunds(self.id).await?.unwrap_or(started);
-        let own = match last.number == started.number {
-            true => last,
-            false if payment.card.is_none() => started,
-            false => self.earlier_refund(&payment, started).await?,
+        let own = if last.number == started.number {
+            last
+        } else if payment.card.is_none() {
+            started
+        } else {
+            self.earlier_refund(&payment, started).await?
         };
         Ok((payment, own))
     }
@@ -160,7 +162,7 @@ impl Processor {
                 return Ok(known);
             }
         }
-        self.may_move_money()?;
+        self.ensure_payments_enabled()?;
         let new = NewRefund { intent, payment: self.id, number, key, minor, currency };
         Ok(state.record_result(self.call(|provider| provider.refund(new)).await)?)
     }

@@ -10,7 +10,7 @@ pub(crate) use turn::{apply_queue_order, likely_turn, request_turn, search_limit
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender};
 use crate::supply::search::Searcher;
 use domain::matching::queue::tracker::{
     DriverRecord, QueueTracker, Rules, STEPS_PER_COMMAND_MAX, SeenDriver,
@@ -50,7 +50,7 @@ pub(crate) enum Message {
     /// What the drivers' records contain. `None` for a record that was not received.
     Read(Vec<(DriverId, Option<DriverRecord>)>),
     /// Return whose turn it is. After `until`, the caller no longer waits for the response.
-    Next { request: Box<NextInQueue>, until: MonoMs, reply: Reply<QueueHead> },
+    Next { request: Box<NextInQueue>, until: MonoMs, reply: ReplySender<QueueHead> },
 }
 
 pub(crate) struct QueueActor {
@@ -169,7 +169,8 @@ impl QueueActor {
         }
         self.removed_since = None;
         self.polling_since = Some(now);
-        let (reader, zone) = (Arc::clone(&self.reader), self.zone);
+        let reader = Arc::clone(&self.reader);
+        let zone = self.zone;
         ctx.pipe_to_self(async move {
             let (seen, is_complete) = reader.seen_drivers(&policy, zone).await;
             Message::Polled(seen, is_complete)

@@ -41,7 +41,7 @@ impl ZoneReader {
         let wanted = NearbyQuery {
             center,
             radius_m: radius_m.saturating_add(ZONE_MARGIN_M),
-            need: None,
+            requirements: None,
             seek: StatusFilter::All,
             max: u16::try_from(SCANNED_DRIVERS_MAX).unwrap_or(u16::MAX),
             fresh_ms: None,

@@ -39,9 +39,9 @@ impl QueueActor {
         while next.len() < usize::from(request.max) {
             let Some(queue) = &self.queue else { return QueueHead::Wait };
             let booking = request.booking;
-            let need = &request.need;
+            let requirements = &request.requirements;
             let now = self.now();
-            let wanted = PickRequest { booking, need, not: &not, read: &read };
+            let wanted = PickRequest { booking, requirements, not: &not, read: &read };
             match self.tracker.pick(now, queue, &rules, wanted) {
                 Pick::Take(driver) => {
                     not.insert(driver);
@@ -108,10 +108,10 @@ pub(crate) async fn request_turn(
     demand: &Demand,
     passed_over: Vec<DriverId>,
 ) -> Option<QueueHead> {
-    let Demand { booking, pickup, need, .. } = *demand;
+    let Demand { booking, pickup, requirements, .. } = *demand;
     let zone = policy.queue_zones.at(scope, pickup)?.id();
     let max = policy.max_offers_per_attempt;
-    let request = NextInQueue { zone, booking, pickup, need, passed_over, max };
+    let request = NextInQueue { zone, booking, pickup, requirements, passed_over, max };
 
     // Without an actor for the queue its bookings wait. That takes a second after a node has
     // failed.
@@ -123,7 +123,8 @@ pub(crate) async fn request_turn(
 pub(crate) fn search_limit(
     policy: &Policy,
     scope: Scope,
-    (pickup, radius_m): (Point, u32),
+    pickup: Point,
+    radius_m: u32,
     max: u16,
 ) -> u16 {
     let near = policy.queue_zones.near(scope, pickup, radius_m);
@@ -150,7 +151,8 @@ pub(crate) fn likely_turn(
 /// If the queue of the pickup's zone decides, all other drivers are removed too. Returns true in that case.
 pub(crate) fn apply_queue_order(
     policy: &Policy,
-    (scope, pickup): (Scope, Point),
+    scope: Scope,
+    pickup: Point,
     turn: Option<QueueHead>,
     is_late: bool,
     nearby: &mut NearbyResult,

@@ -7,7 +7,6 @@
 
 use super::Handlers;
 use crate::IN_FLIGHT_MAX;
-use crate::deps::Context;
 use crate::env::Env;
 use crate::load_shedding::LoadShedder;
 use crate::supervisor::response_of;
@@ -15,7 +14,7 @@ use futures_util::FutureExt;
 use ledger::BoxFuture;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
-use proto::rpc::ActorRequest;
+use proto::rpc::{ActorRequest, Context};
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;

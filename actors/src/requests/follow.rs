@@ -218,21 +218,21 @@ impl Followers {
     fn applied_records(&self, of: FollowTarget) -> Option<CurrentRecords> {
         match of {
             FollowTarget::Booking { booking, .. } => {
-                let booking: Booking = self.store.applied(Key::Booking(booking))?;
+                let booking: Booking = self.store.read_local(Key::Booking(booking))?;
                 let trip = match booking.trip {
-                    Some(trip) => Some(self.store.applied(Key::Trip(trip))?),
+                    Some(trip) => Some(self.store.read_local(Key::Trip(trip))?),
                     None => None,
                 };
                 Some(CurrentRecords::Booking(Box::new((booking, trip))))
             }
             FollowTarget::Former { booking, trip } => {
-                let booking: Booking = self.store.applied(Key::Booking(booking))?;
-                let trip: Trip = self.store.applied(Key::Trip(trip))?;
+                let booking: Booking = self.store.read_local(Key::Booking(booking))?;
+                let trip: Trip = self.store.read_local(Key::Trip(trip))?;
                 let same = trip.booking == booking.id;
                 same.then(|| CurrentRecords::Booking(Box::new((booking, Some(trip)))))
             }
             FollowTarget::Driver(driver) => {
-                let driver = self.store.applied(Key::Driver(driver))?;
+                let driver = self.store.read_local(Key::Driver(driver))?;
                 Some(CurrentRecords::Driver(Box::new(self.tracker.with_times_left(driver))))
             }
         }

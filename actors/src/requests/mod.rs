@@ -1,5 +1,4 @@
-//! Serves the requests that this node owns. Each request has a short arm that names the actor or
-//! the command.
+//! Serves the RPCs for the partitions and map cells that this node owns. One `match` passes each request to its actor or service.
 
 pub(crate) mod admission;
 pub(crate) mod follow;
@@ -43,7 +42,7 @@ use proto::{DriverId, RiderId};
 use reports::Reports;
 use std::sync::Arc;
 
-/// Routes each request to the actor or service that handles it. No actor has access to this.
+/// Routes each request to the actor or service that handles it.
 pub(crate) struct Handlers {
     pub(crate) env: Arc<Env>,
     pub(crate) store: Arc<Store>,
@@ -136,7 +135,7 @@ impl Handlers {
             SearchAgain(rpc) => Box::pin(self.dispatcher.search_again(rpc)).await,
             OfferTo(rpc) => self.dispatcher.offer_to(rpc).await,
             TellBooking(rpc) => {
-                self.dispatcher.offer_ended(rpc.booking, rpc.offer, rpc.news);
+                self.dispatcher.offer_ended(rpc.booking, rpc.offer, rpc.reason);
                 Ok(())
             },
             Wake(rpc) => {
@@ -177,7 +176,7 @@ impl Handlers {
                     booking: rpc.booking,
                     score_ms: rpc.cost_ms.saturating_sub(rpc.priority_ms),
                     contended: rpc.contended,
-                    joins: rpc.joins,
+                    itinerary_version: rpc.joins,
                     reply,
                 };
                 self.drivers.actors.call(rpc.driver, message).await
@@ -248,7 +247,8 @@ impl Handlers {
                 self.payments.request(rpc.payment, message).await
             },
             SettleBill(rpc) => {
-                let (minor, idempotency) = (rpc.minor, rpc.idempotency);
+                let minor = rpc.minor;
+                let idempotency = rpc.idempotency;
                 let message = |reply| payments::Message::Settle { minor, idempotency, reply };
                 self.payments.request(rpc.payment, message).await
             },
@@ -264,7 +264,7 @@ impl Handlers {
             NextInQueue(rpc) => self.queues.next_in_queue(rpc).await,
             GetQueue(rpc) => self.store.queue(rpc.zone).await,
 
-            // Copies of trips on phones
+            // Backups of trips on drivers' phones
             ExchangeCopies(rpc) => Box::pin(self.backups.exchange(rpc.phone)).await,
             GetPhone(rpc) => Ok(self.backups.phones.phone(rpc.driver)),
             GetRideCopy(rpc) => self.backups.ride_copy(rpc.trip).await,
@@ -306,8 +306,7 @@ impl Handlers {
         NodeStats { lag_ms, ..(self.figures)() }
     }
 
-    /// Proposes a command. The actor of a driver is the only writer of their record, so a command
-    /// that changes it passes through that actor.
+    /// Proposes a command. A command that changes a driver's record goes through that driver's actor, which is the record's only writer.
     async fn submit(&self, Submit { command, idempotency }: Submit) -> Result<Entity, Refusal> {
         if let Command::MergePerson { copy } = *command {
             return self.merge_person(copy).await;
@@ -328,14 +327,14 @@ impl Handlers {
             return Err(Refusal::new(Code::NotReady, detail));
         }
         if let Command::Padding { .. } = *command {
-            // Under overload, a drill is refused as early as a poll is, and so before any ride suffers.
+            // `Padding` commands only generate test load. Under overload they are shed as early as reads, so that they do not displace rides.
             let _permit = self.shedder.admit_read().await?;
             return self.store.commit(None, *command).await;
         }
-        let leaves_record =
+        let bypasses_actor =
             matches!(*command, Command::RegisterDriver { .. } | Command::ChangeContacts { .. });
         if let Key::Driver(id) = command.subject()
-            && !leaves_record
+            && !bypasses_actor
         {
             let driver = self.drivers.change(id, idempotency, *command).await?;
             return Ok(Entity::Driver(Box::new(driver)));

@@ -5,10 +5,10 @@
 
 use super::Handlers;
 use domain::people::search::PersonMatcher;
-use domain::quota::{FairPool, Holder, Permit};
 use futures_util::future::join_all;
 use ledger::LiveRecords;
 use proto::code::{Code, Refusal};
+use proto::quota::{FairPool, Holder, Permit};
 use proto::record::Key;
 use proto::record::people::search::{FoundPeople, SearchText};
 use proto::units::Clock;

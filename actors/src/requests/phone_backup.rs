@@ -50,7 +50,8 @@ impl PhoneBackups {
     /// the refusal with its next exchange.
     pub(crate) async fn exchange(&self, request: BackUp) -> Result<BackupOrders, Refusal> {
         let BackUp { driver, app, keys, mut values } = request;
-        let (vault, clock) = (&self.vault, &self.env.clock);
+        let vault = &self.vault;
+        let clock = &self.env.clock;
         if !vault.has_keys() {
             return Ok(BackupOrders::default());
         }

@@ -35,7 +35,7 @@ impl Reports {
         match party {
             Party::Rider(rider) => self.add_bookings(rider, &days, first, &mut totals).await?,
             Party::Driver(driver) => {
-                self.add_trips(driver, &days, (first, end), &mut totals).await?;
+                self.add_trips(driver, &days, first, end, &mut totals).await?;
             }
         }
         Ok(totals.rows())
@@ -45,7 +45,8 @@ impl Reports {
         &self,
         driver: DriverId,
         days: &[WallMs],
-        (first, end): (WallMs, WallMs),
+        first: WallMs,
+        end: WallMs,
         totals: &mut Totals,
     ) -> Result<(), Refusal> {
         let revisions = self.revisions_since(driver, first).await?;
@@ -56,7 +57,7 @@ impl Reports {
                 if let Some(earned) = driven.earned {
                     let change_minor = revisions.get(&driven.trip).copied().unwrap_or(0);
                     let minor = earned.driver_minor.saturating_add_signed(change_minor);
-                    totals.add(days, driven.at, earned.currency, (minor, 0));
+                    totals.add(days, driven.at, earned.currency, minor, 0);
                 }
             }
             match page.last() {
@@ -75,7 +76,8 @@ impl Reports {
         driver: DriverId,
         first: WallMs,
     ) -> Result<BTreeMap<TripId, i64>, Refusal> {
-        let (mut revisions, mut before) = (BTreeMap::new(), None);
+        let mut revisions = BTreeMap::new();
+        let mut before = None;
         for _ in 0..PAGES_PER_RESPONSE_MAX {
             let request = DriverAdjustments { driver, before, max: PAGE_SIZE };
             let page = self.store.adjustments_of(request).await?;
@@ -104,7 +106,8 @@ impl Reports {
         let payment = |id| read_applied::<Payment>(partitions, Key::Payment(id));
         let Some(fare) = payment(PaymentId::of(trip))? else { return Ok((billed_minor, 0)) };
         let tip = payment(PaymentId::of_tip(trip))?.filter(|tip| tip.state == PaymentState::Paid);
-        let (mut cost_minor, mut refunded_minor) = (0, 0);
+        let mut cost_minor = 0;
+        let mut refunded_minor = 0;
         for payment in tip.iter().chain([&fare]) {
             let refunds = read_applied::<Refunds>(partitions, Key::Refunds(payment.id))?;
             cost_minor += payment.total_minor;
@@ -132,8 +135,9 @@ impl Reports {
                 let ended_at = trip.transitions.last().map(|last| last.at);
                 if let Some((earned, at)) = domain::rides::trip::earned_amounts(&trip).zip(ended_at)
                 {
-                    let amounts = self.cost_and_refunds(trip.id, earned.total_minor)?;
-                    totals.add(days, at, earned.currency, amounts);
+                    let (minor, refunded_minor) =
+                        self.cost_and_refunds(trip.id, earned.total_minor)?;
+                    totals.add(days, at, earned.currency, minor, refunded_minor);
                 }
             }
             match page.last() {

@@ -25,7 +25,7 @@ const RESTART_BACKOFF_MAX_MS: u64 = 30_000;
 const BACKOFF_RESET_MS: u64 = 10_000;
 
 /// The channel for a response. It is no error if the caller has gone.
-pub(crate) type Reply<T> = oneshot::Sender<Result<T, Refusal>>;
+pub(crate) type ReplySender<T> = oneshot::Sender<Result<T, Refusal>>;
 
 /// Waits for the response of an actor or task. Without one, the request may have taken effect, so the
 /// result is `RETRY`.
@@ -107,7 +107,7 @@ impl<A: Actor> Mailboxes<A> {
     pub(crate) async fn call<T>(
         self: &Arc<Self>,
         key: A::Key,
-        message: impl FnOnce(Reply<T>) -> A::Message,
+        message: impl FnOnce(ReplySender<T>) -> A::Message,
     ) -> Result<T, Refusal> {
         let (reply, response) = oneshot::channel();
         self.send(key, message(reply));

@@ -12,7 +12,7 @@ mod mailboxes;
 pub(crate) use faults::FailPoints;
 pub use faults::{FailPoint, INJECTED_PANIC, PanicInjector};
 pub(crate) use mailboxes::context::Context;
-pub(crate) use mailboxes::{Mailboxes, Reply, response_of};
+pub(crate) use mailboxes::{Mailboxes, ReplySender, response_of};
 
 use ledger::Partitions;
 use parking_lot::Mutex;

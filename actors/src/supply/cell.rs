@@ -15,7 +15,7 @@ use proto::record::VehicleType;
 use proto::record::positions::cell::{
     Candidate, Demand, Ping, PingCounts, PingResult, Sharing, SharingQuery,
 };
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::DriverAvailability;
 use proto::rpc::{AreaCount, LastPosition};
 use proto::{BookingId, DriverId, MonoMs, Point, Scope, Slot, Tenancy};
@@ -140,17 +140,17 @@ impl Cell {
             return Err(CellClosed);
         }
         let mut counts = PingCounts::default();
-        let mut any_heard = false;
+        let mut any_refreshed = false;
         state.supply.ping_all(pings, items, now, |item, outcome| {
             let result = match outcome {
-                PingOutcome::Applied { request, .. } => {
-                    if request {
+                PingOutcome::Applied { needs_availability, .. } => {
+                    if needs_availability {
                         lookup.request(self.ring_key, pings[item as usize].sighting());
                     }
                     PingResult::Applied
                 }
-                PingOutcome::Stale { heard } => {
-                    any_heard |= heard;
+                PingOutcome::Stale { refreshed } => {
+                    any_refreshed |= refreshed;
                     PingResult::Stale
                 }
                 PingOutcome::Full => PingResult::Refused,
@@ -158,7 +158,7 @@ impl Cell {
             results[item as usize] = result;
             counts.count(result);
         });
-        if counts.applied > 0 || any_heard {
+        if counts.applied > 0 || any_refreshed {
             state.ownership.mark_as_replica();
         }
         Ok(counts)
@@ -168,13 +168,13 @@ impl Cell {
     pub(crate) fn search(&self, query: &Query, post: Option<Demand>, now: MonoMs) -> Hits {
         let mut state = self.state.lock();
         let Some(demand) = post else { return state.supply.find(query, now, false) };
-        let Demand { booking, pickup, need, age_ms, .. } = demand;
+        let Demand { booking, pickup, requirements, age_ms, .. } = demand;
         let Market { board, pressure, riders } = self.market(&mut state, booking.slot());
         let is_new = board.post(demand, now);
         if let Some(area) = self.area_of(pickup) {
             riders.record_booking(&demand, area, now);
             if is_new && age_ms < NEW_BOOKING_MS {
-                pressure.count(area, need.kind, now);
+                pressure.count(area, requirements.kind, now);
             }
         }
         state.supply.search_detailed(query, now)
@@ -189,12 +189,15 @@ impl Cell {
     pub(crate) fn waiting_near(
         &self,
         scope: Scope,
-        circle: (Point, u32),
-        need: Need,
+        center: Point,
+        radius_m: u32,
+        requirements: Requirements,
         except: Option<BookingId>,
         now: MonoMs,
     ) -> u32 {
-        let count = |it: &Market| it.board.waiting_near(circle, need, except, WAITING_MAX, now);
+        let count = |it: &Market| {
+            it.board.waiting_near(center, radius_m, requirements, except, WAITING_MAX, now)
+        };
         self.state.lock().markets(scope).map(count).sum()
     }
 
@@ -240,9 +243,9 @@ impl Cell {
                 emit(*area, *kind, AreaCount { requested: 1, found: u32::from(*found), ..none });
             }
             // A booking is on the boards of its whole circle. It is counted only where its rider waits.
-            for Demand { pickup, need, .. } in board.waiting(now) {
+            for Demand { pickup, requirements, .. } in board.waiting(now) {
                 if let Some(area) = self.area_of(*pickup) {
-                    emit(area, need.kind, AreaCount { waiting: 1, ..none });
+                    emit(area, requirements.kind, AreaCount { waiting: 1, ..none });
                 }
             }
         }

@@ -22,11 +22,13 @@ impl SupplyActor {
     /// Sends the positions to the cell's new replicas. If this node is none, sends them to all
     /// replicas, and removes the cell after some time.
     pub(super) fn check_ownership(&self, ctx: &Context<Self>) {
-        let (me, ring_key) = (self.env.node, self.cell.ring_key);
+        let me = self.env.node;
+        let ring_key = self.cell.ring_key;
         let placement = self.topology.placement();
         let now = self.env.clock.mono();
         let replicas = placement.replicas(ring_key);
-        let (owns, keeps) = (replicas.first() == Some(&me), replicas.contains(&me));
+        let owns = replicas.first() == Some(&me);
+        let keeps = replicas.contains(&me);
         let mut state = self.cell.state.lock();
         let Actions { hand_over, close } = state.ownership.update(owns, keeps, now);
         let mut cold = Vec::new();

@@ -1,15 +1,11 @@
-//! The supply actor: one for each H3 cell (ring key) on this node. It owns the cell's index of cars and
-//! its demand board: it creates them, hands them over and drops them. After a panic it restarts empty,
-//! and the next pings fill it again. Until then, searches also read another replica.
+//! The supply actor: one for each H3 cell that the hash ring assigns to this node. The cell's id is its *ring key*. The actor owns the cell's index of cars, and its *demand board*, which lists the bookings that wait nearby. After a panic the actor restarts empty, and the next position updates (*pings*) fill the index again. Until then, searches also read another replica.
 //!
 //! Pings and searches come up to a million times a second, so they bypass the mailbox. They lock
-//! the cell and call the core directly, and a ping is acknowledged after that. A message would cost
+//! the cell and call the index directly, and a ping is acknowledged after that. A message would cost
 //! more than its content: a bare call to a ractor actor takes some 500 ns, and a whole ping takes
 //! 300 to 700.
 //!
-//! The actor does what is rare, takes time or must be ordered. It removes old entries, requests the
-//! availability of drivers from their partitions, and wakes bookings when a driver becomes free. It
-//! also hands the cell over when the ring assigns it to another node.
+//! The actor handles the work that is rare, slow or must be ordered. It removes old entries, asks the drivers' partitions who is available, and notifies waiting bookings when a driver becomes free. It also hands the cell over when the ring assigns the cell to another node.
 
 mod areas;
 mod availability_lookup;
@@ -51,36 +47,35 @@ use table::CellTable;
 use tokio::sync::mpsc;
 use tracing::debug;
 
-/// Interval at which a cell removes old entries, verifies drivers and checks whether it is still
-/// needed, in milliseconds.
+/// The interval of a cell's maintenance, in milliseconds. Each tick removes old entries, refreshes the availability of drivers, and checks whether the cell is still needed.
 const TICK_MS: u64 = 500;
 
-/// Drivers without a ping for this long are removed, in milliseconds. It is far above any freshness
-/// that searches use, so that drivers do not disappear and reappear.
+/// How long a driver stays in the index after their last position update, in milliseconds. It is far above the maximum age that searches accept, so that drivers do not disappear and reappear.
 const DRIVER_EVICTION_AGE_MS: u64 = 60_000;
-/// Maximum number of drivers removed or verified in one tick. 512 ids with their availability fill
-/// a frame of some 20 KB.
+/// Maximum number of drivers that one tick evicts, or whose availability it refreshes. 512 ids with their availability fill an RPC frame of some 20 KB.
 const DRIVERS_PER_TICK_MAX: usize = 512;
-/// Number of ticks without any entry after which the cell is removed: a minute.
+/// How many ticks a cell may stay empty before it is removed: one minute.
 const EMPTY_TICKS: u32 = 120;
 
-/// Maximum number of cells on one node, times `cell_replicas`: enough for a country.
-/// Invented places can't create more.
+/// The limit on map cells per node, before it is multiplied by the setting `cell_replicas`. It is enough for a country, and bounds the memory that fake positions can take.
 const CELLS_MAX: usize = 8_192;
 
 /// Messages to the actor of a cell.
 pub(crate) enum Message {
-    /// The booking no longer waits. True if it got a driver.
-    Withdraw(BookingId, bool),
+    /// Remove a booking from the cell's list of waiting bookings.
+    Withdraw {
+        booking: BookingId,
+        is_assigned: bool,
+    },
     UpdateAvailability(Vec<DriverAvailability>),
-    /// Availability from replicas that do not lead, so it may be stale.
+    /// Availability that was read from Raft followers, and so may be stale.
     StaleAvailability(Vec<DriverAvailability>),
-    /// Wake these bookings for a car, unless an earlier one has taken it.
+    /// Notify the next batch of waiting bookings about a car, if the car is still free.
     WakeMore(Vec<(BookingId, Candidate)>),
     Forget(DriverId, Option<WallMs>),
-    /// The ring or the split table has changed.
+    /// The hash ring has changed, or busy cells have been split or merged.
     RingChanged,
-    /// The previous actor failed, so availabilities that were sent since are lost.
+    /// This actor has restarted after a failure, and may have missed changes in drivers' availability.
     Restarted,
     Tick,
 }
@@ -104,12 +99,12 @@ impl Actor for SupplyActor {
 
     async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
         match message {
-            Message::Withdraw(booking, found) => {
+            Message::Withdraw { booking, is_assigned } => {
                 let mut state = self.cell.state.lock();
                 let market = self.cell.market(&mut state, booking.slot());
                 market.board.withdraw(booking);
-                debug!(driver_found = found, "removed booking from the demand board");
-                if found {
+                debug!(driver_found = is_assigned, "removed booking from the demand board");
+                if is_assigned {
                     market.riders.mark_assigned(booking);
                 }
             }
@@ -141,7 +136,7 @@ impl Actor for SupplyActor {
     }
 
     fn started(&self, ctx: &Context<Self>) {
-        // Hundreds of cells may be created at the same moment. The phase spreads their ticks.
+        // Hundreds of cells may be created at the same moment, so each cell offsets its ticks by a hash of its id.
         let phase_ms = frozen_hash(&self.cell.ring_key.to_be_bytes()) % TICK_MS;
         ctx.send_after(Duration::from_millis(TICK_MS + phase_ms), Message::Tick);
     }
@@ -154,7 +149,7 @@ impl Actor for SupplyActor {
     }
 
     fn booking(&self, message: &Message) -> Option<BookingId> {
-        if let Message::Withdraw(booking, _) = message { Some(*booking) } else { None }
+        if let Message::Withdraw { booking, .. } = message { Some(*booking) } else { None }
     }
 
     fn partition(_: u64, _: &Partitions) -> Option<GroupId> {
@@ -169,11 +164,12 @@ impl SupplyActor {
         availability: &DriverAvailability,
         apply: ApplyAvailability,
     ) {
-        let (policy, now) = (self.env.policy.load(), self.env.clock.mono());
+        let policy = self.env.policy.load();
+        let now = self.env.clock.mono();
         self.wake(ctx, self.cell.update_availability(availability, apply, &policy, now));
     }
 
-    /// Wakes the first of these bookings, and the next ones when their claims have had their time.
+    /// Notifies waiting bookings about a free car, [`WOKEN_AT_ONCE`] at a time. The delay between batches gives the earlier bookings time to reserve the car.
     fn wake(&self, ctx: &Context<Self>, mut woken: Vec<(BookingId, Candidate)>) {
         if woken.len() > WOKEN_AT_ONCE {
             let delay = Duration::from_millis(self.env.policy.load().claim_reserve_ms.into());
@@ -234,18 +230,20 @@ pub struct Cells {
     peers: Arc<Peers>,
     pub(crate) topology: Arc<Topology>,
     lookup: AvailabilityLookup,
-    /// When the loads were last read.
+    /// When the load counters of the cells were last read.
     loads_read_at: Mutex<Option<MonoMs>>,
 }
 
 impl Cells {
-    /// Also returns the queue that [`Self::look_up_availability`] must serve.
+    /// Creates an empty set of cells. The caller must pass the returned receiver to [`Self::look_up_availability`].
     pub(crate) fn new(infra: &Infra, replica_count: usize) -> (Arc<Self>, mpsc::Receiver<Lookup>) {
         let (lookup, requests) = AvailabilityLookup::new();
         let topology = Arc::new(Topology::new(infra, replica_count));
         let table = Arc::<CellTable>::default();
         let actors = infra.mailboxes({
-            let (topology, table, lookup) = (topology.clone(), table.clone(), lookup.clone());
+            let topology = topology.clone();
+            let table = table.clone();
+            let lookup = lookup.clone();
             move |infra, ring_key| {
                 let cell = table.get_or_insert(ring_key, &topology);
                 SupplyActor {
@@ -271,20 +269,19 @@ impl Cells {
         (Arc::new(cells), requests)
     }
 
-    /// Returns the cell of a ring key, and starts its actor if there is none. Returns `None` if the node is
-    /// full ([`CELLS_MAX`]).
+    /// Returns the cell with the id `ring_key`, and creates the cell and its actor if necessary. Returns `None` if the node is full ([`CELLS_MAX`]).
     fn get_or_create(&self, ring_key: u64) -> Option<Arc<Cell>> {
         self.table.get(ring_key).or_else(|| {
             let limit = CELLS_MAX * self.topology.replica_count;
-            // While a failed actor waits for its restart, pings already fill the cell of its successor.
+            // If the cell's actor has failed, create the cell anyway, so that position updates fill it while the actor restarts.
             self.actors
                 .with_actor(ring_key, limit, || self.table.get_or_insert(ring_key, &self.topology))
         })
     }
 
-    /// Removes a booking from the demand board of a ring key. `found` is true if it got a driver.
-    pub(crate) fn withdraw(&self, ring_key: u64, booking: BookingId, found: bool) {
-        self.actors.send_if_running(ring_key, Message::Withdraw(booking, found));
+    /// Removes a booking from a cell's list of waiting bookings.
+    pub(crate) fn withdraw(&self, ring_key: u64, booking: BookingId, is_assigned: bool) {
+        self.actors.send_if_running(ring_key, Message::Withdraw { booking, is_assigned });
     }
 
     /// Sends a driver's new availability to the cell that last saw them.
@@ -292,12 +289,12 @@ impl Cells {
         self.actors.send_if_running(ring_key, Message::UpdateAvailability(vec![availability]));
     }
 
-    /// Removes a driver who was seen in another cell at this time.
+    /// Removes a driver from a cell, because they were seen in another cell at the time `at`.
     pub(crate) fn remove_driver(&self, ring_key: u64, driver: DriverId, at: WallMs) {
         self.actors.send_if_running(ring_key, Message::Forget(driver, Some(at)));
     }
 
-    /// Tells the cell where a driver stays of their ping in another cell.
+    /// Tells a driver's cell that the driver is still online. Their latest position lies in another cell, but is too old or inaccurate to move them there.
     pub(crate) fn ping_elsewhere(&self, ring_key: u64, sighting: &Sighting) {
         if let Some(cell) = self.table.get(ring_key) {
             cell.state.lock().supply.ping_elsewhere(sighting, self.env.clock.mono());
@@ -323,7 +320,7 @@ impl Cells {
         Ok(cells.flatten().collect())
     }
 
-    /// Makes all cells check their owner when the ring or the split table changes.
+    /// Makes all cells check their owner whenever the hash ring changes, or cells are split or merged.
     pub(crate) async fn follow_ring(self: Arc<Self>) {
         let mut views = self.peers.membership.watch();
         let mut known = None;

@@ -196,7 +196,8 @@ impl Topology {
     pub(crate) fn placement(&self) -> Placement {
         let mut placement = self.placement.lock();
         // Read under the lock, so that the history is in order.
-        let (view, now) = (self.peers.membership.view(), self.env.clock.mono());
+        let view = self.peers.membership.view();
+        let now = self.env.clock.mono();
         let placement = placement
             .get_or_insert_with(|| Placement::new(Arc::clone(&view), self.replica_count, now));
         placement.update(view, now);

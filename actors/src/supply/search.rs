@@ -1,5 +1,4 @@
-//! Searches over several owners: one message to each, in parallel. Only responses within the
-//! deadline count. The copies of cells stand in for an owner that is slow, has failed or is new.
+//! Scatter-gather search for cars: one request goes to each node that owns cells in the circle, all in parallel. Only responses within the deadline count. If an owner is slow, has failed or has only just got its cells, their other replicas are queried too.
 
 mod ending_rides;
 mod local;
@@ -26,7 +25,7 @@ use proto::code::Refusal;
 use proto::record::CityId;
 use proto::record::matching::explain::{DROPPED_MAX, Dropped};
 use proto::record::positions::cell::{Candidate, Competition, Demand, Ending, StatusFilter};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::rpc::{Found, Search};
 use proto::{MonoMs, NodeId, Point, Scope};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,11 +33,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The time that an owner gets for a search, besides the round trip, in milliseconds.
+/// How long a node may take to search its cells, excluding the network round trip, in milliseconds.
 const SEARCH_WORK_MS: u32 = 20;
-/// How long a booking's search waits for the owner before a backup request, in microseconds. Only the
-/// owner knows the competing bookings, so the time covers a round of a busy node on each side.
-const BOOKING_BACKUP_DELAY_US: u64 = 50_000;
+/// How long a booking's search waits for a cell's owner before it sends a hedged request to the replicas, in microseconds. The owner's response is better, because only the owner knows the competing bookings. So the delay allows for message batching on two busy nodes.
+const BOOKING_HEDGE_DELAY_US: u64 = 50_000;
 
 /// Searches for cars in the cells of all nodes.
 pub struct Searcher {
@@ -47,7 +45,7 @@ pub struct Searcher {
     cells: Arc<Cells>,
     pub(crate) topology: Arc<Topology>,
     round_trip_max_ms: u32,
-    /// Decides when a search is also sent to the nodes with copies.
+    /// Decides when to send a hedged request to the other replicas.
     hedge: Mutex<Hedge>,
 }
 
@@ -59,7 +57,7 @@ pub struct NearbyQuery {
     /// The radius in metres.
     pub radius_m: u32,
     /// What the drivers must be able to do. `None` returns all drivers.
-    pub need: Option<Need>,
+    pub requirements: Option<Requirements>,
     /// Which drivers to return, by what they are doing.
     pub seek: StatusFilter,
     /// Maximum number of drivers.
@@ -73,23 +71,22 @@ pub struct NearbyQuery {
     pub scope: Scope,
 }
 
-/// The results of all owners together.
+/// The merged results from all nodes that a search has queried.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NearbyResult {
     /// The drivers, nearest first.
     pub candidates: Vec<Candidate>,
     /// Drivers whose rides end soon, shortest way to the pickup first. Only for a booking's search.
     pub ending: Vec<Ending>,
-    /// Drivers whose rides end in the circle soon, as they will be then. Only if `within_ms` is not
-    /// 0.
+    /// Drivers whose rides end in the circle soon, each at the position where their ride ends. Empty if `within_ms` is 0.
     pub expected: Vec<Prospect>,
     /// See [`Found::busy`].
     pub busy: Vec<Candidate>,
-    /// True if an owner did not respond in time, so there may be more drivers.
+    /// True if a queried node failed or timed out, so there may be more drivers.
     pub partial: bool,
-    /// Drivers whom the owners checked and left out. Only for a booking's search.
+    /// Drivers whom the search considered and rejected. Only for a booking's search.
     pub dropped: Vec<Dropped>,
-    /// Only for the search of a booking or a quote.
+    /// The other bookings that compete for these drivers. Only for the search of a booking or a quote.
     pub competition: Competition,
 }
 
@@ -100,7 +97,7 @@ impl From<NearbyResult> for Found {
     }
 }
 
-/// An owner, the ring keys that it was queried for, and its response if it came in time.
+/// A node, the ids of the cells that it was asked to search, and its response (`None` after a timeout).
 pub(crate) type OwnerResponse = (NodeId, Vec<u64>, Option<Result<Found, Refusal>>);
 
 impl Searcher {
@@ -115,33 +112,30 @@ impl Searcher {
         })
     }
 
-    /// Returns the timeout for the response of an owner: 200 ms by default. A healthy one responds in under one. An
-    /// overloaded one may wait a tenth of a second for a core, and a lost response means a worse match
-    /// and wasted work. Only an owner that has failed and is still in the ring takes all of it.
+    /// Returns how long a search waits for a node: 200 ms by default. A healthy node responds within 1 ms, but an overloaded node may wait 100 ms for the CPU, and a missed response means a worse match. A search waits the full time only for a failed node that is still in the hash ring.
     fn search_timeout_ms(&self) -> u32 {
         self.round_trip_max_ms + SEARCH_WORK_MS
     }
 
-    /// Returns the nearest drivers for a client. It reads this node's copies in place of their owners.
+    /// Returns the nearest drivers, for display to a client. Where this node has a replica of a cell, it reads that instead of asking the owner.
     pub async fn nearby(&self, wanted: NearbyQuery) -> NearbyResult {
         self.nearest(wanted, ReadPreference::Local).await
     }
 
-    /// Returns the nearest drivers for a decision.
+    /// Returns the nearest drivers, for dispatch decisions. It asks the node that owns each cell, because a local replica may lag.
     pub(crate) async fn nearby_at_owners(&self, wanted: NearbyQuery) -> NearbyResult {
         self.nearest(wanted, ReadPreference::Owner).await
     }
 
-    /// Searches the cells within a circle. Those on this node come first, nearest first, and only
-    /// as many as can improve the result. Then the other owners that still can are queried, all in
-    /// parallel.
+    /// Searches the cells within a circle. Local cells come first, in order of distance, and the radius shrinks once enough drivers are found. The owners of the remote cells that are still in range are then queried in parallel.
     async fn nearest(&self, wanted: NearbyQuery, prefer: ReadPreference) -> NearbyResult {
-        let NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope } = wanted;
+        let NearbyQuery { center, radius_m, requirements, seek, max, fresh_ms, within_ms, scope } =
+            wanted;
         let fresh_ms = fresh_ms.unwrap_or(self.env.policy.load().fresh_ms);
         let mut query = Query {
             center,
             radius_m,
-            need,
+            requirements,
             seek,
             fresh_ms,
             max,
@@ -177,7 +171,7 @@ impl Searcher {
             node: self.env.node,
             center,
             radius_m: query.radius_m,
-            need,
+            requirements,
             seek,
             max,
             fresh_ms,
@@ -208,15 +202,14 @@ impl Searcher {
         }
     }
 
-    /// Returns the nearest drivers in this node's cells and warm copies, apart from those `searched` already. It visits
-    /// only cells that exist, so empty land costs nothing.
+    /// Serves this node's part of a search beyond the normal maximum radius. Returns the nearest drivers in all cells that this node owns or fully replicates, and skips the cells in `searched`. Only cells in memory are visited, so empty land costs nothing.
     pub(crate) fn search_far(&self, query: Query, searched: &BTreeSet<u64>, now: MonoMs) -> Hits {
         let placement = self.topology.placement();
         let is_owned = |key| placement.view.cell_owner(key) == Some(self.env.node);
-        let is_left = |key| !searched.contains(&key);
+        let is_unsearched = |key| !searched.contains(&key);
         let mut query = Query { ending_m: 0, ..query };
         let mut found = Hits::default();
-        for (nearest_m, cell) in self.cells.table.by_distance(query.center, is_left) {
+        for (nearest_m, cell) in self.cells.table.by_distance(query.center, is_unsearched) {
             if nearest_m > query.radius_m + query.margin_m() {
                 break;
             }
@@ -230,7 +223,7 @@ impl Searcher {
         found
     }
 
-    /// Returns drivers whose rides end soon, with the estimated driving time until then.
+    /// Turns drivers whose rides end soon into candidates for a booking. Estimates when each driver becomes free, and the driving time from that drop-off to `pickup`.
     pub(crate) fn ending_prospects(
         &self,
         policy: &Policy,
@@ -248,7 +241,7 @@ impl Searcher {
         ending.into_iter().zip(eta.to_one(policy, &ends, pickup)).map(prospect).collect()
     }
 
-    /// Queries each owner for its ring keys, all in parallel.
+    /// Asks each node in `owners` to search the cells listed for it, all in parallel.
     pub(crate) async fn query_owners(
         &self,
         request: Search,
@@ -275,10 +268,9 @@ impl Searcher {
         join_all(requests).await
     }
 
-    /// Returns one owner's response, if it comes in time. An owner that has just got some of its
-    /// cells may lack their cars, so those of the copies are added.
+    /// Asks one node to search the cells that it owns. Returns `None` after a timeout. A node that has just taken over a cell may not know all cars there yet, so the results of that cell's other replicas are added.
     async fn query_owner(&self, request: Search) -> Option<Result<Found, Refusal>> {
-        // A far search goes to all nodes, and each of them includes its copies.
+        // A search beyond the normal maximum radius already goes to all nodes, and each node includes the cells that it replicates.
         let is_far = request.radius_m > SEARCH_RADIUS_MAX_M || request.ring_keys.is_empty();
         if self.topology.replica_count <= 1 || is_far {
             return self.query_one(request).await;
@@ -295,33 +287,32 @@ impl Searcher {
         Some(Ok(merge(copies.into_iter().chain([owner]), request.max).into()))
     }
 
-    /// Queries an owner. If it is slower than nearly all are, the nodes with copies are queried too.
-    /// The first response counts. The other request is cancelled, unless it posts a demand.
+    /// Queries an owner, and sends a hedged request to the other replicas if the owner is unusually slow. The first response wins, and the other request is cancelled. But a request that registers a waiting booking with the owner always runs to its end.
     async fn query_hedged(&self, request: &Search) -> Option<Result<Found, Refusal>> {
         if request.node == self.env.node {
             return self.query_one(request.clone()).await;
         }
         let begun_us = self.env.clock.precise_us();
         let p95_us = self.hedge.lock().begin_request();
-        let wait_us = if request.post.is_some() { BOOKING_BACKUP_DELAY_US } else { p95_us };
-        let (peers, to_owner) = (Arc::clone(&self.peers), request.clone());
+        let wait_us = if request.post.is_some() { BOOKING_HEDGE_DELAY_US } else { p95_us };
+        let peers = Arc::clone(&self.peers);
+        let to_owner = request.clone();
         let timeout_ms = self.search_timeout_ms();
         let mut owner =
             Box::pin(async move { query_node(&peers, to_owner, timeout_ms).await }.fuse());
         let first = tokio::time::timeout(Duration::from_micros(wait_us), &mut owner).await;
-        let alone = match first {
+        let unhedged = match first {
             Ok(response) => Some(response),
             Err(_) if self.hedge.lock().try_spend_budget() => None,
             Err(_) => Some(owner.as_mut().await),
         };
-        let response = match alone {
+        let response = match unhedged {
             Some(Some(Ok(found))) => Some(Ok(found)),
-            // The nodes with copies replace an owner that failed, as long as most of them respond.
-            // If they fail too, the cluster is overloaded, and the budget for slow owners applies.
+            // If the owner fails, query the replicas instead. But when most of these fallback queries fail too, the cluster is overloaded, and the budget for hedged requests limits them.
             Some(refused) if !self.hedge.lock().replace_owner() => refused,
-            Some(refused) => self.query_copies(request).await.map(Ok).or(refused),
+            Some(refused) => self.query_instead_of_owner(request).await.map(Ok).or(refused),
             None => {
-                let copies = self.query_copies(request);
+                let copies = self.query_instead_of_owner(request);
                 tokio::pin!(copies);
                 tokio::select! {
                     biased;
@@ -338,9 +329,8 @@ impl Searcher {
         response
     }
 
-    /// Returns what the nodes with copies of an owner's cells find, or `None` if one of them does
-    /// not respond.
-    async fn query_copies(&self, request: &Search) -> Option<Found> {
+    /// Searches the other replicas of an owner's cells. Returns `None` if any of them does not respond.
+    async fn query_instead_of_owner(&self, request: &Search) -> Option<Found> {
         let backups =
             self.topology.placement().fallback_replicas(request.node, &request.ring_keys)?;
         self.env.counters.searches_hedged.add(1);
@@ -352,7 +342,7 @@ impl Searcher {
         })
     }
 
-    /// Repeats a search at nodes with copies. It posts no demand, which only owners count.
+    /// Sends a search to the given replicas. The waiting booking is left out of the request, because only a cell's owner tracks waiting bookings.
     async fn query_backups(
         &self,
         request: &Search,
@@ -391,11 +381,10 @@ async fn query_node(
     timeout(Duration::from_millis(timeout_ms.into()), response).await.ok()
 }
 
-/// Adds a response to the drivers found. Once there are enough, the search ends at the farthest of
-/// them.
+/// Merges `more` into `found`. Once `query.max` drivers are found, shrinks the query's radius to the farthest of them.
 fn add_candidates(found: &mut Vec<Candidate>, more: Vec<Candidate>, query: &mut Query) {
     if !found.is_empty() {
-        // A driver who moves from one ring key to another may be in both. The newest ping counts.
+        // A driver who has just moved between two cells may be listed in both. The newest position wins.
         found.retain(|known| !more.iter().any(|other| supersedes(other, known)));
         let more =
             more.into_iter().filter(|other| found.iter().all(|known| known.driver != other.driver));
@@ -418,7 +407,7 @@ fn supersedes(newer: &Candidate, older: &Candidate) -> bool {
     newer.driver == older.driver && (newer.at, newer.version) > (older.at, older.version)
 }
 
-/// Merges the owners' responses. If two owners return the same driver, the newest ping counts.
+/// Merges the search responses of several nodes. If two nodes return the same driver, the newest position wins.
 pub(crate) fn merge(
     responses: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
     max: u16,
@@ -450,7 +439,7 @@ pub(crate) fn merge(
             }
         }
     }
-    // A driver who is free by now has no ride that will end.
+    // Drop a driver from `riding` if a newer observation shows that they are already free.
     riding.retain(|driver, it| newest.get(driver).is_none_or(|free| !supersedes(free, &it.car)));
     let mut ending: Vec<Ending> = riding.into_values().collect();
     ending.sort_by_key(|it| (it.way_m(), it.car.driver));

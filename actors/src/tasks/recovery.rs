@@ -95,9 +95,10 @@ impl Recovery {
             }
             let all = self.terms.lock().recovered.len() == now.len();
             let changed = leadership.changed();
-            let changed = match all {
-                true => Ok(changed.await),
-                false => tokio::time::timeout(TAKEOVER_RETRY_DELAY, changed).await,
+            let changed = if all {
+                Ok(changed.await)
+            } else {
+                tokio::time::timeout(TAKEOVER_RETRY_DELAY, changed).await
             };
             if matches!(changed, Ok(Err(_))) {
                 return;

@@ -11,10 +11,12 @@ use ledger::{
 use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::machine::{Level, StateMachine};
+use proto::random::RandomSource;
 use proto::record::matching::explain::Explanation;
 use proto::record::payments::{Card, RefundState, Returned};
 use proto::record::phone_backup::{Backup, BackupKey};
 use proto::rpc::{ActorRequest, Found, Push, Request, Session};
+use proto::rpc::{Context, Router};
 use proto::slot::SlotMap;
 use proto::units::Clock;
 use proto::{

@@ -8,7 +8,6 @@ mod rides;
 mod supervisor;
 mod villages;
 
-use crate::deps::Context;
 use crate::eta::{Estimator, StraightLine};
 use crate::{ActorKind, FailPoint, NearbyQuery, Runtime, RuntimeDeps};
 use arc_swap::ArcSwap;
@@ -24,7 +23,7 @@ use proto::record::payments::Method;
 use proto::record::positions::cell::{Ping, StatusFilter};
 use proto::record::positions::pings::PingBatch;
 use proto::record::{Booking, Driver, DriverStatus, Key, Trip};
-use proto::rpc::{Accept, CreateBooking, DriverStep, Pings, Rpc, Submit};
+use proto::rpc::{Accept, Context, CreateBooking, DriverStep, Pings, Rpc, Submit};
 use proto::slot::SlotMap;
 use proto::units::Clock;
 use proto::{BookingId, DriverId, OfferId, Point, RegionId, RiderId, Scope, codec};
@@ -126,7 +125,7 @@ impl World {
             deadline_ms: 1_000,
             scope: Scope::All,
         };
-        let router: &dyn crate::deps::Router = &*self.fakes;
+        let router: &dyn proto::rpc::Router = &*self.fakes;
         router.request(request, context).await.map_err(|refusal| refusal.code)
     }
 
@@ -181,7 +180,7 @@ impl World {
         let query = NearbyQuery {
             center: point(),
             radius_m: 500,
-            need: None,
+            requirements: None,
             seek: StatusFilter::Free,
             max: 8,
             fresh_ms: None,

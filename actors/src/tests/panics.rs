@@ -53,7 +53,7 @@ async fn a_cell_that_was_lost_in_a_panic_is_cold_and_another_replica_fills_in() 
             node: NODE,
             center: point(),
             radius_m: 500,
-            need: None,
+            requirements: None,
             seek: StatusFilter::Free,
             max: 8,
             fresh_ms: 60_000,

@@ -2,7 +2,7 @@
 
 use super::advance;
 use super::fakes::VirtualClock;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply, Supervisor};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender, Supervisor};
 use ledger::Partitions;
 use proto::{Code, GroupId};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ const POISONED: u8 = 0;
 
 enum Message {
     Recover,
-    Ping(Reply<()>),
+    Ping(ReplySender<()>),
     Panic,
     PanicInTask,
     PanicInTaskWhileBusy,

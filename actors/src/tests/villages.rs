@@ -6,7 +6,7 @@ use domain::matching::dispatch::Outlook;
 use domain::rides::booking::pending;
 use proto::MonoMs;
 use proto::record::people::vehicle::Capabilities;
-use proto::record::rides::booking::{BookingDetails, Need, Terms};
+use proto::record::rides::booking::{BookingDetails, Requirements, Terms};
 use proto::record::{BookingState, Place, Vehicle, VehicleType};
 use proto::rpc::Decline;
 use rand::rngs::ChaCha8Rng;
@@ -68,7 +68,10 @@ impl Village {
         let place = |at| Place { point: away(at), ..samples::place("") };
         let (pickup, destination) = (place(at), destination.map(place));
         let details = BookingDetails { pickup, destination, ..samples::details() };
-        let draft = Ok(samples::draft(details, Terms { need: need(class), ..samples::terms() }));
+        let draft = Ok(samples::draft(
+            details,
+            Terms { requirements: requirements(class), ..samples::terms() },
+        ));
         let request = CreateBooking { rider, draft, idempotency: None, replaces: None };
         self.world.request(request).await.unwrap().id
     }
@@ -101,12 +104,16 @@ impl Village {
     }
 
     async fn outlook(&self) -> Outlook {
-        self.world.runtime.matcher().outlook(&Policy::default(), need(SEDAN), (away(0), None)).await
+        self.world
+            .runtime
+            .matcher()
+            .outlook(&Policy::default(), requirements(SEDAN), away(0), None)
+            .await
     }
 }
 
-fn need((kind, capabilities): Class) -> Need {
-    Need { capabilities, ..Need::seat(kind) }
+fn requirements((kind, capabilities): Class) -> Requirements {
+    Requirements { capabilities, ..Requirements::seat(kind) }
 }
 
 #[tokio::test(start_paused = true)]
@@ -323,7 +330,7 @@ impl RandomVillage {
             for (car, at) in &village.cars {
                 let driver = village.world.driver(*car);
                 let could_come = driver.status() == DriverStatus::Free
-                    && driver.vehicle.kind == booking.need.kind
+                    && driver.vehicle.kind == booking.requirements.kind
                     && at.is_some_and(|at| at.abs_diff(*pickup) < 300)
                     && !asked.contains(&(*id, *car))
                     && !booking.passed_over.contains(car);

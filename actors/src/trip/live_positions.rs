@@ -46,9 +46,10 @@ impl Car {
         if late_ms.unsigned_abs() < self.late_ms.unsigned_abs() {
             self.late_ms = late_ms;
         }
-        match self.late_ms.unsigned_abs() > CLOCK_AHEAD_MAX_MS {
-            true => WallMs(at.0.saturating_add_signed(self.late_ms)),
-            false => at,
+        if self.late_ms.unsigned_abs() > CLOCK_AHEAD_MAX_MS {
+            WallMs(at.0.saturating_add_signed(self.late_ms))
+        } else {
+            at
         }
     }
 }

@@ -1,5 +1,4 @@
-//! The trip actor: applies a trip's steps in order, and releases the driver once the trip is over,
-//! with retries until that succeeds.
+//! The trip actor commits a trip's state changes (*steps*) in order. Once the trip is over, it frees the driver, and retries until that succeeds.
 
 mod live_positions;
 mod progress;
@@ -19,7 +18,7 @@ use crate::payments::Payments;
 use crate::peers::Peers;
 use crate::retry::{BACKOFF_MAX_MS, Backoff, RETRY_DELAY, retry};
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender};
 use domain::payments::payment;
 use domain::people::strikes;
 use domain::seeded_bugs::SeededBug;
@@ -39,23 +38,22 @@ use tracing::{debug, warn};
 use trail::TrailActor;
 use watch::Watch;
 
-/// An actor without work stops after this time.
+/// How long a trip's actor may be idle before it stops.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) enum Message {
     Step {
         command: Box<Command>,
         idempotency: Option<Idempotency>,
-        reply: Reply<Trip>,
+        reply: ReplySender<Trip>,
     },
-    /// Read the record and do the pending work. This node has just become the leader of the
-    /// partition, or the outcome of a step is unknown.
+    /// Reload the trip and do its pending work. Sent when this node becomes the partition's leader, or when the outcome of a command is unknown.
     Recover,
     /// The driver has been released.
     Released,
-    /// Check a trip that waits for its driver, or whose driver waits.
+    /// Check a trip whose driver is still on an earlier ride, or is waiting at the pickup.
     Check,
-    /// The result of looking for the waiting car at this time.
+    /// The position of the car that should be waiting at the pickup, and the time of the lookup.
     CarLocated(WallMs, Option<LastPosition>),
     IdleCheck,
 }
@@ -92,11 +90,11 @@ impl Actor for TripActor {
                 let stepped = self.store.propose::<Trip>(idempotency, *command).await;
                 match &stepped {
                     Ok(trip) => self.follow_up(ctx, trip),
-                    // The step may have been committed all the same.
+                    // The command may have been committed despite the error.
                     Err(refusal) if refusal.code.retryable() => {
                         ctx.send_after(RETRY_DELAY, Message::Recover);
                     }
-                    // A new leader begins to watch the car now.
+                    // The driver has not waited long enough at the pickup. This actor should be checking the car's position during that wait, but is not, for example after a change of leader. `Recover` starts the checks.
                     Err(refusal) if refusal.code == Code::WaitLonger && !self.watch.is_active() => {
                         ctx.send(Message::Recover);
                     }
@@ -153,7 +151,7 @@ impl Actor for TripActor {
     }
 
     fn booking(&self, _: &Message) -> Option<BookingId> {
-        self.store.applied(Key::Trip(self.id)).map(|trip: Trip| trip.booking)
+        self.store.read_local(Key::Trip(self.id)).map(|trip: Trip| trip.booking)
     }
 
     fn partition(id: TripId, partitions: &Partitions) -> Option<GroupId> {
@@ -162,10 +160,10 @@ impl Actor for TripActor {
 }
 
 impl TripActor {
-    /// Starts what follows from the new state of a trip.
+    /// Starts the work that a trip's new state requires, such as releasing the driver and collecting the payment.
     fn follow_up(&mut self, ctx: &Context<Self>, trip: &Trip) {
-        // A repeated step gets its first response, and the trip may have ended since.
-        match self.store.applied::<Trip>(Key::Trip(self.id)) {
+        // `trip` may be stale, because a repeated request gets the stored first response. So read the current record.
+        match self.store.read_local::<Trip>(Key::Trip(self.id)) {
             Some(newest) => {
                 debug!(state = ?newest.state, "trip updated");
                 self.live.update(&newest);
@@ -180,20 +178,21 @@ impl TripActor {
             self.payments.resume(PaymentId::of(trip.id));
         }
         if let Some(booking) = trip.replaced_by {
-            // If this node fails before that, the next leader finds the open booking.
+            // Start the search of the replacement booking. If this node fails first, the next leader finds that booking and starts it.
             self.dispatcher.recover(booking);
         }
     }
 
-    /// Sends the release to the driver's actor until the actor has stored that the driver is free.
+    /// If the trip is over, repeats `ReleaseDriver` until the driver's actor has committed the release.
     fn release_if_due(&mut self, ctx: &Context<Self>, trip: &Trip) {
         let Some(request) = release_request(trip).filter(|_| !self.releasing) else { return };
         self.releasing = true;
-        let (peers, actor) = (Arc::clone(&self.peers), ctx.clone());
+        let peers = Arc::clone(&self.peers);
+        let actor = ctx.clone();
         ctx.spawn(async move {
             let release = || peers.send(request.clone());
             let is_erased = |refusal: &Refusal| refusal.code == Code::DriverNotFound;
-            // If this actor stops, its successor continues the release.
+            // If this actor stops, the trip's next actor continues the release.
             let should_retry = |refusal: &Refusal| !is_erased(refusal) && actor.is_running();
             let released = retry(Backoff::up_to(BACKOFF_MAX_MS), release, should_retry).await;
             if released.as_ref().err().is_none_or(is_erased) {
@@ -203,8 +202,7 @@ impl TripActor {
     }
 }
 
-/// Returns the request that frees the driver of a trip that is over. `None` if they are free, or if
-/// they must first report the cash.
+/// Returns the request that frees the driver after a trip. `None` if no release is due, or if the driver must first report whether the rider paid in cash.
 pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
     if !trip.release_due || payment::awaits_cash(trip) {
         return None;
@@ -220,8 +218,7 @@ pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
 pub(crate) struct Trips {
     pub(crate) actors: Arc<Mailboxes<TripActor>>,
     trails: Arc<Mailboxes<TrailActor>>,
-    /// Limits the trail uploads in progress. Each waits up to a second for its batch, and must not
-    /// crowd out other requests.
+    /// Limits concurrent uploads of trips' GPS points. Each upload waits up to a second for a batched commit, so many of them could crowd out other requests.
     trail_permits: Semaphore,
     checks: Checks,
     live: Arc<ActiveTrips>,
@@ -241,9 +238,12 @@ impl Trips {
         outbox: Arc<Outbox>,
         alarms: Arc<dyn Alarms>,
     ) -> Arc<Self> {
-        let (live, samples) = (Arc::<ActiveTrips>::default(), Arc::<Samples>::default());
+        let live = Arc::<ActiveTrips>::default();
+        let samples = Arc::<Samples>::default();
         let actors = infra.mailboxes({
-            let (live, samples, dispatcher) = (live.clone(), samples.clone(), dispatcher.clone());
+            let live = live.clone();
+            let samples = samples.clone();
+            let dispatcher = dispatcher.clone();
             move |infra, id| TripActor {
                 id,
                 releasing: false,
@@ -274,10 +274,9 @@ impl Trips {
         })
     }
 
-    /// Starts the actors that an open trip needs and lacks. A trip in progress needs none, but one
-    /// that has ended does until its driver is released.
+    /// Starts any missing actors for an unfinished trip. A trip in progress needs no actor, but an ended trip needs one until its driver is released.
     pub(crate) fn recover(&self, id: TripId) {
-        let needs_actor = match self.store.applied::<Trip>(Key::Trip(id)) {
+        let needs_actor = match self.store.read_local::<Trip>(Key::Trip(id)) {
             Some(trip) if trip.state == TripState::Assigned => {
                 self.dispatcher.watch_pickup(&trip);
                 trip.after.is_some() && !self.actors.contains(id)
@@ -290,10 +289,10 @@ impl Trips {
         }
     }
 
-    /// Returns true if a trip's own actor attends to all of its open work.
+    /// Returns true if recovery can skip a trip, because its running actor handles all pending work. Always false while the driver is on the way to the pickup, because the search for a better driver may need recovery too.
     pub(crate) fn is_attended(&self, id: TripId) -> bool {
         let is_assigned = |trip: Trip| trip.state == TripState::Assigned;
-        self.actors.contains(id) && !self.store.applied(Key::Trip(id)).is_some_and(is_assigned)
+        self.actors.contains(id) && !self.store.read_local(Key::Trip(id)).is_some_and(is_assigned)
     }
 
     /// Returns the age of the oldest trip under way, in milliseconds. 0 if there is none.
@@ -301,7 +300,7 @@ impl Trips {
         self.live.under_way().keys().map(|trip| now.since(trip.created_at())).max().unwrap_or(0)
     }
 
-    /// Drops the soft state of trips whose partition has another leader.
+    /// Drops the in-memory state of the matching trips, after their partition has got another leader.
     pub(crate) fn remove_where(&self, matches: impl Fn(&TripId) -> bool) {
         self.live.remove_where(|trip| matches(&trip));
         self.checks.remove_where(matches);

@@ -5,7 +5,7 @@ use crate::driver::tracker::progress_report;
 use crate::retry::{RETRY_DELAY, retry};
 use crate::supervisor::Context;
 use domain::payments::payment::awaits_cash;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::itinerary::Stage;
 use proto::record::{Key, Trip};
 use std::iter::repeat_n;
@@ -20,17 +20,19 @@ impl TripActor {
     /// start, and learns of the end by the release, unless the release waits for the cash.
     pub(super) fn report_progress(&self, ctx: &Context<Self>, trip: &Trip) {
         let has_changed = match trip.progress().stage {
-            Stage::Fetching => trip.route.changes > 0,
+            Stage::ToPickup => trip.route.changes > 0,
             Stage::Driving | Stage::Paused => true,
-            Stage::Over => trip.spec.company != Company::Alone && awaits_cash(trip),
+            Stage::Over => trip.spec.sharing != SharingMode::Private && awaits_cash(trip),
         };
         if !has_changed {
             return;
         }
-        let (store, peers, id) = (Arc::clone(&self.store), Arc::clone(&self.peers), self.id);
+        let store = Arc::clone(&self.store);
+        let peers = Arc::clone(&self.peers);
+        let id = self.id;
         ctx.spawn(async move {
             let report = || async {
-                let Some(trip) = store.applied::<Trip>(Key::Trip(id)) else { return Ok(()) };
+                let Some(trip) = store.read_local::<Trip>(Key::Trip(id)) else { return Ok(()) };
                 peers.request(progress_report(&trip)).await
             };
             let _lost = retry(repeat_n(RETRY_DELAY, SEND_ATTEMPTS_MAX - 1), report, |_| true).await;

@@ -90,7 +90,7 @@ impl Trips {
         // A question stays open if the driver ends the ride.
         ids.extend(checks.open());
         checks.remove_where(|id| !ids.contains(id));
-        let trips = ids.into_iter().filter_map(|id| self.store.applied::<Trip>(Key::Trip(id)));
+        let trips = ids.into_iter().filter_map(|id| self.store.read_local::<Trip>(Key::Trip(id)));
         let can_answer = |trip: &Trip| trip.handover.is_none() && !trip.rider.is_street();
         let trips: Vec<Trip> = trips.filter(can_answer).collect();
         let drivers: Vec<DriverId> = trips.iter().map(|trip| trip.driver).collect();

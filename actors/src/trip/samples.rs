@@ -49,10 +49,10 @@ impl Samples {
     /// Compares a trip that has ended with its plain estimate. This node leads its partition.
     pub(crate) fn add_trip(&self, store: &Store, trip: &Trip) {
         let Some((took_ms, began)) = driving_ms(trip).zip(started_at(trip)) else { return };
-        let Some(booking) = store.applied::<Booking>(Key::Booking(trip.booking)) else { return };
+        let Some(booking) = store.read_local::<Booking>(Key::Booking(trip.booking)) else { return };
         let Env { eta, policy, clock, .. } = &*store.env;
         let Some(to) = trip.destination_point() else { return };
-        let (city, from) = (booking.need.city, trip.pickup.point);
+        let (city, from) = (booking.requirements.city, trip.pickup.point);
         let policy = policy.load();
         let (basis, plain) = (eta.plain.basis(&policy), eta.plain.drive(&policy, from, to));
         if plain.is_guess && eta.plain.is_by_road(&policy) {

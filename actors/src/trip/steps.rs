@@ -10,7 +10,7 @@ use proto::code::{Code, Refusal};
 use proto::record::command::{
     CarLocation, CodeRule, Command, Idempotency, StepReport, TripRules, TripStep,
 };
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Booking, Initiator, Key, Trip, TripState};
 use proto::rpc::{AssignBooking, LastPosition};
 use proto::{BookingId, TripId};
@@ -19,7 +19,8 @@ impl Trips {
     /// Gives a booking to the driver who accepted its offer, which creates the trip.
     pub(crate) async fn assign(&self, request: AssignBooking) -> Result<Trip, Refusal> {
         let AssignBooking { booking, offer, driver, card, after } = request;
-        let (trip, rules) = (self.env.trip_id(booking.slot()), self.rules_for(booking));
+        let trip = self.env.trip_id(booking.slot());
+        let rules = self.rules_for(booking);
         let command = Command::Assign { booking, offer, driver, trip, card, after, rules };
         let trip: Trip = self.store.propose(None, command).await?;
         self.dispatcher.watch_pickup(&trip);
@@ -37,11 +38,11 @@ impl Trips {
         let Env { policy, rng, .. } = &*self.env;
         let digits = || rng.pin();
         let book = policy.load();
-        let booking: Option<Booking> = self.store.applied(Key::Booking(id));
+        let booking: Option<Booking> = self.store.read_local(Key::Booking(id));
         let own = booking.as_ref().map(|booking| book.of(booking));
         let policy = own.as_deref().unwrap_or(&book);
         let lacks_sms = booking.as_ref().is_some_and(|it| {
-            let tenant = book.cities().tenant_name(it.need.city);
+            let tenant = book.cities().tenant_name(it.requirements.city);
             it.origin.is_call() && !self.store.notifications.can_send_sms(tenant)
         });
         let code = match policy.start_code {
@@ -50,7 +51,8 @@ impl Trips {
             StartRule::PerTrip => CodeRule::Trip(digits()),
             StartRule::Pin => CodeRule::RiderOr(digits()),
         };
-        let is_shared = booking.is_some_and(|booking| booking.need.company == Company::Riders);
+        let is_shared =
+            booking.is_some_and(|booking| booking.requirements.sharing == SharingMode::Riders);
         let no_show_ms = if is_shared { policy.no_show_shared_ms } else { policy.no_show_ms };
         TripRules { code, top_speed_kmh: policy.top_speed_kmh, no_show_ms }
     }
@@ -71,7 +73,7 @@ impl Trips {
             return Ok(unknown);
         }
         // A new leader may not have applied the trip yet.
-        let trip: Trip = match self.store.applied(Key::Trip(id)) {
+        let trip: Trip = match self.store.read_local(Key::Trip(id)) {
             Some(trip) => trip,
             None => self.store.trip(id).await?,
         };
@@ -91,7 +93,8 @@ impl Trips {
     /// Returns what it would cost the rider to cancel a trip now, in minor units.
     pub(crate) async fn cancellation_fee(&self, id: TripId) -> Result<u64, Refusal> {
         let trip = self.store.trip(id).await?;
-        let booking = self.store.applied_or(Key::Booking(trip.booking), Code::BookingNotFound)?;
+        let booking =
+            self.store.read_local_or_refuse(Key::Booking(trip.booking), Code::BookingNotFound)?;
         let car = if trip.state == TripState::Arrived {
             let seen = last_position(&self.peers, &trip).await;
             seen.map(|seen| self.dispatcher.waiting_cars.position(&trip, seen))

@@ -6,7 +6,7 @@ use crate::env::Env;
 use crate::infra::Infra;
 use crate::store;
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context, Reply};
+use crate::supervisor::{Actor, ActorKind, Context, ReplySender};
 use ledger::Partitions;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
@@ -31,7 +31,7 @@ const ENTRY_BYTES: usize = 40;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) enum Message {
-    Add { trip: TripId, driver: DriverId, piece: TrailPiece, reply: Reply<()> },
+    Add { trip: TripId, driver: DriverId, piece: TrailPiece, reply: ReplySender<()> },
     Flush,
     IdleCheck,
 }
@@ -39,7 +39,7 @@ pub(crate) enum Message {
 pub(crate) struct TrailActor {
     pieces: Vec<(TripId, DriverId, TrailPiece)>,
     bytes: usize,
-    waiters: Vec<Reply<()>>,
+    waiters: Vec<ReplySender<()>>,
     /// When the last batch was proposed.
     flushed_at: Option<MonoMs>,
     is_flush_scheduled: bool,
@@ -77,9 +77,10 @@ impl Actor for TrailActor {
                     // frames and syncs.
                     let is_busy = !self.env.pace.interval().is_zero()
                         || self.flushed_at.is_some_and(|at| now.since(at) < FLUSH_INTERVAL_MS);
-                    let wait = match is_busy {
-                        true => self.env.clock.wall().until_next_multiple(FLUSH_INTERVAL_MS),
-                        false => Duration::ZERO,
+                    let wait = if is_busy {
+                        self.env.clock.wall().until_next_multiple(FLUSH_INTERVAL_MS)
+                    } else {
+                        Duration::ZERO
                     };
                     ctx.send_after(wait, Message::Flush);
                 }
@@ -162,7 +163,7 @@ impl Trips {
 
         let group = self.store.partitions.group(trip.slot());
         self.trails.call(group, |reply| Message::Add { trip, driver, piece, reply }).await?;
-        self.store.applied_or(Key::Trip(trip), Code::Retry)
+        self.store.read_local_or_refuse(Key::Trip(trip), Code::Retry)
     }
 
     /// Returns a trip's trail, newest piece first.
@@ -173,7 +174,7 @@ impl Trips {
         let ReadTrail { trip, before, max } = request;
         let before = before.map(|before| Key::TripTrail(trip, before).to_bytes());
         let page = self.store.archived(trip.slot(), Key::trail_prefix(trip), before, max).await?;
-        self.store.applied_or::<Trip>(Key::Trip(trip), Code::TripNotFound)?;
-        page.into_iter().map(store::piece).collect()
+        self.store.read_local_or_refuse::<Trip>(Key::Trip(trip), Code::TripNotFound)?;
+        page.into_iter().map(store::decode_trail_piece).collect()
     }
 }

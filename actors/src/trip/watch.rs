@@ -78,14 +78,14 @@ impl TripActor {
     /// Returns when a next ride stops waiting for its driver. `None` for other trips.
     fn gives_up_at(&self, trip: &Trip) -> Option<WallMs> {
         trip.after.filter(|_| trip.state == TripState::Assigned)?;
-        let booking: Booking = self.store.applied(Key::Booking(trip.booking))?;
+        let booking: Booking = self.store.read_local(Key::Booking(trip.booking))?;
         let patience_ms = self.env.policy.load().of(&booking).next_patience_ms;
         Some(trip.spec.pickup_by.plus_ms(patience_ms.into()))
     }
 
     /// Notes where the waiting car is. The wait begins again if it is elsewhere, or was not found.
     pub(super) fn check_car(&mut self, at: WallMs, seen: Option<LastPosition>) {
-        let Some(trip) = self.store.applied::<Trip>(Key::Trip(self.id)) else { return };
+        let Some(trip) = self.store.read_local::<Trip>(Key::Trip(self.id)) else { return };
         let Some((place, _)) = waiting::place(&trip) else { return };
         let cars = &self.dispatcher.waiting_cars;
         let car = seen.map(|seen| cars.position(&trip, seen));
@@ -100,12 +100,14 @@ impl TripActor {
     /// Checks the trip, in a task.
     pub(super) fn check(&mut self, ctx: &Context<Self>) {
         self.watch.has_timer = false;
-        let Some(trip) = self.store.applied::<Trip>(Key::Trip(self.id)) else {
+        let Some(trip) = self.store.read_local::<Trip>(Key::Trip(self.id)) else {
             self.watch.is_needed = false;
             return;
         };
         self.schedule_check(ctx, &trip);
-        let (env, peers, actor) = (Arc::clone(&self.env), Arc::clone(&self.peers), ctx.clone());
+        let env = Arc::clone(&self.env);
+        let peers = Arc::clone(&self.peers);
+        let actor = ctx.clone();
         let now = env.clock.wall();
         let is_overdue = self.gives_up_at(&trip).is_some_and(|at| at <= now);
         ctx.spawn(async move {

@@ -90,6 +90,20 @@ pub struct LiveCell {
     pub waiting: u32,
     /// Bookings of the last five minutes.
     pub recent: u32,
+    /// Its seven children, if it is split among several owners. Absent otherwise.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<LiveCellPart>,
+}
+
+/// A child of a split cell.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LiveCellPart {
+    /// The corners.
+    #[schema(value_type = Vec<Vec<i32>>)]
+    pub outline: Vec<BoxPoint>,
+    /// The node that owns its centre. `null` if it does not respond.
+    #[serde(default, with = "text::maybe")]
+    pub owner: Option<NodeId>,
 }
 
 /// Data of the event `nodes`: the state of the cluster.

@@ -255,7 +255,7 @@ impl RegionSelector {
         if !known.chooses {
             return NextAttempt::SameRegion;
         }
-        // The seeds may have said their number during the try.
+        // This attempt may have revealed the seed nodes' region id.
         if turn.at == UNKNOWN_REGION {
             turn.at = known.home;
         }

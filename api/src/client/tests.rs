@@ -465,9 +465,12 @@ async fn a_refusal_is_final_and_typed() {
 #[tokio::test]
 async fn a_response_that_makes_no_sense_is_not_retried() {
     let long = Bytes::from(vec![b'x'; 5 << 20]);
-    let nodes = Nodes::start(1, move |_, what| match what.starts_with("POST") {
-        true => ok(json!({ "rider_id": 7 })),
-        false => (StatusCode::CREATED, long.clone()).into_response(),
+    let nodes = Nodes::start(1, move |_, what| {
+        if what.starts_with("POST") {
+            ok(json!({ "rider_id": 7 }))
+        } else {
+            (StatusCode::CREATED, long.clone()).into_response()
+        }
     })
     .await;
     let client = client_of(nodes.addresses.clone(), &Arc::default());

@@ -168,7 +168,8 @@ impl Kafka {
     fn partition(&self, key: &(String, i32)) -> Connecting<PartitionClient> {
         let State { cluster, partitions, .. } = &mut *self.state.lock();
         let connecting = || {
-            let (cluster, (topic, number)) = (self.cluster(cluster), key.clone());
+            let cluster = self.cluster(cluster);
+            let (topic, number) = key.clone();
             let connecting = async move {
                 let client = &cluster.await?.client;
                 step(client.partition_client(topic, number, UnknownTopicHandling::Error))
@@ -204,12 +205,14 @@ impl Kafka {
     /// Stores messages in all their topics at once.
     async fn produce_all(&self, messages: &[Event]) -> Result<(), SinkError> {
         let Some(first) = messages.first().map(|it| it.event_id) else { return Ok(()) };
-        let (group, first) = (first.partition, Mark::from(first));
+        let group = first.partition;
+        let first = Mark::from(first);
         let repeated = self.state.lock().failed.remove(&group).filter(|it| it.first == first);
         let mut stored = repeated.map(|it| it.stored).unwrap_or_default();
         let mut topics: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
         for message in messages {
-            let (topic, mark) = (&message.event_type, Mark::from(message.event_id));
+            let topic = &message.event_type;
+            let mark = Mark::from(message.event_id);
             if stored.get(topic).is_none_or(|last| mark > *last) {
                 topics.entry(topic).or_default().push(message);
             }

@@ -70,8 +70,8 @@ impl Nats {
         let hosts = &self.servers.hosts;
         let mut last = failed("the address has no server");
         for _ in hosts {
-            let host = &hosts[self.opened.fetch_add(1, Ordering::Relaxed) % hosts.len()];
-            match Connection::open(&self.servers, host).await {
+            let (address, name) = &hosts[self.opened.fetch_add(1, Ordering::Relaxed) % hosts.len()];
+            match Connection::open(&self.servers, address, name).await {
                 Ok(connection) => return Ok(connection),
                 Err(error) => last = error,
             }

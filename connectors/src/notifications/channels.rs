@@ -12,9 +12,9 @@ use super::web_push::WebPush;
 use super::{Channel, Delivered, Failed, Notification, Recipient};
 use arc_swap::ArcSwap;
 use domain::policy::tenants::Tenants;
-use domain::quota::{Holder, Shares};
 use futures_util::future::BoxFuture;
 use proto::code::{Code, Refusal};
+use proto::quota::{Holder, Shares};
 use proto::record::Phone;
 use proto::record::notifications::{Device, DeviceKind};
 use proto::units::Clock;
@@ -319,8 +319,8 @@ impl Channel for Channels {
     ) -> BoxFuture<'a, Result<Delivered, Failed>> {
         let adapters = self.adapters.load_full();
         Box::pin(async move {
-            let (tenant, service) =
-                (notification.tenant.as_deref(), Service::of(&notification.recipient));
+            let tenant = notification.tenant.as_deref();
+            let service = Service::of(&notification.recipient);
             let own = service.map_or(&*adapters, |service| adapters.of(tenant, service));
             own.deliver(key, notification, &*self.clock).await
         })

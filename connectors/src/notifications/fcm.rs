@@ -82,10 +82,7 @@ impl Fcm {
         let body = &response.json;
         let Some(token) = body["access_token"].as_str().filter(|_| response.status == 200) else {
             let why = http::failure(&response, body["error"].as_str().unwrap_or_default());
-            return Err(match why.is_retryable() {
-                true => unsent(&why.to_string()),
-                false => why,
-            });
+            return Err(if why.is_retryable() { unsent(&why.to_string()) } else { why });
         };
         let valid_ms = body["expires_in"].as_u64().unwrap_or_default().saturating_mul(1_000);
         let until = now.plus_ms(valid_ms.saturating_sub(RENEW_MARGIN_MS));

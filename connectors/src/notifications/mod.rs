@@ -29,9 +29,9 @@ pub use settings::{BadChannels, ChannelSettings};
 pub use sms::with_gsm_punctuation;
 pub use web_push::new_vapid_keys;
 
-use domain::quota::Holder;
 use futures_util::future::BoxFuture;
 use proto::WallMs;
+use proto::quota::Holder;
 use proto::record::Phone;
 use proto::record::notifications::{Device, Private};
 use proto::record::people::party::Party;

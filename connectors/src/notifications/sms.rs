@@ -8,13 +8,13 @@ use super::inbound::{Form, InboundSms};
 use super::settings::{SmsBookings, SmsSettings, address};
 use super::{Budget, Delivered, Failed, Notification, http};
 use crate::http_client::ServiceClient;
-use crate::limiter::Limiter;
 use crate::notifications::phone_numbers::{InternationalNumber, is_calling_code};
 use crate::secret::Secret;
-use domain::quota::{FairRate, Holder, Shares};
 use governor::Quota;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::limiter::Limiter;
+use proto::quota::{FairRate, Holder, Shares};
 use proto::record::Phone;
 use proto::record::notifications::EMERGENCY_CONTACTS_MAX;
 use proto::record::people::party::Party;
@@ -192,7 +192,8 @@ impl Sms {
         phone: &Phone,
         budget: Budget,
     ) -> Result<InternationalNumber, String> {
-        let (to, now) = (self.recipient(phone)?, self.clock.mono());
+        let to = self.recipient(phone)?;
+        let now = self.clock.mono();
         let spend = |of_recipient: Result<(), _>, rate: &Mutex<FairRate>, holder| {
             of_recipient.map_err(|_| "the recipient has used up per_party_hour")?;
             let spent = rate.lock().try_spend(holder, now);

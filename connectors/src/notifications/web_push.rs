@@ -73,7 +73,8 @@ pub(super) fn is_subscription(text: &str) -> bool {
 
 /// Returns a new public and private VAPID key, in base64url. `None` if the system has no randomness.
 pub fn new_vapid_keys() -> Option<[String; 2]> {
-    let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+    let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
+    let random = SystemRandom::new();
     let document = EcdsaKeyPair::generate_pkcs8(algorithm, &random).ok()?;
     let pair = EcdsaKeyPair::from_pkcs8(algorithm, document.as_ref(), &random).ok()?;
     let public = pair.public_key().as_ref();

@@ -183,10 +183,10 @@ enum ProviderSelector<'a> {
     First(Slot),
 }
 
-type Reply<'a, T> = BoxFuture<'a, Result<T, ProviderError>>;
+type ProviderFuture<'a, T> = BoxFuture<'a, Result<T, ProviderError>>;
 
 impl Provider for Providers {
-    fn create(&self, new: NewIntent) -> Reply<'_, Intent> {
+    fn create(&self, new: NewIntent) -> ProviderFuture<'_, Intent> {
         Box::pin(async move {
             let name = new.card.provider.clone();
             let meant = ProviderSelector::Charging(&name, new.payment.slot());
@@ -194,7 +194,7 @@ impl Provider for Providers {
         })
     }
 
-    fn find(&self, new: NewIntent) -> Reply<'_, Option<Intent>> {
+    fn find(&self, new: NewIntent) -> ProviderFuture<'_, Option<Intent>> {
         Box::pin(async move {
             let name = new.card.provider.clone();
             self.call(
@@ -205,7 +205,7 @@ impl Provider for Providers {
         })
     }
 
-    fn set_card(&self, intent: IntentRef, card: Card) -> Reply<'_, Intent> {
+    fn set_card(&self, intent: IntentRef, card: Card) -> ProviderFuture<'_, Intent> {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let set = |stripe: Stripe| async move { stripe.set_card(&intent, &card).await };
@@ -213,7 +213,7 @@ impl Provider for Providers {
         })
     }
 
-    fn confirm(&self, intent: IntentRef, payer: Payer) -> Reply<'_, Intent> {
+    fn confirm(&self, intent: IntentRef, payer: Payer) -> ProviderFuture<'_, Intent> {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let confirm = |stripe: Stripe| async move { stripe.confirm(&intent, payer).await };
@@ -221,7 +221,7 @@ impl Provider for Providers {
         })
     }
 
-    fn look_up(&self, intent: IntentRef) -> Reply<'_, Intent> {
+    fn look_up(&self, intent: IntentRef) -> ProviderFuture<'_, Intent> {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let look = |stripe: Stripe| async move { stripe.look_up(&intent).await };
@@ -229,7 +229,7 @@ impl Provider for Providers {
         })
     }
 
-    fn cancel(&self, intent: IntentRef) -> Reply<'_, Intent> {
+    fn cancel(&self, intent: IntentRef) -> ProviderFuture<'_, Intent> {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let cancel = |stripe: Stripe| async move { stripe.cancel(&intent).await };
@@ -237,7 +237,7 @@ impl Provider for Providers {
         })
     }
 
-    fn refund(&self, new: NewRefund) -> Reply<'_, RefundState> {
+    fn refund(&self, new: NewRefund) -> ProviderFuture<'_, RefundState> {
         Box::pin(async move {
             let name = new.intent.provider.clone();
             self.call(
@@ -253,7 +253,7 @@ impl Provider for Providers {
         intent: IntentRef,
         payment: PaymentId,
         number: u16,
-    ) -> Reply<'_, Option<RefundState>> {
+    ) -> ProviderFuture<'_, Option<RefundState>> {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let look = |stripe: Stripe| async move {
@@ -263,7 +263,7 @@ impl Provider for Providers {
         })
     }
 
-    fn returned(&self, intent: IntentRef) -> Reply<'_, Returned> {
+    fn returned(&self, intent: IntentRef) -> ProviderFuture<'_, Returned> {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let read = |stripe: Stripe| async move { stripe.returned(&intent).await };
@@ -271,7 +271,7 @@ impl Provider for Providers {
         })
     }
 
-    fn payment_of(&self, intent: IntentRef) -> Reply<'_, Option<PaymentId>> {
+    fn payment_of(&self, intent: IntentRef) -> ProviderFuture<'_, Option<PaymentId>> {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let read = |stripe: Stripe| async move { stripe.payment_of(&intent).await };
@@ -279,7 +279,7 @@ impl Provider for Providers {
         })
     }
 
-    fn start_setup(&self, rider: RiderId, card: Option<Card>) -> Reply<'_, Setup> {
+    fn start_setup(&self, rider: RiderId, card: Option<Card>) -> ProviderFuture<'_, Setup> {
         Box::pin(async move {
             let start = |stripe: Stripe| async move {
                 let own = card.filter(|card| card.provider == stripe.settings.name);
@@ -294,7 +294,7 @@ impl Provider for Providers {
         rider: RiderId,
         card: Option<Card>,
         return_url: String,
-    ) -> Reply<'_, Checkout> {
+    ) -> ProviderFuture<'_, Checkout> {
         Box::pin(async move {
             let start = |stripe: Stripe| async move {
                 let own = card.filter(|card| card.provider == stripe.settings.name);
@@ -304,14 +304,14 @@ impl Provider for Providers {
         })
     }
 
-    fn finish_setup(&self, rider: RiderId, setup: String) -> Reply<'_, Option<Card>> {
+    fn finish_setup(&self, rider: RiderId, setup: String) -> ProviderFuture<'_, Option<Card>> {
         Box::pin(async move {
             let finish = |stripe: Stripe| async move { stripe.finish_setup(rider, &setup).await };
             self.call(ProviderSelector::First(rider.slot()), finish).await
         })
     }
 
-    fn statement(&self, wanted: StatementQuery) -> Reply<'_, StatementPage> {
+    fn statement(&self, wanted: StatementQuery) -> ProviderFuture<'_, StatementPage> {
         Box::pin(async move {
             let name = wanted.provider.clone();
             self.call(ProviderSelector::Named(&name), |stripe| async move {

@@ -33,24 +33,23 @@ use std::time::Duration;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest response, in bytes. A page of a statement has less than 1 MB.
 const RESPONSE_MAX: usize = 4 << 20;
-/// The longest pause after `Retry-After`.
+/// The longest time for which a `Retry-After` header can pause our requests.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
-/// The longest reason from the service that is logged, in characters.
+/// How many characters of Stripe's error message are logged.
 const REASON_MAX: usize = 200;
-/// The version of the API that the bodies below describe. Without it, the account's default decides.
+/// The version of the API that the bodies below describe. Each request names it, or Stripe would use the account's default version.
 const API_VERSION: &str = "2024-06-20";
 /// Each error of the service has one of these types (<https://docs.stripe.com/api/errors>).
 const ERROR_TYPES: [&str; 4] =
     ["api_error", "card_error", "idempotency_error", "invalid_request_error"];
 /// Number of objects in a page, the most that Stripe allows.
 const PAGE_SIZE: &str = "100";
-/// The statuses of a dispute whose amount has left the merchant's account. The others are inquiries,
-/// or the merchant has won (<https://docs.stripe.com/api/disputes/object>).
+/// The statuses of a dispute whose amount has left the merchant's account. Any other status means that the dispute is only an inquiry, or that the merchant has won (<https://docs.stripe.com/api/disputes/object>).
 const WITHDRAWN_STATUSES: [&str; 3] = ["needs_response", "under_review", "lost"];
-/// Stripe counts these currencies in hundredths, although they have none any more.
+/// Stripe counts these currencies in hundredths, although they no longer have a minor unit.
 const CURRENCIES_IN_HUNDREDTHS: [&str; 2] = ["ISK", "UGX"];
 
-/// A payment service.
+/// A client for Stripe, or for a service with the same API.
 #[derive(Debug, Clone)]
 pub(super) struct Stripe {
     pub(super) settings: Settings,
@@ -61,7 +60,7 @@ pub(super) struct Stripe {
 /// Why a request failed.
 struct StripeError {
     error: ProviderError,
-    /// The status of the response. `None` if the service itself has not responded.
+    /// The HTTP status, if Stripe itself has definitely refused the request.
     status: Option<StatusCode>,
     /// The payment intent in the response.
     intent: Option<Box<IntentBody>>,
@@ -78,8 +77,8 @@ impl From<ProviderError> for StripeError {
 }
 
 impl From<StripeError> for ProviderError {
-    fn from(denied: StripeError) -> Self {
-        denied.error
+    fn from(error: StripeError) -> Self {
+        error.error
     }
 }
 
@@ -118,7 +117,7 @@ struct ErrorResponse {
     error: ErrorBody,
 }
 
-/// What the cluster has written on an object.
+/// The ids that we attach to Stripe's objects.
 #[derive(Default, Deserialize)]
 struct Metadata {
     payment: Option<String>,
@@ -150,9 +149,9 @@ struct SessionBody {
     setup_intent: Option<String>,
 }
 
-/// A setup with its card. The card replaces its id, because the request expands it.
+/// A setup intent whose `payment_method` is a whole object instead of an id, as requested with `expand[]`.
 #[derive(Deserialize)]
-struct SavedBody {
+struct ExpandedSetupBody {
     payment_method: MethodBody,
 }
 
@@ -175,7 +174,7 @@ struct MovementBody {
     status: Option<String>,
     amount: u64,
     currency: String,
-    payment_intent: Option<ChargedBody>,
+    payment_intent: Option<ExpandableIntent>,
     #[serde(default)]
     metadata: Metadata,
 }
@@ -186,10 +185,10 @@ impl MovementBody {
     }
 }
 
-/// The payment intent of a movement: its id, or the object if the request expands it.
+/// The payment intent of a charge, refund or dispute. Stripe sends its id, or the whole object if we ask with `expand[]`.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum ChargedBody {
+enum ExpandableIntent {
     Id(String),
     Object {
         id: String,
@@ -208,15 +207,15 @@ fn unreadable() -> ProviderError {
     ProviderError::Lost("its response is not readable".to_owned())
 }
 
-/// Returns true if a response has an error of the service.
+/// Returns true if a response is an error from Stripe itself, and not from a proxy.
 fn is_stripe_error(response: &Response) -> bool {
     response.json["error"]["type"].as_str().is_some_and(|kind| ERROR_TYPES.contains(&kind))
 }
 
-/// Returns what a response of the service, or of a proxy in its place, says about its request.
+/// Classifies a response, which may come from Stripe or from a proxy.
 ///
 /// # Errors
-/// The row of the table above, unless the request was executed.
+/// Fails for any response but a success, as the table in the module's documentation describes.
 pub fn classify(response: &Response) -> Result<(), ProviderError> {
     let error = &response.json["error"];
     let reason = error["message"].as_str().or(error["code"].as_str()).unwrap_or_default();
@@ -237,8 +236,8 @@ pub fn classify(response: &Response) -> Result<(), ProviderError> {
     })
 }
 
-/// Checks a reference before it becomes a part of records and URLs.
-fn reference(text: String) -> Result<String, ProviderError> {
+/// Validates an id from Stripe before it becomes a part of records and URLs.
+fn validate_id(text: String) -> Result<String, ProviderError> {
     if is_reference(&text) { Ok(text) } else { Err(unreadable()) }
 }
 
@@ -251,19 +250,19 @@ fn from_stripe(amount: u64, currency: &str) -> u64 {
     if CURRENCIES_IN_HUNDREDTHS.contains(&currency) { amount / 100 } else { amount }
 }
 
-/// Reads the address of a page for the payer's browser. `None` unless it is `http` or `https`.
+/// Parses a URL to which the payer's browser will be sent. `None` unless it is `http` or `https`.
 fn page_url(settings: &Settings, url: &str) -> Option<String> {
-    // The emulator does not know its own address, and gives a path.
+    // The Stripe emulator returns only a path, so resolve it against the base URL.
     let url = settings.url.join(url).ok()?;
     matches!(url.scheme(), "http" | "https").then(|| url.into())
 }
 
-/// Reads a payment intent.
-fn intent(settings: &Settings, body: IntentBody) -> Result<Intent, ProviderError> {
+/// Converts Stripe's payment intent to our [`Intent`].
+fn parse_intent(settings: &Settings, body: IntentBody) -> Result<Intent, ProviderError> {
     let IntentBody { id, status, client_secret, next_action, last_payment_error, .. } = body;
     let state = match status.as_str() {
         "requires_confirmation" => IntentState::Ready,
-        "requires_payment_method" => IntentState::Declined(failure(last_payment_error)),
+        "requires_payment_method" => IntentState::Declined(decline_reason(last_payment_error)),
         "requires_action" => IntentState::Authenticating(Challenge {
             client_secret: client_secret.ok_or_else(unreadable)?,
             redirect_url: next_action.and_then(|it| page_url(settings, &it.redirect_to_url?.url?)),
@@ -273,10 +272,10 @@ fn intent(settings: &Settings, body: IntentBody) -> Result<Intent, ProviderError
         "canceled" => IntentState::Cancelled,
         _ => return Err(unreadable()),
     };
-    Ok(Intent { reference: reference(id)?, state })
+    Ok(Intent { reference: validate_id(id)?, state })
 }
 
-fn failure(error: Option<ErrorBody>) -> Failure {
+fn decline_reason(error: Option<ErrorBody>) -> Failure {
     match error.and_then(|error| error.code).as_deref() {
         Some("authentication_required" | "payment_intent_authentication_failure") => {
             Failure::AuthenticationRequired
@@ -293,7 +292,7 @@ fn refund_state(status: Option<&str>) -> RefundState {
     }
 }
 
-/// Returns true if this state explains why an intent cannot be changed.
+/// Returns true if Stripe refuses changes to a payment intent in this state.
 const fn is_immutable(state: &IntentState) -> bool {
     matches!(state, IntentState::Succeeded | IntentState::Processing | IntentState::Cancelled)
 }
@@ -342,21 +341,20 @@ impl Stripe {
         Err(StripeError { error, status, intent: body.payment_intent, key_reused, is_missing })
     }
 
-    /// Sends a change of an intent, and returns its state. After a refusal, the response may have
-    /// the state too. It counts if it explains the refusal.
-    async fn change(
+    /// Sends a request that changes a payment intent, and returns the intent. Stripe's error may include the intent too. If the intent's state explains the error (for example, it has already succeeded), the intent is returned as a success.
+    async fn update_intent(
         &self,
         request: RequestBuilder,
-        explains: impl Fn(&IntentState) -> bool,
+        explains_error: impl Fn(&IntentState) -> bool,
     ) -> Result<Intent, StripeError> {
         match self.send(request).await {
-            Ok(body) => Ok(intent(&self.settings, body)?),
+            Ok(body) => Ok(parse_intent(&self.settings, body)?),
             Err(StripeError { intent: Some(body), error, status, key_reused, is_missing }) => {
-                let intent = intent(&self.settings, *body)?;
+                let intent = parse_intent(&self.settings, *body)?;
                 let refused = StripeError { error, status, intent: None, key_reused, is_missing };
-                if explains(&intent.state) { Ok(intent) } else { Err(refused) }
+                if explains_error(&intent.state) { Ok(intent) } else { Err(refused) }
             }
-            Err(denied) => Err(denied),
+            Err(error) => Err(error),
         }
     }
 
@@ -372,15 +370,15 @@ impl Stripe {
         ];
         let request = self.post("payment_intents", &form).header("Idempotency-Key", &new.key);
         match self.send(request).await {
-            Ok(body) => intent(&self.settings, body),
-            // Another region has ended the trip before, with another amount. Its intent counts,
+            Ok(body) => parse_intent(&self.settings, body),
+            // Another region has ended the trip before, with another amount. Use that region's intent,
             // because a second one would charge the rider again.
             Err(StripeError { key_reused: true, error, .. }) => self.find(new).await?.ok_or(error),
-            Err(denied) => Err(denied.into()),
+            Err(error) => Err(error.into()),
         }
     }
 
-    /// Returns the newest payment intent of a payment, if it is among the customer's last hundred.
+    /// Searches the customer's last 100 payment intents for the newest one that belongs to `new.payment`.
     pub(super) async fn find(&self, new: &NewIntent) -> Result<Option<Intent>, ProviderError> {
         let query = [("customer", new.card.customer.clone()), ("limit", PAGE_SIZE.to_owned())];
         let all: ListBody<IntentBody> = self.send(self.get("payment_intents", &query)).await?;
@@ -393,13 +391,13 @@ impl Stripe {
                 "Stripe already has this payment (region failover or restore)"
             );
         }
-        found.map(|body| intent(&self.settings, body)).transpose()
+        found.map(|body| parse_intent(&self.settings, body)).transpose()
     }
 
     pub(super) async fn set_card(&self, id: &str, card: &Card) -> Result<Intent, ProviderError> {
         let form = [("payment_method", card.method.clone())];
         let request = self.post(url_path!("payment_intents/{}", id), &form);
-        Ok(self.change(request, is_immutable).await?)
+        Ok(self.update_intent(request, is_immutable).await?)
     }
 
     pub(super) async fn confirm(&self, id: &str, payer: Payer) -> Result<Intent, ProviderError> {
@@ -408,13 +406,13 @@ impl Stripe {
             Payer::Absent => self.settings.off_session.then(|| ("off_session", "true".to_owned())),
         };
         let request = self.post(url_path!("payment_intents/{}/confirm", id), form.as_slice());
-        match self.change(request, |state| *state != IntentState::Ready).await {
+        match self.update_intent(request, |state| *state != IntentState::Ready).await {
             Ok(intent) => Ok(intent),
-            // Not every service adds the intent to the response.
+            // The card was declined. Some Stripe-compatible services omit the intent from that error, so fetch it.
             Err(StripeError { status: Some(StatusCode::PAYMENT_REQUIRED), .. }) => {
                 self.look_up(id).await
             }
-            Err(denied) => Err(denied.into()),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -423,18 +421,18 @@ impl Stripe {
             return Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled });
         }
         let body = self.send(self.get(url_path!("payment_intents/{}", id), &[])).await?;
-        intent(&self.settings, body)
+        parse_intent(&self.settings, body)
     }
 
     pub(super) async fn cancel(&self, id: &str) -> Result<Intent, ProviderError> {
         let request = self.post(url_path!("payment_intents/{}/cancel", id), &[]);
-        match self.change(request, is_immutable).await {
+        match self.update_intent(request, is_immutable).await {
             Ok(intent) => Ok(intent),
             // An intent that does not exist can't be charged.
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => {
                 Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled })
             }
-            Err(denied) => Err(denied.into()),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -457,7 +455,7 @@ impl Stripe {
         number: u16,
     ) -> Result<Option<RefundState>, ProviderError> {
         let query = [("payment_intent", id.to_owned()), ("limit", PAGE_SIZE.to_owned())];
-        // The newest ones come first, and the wanted one is among them.
+        // One page is enough: Stripe lists the newest refunds first, and we are looking for a recent refund.
         let refunds: ListBody<MovementBody> = self.send(self.get("refunds", &query)).await?;
         let names = (Some(payment.to_string()), Some(number.to_string()));
         let own = refunds.data.into_iter().find(|refund| {
@@ -477,7 +475,7 @@ impl Stripe {
         Ok(Returned { refunded_minor, disputed_minor })
     }
 
-    /// Returns the sum of the refunds or disputes of an intent that have one of these statuses.
+    /// Sums a payment intent's refunds or disputes, as `list` selects. Only those with one of the `statuses` count.
     async fn sum(
         &self,
         list: &'static str,
@@ -492,23 +490,23 @@ impl Stripe {
             );
         }
         let counted = all.data.into_iter().filter(|movement| movement.is_any_of(statuses));
-        Ok(counted.map(|movement| line(movement).minor).fold(0, u64::saturating_add))
+        Ok(counted.map(|movement| statement_line(movement).minor).fold(0, u64::saturating_add))
     }
 
     pub(super) async fn payment_of(&self, id: &str) -> Result<Option<PaymentId>, ProviderError> {
         match self.send::<IntentBody>(self.get(url_path!("payment_intents/{}", id), &[])).await {
             Ok(intent) => Ok(intent.metadata.payment.and_then(|payment| payment.parse().ok())),
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
-            Err(denied) => Err(denied.into()),
+            Err(error) => Err(error.into()),
         }
     }
 
-    /// Posts a form with the rider's customer. A rider gets a new customer if they have none, or if the service does
-    /// not know theirs, as after the change from test keys to live keys.
+    /// Posts a form with the rider's Stripe customer id. Creates a Stripe customer if the id is missing or unknown to Stripe, as after the change from test keys to live keys.
     async fn post_for_customer<T: DeserializeOwned>(
         &self,
         path: &'static str,
-        (rider, known): (RiderId, Option<String>),
+        rider: RiderId,
+        known: Option<String>,
         form: &[(&str, String)],
     ) -> Result<T, ProviderError> {
         let post =
@@ -519,14 +517,13 @@ impl Stripe {
                 response => return Ok(response?),
             }
         }
-        // Without an idempotency key: the service would repeat a 500 response for a day. An
-        // additional customer without a card has no effect.
+        // Send no idempotency key, because the service would repeat a 500 response for a day. A retry may thus create a duplicate customer, which is harmless.
         let request = self.post("customers", &[("metadata[rider]", rider.to_string())]);
         let new: CustomerBody = self.send(request).await?;
-        Ok(post(reference(new.id)?).await?)
+        Ok(post(validate_id(new.id)?).await?)
     }
 
-    /// Starts to save a card on a page of the service: Stripe Checkout in setup mode. The browser
+    /// Creates a Stripe Checkout page on which the rider can save a card. The browser
     /// comes back to `return_url`, also if the rider gives up.
     pub(super) async fn start_checkout(
         &self,
@@ -542,14 +539,13 @@ impl Stripe {
             ("cancel_url", return_url),
         ];
         let session: SessionBody =
-            self.post_for_customer("checkout/sessions", (rider, customer), &form).await?;
+            self.post_for_customer("checkout/sessions", rider, customer, &form).await?;
         let url =
             session.url.and_then(|url| page_url(&self.settings, &url)).ok_or_else(unreadable)?;
-        Ok(Checkout { reference: reference(session.id)?, url })
+        Ok(Checkout { reference: validate_id(session.id)?, url })
     }
 
-    /// Returns the id of the setup intent that a reference stands for: its own, or that of its
-    /// Checkout session. `None` if there is none.
+    /// Resolves `reference`, which names a setup intent or a Checkout session, to the setup intent's id. `None` if the reference is invalid, or leads to no setup intent.
     async fn setup_intent(&self, reference: &str) -> Result<Option<String>, ProviderError> {
         if !is_reference(reference) {
             return Ok(None);
@@ -561,11 +557,11 @@ impl Stripe {
         match self.send::<SessionBody>(request).await {
             Ok(session) => Ok(session.setup_intent.filter(|id| is_reference(id))),
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
-            Err(denied) => Err(denied.into()),
+            Err(error) => Err(error.into()),
         }
     }
 
-    /// Starts to save a card, for an app with the SDK of the service.
+    /// Creates a setup intent, with which an app saves a card through Stripe's SDK.
     pub(super) async fn start_setup(
         &self,
         rider: RiderId,
@@ -577,15 +573,15 @@ impl Stripe {
             ("metadata[rider]", rider.to_string()),
         ];
         let setup: SetupBody =
-            self.post_for_customer("setup_intents", (rider, customer), &form).await?;
+            self.post_for_customer("setup_intents", rider, customer, &form).await?;
         Ok(Setup {
-            reference: reference(setup.id)?,
+            reference: validate_id(setup.id)?,
             client_secret: setup.client_secret,
             publishable_key: self.settings.publishable_key.clone(),
         })
     }
 
-    /// Returns the card of a setup. `None` if there is none yet, or if another rider started it.
+    /// Returns the card that a setup intent has saved. `None` if the setup has not succeeded, or belongs to another rider.
     pub(super) async fn finish_setup(
         &self,
         rider: RiderId,
@@ -597,19 +593,19 @@ impl Stripe {
         let body: serde_json::Value = match self.send(request).await {
             Ok(body) => body,
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => return Ok(None),
-            Err(denied) => return Err(denied.into()),
+            Err(error) => return Err(error.into()),
         };
         let known = SetupBody::deserialize(&body).map_err(|_| unreadable())?;
-        let is_stripe_error = known.metadata.rider == Some(rider.to_string());
-        if !is_stripe_error || known.status != "succeeded" {
+        let is_own_setup = known.metadata.rider == Some(rider.to_string());
+        if !is_own_setup || known.status != "succeeded" {
             return Ok(None);
         }
-        let SavedBody { payment_method } =
-            SavedBody::deserialize(&body).map_err(|_| unreadable())?;
+        let ExpandedSetupBody { payment_method } =
+            ExpandedSetupBody::deserialize(&body).map_err(|_| unreadable())?;
         Ok(Some(Card {
             provider: self.settings.name.clone(),
-            customer: reference(known.customer.ok_or_else(unreadable)?)?,
-            method: reference(payment_method.id)?,
+            customer: validate_id(known.customer.ok_or_else(unreadable)?)?,
+            method: validate_id(payment_method.id)?,
             brand: payment_method.card.brand,
             last4: payment_method.card.last4,
         }))
@@ -626,8 +622,7 @@ impl Stripe {
         ];
         query.extend(wanted.after.iter().map(|after| ("starting_after", after.clone())));
         query.push(("expand[]", "data.payment_intent".to_owned()));
-        // A payment intent can be days older than its charge, so the list of intents would lack the
-        // charge on its day.
+        // List charges rather than payment intents. Stripe filters by creation time, and an intent can be days older than its charge.
         let (list, statuses): (_, &[&str]) = match wanted.of {
             StatementKind::Charges => ("charges", &["succeeded"]),
             StatementKind::Refunds => ("refunds", &["succeeded"]),
@@ -638,19 +633,20 @@ impl Stripe {
         };
         let page: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
         let next = page.data.last().filter(|_| page.has_more).map(|last| last.id.clone());
-        let lines = page.data.into_iter().filter(|it| it.is_any_of(statuses)).map(line).collect();
+        let lines =
+            page.data.into_iter().filter(|it| it.is_any_of(statuses)).map(statement_line).collect();
         Ok(StatementPage { lines, next })
     }
 }
 
-fn line(movement: MovementBody) -> StatementLine {
+fn statement_line(movement: MovementBody) -> StatementLine {
     let MovementBody { amount, currency, payment_intent, metadata, .. } = movement;
     let (intent, charged) = match payment_intent {
-        Some(ChargedBody::Object { id, metadata }) => (id, metadata),
-        Some(ChargedBody::Id(id)) => (id, Metadata::default()),
+        Some(ExpandableIntent::Object { id, metadata }) => (id, metadata),
+        Some(ExpandableIntent::Id(id)) => (id, Metadata::default()),
         None => Default::default(),
     };
-    // People can refund in the service's own console. Then only the intent names the payment.
+    // A refund made in Stripe's dashboard lacks our metadata, so take the payment id from its payment intent.
     let named = if metadata.payment.is_some() { metadata } else { charged };
     let payment = named.payment.and_then(|payment| payment.parse().ok());
     let currency = currency.to_ascii_uppercase();

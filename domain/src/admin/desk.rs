@@ -77,7 +77,8 @@ pub fn page<'a>(
             break;
         }
         let booking: Booking = codec::decode(value)?;
-        if is_job(&booking, now) && query.city.is_none_or(|city| city == booking.need.city) {
+        if is_job(&booking, now) && query.city.is_none_or(|city| city == booking.requirements.city)
+        {
             let trip = booking.trip.and_then(|trip| find(Key::Trip(trip)));
             let bytes = value.len() + trip.map_or(0, <[u8]>::len);
             found.push((job(booking, decode_optional(trip)?, &find)?, bytes));

@@ -135,7 +135,7 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
         let since = booking_since(&booking);
         let wanted = (phases.is_empty() || phases.contains(&phase))
             && (promised_to.is_none() || promised_to == promise::holder(&booking));
-        if !wanted || !self.is_old(Some(since)) || !self.is_in(booking.need.city) {
+        if !wanted || !self.is_old(Some(since)) || !self.is_in(booking.requirements.city) {
             return Ok(None);
         }
         let rider: Option<Rider> = self.read(Key::Rider(booking.rider))?;
@@ -154,8 +154,8 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
             rider_name: rider.map(|rider| rider.name),
             phase,
             since,
-            city: booking.need.city,
-            kind: booking.need.kind,
+            city: booking.requirements.city,
+            kind: booking.requirements.kind,
             driver: won.map(|(offer, _)| offer.driver),
             trip: booking.trip,
             pickup_at: booking.pickup_at(),
@@ -173,7 +173,8 @@ impl<'a, F: Fn(Key) -> Option<&'a [u8]>> Reader<'_, F> {
         }
         // A trip has no city of its own. Its booking is in the same partition, and leaves with it.
         let booking: Option<Booking> = self.read(Key::Booking(trip.booking))?;
-        let Some(city) = booking.map(|booking| booking.need.city).filter(|it| self.is_in(*it))
+        let Some(city) =
+            booking.map(|booking| booking.requirements.city).filter(|it| self.is_in(*it))
         else {
             return Ok(None);
         };

@@ -1,6 +1,6 @@
-//! The change that each command makes. A short one is here, with the call of the core that
-//! evaluates its guards. A longer one is in the module of its subject, beside this one.
+//! Applies each command to a partition's state. Short commands are applied here, by calling the pure function that checks their preconditions. Longer commands have a method in a sibling module.
 
+use super::rides::{Assign, CancelBooking, StepTrip};
 use super::{Effects, Machine};
 use crate::matching::queue;
 use crate::payments::{payment, split, wallet};
@@ -14,7 +14,7 @@ use proto::record::{Key, Queue};
 use proto::{Code, WallMs};
 
 impl Machine {
-    /// Applies a command, without regard to its idempotency key.
+    /// Applies a command. Deduplication by idempotency key is the caller's job.
     #[expect(clippy::too_many_lines, reason = "a table of all commands")]
     pub(super) fn command(
         &mut self,
@@ -35,8 +35,12 @@ impl Machine {
                 effects.emit(Key::Rider(id), events);
                 Ok(Entity::Rider(Box::new(rider)))
             }
-            Command::CreateBooking { .. } => self.create_booking(at, command, effects),
-            Command::ReplaceBooking { .. } => self.replace_booking(at, command, effects),
+            Command::CreateBooking { booking, rider, draft } => {
+                self.create_booking(at, booking, rider, draft, effects)
+            }
+            Command::ReplaceBooking { booking, replacement, draft } => {
+                self.replace_booking(at, booking, replacement, draft, effects)
+            }
             Command::OfferStart { offer, attempts } => {
                 self.update_booking(at, offer.booking, effects, |booking, events| {
                     booking::offer_start(booking, &offer, &attempts, events)
@@ -53,12 +57,15 @@ impl Machine {
                     Ok(())
                 })
             }
-            Command::CancelBooking { .. } => self.cancel_booking(at, command, effects),
+            Command::CancelBooking { booking, by, reason, attempts, car, region, staff } => {
+                let command = CancelBooking { booking, by, reason, attempts, car, region, staff };
+                self.cancel_booking(at, command, effects)
+            }
             Command::ChangeBooking { booking, rider, changes } => {
                 self.change_booking(at, booking, rider, *changes, effects)
             }
             Command::SearchAgain { booking, replacement, attempts } => {
-                self.search_again(at, (booking, replacement), &attempts, effects)
+                self.search_again(at, booking, replacement, &attempts, effects)
             }
             Command::OpenBooking { booking, is_served } => {
                 self.open_booking(at, booking, is_served, effects)
@@ -72,8 +79,15 @@ impl Machine {
                     reassign::reassign(booking, trip.as_ref(), &offer, limits, at, events)
                 })
             }
-            Command::Assign { .. } => self.assign(at, command, effects),
-            Command::StepTrip { .. } => self.step_trip(at, command, effects),
+            Command::Assign { booking, offer, driver, trip, card, after, rules } => {
+                let command = Assign { booking, offer, driver, trip, card, after, rules };
+                self.assign(at, command, effects)
+            }
+            Command::StepTrip { trip, step, by, driver, rider, rebook, car, region, staff } => {
+                let command =
+                    StepTrip { trip, step, by, driver, rider, rebook, car, region, staff };
+                self.step_trip(at, command, effects)
+            }
             Command::Released { trip } => self.released(at, trip, effects),
             Command::RegisterDriver {
                 driver: id,
@@ -235,7 +249,7 @@ impl Machine {
             Command::ObjectToBill { payment } => {
                 let level = effects.level;
                 self.update_payment(payment, effects, |payment, _| {
-                    payment::object(payment, level, at)
+                    payment::object_to_bill(payment, level, at)
                 })
             }
             Command::ChargeAfterNotice { payment } => {
@@ -246,7 +260,7 @@ impl Machine {
                 })
             }
             Command::AddTip { payment, fare, minor } => {
-                self.add_tip(at, (&payment, *fare), minor, effects)
+                self.add_tip(at, &payment, *fare, minor, effects)
             }
             Command::RecordCash { payment, intent } => {
                 self.update_payment(payment, effects, |payment, _| {
@@ -272,7 +286,7 @@ impl Machine {
             }),
             Command::FundWallet { rider, change, currency, key, signature } => {
                 self.update_wallet(at, rider, effects, |rider| {
-                    wallet::fund(rider, (change, currency), key, signature)
+                    wallet::fund(rider, change, currency, key, signature)
                 })
             }
             Command::SplitFare { payment, friends } => self.split_fare(at, &payment, &friends),
@@ -297,13 +311,13 @@ impl Machine {
             Command::MoveCursors { slot, moves } => self.move_cursors(slot, moves),
             Command::RemoveCursor { slot, sink } => self.remove_cursor(slot, &sink),
             Command::Readmit { driver, offer, trip, after } => {
-                self.readmit(at, *driver, &offer, (trip, after), effects)
+                self.reserve_for_restored_trip(at, *driver, &offer, trip, after, effects)
             }
             Command::Restore { copy, region } => self.restore_ride(at, *copy, region, effects),
             Command::Settle { ended, region } => self.settle_trip(at, ended, region, effects),
             Command::Padding { .. } => Ok(Entity::Nothing),
             Command::BeginTransfer { booking, to, epoch } => {
-                self.begin_transfer(at, booking, (to, epoch), effects)
+                self.begin_transfer(at, booking, to, epoch, effects)
             }
             Command::AdoptBooking { booking } => self.adopt_booking(at, *booking, effects),
             Command::EndTransfer { booking, version, is_delivered } => {

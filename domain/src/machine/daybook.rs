@@ -15,7 +15,8 @@ impl Effects {
     pub(super) fn append_daybook_row(&mut self, at: WallMs, row: &Row) {
         self.archive(
             None,
-            (Key::Daybook(at, row.ride.booking, self.time.position), codec::encode(row)),
+            Key::Daybook(at, row.ride.booking, self.time.position),
+            codec::encode(row),
         );
     }
 }

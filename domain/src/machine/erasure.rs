@@ -49,7 +49,7 @@ impl Machine {
         let Archived { owner, key, value, anonymous } = record;
         let key = key.to_bytes();
         let value = match owner.map(|owner| (owner, self.secrets.get(&owner))) {
-            Some((owner, Some(secret))) => erasure::seal((owner, &secret), &key, &value, anonymous),
+            Some((owner, Some(secret))) => erasure::seal(owner, &secret, &key, &value, anonymous),
             Some((owner, None)) if self.tombstones.contains_key(&owner) => anonymous?,
             Some((_, None)) | None => value,
         };

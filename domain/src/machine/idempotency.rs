@@ -87,9 +87,12 @@ pub fn replay_response(
     idempotency: Idempotency,
     now: WallMs,
 ) -> Option<Outcome> {
-    (now.since(response.at) <= RETENTION_MS).then(|| match response.body == idempotency.body {
-        true => response.outcome.clone(),
-        false => Err(Code::KeyReused),
+    (now.since(response.at) <= RETENTION_MS).then(|| {
+        if response.body == idempotency.body {
+            response.outcome.clone()
+        } else {
+            Err(Code::KeyReused)
+        }
     })
 }
 

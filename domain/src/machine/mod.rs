@@ -147,7 +147,7 @@ struct Archived {
 }
 
 impl Effects {
-    fn archive(&mut self, owner: impl Into<Option<Party>>, (key, value): (Key, Vec<u8>)) {
+    fn archive(&mut self, owner: impl Into<Option<Party>>, key: Key, value: Vec<u8>) {
         self.archived.push(Archived { owner: owner.into(), key, value, anonymous: None });
     }
 
@@ -188,7 +188,8 @@ impl Machine {
         let newcomer = newcomer.filter(|party| !self.exists(*party));
         let before = self.before(&command);
         let rides = self.rides_before(&command);
-        let outcome = self.command(at, command, effects);
+        let outcome =
+            self.command(at, command, effects).map_err(|code| effects.level.compatible_code(code));
         self.mark_edited_rides(at, rides);
         if let Some(party) = newcomer.filter(|party| self.exists(*party)) {
             self.init_person(at, party, secret);
@@ -422,9 +423,10 @@ impl Machine {
     /// Updates what follows from an entity: `open`, and the time indexes.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other records are in no time index")]
     fn update_indexes(&mut self, key: Key) {
-        match self.is_open(key) {
-            true => self.open.insert(key),
-            false => self.open.remove(&key),
+        if self.is_open(key) {
+            self.open.insert(key)
+        } else {
+            self.open.remove(&key)
         };
         match key {
             Key::Refunds(id) => {
@@ -462,13 +464,15 @@ impl Machine {
             let Some(booking) = self.remove_booking(id, effects) else { continue };
             let trips = reassign::trips(&booking).filter_map(|id| self.trips.remove(&id));
             for (key, value) in history::records(&booking, &trips.collect::<Vec<_>>()) {
-                effects.archive(Party::Rider(booking.rider), (key, value));
+                effects.archive(Party::Rider(booking.rider), key, value);
             }
             reassign::trips(&booking).for_each(|id| self.archive_trail(id, booking.rider, effects));
         }
         self.archive_refunds(now, max, effects);
         for evicted in iter::from_fn(|| self.responses.evict(now)).take(max) {
-            evicted.archived.into_iter().for_each(|record| effects.archive(evicted.party, record));
+            if let Some((key, value)) = evicted.archived {
+                effects.archive(evicted.party, key, value);
+            }
         }
     }
 

@@ -30,7 +30,8 @@ impl Machine {
     /// allowance. `None` if the trip has no bill.
     pub(super) fn decide_collection(&mut self, at: WallMs, id: TripId) -> Option<Action> {
         let trip = self.trips.edit(&id)?;
-        let (bill, tariff) = (trip.bill?, trip.quote.tariff);
+        let bill = trip.bill?;
+        let tariff = trip.quote.tariff;
         let payer = self.riders.edit(&trip.rider);
         let left_minor = payer.as_ref().map_or(0, |it| collect::allowance_left(it, &tariff, at));
         let decision = collect::decide(trip, bill, left_minor);
@@ -85,12 +86,13 @@ impl Machine {
     pub(super) fn add_tip(
         &mut self,
         at: WallMs,
-        ride: (&Payment, Fare),
+        ride: &Payment,
+        fare: Fare,
         minor: u32,
         effects: &mut Effects,
     ) -> Outcome {
-        let payer = self.riders.edit(&ride.0.payer).ok_or(Code::RiderNotFound)?;
-        let payment = tip::open(payer, ride, minor, at)?;
+        let payer = self.riders.edit(&ride.payer).ok_or(Code::RiderNotFound)?;
+        let payment = tip::open(payer, ride, fare, minor, at)?;
         self.store_payment(&payment, true, effects);
         Ok(Entity::Payment(Box::new(payment)))
     }
@@ -131,7 +133,7 @@ impl Machine {
         let Payment { id, state, total_minor, .. } = *payment;
         effects.emit(Key::Payment(id), [EventKind::PaymentChanged { state, total_minor }]);
         if is_receivable && let Some(payer) = self.riders.edit(&payment.payer) {
-            payment::note_debt(payer, payment);
+            payment::update_unpaid(payer, payment);
         }
         let Some(at) = payment.settled_at else { return self.payments.insert(id, payment.clone()) };
         if state == PaymentState::WrittenOff {
@@ -251,7 +253,8 @@ impl Machine {
             if let Some(posting) = accounts::refund_posting(collection, minor) {
                 self.post(id.slot(), currency, posting);
             } else {
-                let (cause, change_minor) = (Cause::Refund(id.trip()), accounts::signed(minor));
+                let cause = Cause::Refund(id.trip());
+                let change_minor = accounts::signed(minor);
                 self.move_money(at, Movement { rider, cause, change_minor, currency }, effects);
             }
             effects.append_daybook_row(
@@ -309,7 +312,8 @@ impl Machine {
         &mut self,
         at: WallMs,
         id: DriverId,
-        (trip, earned): (TripId, Earned),
+        trip: TripId,
+        earned: Earned,
         effects: &mut Effects,
     ) {
         let Some(driver) = self.drivers.edit(&id) else { return };
@@ -376,7 +380,7 @@ impl Machine {
         });
         for (_, id) in expired.collect::<Vec<_>>() {
             if let Some(refunds) = self.refunds.remove(&id) {
-                effects.archive(None, (Key::Refunds(id), codec::encode(&refunds)));
+                effects.archive(None, Key::Refunds(id), codec::encode(&refunds));
             }
         }
     }
@@ -396,11 +400,12 @@ impl Effects {
         signature: Option<Signature>,
     ) {
         driver.adjustments = driver.adjustments.saturating_add(1);
-        let (number, at) = (driver.adjustments, self.time.at);
+        let number = driver.adjustments;
+        let at = self.time.at;
         let owed_minor = earnings::balance_with_held_earnings(driver, adjustment.currency);
         let past = PastAdjustment { number, at, adjustment, trip, signature, owed_minor };
         let key = Key::Adjustment(driver.id, at, self.time.position);
-        self.archive(Party::Driver(driver.id), (key, codec::encode(&past)));
+        self.archive(Party::Driver(driver.id), key, codec::encode(&past));
     }
 }
 

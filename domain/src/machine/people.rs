@@ -42,11 +42,12 @@ impl Machine {
         }
         effects.emit(Key::Driver(id), events);
         if let Some(Ended { trip, earned: Some(earned), .. }) = ended.filter(|_| earns) {
-            self.earn(at, id, (trip, earned), effects);
+            self.earn(at, id, trip, earned, effects);
         }
         let driver = self.drivers.get(&id).ok_or(Code::DriverNotFound)?;
         if let Some((left, ended)) = left.zip(ended) {
-            effects.archive(Party::Driver(id), history::past_trip_record(driver, &left, ended, at));
+            let (key, value) = history::past_trip_record(driver, &left, ended, at);
+            effects.archive(Party::Driver(id), key, value);
         }
         Ok(Entity::Driver(Box::new(driver.clone())))
     }

@@ -1,5 +1,4 @@
-//! Commands about trips that drivers' phones bring back, and about trips that another region has
-//! ended. The driver is bound first, then the rider's partition decides.
+//! Commands that restore a trip from the copy on its driver's phone, or end a trip that another region has ended. First `Readmit` reserves the driver, and then `Restore` decides, in the rider's partition, whether the trip goes on.
 //!
 //! | `Restore`: the trip is | the rider | effect |
 //! |---|---|---|
@@ -11,11 +10,9 @@
 //! | unknown and too old | | the trip is stored as cancelled |
 //! | unknown | was erased since | the trip is stored as cancelled, without their data |
 //!
-//! A delivery cancels nothing else of its sender.
+//! A customer may have many deliveries at once, so their other bookings go on when a delivery is restored.
 //!
-//! A refused trip is stored, so that it stays refused when the rider is free, and so that the
-//! leader releases its driver. The leader must look for the trip in the archive first, which a
-//! command can't read.
+//! A trip that cannot be restored is stored as cancelled. That makes the leader release its driver, and prevents a later retry from succeeding. Commands cannot read the archive, so the leader must look for the trip there before it proposes `Restore`.
 
 use super::{Effects, Machine};
 use crate::people::erasure;
@@ -34,13 +31,14 @@ use proto::record::{Booking, Driver, Initiator, Key, Offer, Trip, TripState};
 use proto::{BookingId, Code, RegionId, TripId, WallMs};
 
 impl Machine {
-    /// Binds a driver to a trip that their phone has brought back.
-    pub(super) fn readmit(
+    /// Reserves a driver for a trip that is being restored from their phone.
+    pub(super) fn reserve_for_restored_trip(
         &mut self,
         at: WallMs,
         copy: Driver,
         offer: &Offer,
-        trip: (TripId, Option<TripId>),
+        trip: TripId,
+        after: Option<TripId>,
         effects: &mut Effects,
     ) -> Outcome {
         let id = copy.id;
@@ -50,17 +48,17 @@ impl Machine {
         if self.was_erased_after(Party::Driver(id), offer.created_at) {
             return Err(Code::UnauthorizedDriver);
         }
-        // Nothing below refuses a new driver, because they have no offers.
+        // A refused command must change nothing. Inserting first is safe, because the reservation below always succeeds for a new driver.
         if !self.drivers.contains_key(&id) {
             self.drivers.insert(id, phone_backup::driver_copy(copy));
             effects.emit(Key::Driver(id), [EventKind::Registered]);
         }
         self.update_driver(at, id, effects, |driver, events| {
-            driver::readmit(driver, offer, trip, events)
+            driver::reserve_for_restored_trip(driver, offer, trip, after, events)
         })
     }
 
-    /// Takes back a trip, or joins both versions.
+    /// Restores a trip from a phone's copy. If the trip is already under way here, merges the two versions.
     pub(super) fn restore_ride(
         &mut self,
         at: WallMs,
@@ -78,21 +76,21 @@ impl Machine {
             if known.state.is_over() && !self.seeded_bugs.has(SeededBug::RestoreRevives) {
                 return Ok(Entity::Trip(Box::new(known.clone())));
             }
-            return self.join_trip(at, booking, trip, effects);
+            return self.merge_trip(at, booking, trip, effects);
         }
         self.forget_transferred(booking.id, effects);
         let stamp = Stamp { at, region };
         if self.was_erased_after(Party::Rider(rider.id), booking.created_at) {
             erasure::anonymise_booking(&mut booking);
             erasure::anonymise_trip(&mut trip);
-            return self.refuse(stamp, booking, trip, effects);
+            return self.store_as_cancelled(stamp, booking, trip, effects);
         }
-        let is_refused = self.is_refused(at, &booking, &trip);
+        let is_outdated = self.is_outdated(at, &booking, &trip);
         if !self.riders.contains_key(&rider.id) {
             self.store_rider(rider, effects);
         }
-        if is_refused {
-            return self.refuse(stamp, booking, trip, effects);
+        if is_outdated {
+            return self.store_as_cancelled(stamp, booking, trip, effects);
         }
         if self.choose_local_method(at, &mut booking, effects) {
             (trip.collection, trip.quote) = (booking.method.collection(), booking.quote);
@@ -100,8 +98,8 @@ impl Machine {
         self.store_restored_trip(stamp, booking, trip, effects)
     }
 
-    /// Joins a trip under way with the version of a phone. `copy` is the booking that came with it.
-    fn join_trip(
+    /// Merges the phone's version into a trip that is under way here. `copy` is the phone's version of the booking.
+    fn merge_trip(
         &mut self,
         at: WallMs,
         copy: Booking,
@@ -111,9 +109,9 @@ impl Machine {
         let seeded_bugs = self.seeded_bugs;
         let ours = self.trips.edit(&theirs.id).ok_or(Code::TripNotFound)?;
         let from = ours.state;
-        let seeded = seeded_bugs.has(SeededBug::PhoneWins)
+        let bug_prefers_phone = seeded_bugs.has(SeededBug::PhoneWins)
             || (seeded_bugs.has(SeededBug::RestoreRevives) && from.is_over());
-        if phone_backup::join(ours, &theirs) == Winner::Ours && !seeded {
+        if phone_backup::join(ours, &theirs) == Winner::Ours && !bug_prefers_phone {
             return Ok(Entity::Trip(Box::new(ours.clone())));
         }
         let to = theirs.state;
@@ -123,43 +121,44 @@ impl Machine {
         let moved = EventKind::TripMoved { from: Some(from), to, by };
         effects.emit(Key::Trip(trip.id), (from != to).then_some(moved));
         self.update_booking(at, trip.booking, effects, |booking, events| {
-            booking::follow(booking, &trip, events);
-            booking::follow_route(booking, &trip);
+            booking::sync_with_trip(booking, &trip, events);
+            booking::copy_route(booking, &trip);
             booking.desk = copy.desk;
-            // A link that either region has revoked stays revoked.
+            // A tracking link that either region has revoked stays revoked.
             booking.link_generation = booking.link_generation.max(copy.link_generation);
             Ok(())
         })?;
         Ok(Entity::Trip(Box::new(trip)))
     }
 
-    /// Returns true if the rider of an unknown trip can't go on with it.
-    fn is_refused(&self, at: WallMs, copy: &Booking, trip: &Trip) -> bool {
+    /// Returns true if it is too late to restore a trip: it is too old, its booking has ended, or a later trip has superseded it.
+    fn is_outdated(&self, at: WallMs, copy: &Booking, trip: &Trip) -> bool {
         let rider = self.riders.get(&trip.rider);
-        let current = self.own_ride(trip.rider).and_then(|booking| booking.trip);
+        let current = self.self_booked_ride(trip.rider).and_then(|booking| booking.trip);
         let booking_of = |trip| self.bookings.get(&self.trips.get(&trip)?.booking);
         let last = rider.as_ref().and_then(|rider| rider.last_trip).map(|last| last.trip);
         let last = last.filter(|last| !booking_of(*last).is_some_and(Booking::is_by_dispatcher));
         let known = self.bookings.get(&trip.booking);
-        // If the rider may have many such trips at once, only a later one of the same booking counts.
-        let has_many = rider.is_some_and(|rider| !rider::is_exclusive(&rider, copy));
-        let others = match has_many {
-            true => [known.and_then(|booking| booking.trip), None],
-            false => [current, last],
+        // Some rides, such as deliveries, may run concurrently. Only a later trip of the same booking supersedes such a ride.
+        let allows_concurrent_rides = rider.is_some_and(|rider| !rider::is_exclusive(&rider, copy));
+        let others = if allows_concurrent_rides {
+            [known.and_then(|booking| booking.trip), None]
+        } else {
+            [current, last]
         };
         known.is_some_and(|booking| booking.state.is_over())
             || phone_backup::is_outdated(trip.id, others.into_iter().flatten(), at)
     }
 
-    /// Stores a trip as cancelled that its rider can't go on with.
-    fn refuse(
+    /// Handles a trip that cannot be restored: stores it as cancelled, so that its driver is released.
+    fn store_as_cancelled(
         &mut self,
         stamp: Stamp,
         copy: Booking,
         mut trip: Trip,
         effects: &mut Effects,
     ) -> Outcome {
-        // The event is that of a trip which was not known before.
+        // Discard this transition's event. The trip is new here, so `add_trip` emits its first event.
         trip::close(&mut trip, TripState::Cancelled, Reason::Outdated, stamp, &mut Vec::new());
         if self.seeded_bugs.has(SeededBug::RefusalNotStored) {
             return Ok(Entity::Trip(Box::new(trip)));
@@ -171,7 +170,7 @@ impl Machine {
         self.add_trip(trip.clone(), effects);
         self.update_booking(stamp.at, copy.id, effects, |booking, events| {
             if is_new {
-                booking::follow(booking, &trip, events);
+                booking::sync_with_trip(booking, &trip, events);
             } else {
                 restore::add_former(booking, &copy, trip.id);
             }
@@ -180,7 +179,7 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip)))
     }
 
-    /// Stores a trip under way. Its rider leaves what they have instead.
+    /// Stores a restored trip as under way. If the rider has booked again or got another driver meanwhile, that booking or trip is cancelled.
     fn store_restored_trip(
         &mut self,
         stamp: Stamp,
@@ -190,9 +189,9 @@ impl Machine {
     ) -> Outcome {
         let id = copy.id;
         let rider = self.riders.get(&trip.rider).filter(|rider| rider::is_exclusive(rider, &copy));
-        let active = rider.and_then(|rider| self.own_ride(rider.id)).map(|own| own.id);
+        let active = rider.and_then(|rider| self.self_booked_ride(rider.id)).map(|own| own.id);
         if self.bookings.contains_key(&id) {
-            self.change_driver(stamp, &copy, &trip, effects)?;
+            self.reassign_to_restored_trip(stamp, &copy, &trip, effects)?;
         } else {
             if let Some(other) = active {
                 self.end_booking(stamp, other, Reason::Restored, effects)?;
@@ -213,8 +212,8 @@ impl Machine {
         self.trips.insert(trip.id, trip);
     }
 
-    /// Gives a booking to the driver of a later trip. Its present trip ends.
-    fn change_driver(
+    /// Assigns a booking to the driver of a restored trip, and cancels the booking's current trip.
+    fn reassign_to_restored_trip(
         &mut self,
         stamp: Stamp,
         copy: &Booking,
@@ -228,13 +227,13 @@ impl Machine {
         })?;
         if let Some(former) = former.and_then(|id| self.trips.edit(&id)) {
             let mut events = Vec::new();
-            trip::leave(former, stamp, &mut events);
+            trip::cancel_as_reassigned(former, stamp, &mut events);
             effects.emit(Key::Trip(former.id), events);
         }
         Ok(())
     }
 
-    /// Cancels a booking in the name of the system, with its trip. Nothing is charged.
+    /// Cancels a booking and its trip on behalf of the system. Nothing is charged.
     pub(super) fn end_booking(
         &mut self,
         stamp: Stamp,
@@ -253,12 +252,12 @@ impl Machine {
         effects.emit(Key::Trip(trip.id), events);
         let trip = trip.clone();
         self.update_booking(stamp.at, id, effects, |booking, events| {
-            booking::follow(booking, &trip, events);
+            booking::sync_with_trip(booking, &trip, events);
             Ok(())
         })
     }
 
-    /// Ends a trip as another region has ended it. That region has charged it.
+    /// Ends the local copy of a trip that another region has ended. There is no bill, because the other region has charged the rider.
     pub(super) fn settle_trip(
         &mut self,
         at: WallMs,
@@ -279,14 +278,13 @@ impl Machine {
         effects.emit(Key::Trip(id), events);
         let trip = trip.clone();
         self.update_booking(at, trip.booking, effects, |booking, events| {
-            booking::follow(booking, &trip, events);
+            booking::sync_with_trip(booking, &trip, events);
             Ok(())
         })?;
         Ok(Entity::Trip(Box::new(trip)))
     }
 
-    /// Applies a `Readmit` or `Restore` to an empty partition, and forgets the result. A drill does this outside the
-    /// log, so that no personal data is stored.
+    /// Applies a `Readmit` or `Restore` to an empty partition, and returns the outcome without storing anything. Failover drills use this instead of the log, so that they store no personal data.
     pub fn dry_run(at: WallMs, command: Command) -> Outcome {
         Self::default().command(at, command, &mut Effects::default())
     }

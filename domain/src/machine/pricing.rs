@@ -29,7 +29,7 @@ impl Machine {
             let key = Key::SurgeTable(city, minute);
             let left = self.surge_tables.remove(&(city, minute));
             if let Some(left) = left.filter(|_| minute.is_multiple_of(ARCHIVE_INTERVAL_MINUTES)) {
-                effects.archive(None, (key, codec::encode(&left)));
+                effects.archive(None, key, codec::encode(&left));
             }
         }
         self.surge_tables.insert((city, minute), surge_table);

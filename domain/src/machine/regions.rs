@@ -270,13 +270,17 @@ impl Machine {
         parts: &[(WallMs, Part)],
         effects: &mut Effects,
     ) {
-        let (name, profile) = (String::new(), Profile::default());
+        let name = String::new();
+        let profile = Profile::default();
         match (party, parts) {
             (Party::Rider(id), [_, ..]) => {
                 self.riders.insert(id, rider::new_rider(id, None, name, profile));
             }
             (Party::Driver(id), [_, (_, Part::Vehicle(city, vehicle)), ..]) => {
-                let (external_id, city, vehicle, kyc) = (None, *city, vehicle.clone(), None);
+                let external_id = None;
+                let city = *city;
+                let vehicle = vehicle.clone();
+                let kyc = None;
                 let blank =
                     driver::Registration { id, external_id, name, city, vehicle, kyc, profile };
                 self.drivers.insert(id, driver::new_driver(blank));

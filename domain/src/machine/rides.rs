@@ -1,5 +1,5 @@
 //! Commands that change several entities at once, such as a booking and its rider, or a trip and
-//! its booking. Each is one log entry, so no reader sees a part of the change.
+//! its booking. Each is one log entry, so the change is atomic.
 
 use super::{Effects, Machine};
 use crate::people::profile;
@@ -12,36 +12,71 @@ use crate::rides::{history, rider, street};
 use crate::seeded_bugs::SeededBug;
 use proto::record::Reason;
 use proto::record::command::{
-    BookingChanges, CarLocation, Command, Entity, Outcome, RiderChanges, TripStep,
+    BookingChanges, CarLocation, Entity, Outcome, RiderChanges, TripRules, TripStep,
 };
 use proto::record::events::event::EventKind;
 use proto::record::payments::PaymentTerms;
 use proto::record::people::party::Party;
 use proto::record::rides::booking::BookingDraft;
 use proto::record::rides::trail::{LivePosition, TrailPiece};
-use proto::record::rides::trip::RiderCard;
+use proto::record::rides::trip::{DriverCard, RiderCard};
 use proto::record::sos::safety::Sign;
 use proto::record::{Attempt, Booking, BookingState, Initiator, Key, Profile, Rider, TripState};
-use proto::{BookingId, Code, DriverId, RiderId, TripId, WallMs, codec};
+use proto::{BookingId, Code, DriverId, OfferId, Point, RegionId, RiderId, TripId, WallMs, codec};
 use std::cmp::Reverse;
+
+/// The fields of [`proto::record::command::Command::CancelBooking`].
+pub(super) struct CancelBooking {
+    pub(super) booking: BookingId,
+    pub(super) by: Initiator,
+    pub(super) reason: Option<Reason>,
+    pub(super) attempts: Vec<Attempt>,
+    pub(super) car: Option<Point>,
+    pub(super) region: RegionId,
+    pub(super) staff: Option<String>,
+}
+
+/// The fields of [`proto::record::command::Command::Assign`].
+pub(super) struct Assign {
+    pub(super) booking: BookingId,
+    pub(super) offer: OfferId,
+    pub(super) driver: DriverId,
+    pub(super) trip: TripId,
+    pub(super) card: DriverCard,
+    pub(super) after: Option<TripId>,
+    pub(super) rules: TripRules,
+}
+
+/// The fields of [`proto::record::command::Command::StepTrip`].
+pub(super) struct StepTrip {
+    pub(super) trip: TripId,
+    pub(super) step: TripStep,
+    pub(super) by: Initiator,
+    pub(super) driver: Option<DriverId>,
+    pub(super) rider: Option<RiderId>,
+    pub(super) rebook: Option<BookingId>,
+    pub(super) car: CarLocation,
+    pub(super) region: RegionId,
+    pub(super) staff: Option<String>,
+}
 
 impl Machine {
     pub(super) fn create_booking(
         &mut self,
         at: WallMs,
-        command: Command,
+        id: BookingId,
+        rider_id: RiderId,
+        draft: Result<Box<BookingDraft>, Code>,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::CreateBooking { booking: id, rider: rider_id, draft } = command else {
-            return Err(Code::BadRequest);
-        };
         if let Some(booking) = self.bookings.get(&id) {
-            // The same command again, maybe long after. An ended booking must not start again.
+            // This is a retry, maybe a very late one. It must not restart a booking that has ended.
             return Ok(Entity::Booking(Box::new(booking.clone())));
         }
         let mut rider = self.rider_or_street(rider_id)?;
         let BookingDraft { details, terms } = *draft?;
-        let (payment, confirm_rides) = (terms.payment, details.confirm_rides);
+        let payment = terms.payment;
+        let confirm_rides = details.confirm_rides;
         let mut booking =
             Booking { card: rider.card.clone(), ..Booking::new(id, rider_id, details, terms, at) };
         schedule::wait_or_open(&mut booking, at);
@@ -52,22 +87,20 @@ impl Machine {
         self.store_rider(rider, effects);
         self.add_booking(booking.clone(), effects);
         if booking.is_by_dispatcher() && booking.schedule.is_some() {
-            self.confirm(&booking, confirm_rides, effects);
+            self.emit_confirmation(&booking, confirm_rides, effects);
         }
         Ok(Entity::Booking(Box::new(booking)))
     }
 
-    /// Cancels a booking whose passenger is not aboard, and creates another one in its place. All checks come
-    /// before the first change. The outcome is the new booking.
+    /// Cancels a booking before the pickup, and creates a new booking in its place. All checks come first, so a refusal changes nothing. The outcome is the new booking.
     pub(super) fn replace_booking(
         &mut self,
         at: WallMs,
-        command: Command,
+        id: BookingId,
+        replacement: BookingId,
+        draft: Result<Box<BookingDraft>, Code>,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::ReplaceBooking { booking: id, replacement, draft } = command else {
-            return Err(Code::BadRequest);
-        };
         let old = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
         if old.state.is_over() {
             return Err(Code::BookingEnded);
@@ -77,11 +110,12 @@ impl Machine {
         }
         let trip = old.trip.and_then(|id| self.trips.edit(&id));
         if let Some(trip) = &trip {
-            trip::next(trip.state, &TripStep::Cancel { reason: None })?;
+            trip::next_state(trip.state, &TripStep::Cancel { reason: None })?;
         }
         let rider = self.riders.edit(&old.rider).ok_or(Code::RiderNotFound)?;
         let BookingDraft { details, terms } = *draft?;
-        let (payment, confirm_rides) = (terms.payment, details.confirm_rides);
+        let payment = terms.payment;
+        let confirm_rides = details.confirm_rides;
         let mut next = Booking::new(replacement, rider.id, details, terms, at);
         next.card.clone_from(&rider.card);
         desk::inherit(&mut next, old);
@@ -90,13 +124,13 @@ impl Machine {
         let mut without_old = rider.clone();
         rider::finish(&mut without_old, id);
         rider::check_admission(&without_old, &next, at)?;
-        // The ride was confirmed with its payment method, so only another method is checked.
+        // The old booking's payment method was already accepted, so check it only if it changes.
         if next.method != old.method {
             let with_inherited_tip = PaymentTerms { reserve_minor: next.reserve_minor, ..payment };
             rider::check_money(&without_old, &next, with_inherited_tip, at)?;
         }
 
-        // Before the old booking ends, so that its row in the daybook is no cancellation.
+        // Set this before the old booking ends, so that reports do not count it as a cancellation.
         old.replaced_by = Some(replacement);
         if let Some(trip) = trip {
             trip.replaced_by = Some(replacement);
@@ -108,23 +142,19 @@ impl Machine {
             Ok(())
         })?;
         self.add_booking(next.clone(), effects);
-        self.confirm(&next, confirm_rides, effects);
+        self.emit_confirmation(&next, confirm_rides, effects);
         effects.emit(Key::Rider(next.rider), redirected);
         Ok(Entity::Booking(Box::new(next)))
     }
 
-    /// Cancels a booking. If it has a driver, this is a step of its trip, which may cost a fee.
+    /// Cancels a booking. If a driver is already assigned, this also cancels the trip, which may cost a fee.
     pub(super) fn cancel_booking(
         &mut self,
         at: WallMs,
-        command: Command,
+        command: CancelBooking,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::CancelBooking { booking: id, by, reason, attempts, car, region, staff } =
-            command
-        else {
-            return Err(Code::BadRequest);
-        };
+        let CancelBooking { booking: id, by, reason, attempts, car, region, staff } = command;
         let booking = self.bookings.get(&id).ok_or(Code::BookingNotFound)?;
         let BookingState::Assigned { trip, .. } = booking.state else {
             return self.update_booking(at, id, effects, |booking, events| {
@@ -132,37 +162,39 @@ impl Machine {
             });
         };
         let rider = (by == Initiator::Rider).then_some(booking.rider);
-        let (step, driver, rebook) = (TripStep::Cancel { reason }, None, None);
+        let step = TripStep::Cancel { reason };
+        let driver = None;
+        let rebook = None;
         let car = CarLocation { at: car, ..CarLocation::default() };
-        let step = Command::StepTrip { trip, step, by, driver, rider, rebook, car, region, staff };
-        self.step_trip(at, step, effects)?;
+        let command = StepTrip { trip, step, by, driver, rider, rebook, car, region, staff };
+        self.step_trip(at, command, effects)?;
         Ok(Entity::Booking(Box::new(self.bookings[&id].clone())))
     }
 
-    /// Emits the confirmation of a rider's newest `rides` bookings with the places of this one.
-    fn confirm(&self, booking: &Booking, rides: u8, effects: &mut Effects) {
+    /// Emits a single confirmation for a series of rides that a dispatcher has booked during one phone call. The series is the rider's newest bookings on the same route as `booking`, up to `rides` of them.
+    fn emit_confirmation(&self, booking: &Booking, rides: u8, effects: &mut Effects) {
         let Some(rider) = self.riders.get(&booking.rider).filter(|_| rides > 0) else {
             return;
         };
         let open = rider.bookings().filter_map(|id| self.bookings.get(&id));
-        let mut alike: Vec<&Booking> = open
+        let mut same_route: Vec<&Booking> = open
             .filter(|it| it.pickup == booking.pickup && it.destination == booking.destination)
             .collect();
-        alike.sort_by_key(|it| Reverse(it.created_at));
-        alike.truncate(rides.into());
-        let count = u8::try_from(alike.len()).ok().filter(|count| *count > 1);
-        let series = count.zip(alike.iter().filter_map(|it| it.pickup_at()).min());
+        same_route.sort_by_key(|it| Reverse(it.created_at));
+        same_route.truncate(rides.into());
+        let count = u8::try_from(same_route.len()).ok().filter(|count| *count > 1);
+        let series = count.zip(same_route.iter().filter_map(|it| it.pickup_at()).min());
         let confirmed = EventKind::BookingConfirmed { booking: booking.id, series };
         effects.emit(Key::Rider(rider.id), [confirmed]);
     }
 
-    /// Returns a copy of a rider's record. A street rider has no record before their first booking, and gets a new one.
+    /// Returns a copy of a rider's record. Street hails are booked under a placeholder rider for each city, which is created here on first use.
     pub(super) fn rider_or_street(&self, id: RiderId) -> Result<Rider, Code> {
         let new = || rider::new_rider(id, None, street::NAME.into(), Profile::default());
         self.riders.cloned(&id).or_else(|| id.is_street().then(new)).ok_or(Code::RiderNotFound)
     }
 
-    /// Replaces a rider's record, or registers them.
+    /// Stores a rider's record, and emits `Registered` if the rider is new.
     pub(super) fn store_rider(&mut self, rider: Rider, effects: &mut Effects) {
         if !self.riders.contains_key(&rider.id) {
             effects.emit(Key::Rider(rider.id), [EventKind::Registered]);
@@ -171,12 +203,12 @@ impl Machine {
     }
 
     /// Returns a rider's active ride, unless a dispatcher has booked it.
-    pub(super) fn own_ride(&self, rider: RiderId) -> Option<&Booking> {
+    pub(super) fn self_booked_ride(&self, rider: RiderId) -> Option<&Booking> {
         let active = self.riders.get(&rider)?.active?;
         self.bookings.get(&active).filter(|booking| !booking.is_by_dispatcher())
     }
 
-    /// Attends to a scheduled or moved booking. If it opens, its rider's record changes in the same entry.
+    /// Handles the timer of a booking that is scheduled or is moving between regions. If the search for a driver begins, the same log entry updates the rider's record.
     pub(super) fn open_booking(
         &mut self,
         at: WallMs,
@@ -189,14 +221,15 @@ impl Machine {
             return Ok(Entity::Booking(Box::new(booking.clone())));
         }
         let rider = self.riders.get(&booking.rider).ok_or(Code::RiderNotFound)?;
-        let own = self.own_ride(rider.id);
+        let own = self.self_booked_ride(rider.id);
         let admission = if is_served && transfer::leaving_to(booking).is_none() {
             rider::can_open(&rider, booking, own, at)
         } else {
             Err(Code::WrongRegion)
         };
         let level = effects.level;
-        let (card, was_scheduled) = (rider.card.clone(), booking.state == BookingState::Scheduled);
+        let card = rider.card.clone();
+        let was_scheduled = booking.state == BookingState::Scheduled;
         let outcome = self.update_booking(at, id, effects, |booking, events| {
             if was_scheduled {
                 booking.card = card;
@@ -229,19 +262,10 @@ impl Machine {
         Some(booking)
     }
 
-    /// Assigns the driver to the booking and creates the trip, in one entry. If the booking had
+    /// Assigns the driver to the booking and creates the trip, in one log entry. If the booking had
     /// another driver, that driver's trip ends in the same entry.
-    pub(super) fn assign(
-        &mut self,
-        at: WallMs,
-        command: Command,
-        effects: &mut Effects,
-    ) -> Outcome {
-        let Command::Assign { booking: id, offer, driver, trip: new_id, card, after, mut rules } =
-            command
-        else {
-            return Err(Code::BadRequest);
-        };
+    pub(super) fn assign(&mut self, at: WallMs, command: Assign, effects: &mut Effects) -> Outcome {
+        let Assign { booking: id, offer, driver, trip: new_id, card, after, mut rules } = command;
         let seeded_bugs = self.seeded_bugs;
         if seeded_bugs.has(SeededBug::NoTopSpeed) {
             rules.top_speed_kmh = 0;
@@ -258,15 +282,19 @@ impl Machine {
                 let trip = self.trips.get(&trip).ok_or(Code::TripNotFound)?;
                 Ok(Entity::Trip(Box::new(trip.clone())))
             }
-            booking::Decision::Created(trip_id, left) => {
+            booking::Decision::Assigned { trip: trip_id, former_trip } => {
                 booking::touch(booking, at);
                 if seeded_bugs.has(SeededBug::HashOrder) {
-                    in_hash_order(booking);
+                    sort_offers_in_hash_order(booking);
                 }
                 effects.emit(Key::Booking(id), events);
-                if let Some(trip) = left.and_then(|id| self.trips.edit(&id)) {
+                if let Some(trip) = former_trip.and_then(|id| self.trips.edit(&id)) {
                     let mut events = Vec::new();
-                    trip::leave(trip, Stamp { at, region: trip_id.region() }, &mut events);
+                    trip::cancel_as_reassigned(
+                        trip,
+                        Stamp { at, region: trip_id.region() },
+                        &mut events,
+                    );
                     effects.emit(Key::Trip(trip.id), events);
                 }
                 let mut events = Vec::new();
@@ -287,42 +315,38 @@ impl Machine {
         }
     }
 
-    /// Moves a trip, and updates its booking and rider in the same entry. If the driver cancelled,
-    /// a new booking replaces this one in the same entry.
+    /// Applies a step, such as the start or a cancellation, to a trip, and updates its booking and rider. If the driver has cancelled, the same log entry also creates a replacement booking.
     pub(super) fn step_trip(
         &mut self,
         at: WallMs,
-        command: Command,
+        command: StepTrip,
         effects: &mut Effects,
     ) -> Outcome {
-        let Command::StepTrip { trip: id, step, by, driver, rider, rebook, car, region, staff } =
-            command
-        else {
-            return Err(Code::BadRequest);
-        };
+        let StepTrip { trip: id, step, by, driver, rider, rebook, car, region, staff } = command;
         let trip = self.trips.edit(&id).ok_or(Code::TripNotFound)?;
         let mut events = Vec::new();
         let is_rerouted = matches!(step, TripStep::Reroute(_));
-        // A new way has a new price, which staff can't accept in the rider's name.
+        // A new route has a new price, which staff cannot accept on the rider's behalf.
         let by = if is_rerouted && staff.is_some() { Initiator::System } else { by };
         let is_clear = car.is_clear || self.seeded_bugs.has(SeededBug::NextStartsEarly);
         let report = car.report.filter(|_| !self.seeded_bugs.has(SeededBug::StepAgeIgnored));
-        let mover =
+        let initiator =
             trip::StepInitiator { by, driver, rider, car: CarLocation { is_clear, report, ..car } };
-        trip::step(trip, &step, mover, Stamp { at, region }, &mut events)?;
-        if let Some(made) = trip.transitions.last_mut().filter(|_| !events.is_empty()) {
-            made.staff = staff;
+        trip::step(trip, &step, initiator, Stamp { at, region }, &mut events)?;
+        if let Some(transition) = trip.transitions.last_mut().filter(|_| !events.is_empty()) {
+            transition.staff = staff;
         }
         let ended = !events.is_empty() && trip.state.is_over();
         let booking = self.bookings.get(&trip.booking).filter(|_| ended);
         if booking.is_some_and(|booking| fare::was_driver_late(trip, booking)) {
-            trip.bill = None; // no fee for a driver who does not come
+            trip.bill = None; // cancelling is free if the driver was late
         }
         effects.emit(Key::Trip(id), events);
-        let is_reported = matches!(step, TripStep::Cash { .. } | TripStep::Terminal { .. });
-        let action = match ended {
-            true => self.decide_collection(at, id),
-            false => is_reported.then_some(Action::ChargeNow),
+        let is_payment_report = matches!(step, TripStep::Cash { .. } | TripStep::Terminal { .. });
+        let action = if ended {
+            self.decide_collection(at, id)
+        } else {
+            is_payment_report.then_some(Action::ChargeNow)
         };
         let trip = self.trips[&id].clone();
         if let Some(action) = action {
@@ -336,8 +360,8 @@ impl Machine {
             rebook.filter(|_| by != Initiator::Rider && trip.state == TripState::Cancelled);
         let mut next = None;
         self.update_booking(at, trip.booking, effects, |booking, events| {
-            booking::follow(booking, &trip, events);
-            booking::follow_route(booking, &trip);
+            booking::sync_with_trip(booking, &trip, events);
+            booking::copy_route(booking, &trip);
             next = rebook.and_then(|id| booking::replace(booking, id, trip.driver, at, events));
             Ok(())
         })?;
@@ -399,13 +423,13 @@ impl Machine {
         changes: BookingChanges,
         effects: &mut Effects,
     ) -> Outcome {
-        let mut news = Vec::new();
+        let mut rider_events = Vec::new();
         let changed = self.update_booking(at, id, effects, |booking, _| match by {
             Some(rider) if rider != booking.rider => Err(Code::Unauthorized),
-            Some(_) | None => desk::change(booking, changes, at, &mut news),
+            Some(_) | None => desk::change(booking, changes, at, &mut rider_events),
         })?;
         if let Some(booking) = self.bookings.get(&id) {
-            effects.emit(Key::Rider(booking.rider), news);
+            effects.emit(Key::Rider(booking.rider), rider_events);
         }
         if let Some(booking) = self.bookings.get(&id)
             && let Some(trip) = booking.trip.and_then(|id| self.trips.edit(&id))
@@ -416,8 +440,7 @@ impl Machine {
         Ok(changed)
     }
 
-    /// Records whether an SMS has reached a caller or passenger. A caller who gets none, such as one on a landline,
-    /// cannot know the start code, so their trip needs none.
+    /// Records whether an SMS has reached a caller or passenger. A rider who booked by phone gets the PIN that starts the trip by SMS. If the SMS fails, as on a landline, the trip may start without the PIN.
     pub(super) fn set_sms_failed(&mut self, id: BookingId, has_failed: bool) -> Outcome {
         let booking = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
         booking.sms_failed = has_failed;
@@ -431,7 +454,7 @@ impl Machine {
         Ok(Entity::Nothing)
     }
 
-    /// Ends the promise of a ride for later, as if its driver had refused it.
+    /// Takes a scheduled booking from its preassigned driver, as if that driver had declined it.
     pub(super) fn end_promise(&mut self, id: BookingId, driver: DriverId) -> Outcome {
         let booking = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
         if booking.state == BookingState::Scheduled && promise::holder(booking) == Some(driver) {
@@ -440,11 +463,12 @@ impl Machine {
         Ok(Entity::Nothing)
     }
 
-    /// Replaces a booking that has no driver. The outcome is the new booking.
+    /// Restarts the search for a driver, by replacing an unassigned booking with a new one. The outcome is the new booking.
     pub(super) fn search_again(
         &mut self,
         at: WallMs,
-        (id, replacement): (BookingId, BookingId),
+        id: BookingId,
+        replacement: BookingId,
         attempts: &[Attempt],
         effects: &mut Effects,
     ) -> Outcome {
@@ -452,7 +476,7 @@ impl Machine {
         let has_expired = old.state == BookingState::Expired;
         let mut events = Vec::new();
         let next = desk::search_again(&mut old, replacement, attempts, at, &mut events)?;
-        // A booking in the archive comes here without its rider.
+        // A missing rider means that the booking came from the archive, which loads no rider. It is then too late to search again.
         let rider = self.riders.edit(&next.rider).ok_or(Code::BookingEnded)?;
         if has_expired {
             // The rider may have booked the same ride again, or have been banned.
@@ -471,7 +495,7 @@ impl Machine {
         Ok(Entity::Booking(Box::new(next)))
     }
 
-    /// Tells the rider's app that it must ask them, unless the ride is over.
+    /// Tells the rider's app to ask whether the rider is safe, unless the trip is over.
     pub(super) fn ask_rider(&self, id: TripId, sign: Sign, effects: &mut Effects) -> Outcome {
         let trip = self.trips.get(&id).ok_or(Code::TripNotFound)?;
         if !trip.state.is_over() {
@@ -480,8 +504,7 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip.clone())))
     }
 
-    /// Adds recorded positions to the distance of trips. A piece that belongs to no trip under way
-    /// is skipped. Its sender reads the trip afterwards and finds the reason there.
+    /// Adds GPS points that drivers' phones have uploaded to each trip's trail and distance. Points are silently skipped unless their trip is under way, so the proposer must read the trip to learn the result.
     pub(super) fn trail_batch(
         &mut self,
         at: WallMs,
@@ -490,7 +513,8 @@ impl Machine {
     ) -> Outcome {
         for (id, driver, piece) in pieces {
             let Some(trip) = self.trips.edit_quietly(&id) else { continue };
-            let (rider, new) = (trip.rider, trip::trail(trip, driver, &piece, at));
+            let rider = trip.rider;
+            let new = trip::add_trail(trip, driver, &piece, at);
             if !new.is_empty() {
                 let since = self.trail_since(id).unwrap_or(at);
                 let newest = self.trails.edit_or_default((id, since));
@@ -499,7 +523,7 @@ impl Machine {
                 *newest = TrailPiece::pack(&[newest.points(), new].concat());
                 let extended = EventKind::TrailExtended { skip, count };
                 effects.emit(Key::TripTrail(id, since), [extended]);
-                // A second piece of this trip in the batch would get the same key.
+                // A piece's key contains its start time. So archive only a piece from an earlier batch, or the next piece could get the same key.
                 if since != at && newest.len() >= history::TRAIL_POINTS {
                     self.archive_trail(id, rider, effects);
                 }
@@ -508,19 +532,19 @@ impl Machine {
         Ok(Entity::Nothing)
     }
 
-    /// Returns when the first of a trail's newest points arrived. That time is part of their key.
+    /// A trip's recorded positions are archived in pieces. Returns the start time of the current piece, which is part of the piece's key.
     pub(super) fn trail_since(&self, trip: TripId) -> Option<WallMs> {
         let mut keys = self.trails.keys_in((trip, WallMs(0))..=(trip, WallMs(u64::MAX)));
         keys.next().map(|(_, since)| since)
     }
 
-    /// Moves the newest points of a trail to the archive.
+    /// Moves a trip's recorded positions from the state to the archive.
     pub(super) fn archive_trail(&mut self, trip: TripId, rider: RiderId, effects: &mut Effects) {
         if let Some(since) = self.trail_since(trip)
             && let Some(piece) = self.trails.remove(&(trip, since))
         {
             let key = Key::TripTrail(trip, since);
-            effects.archive(Party::Rider(rider), (key, codec::encode(&piece)));
+            effects.archive(Party::Rider(rider), key, codec::encode(&piece));
         }
     }
 
@@ -540,7 +564,7 @@ impl Machine {
 
 /// The bug that [`SeededBug::HashOrder`] injects.
 #[expect(clippy::disallowed_types, reason = "the bug needs a random order")]
-fn in_hash_order(booking: &mut Booking) {
+fn sort_offers_in_hash_order(booking: &mut Booking) {
     use std::hash::BuildHasher;
     let state = std::hash::RandomState::new();
     booking.offers.sort_by_key(|(offer, _)| state.hash_one(offer.id));

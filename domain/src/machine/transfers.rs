@@ -31,7 +31,8 @@ impl Machine {
         &mut self,
         at: WallMs,
         id: BookingId,
-        (to, epoch): (RegionId, u64),
+        to: RegionId,
+        epoch: u64,
         effects: &mut Effects,
     ) -> Outcome {
         let outcome = self.update_booking(at, id, effects, |booking, _| {
@@ -70,7 +71,8 @@ impl Machine {
         if is_known {
             self.update_booking(at, id, effects, |known, events| {
                 // Sinks may not have read the events of these offers yet.
-                let (offers, attempts) = (take(&mut known.offers), take(&mut known.attempts));
+                let offers = take(&mut known.offers);
+                let attempts = take(&mut known.attempts);
                 *known = Booking { attempt: known.attempt, offers, attempts, ..booking };
                 events.push(EventKind::BookingCreated);
                 Ok(())

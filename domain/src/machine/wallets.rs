@@ -44,7 +44,8 @@ impl Machine {
         let entry = WalletEntry { at, cause, change_minor, currency, balance_minor };
         effects.archive(
             Party::Rider(id),
-            (Key::WalletEntry(id, at, effects.time.position), codec::encode(&entry)),
+            Key::WalletEntry(id, at, effects.time.position),
+            codec::encode(&entry),
         );
     }
 
@@ -71,7 +72,7 @@ impl Machine {
     ) -> Outcome {
         let refunds = self.refunds.get(&payment.id).copied();
         self.update_rider(payment.payer, |rider| {
-            split::open(&mut rider.wallet, (payment, refunds.as_ref()), friends, at)
+            split::open(&mut rider.wallet, payment, refunds.as_ref(), friends, at)
         })
     }
 

@@ -1,55 +1,49 @@
-//! Claims of several bookings on one driver. This is soft state of the driver's actor: losing it
-//! costs a claim, never a ride.
+//! Decides between bookings that want the same driver. A booking sends a *claim* to the driver's actor before it makes an offer. Claims are kept only in memory: if they are lost, the bookings claim again.
 //!
-//! A claim on a free driver is granted at once if no other booking waits nearby. Otherwise the best
-//! claim of a short window wins: the least cost minus priority, then the older booking id. A
+//! A claim on a free driver is granted at once if no other booking waits nearby. Otherwise claims are collected for a short window, and the lowest score (cost minus priority) wins. The older booking wins a tie. A
 //! booking that is outbid gets its response at once, and claims its next candidate, whose window is
 //! still open. So a burst of bookings is distributed among its drivers within one window. This is
 //! deferred acceptance (Gale and Shapley, College admissions and the stability of marriage, 1962).
-//! The driver is reserved for the winner until the offer is held, or the reservation expires.
+//! The driver is reserved for the winner until the offer is stored in the driver's record, or the reservation expires.
 //!
 //! In a burst of bookings, a driver who accepts none would get one offer after the other, and delay each
-//! rider. So claims are refused while `offers_per_minute_max` offers of the last minute went unaccepted.
+//! rider. So claims are refused if the driver has declined or missed `offers_per_minute_max` offers in the last minute.
 
 use crate::policy::Policy;
 use proto::rpc::ClaimResponse;
 use proto::{BookingId, MonoMs};
 use std::collections::VecDeque;
 
-/// Maximum number of pending claims of the leading booking. It repeats a claim when a response was
-/// lost. Further ones get the response that they lost.
+/// Maximum number of pending claims from the booking that is currently winning. A booking repeats its claim when a response was lost. Repeats beyond this limit get `Lost`.
 pub const REPEATED_CLAIMS_MAX: usize = 4;
 
-/// How long a response may take beyond the window, in milliseconds. That leaves 200 ms of the usual
-/// reservation to hold the offer.
-const GRACE_MS: u32 = 300;
+/// How long a booking still waits for a response after the claim window has closed, in milliseconds. With the default policy, the reservation then lasts another 200 ms, in which the offer can be stored.
+const RESPONSE_GRACE_MS: u32 = 300;
 
-/// How long an unaccepted offer counts against the cap, in milliseconds.
-const CAP_WINDOW_MS: u64 = 60_000;
+/// How long an unaccepted offer counts against `offers_per_minute_max`, in milliseconds.
+const UNACCEPTED_OFFER_TTL_MS: u64 = 60_000;
 
-/// Returns how long a booking waits for the response to a claim, in milliseconds. After that it
-/// skips the driver as unreachable. The driver may be reserved for it all the same, so a short
-/// timeout costs more than waiting.
+/// Returns how long a booking waits for the response to a claim, in milliseconds. After that it skips the driver as unreachable. The timeout is generous, because a claim that is granted too late reserves the driver for nothing.
 pub const fn timeout_ms(policy: &Policy) -> u32 {
-    policy.claim_window_ms.saturating_add(GRACE_MS)
+    policy.claim_window_ms.saturating_add(RESPONSE_GRACE_MS)
 }
 
-/// The claim of one booking.
+/// A booking's request to reserve a driver for an offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Claim {
     /// Identifies the waiting caller.
     pub ticket: u64,
     pub booking: BookingId,
-    /// Cost minus priority, in milliseconds. The lowest wins.
+    /// The cost of sending this driver minus the booking's priority, in milliseconds. The lowest score wins.
     pub score_ms: i64,
     /// True if other bookings wait nearby.
     pub contended: bool,
 }
 
-/// An action for the actor.
+/// An action that the driver's actor must perform.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
-    /// Respond to a caller.
+    /// Respond to the caller with this [`Claim::ticket`].
     Response(u64, ClaimResponse),
     /// Call [`Claims::tick`] at this time.
     WakeAt(MonoMs),
@@ -58,8 +52,8 @@ pub enum Effect {
 /// The claims on one driver.
 #[derive(Debug, Default)]
 pub struct Claims {
-    /// The claims of the leading booking in the open window. Empty if no window is open.
-    leading: Vec<Claim>,
+    /// While competing claims are being collected, the best claim so far and its retries. Otherwise empty.
+    best_claims: Vec<Claim>,
     closes_at: MonoMs,
     reserved: Option<(BookingId, MonoMs)>,
     /// When the driver declined or missed their last offers, oldest first.
@@ -84,10 +78,10 @@ impl Claims {
             let mine = holder == claim.booking;
             let busy = ClaimResponse::Busy(Some(holder));
             out.push(respond(if mine { ClaimResponse::Granted } else { busy }));
-        } else if let Some(leader) = self.leading.first().copied() {
-            self.contend(claim, leader, out);
+        } else if let Some(best) = self.best_claims.first().copied() {
+            self.contend(claim, best, out);
         } else if claim.contended {
-            self.leading.push(claim);
+            self.best_claims.push(claim);
             self.closes_at = now.plus_ms(policy.claim_window_ms.into());
             out.push(Effect::WakeAt(self.closes_at));
         } else {
@@ -95,12 +89,12 @@ impl Claims {
         }
     }
 
-    /// Closes the window if it is over. Early or late calls are harmless.
+    /// Responds to the best claim, once the window for competing claims has passed. Early or late calls are harmless.
     pub fn tick(&mut self, now: MonoMs, free: bool, policy: &Policy, out: &mut Vec<Effect>) {
-        if self.leading.is_empty() || now < self.closes_at {
+        if self.best_claims.is_empty() || now < self.closes_at {
             return;
         }
-        for claim in std::mem::take(&mut self.leading) {
+        for claim in std::mem::take(&mut self.best_claims) {
             if free {
                 self.grant(now, claim, policy, out);
             } else {
@@ -114,8 +108,8 @@ impl Claims {
         self.reserved.filter(|(_, until)| now < *until).map(|(booking, _)| booking)
     }
 
-    /// Ends a reservation, because the offer is held or will not come.
-    pub fn settle(&mut self, booking: BookingId) {
+    /// Ends the reservation for a booking, because its offer has been stored or will not come.
+    pub fn end_reservation(&mut self, booking: BookingId) {
         if self.reserved.is_some_and(|(holder, _)| holder == booking) {
             self.reserved = None;
         }
@@ -123,37 +117,37 @@ impl Claims {
 
     /// Counts an offer that the driver has declined or let expire.
     pub fn count_unaccepted(&mut self, now: MonoMs) {
-        self.unaccepted.retain(|at| now.since(*at) < CAP_WINDOW_MS);
+        self.unaccepted.retain(|at| now.since(*at) < UNACCEPTED_OFFER_TTL_MS);
         self.unaccepted.push_back(now);
     }
 
-    /// Returns the number of such offers in the last minute.
+    /// Returns the number of offers that the driver has declined or let expire in the last minute.
     fn unaccepted_offer_count(&self, now: MonoMs) -> usize {
-        self.unaccepted.iter().filter(|at| now.since(**at) < CAP_WINDOW_MS).count()
+        self.unaccepted.iter().filter(|at| now.since(**at) < UNACCEPTED_OFFER_TTL_MS).count()
     }
 
-    /// Returns true if no claim is waiting, the driver is not reserved, and no offer counts against the cap.
+    /// Returns true if this state can be dropped: all claims are answered, any reservation has ended, and all unaccepted offers are at least a minute old.
     pub fn is_idle(&self, now: MonoMs) -> bool {
-        self.leading.is_empty()
+        self.best_claims.is_empty()
             && self.holder(now).is_none()
             && self.unaccepted_offer_count(now) == 0
     }
 
-    /// Compares a claim with the leading one of the open window.
-    fn contend(&mut self, claim: Claim, leader: Claim, out: &mut Vec<Effect>) {
+    /// Compares a new claim with the best one so far, and responds to the loser.
+    fn contend(&mut self, claim: Claim, best: Claim, out: &mut Vec<Effect>) {
         let lost = |to| ClaimResponse::Lost(Some(to));
-        if claim.booking == leader.booking {
-            if self.leading.len() < REPEATED_CLAIMS_MAX {
-                self.leading.push(claim);
+        if claim.booking == best.booking {
+            if self.best_claims.len() < REPEATED_CLAIMS_MAX {
+                self.best_claims.push(claim);
             } else {
-                out.push(Effect::Response(claim.ticket, lost(leader.booking)));
+                out.push(Effect::Response(claim.ticket, lost(best.booking)));
             }
-        } else if (claim.score_ms, claim.booking) < (leader.score_ms, leader.booking) {
-            let outbid = self.leading.drain(..);
+        } else if (claim.score_ms, claim.booking) < (best.score_ms, best.booking) {
+            let outbid = self.best_claims.drain(..);
             out.extend(outbid.map(|it| Effect::Response(it.ticket, lost(claim.booking))));
-            self.leading.push(claim);
+            self.best_claims.push(claim);
         } else {
-            out.push(Effect::Response(claim.ticket, lost(leader.booking)));
+            out.push(Effect::Response(claim.ticket, lost(best.booking)));
         }
     }
 
@@ -178,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn an_uncontended_claim_is_granted_at_once_and_reserves() {
+    fn an_uncontended_claim_is_granted_at_once_and_reserves_the_driver() {
         let mut claims = Claims::default();
         let policy = Policy::default();
         let mut out = Vec::new();
@@ -192,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cap_on_offers_ends_a_minute_after_the_first_unaccepted_one() {
+    fn unaccepted_offers_block_claims_for_one_minute() {
         let mut claims = Claims::default();
         (0..6).for_each(|n| claims.count_unaccepted(MonoMs(n * 1_000)));
         assert!(!claims.is_idle(MonoMs(64_999)), "the actor must keep the count");
@@ -205,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn the_best_of_a_window_wins_and_an_outbid_booking_is_told_at_once() {
+    fn best_claim_in_window_wins_and_losers_are_told_at_once() {
         let policy = Policy { claim_window_ms: 150, ..Policy::default() };
         let mut claims = Claims::default();
         let mut out = Vec::new();
@@ -220,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_that_is_repeated_gets_the_same_response_and_is_bounded() {
+    fn repeated_claims_get_the_same_response_up_to_a_limit() {
         let mut claims = Claims::default();
         let policy = Policy::default();
         let mut out = Vec::new();
@@ -238,7 +232,7 @@ mod tests {
 
     proptest! {
         /// For claims in any order, every claim gets one response, and at most one booking is
-        /// granted per reservation. It has the least score of its window.
+        /// granted per reservation. The winner has the lowest score in its window.
         #[test]
         fn every_claim_gets_one_response_and_the_best_wins(
             bids in proptest::collection::vec((0u64..400, -100i64..100, any::<bool>()), 1..40),
@@ -266,8 +260,7 @@ mod tests {
             let mut tickets: Vec<u64> = responses.iter().map(|(ticket, _)| *ticket).collect();
             tickets.sort_unstable();
             prop_assert_eq!(tickets, (1..=bids.len() as u64).collect::<Vec<_>>());
-            // A loser lost to a claim that is no worse. The leading claim at the end of the window
-            // is granted, and no claim that it outbid is better.
+            // A claim loses only to a better claim, and the granted claim has the lowest score in its window.
             let of = |id: BookingId| window.iter().find(|claim| claim.booking == id).copied();
             let mine = |ticket: u64| window.iter().find(|claim| claim.ticket == ticket).copied();
             let mut outbid = Vec::new();

@@ -1,31 +1,29 @@
-//! The search of one booking for its driver. It is a value that takes events and returns effects.
-//! The actor around it sends the requests to cells, drivers and the ledger.
+//! The state machine that finds a driver for one booking. It takes events and returns effects, and the dispatch actor does the I/O.
+//!
+//! An offer takes three requests. A *claim* asks for a short reservation of the driver, which is kept only in memory. The offer is then *recorded* in the booking. Finally a *hold* stores the offer in the driver's record, and sends it to their phone.
 //!
 //! ```text
-//! search the cells -> rank by estimated pickup time, drop drivers over the cap
+//! search the cells -> rank by estimated pickup time, drop drivers who are too far
 //!   -> claim the best -> record the offer -> hold the driver -> wait for the response
 //!   lost, busy, declined, expired -> the next candidate; none left -> a wider radius
 //!   fewer free drivers than the policy wants to choose from -> a wider radius at once
 //!   no driver, or all lost -> wait on the demand boards, and search again with backoff
 //!   no new driver in the widest circle -> now and then, a far search of all nodes
-//!   no fitting car on duty for a minute, or the rider's wait is over -> expire
+//!   no suitable car on duty for a minute, or the rider's wait is over -> expire
 //! ```
 //!
-//! The boards wake a waiting booking when a car becomes free nearby. Its own searches only renew its
-//! posts and notice cars that drive into range, so they slow down to one in 20 s. [`cost`] says which
-//! cars a booking accepts.
+//! Each cell has a *demand board*, on which searches post the bookings that wait nearby. When a car becomes free, the board notifies those bookings. So a waiting booking needs to search only to renew its posts and to notice cars that drive into range, and backs off to one search in 20 s. [`cost`] says which cars a booking accepts.
 //!
-//! The policy sets how many offers are pending at once, one by default. Their claims, records and
-//! holds do not wait for each other, up to [`IN_FLIGHT_MAX`]. The first driver that accepts gets
+//! The policy sets how many offers are pending at once, one by default. The requests for different offers run concurrently, up to [`IN_FLIGHT_MAX`]. The first driver that accepts gets
 //! the booking, and the others are released. An operator may offer the booking to further drivers.
 //!
 //! Each effect that is a request gets exactly one event as its response, even after a timeout. So
 //! at most one search is under way, and one claim, record or hold per driver.
 //!
 //! A booking that may share its ride also gets cars with room as candidates, each with its cheapest
-//! [insertion](super::insertion). They are claimed like free ones.
+//! [insertion](super::insertion). Such cars are claimed like free cars.
 //!
-//! So are drivers whose trips end soon. They get the booking as their next ride.
+//! Drivers whose trips end soon are candidates too. They get the booking as their next ride.
 //!
 //! # Not done
 //! * The fan-out does not adapt to the local acceptance rate.
@@ -40,7 +38,9 @@ mod responses;
 mod trace;
 
 pub use asked::AskedDrivers;
-pub use events::{Effect, Event, Findings, Origin, Prospect, RankedCandidate, Start};
+pub use events::{
+    DispatchOptions, Effect, Event, Findings, InitialState, Prospect, RankedCandidate,
+};
 pub use radius::{SEARCH_RADII_M, Step, WHOLE_CITY_M, WIDEST_RADIUS_M, far_radius_m};
 
 use crate::policy::Policy;
@@ -50,8 +50,8 @@ use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{CandidateOutcome, SearchRecord};
 use proto::record::positions::cell::Demand;
-use proto::record::rides::booking::{Need, OFFERS_MAX};
-use proto::rpc::OfferNews;
+use proto::record::rides::booking::{OFFERS_MAX, Requirements};
+use proto::rpc::OfferFailure;
 use proto::{BookingId, DriverId, MonoMs, OfferId, Point};
 use radius::Steps;
 use std::collections::BTreeSet;
@@ -59,14 +59,13 @@ use trace::Trace;
 
 /// The first pause between searches of a booking that found no driver, in milliseconds.
 pub const SEARCH_BACKOFF_MS: u64 = 1_000;
-/// The pause in a booking's first minute, and whenever no board would wake it, in milliseconds.
+/// The pause between searches in a booking's first minute, in milliseconds. It also applies later if the booking cannot rely on being notified when a car becomes free.
 pub const POLL_INTERVAL_MS: u64 = 2_000;
-/// The age from which the pause grows, in milliseconds. Most bookings have a driver by then.
+/// How old a booking must be before its searches back off further, in milliseconds. Most bookings have a driver by then.
 pub const BACKOFF_FROM_AGE_MS: u64 = 60_000;
-/// The longest pause, in milliseconds. With it, 3,000 waiting bookings make 150 searches a second.
+/// The longest pause between searches, in milliseconds. At this rate, 3,000 waiting bookings make 150 searches a second.
 pub const SEARCH_BACKOFF_MAX_MS: u64 = 20_000;
-/// How long after their search candidates are claimed, in milliseconds. Eight rounds of claims take
-/// as long in a healthy cluster, if each claim waits for its window.
+/// How long the candidates from a search may be used, in milliseconds. After that, other bookings have probably taken them.
 pub const CANDIDATES_TTL_MS: u64 = 1_200;
 /// Number of candidates that one search returns if few offers are pending at once.
 pub const CANDIDATES: u16 = 32;
@@ -76,26 +75,21 @@ pub const CANDIDATES: u16 = 32;
 /// 3,500 cars, some riders got no driver. For half of their searches a free car was in reach, but
 /// not among the first 32. At some 60 bytes each, a response stays below 8 KB.
 pub const CANDIDATES_MAX: u16 = 128;
-/// Number of lost claims before the booking pauses, for each offer that may be pending at once.
+/// How often a booking may lose a driver to a competing booking before it pauses. The limit is multiplied by the number of simultaneous offers.
 pub const CLAIM_ROUNDS: u32 = 8;
-/// Maximum number of claims, records and holds under way at once. The widest fan-out takes two
-/// rounds of them. That is some 20 ms on an idle node, and half a second if each claim waits for
-/// its window.
+/// Maximum number of concurrent requests that one booking sends to make its offers. The largest fan-out that a policy allows needs two such batches. They take some 20 ms on an idle node, and half a second if the drivers wait for competing claims.
 pub const IN_FLIGHT_MAX: usize = 32;
-/// How much longer the booking's own timer runs than the driver's, in milliseconds. So the driver's
-/// response normally arrives first, even a late one.
+/// Both the booking and the driver actor time an offer out. The booking waits this much longer, in milliseconds, so that even a last-moment response normally arrives first.
 pub const OFFER_GRACE_MS: u64 = 2_000;
-/// The priority of a claim on a driver whom staff have chosen, in milliseconds. A day exceeds what any waiting
-/// booking has.
-pub const CHOSEN_PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
+/// The priority of a claim on a driver whom staff have chosen, in milliseconds. It is one day, which outranks every waiting booking.
+pub const MANUAL_PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
 
-/// The shortest time between two far searches of a booking, in milliseconds.
+/// When a booking runs out of nearby drivers, it makes a *far search*, which queries all nodes. That is expensive, so a booking's far searches are at least this many milliseconds apart.
 const FAR_SEARCH_INTERVAL_MS: u32 = 5_000;
-/// The same in a shortage, where thousands of bookings may wait.
+/// Replaces [`FAR_SEARCH_INTERVAL_MS`] during a shortage of cars, when thousands of bookings may wait.
 const SHORTAGE_FAR_SEARCH_INTERVAL_MS: u32 = 60_000;
 
-/// Returns how many candidates a search of this radius returns under a policy. It is twice the
-/// number of simultaneous offers, and the maximum from the second radius on.
+/// Returns how many candidates a search of this radius returns under a policy. At the smallest radius, that is twice the number of simultaneous offers, but at least [`CANDIDATES`]. Wider searches return [`CANDIDATES_MAX`].
 pub fn candidates_max(policy: &Policy, radius_m: u32) -> u16 {
     if radius_m >= SEARCH_RADII_M[1] {
         return CANDIDATES_MAX;
@@ -103,23 +97,23 @@ pub fn candidates_max(policy: &Policy, radius_m: u32) -> u16 {
     policy.max_offers_per_attempt.saturating_mul(2).clamp(CANDIDATES, CANDIDATES_MAX)
 }
 
-/// What a new booking would find.
+/// Whether a new booking would find a car. Quotes show this to the rider.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Outlook {
-    /// A car that can be at the pickup in so many seconds.
+    /// A car can reach the pickup in this many seconds.
     Pickup(u32),
-    /// Fitting cars are on duty, but the booking would have to wait for one.
+    /// Suitable cars are on duty, but the booking would have to wait for one.
     AllBusy,
-    /// No fitting car is on duty within reach.
+    /// No suitable car is on duty within reach.
     #[default]
     NoCar,
 }
 
 impl Outlook {
-    /// Judges the result of a search in step `attempt` by the rules of a booking, so that a quote shows only a car
-    /// that the booking would get. Before the widest step, anything but a pickup means that it would search on.
+    /// Filters and ranks a search result as a booking would, so that a quote shows only a car that the booking would get. `attempt` selects the search radius. Below the widest radius, any result but `Pickup` means that the booking would search further.
     pub fn of(policy: &Policy, attempt: u16, findings: Findings) -> Self {
-        let (now, start) = (MonoMs(0), Start { attempt, ..Start::default() });
+        let now = MonoMs(0);
+        let start = InitialState { attempt, ..InitialState::default() };
         let mut dispatch = Dispatch::begin(now, policy.clone(), start, &mut Vec::new());
         dispatch.on_search_result(now, findings);
         match (dispatch.candidates.first(), dispatch.no_cars_since) {
@@ -135,7 +129,7 @@ impl Outlook {
     }
 }
 
-/// The step that is under way for the whole booking. At most one is at a time.
+/// The request in flight that concerns the whole booking, rather than one offer. There is at most one at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Idle,
@@ -149,43 +143,41 @@ enum Phase {
 #[derive(Debug)]
 pub struct Dispatch {
     policy: Policy,
-    /// When the booking was created, on this process's clock. If that was before the process
-    /// started, this is the start of the search and `age_before_ms` holds the rest.
+    /// When this dispatch began. The booking was then `age_before_ms` old.
     began_at: MonoMs,
     age_before_ms: u64,
     ride_ms: u64,
-    origin: Origin,
+    options: DispatchOptions,
     /// When the search ends at the latest.
     deadline: MonoMs,
-    /// Since when no fitting car is known to be on duty within reach. `None` while one is.
+    /// `None` while a suitable car is on duty within reach. Otherwise, the time since which such a car has been missing.
     no_cars_since: Option<MonoMs>,
     steps: Steps,
     phase: Phase,
     candidates: Vec<RankedCandidate>,
-    /// When the first of them was found.
+    /// When the oldest of `candidates` was found.
     found_at: MonoMs,
-    /// True if the last search returned candidates that are not used up.
-    found_some: bool,
+    /// Set when a search returns candidates, and cleared once they have all been tried or dropped.
+    found_candidates: bool,
     contended: bool,
     market: Market,
-    /// True if a queue zone responded to the last search.
-    queued: bool,
-    /// True if the last search had the widest radius, and found no free driver who fits and has not been asked.
-    exhausted: bool,
-    /// The booking's age at its last far search, in milliseconds.
+    /// True if the last search took its candidates from a queue of drivers, such as an airport's.
+    uses_queue: bool,
+    /// True if the search has reached its widest radius, and every suitable free driver in it has already had an offer.
+    nearby_exhausted: bool,
+    /// The booking's age when it last searched all nodes, in milliseconds.
     far_search_age_ms: Option<u32>,
-    rounds_lost: u32,
-    /// Number of searches in a row without an offer that found no driver, or had the widest radius.
+    claims_lost: u32,
+    /// Counts the searches that were empty or had the widest radius, to determine the backoff. An offer resets the count.
     failed_searches: u32,
     /// Whether load shedding has deferred the last search.
     was_deferred: bool,
     next_search_at: MonoMs,
     in_flight: InFlight,
     asked: AskedDrivers,
-    /// Drivers whose actor did not respond to a claim. Their node is probably down, though the
-    /// cells still return them. They are skipped until no other driver is found.
+    /// Drivers whose actor did not respond to a claim. Their node is probably down, though searches still return them. They are skipped as long as there are other candidates.
     unresponsive: BTreeSet<DriverId>,
-    /// True until the booking has decided whether it calls an idle car to its area.
+    /// A booking gets one chance to advise an idle driver to move towards its pickup. True until that decision is made.
     may_advise: bool,
     trace: Trace,
 }
@@ -193,35 +185,35 @@ pub struct Dispatch {
 impl Dispatch {
     /// Starts a search from the state in the booking's record. Pending offers are sent to their
     /// drivers again.
-    pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
-        let Start { age_ms, ride_ms, attempt, asked, pending, origin } = start;
+    pub fn begin(now: MonoMs, policy: Policy, start: InitialState, out: &mut Vec<Effect>) -> Self {
+        let InitialState { age_ms, ride_ms, attempt, asked, pending, options } = start;
         let ttl_ms = u64::from(policy.booking_ttl_ms.max(policy.rider_wait_ms));
         let left_ms = ttl_ms.saturating_sub(age_ms);
         let mut dispatch = Self {
             began_at: now,
             age_before_ms: age_ms,
             ride_ms,
-            origin,
+            options,
             deadline: now.plus_ms(left_ms),
             no_cars_since: Some(now),
             steps: Steps::begin(now, &policy, attempt),
             phase: Phase::Idle,
             candidates: Vec::new(),
             found_at: now,
-            found_some: false,
+            found_candidates: false,
             contended: false,
             market: Market::default(),
-            queued: false,
-            exhausted: false,
+            uses_queue: false,
+            nearby_exhausted: false,
             far_search_age_ms: None,
-            rounds_lost: 0,
+            claims_lost: 0,
             failed_searches: 0,
             was_deferred: false,
             next_search_at: now,
             in_flight: InFlight::default(),
             asked,
             unresponsive: BTreeSet::new(),
-            may_advise: attempt == 0 && !origin.is_scheduled,
+            may_advise: attempt == 0 && !options.is_scheduled,
             trace: Trace::default(),
             policy,
         };
@@ -240,32 +232,36 @@ impl Dispatch {
         }
         self.forget_old_candidates(now);
         match event {
-            Event::Found(findings) => self.on_search_result(now, findings),
-            Event::Located(found) => self.on_located(now, found, out),
-            Event::Deferred => self.on_deferred(now),
-            Event::Claimed(driver, response) => self.on_claim_response(now, driver, response, out),
-            Event::Taken(driver, with) => self.on_taken(driver, with),
-            Event::Started(driver, offer) => self.on_record_response(now, driver, offer, out),
-            Event::Held(offer, response) => self.on_hold_response(now, offer, response, out),
-            Event::Chosen(offer) => self.on_chosen(now, offer, out),
-            Event::News(offer, news) => {
-                let fate = match news {
-                    OfferNews::Declined => OfferEndCause::Declined,
-                    OfferNews::Expired => OfferEndCause::Expired,
+            Event::SearchCompleted(findings) => self.on_search_result(now, findings),
+            Event::DriverLocated(found) => self.on_located(now, found, out),
+            Event::SearchDeferred => self.on_deferred(now),
+            Event::ClaimCompleted(driver, response) => {
+                self.on_claim_response(now, driver, response, out)
+            }
+            Event::DriverBusy(driver, with) => self.on_driver_busy(driver, with),
+            Event::OfferRecorded(driver, offer) => self.on_record_response(now, driver, offer, out),
+            Event::HoldCompleted(offer, response) => {
+                self.on_hold_response(now, offer, response, out)
+            }
+            Event::ManualOffer(offer) => self.on_manual_offer(now, offer, out),
+            Event::OfferEnded(offer, reason) => {
+                let cause = match reason {
+                    OfferFailure::Declined => OfferEndCause::Declined,
+                    OfferFailure::Expired => OfferEndCause::Expired,
                 };
-                self.end_offer(now, offer, fate, out);
+                self.end_offer(now, offer, cause, out);
                 self.search_again(now);
             }
-            Event::Woken(prospect) => self.on_driver_freed(now, &prospect),
+            Event::DriverFreed(prospect) => self.on_driver_freed(now, &prospect),
             Event::RingChanged => {
-                // By then, the other nodes have the new ring too.
+                // Wait a little, so that the other nodes have the new ring too.
                 self.next_search_at = self.next_search_at.min(now.plus_ms(POLL_INTERVAL_MS));
             }
-            Event::Settled(won) => {
+            Event::BookingResolved(winner) => {
                 self.phase = Phase::Done;
                 for (offer, PendingOffer { driver, .. }) in self.in_flight.take_offers() {
-                    // The winner's driver has the trip, and a release would free them during it.
-                    if won != Some(offer) {
+                    // Release only the losing offers. Releasing the winning offer would free its driver in mid-trip.
+                    if winner != Some(offer) {
                         out.push(Effect::Release(driver, offer));
                     }
                 }
@@ -285,40 +281,46 @@ impl Dispatch {
         u32::try_from(age_ms).unwrap_or(u32::MAX)
     }
 
-    /// Returns the post that a search puts on the demand boards.
-    pub fn demand(&self, now: MonoMs, booking: BookingId, pickup: Point, need: Need) -> Demand {
+    /// Returns this booking's entry for the demand boards, which list the waiting bookings of each cell.
+    pub fn demand(
+        &self,
+        now: MonoMs,
+        booking: BookingId,
+        pickup: Point,
+        requirements: Requirements,
+    ) -> Demand {
         let factors = self.booking_factors(now);
         Demand {
             booking,
             pickup,
-            need,
+            requirements,
             age_ms: factors.age_ms,
             radius_m: self.radius_m(),
             priority_ms: cost::priority_ms(&self.policy, factors),
             reach_ms: cost::reach_ms(&self.policy, factors),
-            // The post outlasts a next search that is late.
+            // The entry must not expire even if the next search, which renews it, is late.
             ttl_ms: 2 * self.backoff_ms(now) - SEARCH_BACKOFF_MS,
         }
     }
 
     fn booking_factors(&self, now: MonoMs) -> BookingFactors {
-        let Self { ride_ms, origin, market, .. } = *self;
-        BookingFactors { age_ms: self.age_ms(now), ride_ms, origin, market }
+        let Self { ride_ms, options, market, .. } = *self;
+        BookingFactors { age_ms: self.age_ms(now), ride_ms, options, market }
     }
 
-    /// Returns when the search ends, unless a car comes on duty before.
+    /// Returns when the booking gives up: at its deadline, or earlier if no suitable car is on duty.
     fn expires_at(&self) -> MonoMs {
-        let without_cars = self.no_cars_since.filter(|_| self.origin.promise.is_none());
+        let without_cars = self.no_cars_since.filter(|_| self.options.promise.is_none());
         let ends_at = without_cars.map(|since| since.plus_ms(self.policy.booking_ttl_ms.into()));
         ends_at.map_or(self.deadline, |at| at.min(self.deadline))
     }
 
-    /// Returns the radius of the current step, in metres. The booking is on the demand boards within it.
+    /// Returns the current search radius, in metres. The cells within this radius list the booking as waiting.
     pub fn radius_m(&self) -> u32 {
         self.steps.current().radius_m
     }
 
-    /// Returns the radius steps so far, oldest first. The last one is under way.
+    /// Returns one step for each search radius tried so far. The last step is the current one.
     pub fn steps(&self) -> &[Step] {
         self.steps.all()
     }
@@ -328,14 +330,13 @@ impl Dispatch {
         self.trace.searches()
     }
 
-    /// Returns the drivers that a queue zone must skip. Those who have missed an offer get another turn only if no
-    /// other driver is left.
+    /// Returns the drivers to skip in a queue, such as an airport's, because this booking has already asked them. A driver who let the offer expire gets another turn only if no other driver is left.
     pub fn passed_over(&self, now: MonoMs) -> Vec<DriverId> {
-        let has_turn = |driver| self.exhausted && self.asked.may_ask(now, driver);
+        let has_turn = |driver| self.nearby_exhausted && self.asked.may_ask(now, driver);
         self.asked.drivers().filter(|driver| !has_turn(*driver)).collect()
     }
 
-    /// Returns true if the booking [is late](BookingFactors::is_late).
+    /// Returns true if the rider was promised a car, and still waits after the usual search time. See [`BookingFactors::is_late`].
     pub fn is_late(&self, now: MonoMs) -> bool {
         self.booking_factors(now).is_late()
     }
@@ -345,24 +346,24 @@ impl Dispatch {
         self.phase == Phase::Done
     }
 
-    /// Starts the next step, unless the booking must wait for one that is under way.
+    /// Decides what the booking does next: claim a driver, search, expire or wait.
     fn advance(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
         self.expire_offers(now, out);
         if self.phase != Phase::Idle {
             return self.schedule_wake_up(out);
         }
         self.review_promise(now);
-        let over = now >= self.expires_at() || self.asked.drivers().len() >= OFFERS_MAX;
-        if over && self.in_flight.used_slots() == 0 && self.in_flight.has_no_offers() {
+        let is_over = now >= self.expires_at() || self.asked.drivers().len() >= OFFERS_MAX;
+        if is_over && self.in_flight.used_slots() == 0 && self.in_flight.has_no_offers() {
             self.phase = Phase::Expiring;
             out.push(Effect::Expire);
             return;
         }
-        if over {
+        if is_over {
             self.next_search_at = self.expires_at(); // no more searches
             return self.schedule_wake_up(out);
         }
-        if let Some(promise) = self.origin.promise {
+        if let Some(promise) = self.options.promise {
             self.locate_if_due(now, promise.driver, out);
             return self.schedule_wake_up(out);
         }
@@ -382,14 +383,15 @@ impl Dispatch {
         self.schedule_wake_up(out);
     }
 
-    /// Returns the radius of a far search in metres, if one is due.
+    /// If a search of all nodes is due, notes its start and returns its radius in metres.
     fn begin_far_search(&mut self, now: MonoMs) -> Option<u32> {
-        let (age_ms, is_late) = (self.age_ms(now), self.is_late(now));
+        let age_ms = self.age_ms(now);
+        let is_late = self.is_late(now);
         let is_shortage = self.market.lacks_cars() && self.no_cars_since.is_none();
         let interval_ms =
             if is_shortage { SHORTAGE_FAR_SEARCH_INTERVAL_MS } else { FAR_SEARCH_INTERVAL_MS };
         let due_ms = self.far_search_age_ms.map_or(0, |ms| ms.saturating_add(interval_ms));
-        if !self.exhausted || age_ms < due_ms {
+        if !self.nearby_exhausted || age_ms < due_ms {
             return None;
         }
         self.far_search_age_ms = Some(age_ms);
@@ -401,7 +403,7 @@ impl Dispatch {
         let contended = self.contended;
         while self.claim_capacity() > 0
             && self.in_flight.pending_requests() < IN_FLIGHT_MAX
-            && self.rounds_lost < self.rounds_max()
+            && self.claims_lost < self.lost_claims_max()
             && let Some(next) =
                 self.candidates.iter().position(|it| !self.in_flight.has_request_to(it.driver))
         {
@@ -421,17 +423,16 @@ impl Dispatch {
         at_once.saturating_sub(self.in_flight.used_slots()).min(left)
     }
 
-    fn rounds_max(&self) -> u32 {
+    fn lost_claims_max(&self) -> u32 {
         CLAIM_ROUNDS * u32::from(self.policy.max_offers_per_attempt.max(1))
     }
 
-    /// Requests a wake-up for the next deadline that no response will come before. Each response
-    /// leads to a new decision anyway. While requests are under way, a passed deadline must not
-    /// cause a wake-up, because the actor would loop until the response arrives.
+    /// Sets a timer for the next deadline. While a request is in flight, only the deadlines of offers count, because the response advances the dispatch anyway. A timer for an overdue search would otherwise fire in a loop until the response arrives.
     fn schedule_wake_up(&self, out: &mut Vec<Effect>) {
-        let (idle, expires_at) = (self.is_idle(), self.expires_at());
+        let idle = self.is_idle();
+        let expires_at = self.expires_at();
         let full = self.claim_capacity() == 0;
-        // After its end, a booking only waits for its pending offers.
+        // Once its search time is over, a booking only waits for its pending offers.
         let search = Some(self.next_search_at).filter(|at| idle && !full && *at < expires_at);
         let end = (idle && self.in_flight.has_no_offers()).then_some(expires_at);
         if let Some(at) = self.in_flight.deadlines().chain(search).chain(end).min() {
@@ -444,29 +445,27 @@ impl Dispatch {
         self.phase == Phase::Idle && self.in_flight.pending_requests() == 0
     }
 
-    /// Returns true, once, if a search returned candidates, none of them is left, and no offer is
-    /// pending.
+    /// Returns true if all candidates of the last search have been tried, and their offers have ended. It does so only once per search.
     fn take_candidates_exhausted(&mut self) -> bool {
         self.in_flight.has_no_offers()
-            && self.rounds_lost < self.rounds_max()
-            && std::mem::take(&mut self.found_some)
+            && self.claims_lost < self.lost_claims_max()
+            && std::mem::take(&mut self.found_candidates)
     }
 
-    /// Drops candidates that are older than [`CANDIDATES_TTL_MS`]. Where claims take long, many
-    /// bookings wait, and drivers found a second ago have an offer by now. At 250 rides a second on
+    /// Drops candidates that are older than [`CANDIDATES_TTL_MS`]. Under load, a driver who was found a second ago usually has another booking's offer by now. At 250 rides a second on
     /// two cores, bookings claimed such drivers 20 times for each ride.
     fn forget_old_candidates(&mut self, now: MonoMs) {
-        if !self.queued && now.since(self.found_at) >= CANDIDATES_TTL_MS {
+        if !self.uses_queue && now.since(self.found_at) >= CANDIDATES_TTL_MS {
             self.candidates.clear();
-            self.found_some = false;
+            self.found_candidates = false;
         }
     }
 
-    /// Starts a new search, because the candidates are as old as the offer that just ended.
+    /// Schedules a new search after an offer has ended, because the remaining candidates went stale while the offer was pending.
     fn search_again(&mut self, now: MonoMs) {
         if self.is_idle() {
             self.candidates.clear();
-            self.found_some = false;
+            self.found_candidates = false;
             self.next_search_at = now;
         }
     }
@@ -481,7 +480,7 @@ impl Dispatch {
     /// Returns the longest pause before the next search, in milliseconds.
     fn backoff_ms(&self, now: MonoMs) -> u64 {
         let waited_ms = u64::from(self.age_ms(now)).saturating_sub(BACKOFF_FROM_AGE_MS);
-        let max_ms = if self.origin.must_poll { POLL_INTERVAL_MS } else { SEARCH_BACKOFF_MAX_MS };
+        let max_ms = if self.options.must_poll { POLL_INTERVAL_MS } else { SEARCH_BACKOFF_MAX_MS };
         (waited_ms / 2).clamp(POLL_INTERVAL_MS, max_ms)
     }
 
@@ -494,12 +493,12 @@ impl Dispatch {
         &mut self,
         now: MonoMs,
         offer: OfferId,
-        fate: OfferEndCause,
+        cause: OfferEndCause,
         out: &mut Vec<Effect>,
     ) {
         if let Some(driver) = self.in_flight.remove_offer(offer) {
-            self.asked.offer_ended(now, &self.policy, driver, fate);
-            out.push(Effect::EndOffer(offer, fate));
+            self.asked.offer_ended(now, &self.policy, driver, cause);
+            out.push(Effect::EndOffer(offer, cause));
         }
     }
 

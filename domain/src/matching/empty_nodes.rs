@@ -7,7 +7,7 @@
 
 use crate::geo::cell_of;
 use h3o::Resolution;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::slot::frozen_hash;
 use proto::{MonoMs, NodeId, Point, codec};
 use std::collections::BTreeMap;
@@ -19,15 +19,15 @@ const EMPTY_RESPONSES_MIN: u8 = 2;
 /// Maximum number of entries, at about 40 bytes each.
 const ENTRIES_MAX: usize = 16_384;
 
-/// Equal for searches with the same need and radius, from one H3 cell of resolution 6 (36 km²).
+/// Equal for searches with the same requirements and radius, from one H3 cell of resolution 6 (36 km²).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SearchKey(u64);
 
 impl SearchKey {
     /// Returns the key of a search around a pickup.
-    pub fn new(need: Need, pickup: Point, radius_m: u32) -> Self {
+    pub fn new(requirements: Requirements, pickup: Point, radius_m: u32) -> Self {
         let area = cell_of(pickup).parent(Resolution::Six).map(u64::from);
-        Self(frozen_hash(&codec::encode(&(need, area, radius_m))))
+        Self(frozen_hash(&codec::encode(&(requirements, area, radius_m))))
     }
 }
 
@@ -63,8 +63,8 @@ mod tests {
     #[test]
     fn a_node_without_cars_gets_two_searches_in_ten_seconds_and_one_with_cars_gets_all() {
         let key = |seats, lat| {
-            let need = Need { seats, ..Need::seat(VehicleType::SEDAN) };
-            SearchKey::new(need, Point::from_degrees(lat, -8.6).unwrap(), 32_000)
+            let requirements = Requirements { seats, ..Requirements::seat(VehicleType::SEDAN) };
+            SearchKey::new(requirements, Point::from_degrees(lat, -8.6).unwrap(), 32_000)
         };
         let (mut cache, search) = (EmptyNodes::default(), key(1, 41.15));
         let mut queries = [0; 2];

@@ -48,10 +48,7 @@ impl Hedge {
     /// by one for each below. So it settles where one in twenty is above.
     pub fn record_latency(&mut self, took_us: u64) {
         let part = (self.p95_us / 400).max(1);
-        let next = match took_us > self.p95_us {
-            true => self.p95_us + 19 * part,
-            false => self.p95_us - part,
-        };
+        let next = if took_us > self.p95_us { self.p95_us + 19 * part } else { self.p95_us - part };
         self.p95_us = next.clamp(DELAY_MIN_US, DELAY_MAX_US);
     }
 
@@ -72,9 +69,10 @@ impl Hedge {
 
     /// Counts a request to replicas, and whether they responded.
     pub fn replicas_responded(&mut self, responded: bool) {
-        self.trust = match responded {
-            true => (self.trust + 1).min(REPLICA_FAILURES_MAX),
-            false => self.trust.saturating_sub(1),
+        self.trust = if responded {
+            (self.trust + 1).min(REPLICA_FAILURES_MAX)
+        } else {
+            self.trust.saturating_sub(1)
         };
     }
 }

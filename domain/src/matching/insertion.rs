@@ -14,7 +14,8 @@
 //! The cost weighs the fleet's time and the riders' time equally:
 //!
 //! ```text
-//! cost = (added driving - direct ride) / 2 + (wait and detour of this rider + delay of the others) / 2
+//! cost = (added driving - direct ride) / 2
+//!      + (wait and detour of this rider + delay of the others) / 2
 //! ```
 //!
 //! For a free car, the same formula gives the pickup time. So free and shared cars compete in the same
@@ -134,12 +135,13 @@ pub fn cheapest(
         // The stops between pickup and drop-off are this much later.
         let between = wait + stop + from_pickup - plan[first].arrives;
         for second in first..=count {
-            let (dropped, mut added) = match second == first {
-                true => (wait + stop + direct, to_pickup + direct),
-                false => (
+            let (dropped, mut added) = if second == first {
+                (wait + stop + direct, to_pickup + direct)
+            } else {
+                (
                     leaves[second] + between + to_dropoff[second],
                     to_pickup + from_pickup - plan[first].leg + to_dropoff[second],
-                ),
+                )
             };
             let mut after = 0;
             if let Some(next) = plan.get(second) {
@@ -178,7 +180,8 @@ pub fn cheapest(
 /// a router needs four searches for all of these.
 pub fn cheapest_of_each(
     now: WallMs,
-    (pickup, dropoff): (Point, Point),
+    pickup: Point,
+    dropoff: Point,
     cars: &[Sharing],
     limits: Limits,
     times: impl FnOnce(&[Point], &[(usize, usize)]) -> Vec<u64>,
@@ -190,7 +193,8 @@ pub fn cheapest_of_each(
     for Sharing { car, stops, .. } in cars {
         places.push(car.point);
         for stop in stops {
-            let (before, here) = (places.len() - 1, places.len());
+            let before = places.len() - 1;
+            let here = places.len();
             places.push(stop.point);
             pairs.extend([
                 (before, here),
@@ -396,7 +400,7 @@ mod tests {
                 way_m: 0,
             };
             let cars: Vec<Sharing> = ways.iter().map(car).collect();
-            let together = cheapest_of_each(WallMs(0), (at(ride.0), at(ride.1)), &cars, USUAL, |places, pairs| {
+            let together = cheapest_of_each(WallMs(0), at(ride.0), at(ride.1), &cars, USUAL, |places, pairs| {
                 pairs.iter().map(|(from, to)| drive(places[*from], places[*to])).collect()
             });
             for (Sharing { car, stops, .. }, fit) in cars.iter().zip(together) {

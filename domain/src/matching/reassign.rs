@@ -15,14 +15,14 @@
 
 mod search;
 
-pub use search::{Effect, Event, ReassignSearch, Sighting, Start};
+pub use search::{Effect, Event, InitialState, ReassignSearch, Sighting};
 
 use crate::matching::dispatch::{Prospect, SEARCH_RADII_M, WIDEST_RADIUS_M, cost};
 use crate::policy::Policy;
 use crate::rides::booking::schedule::late_after_ms;
 use crate::rides::booking::{accepted_offer, reassign};
 use proto::Scope;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Booking, Offer};
 
 /// Returns how long after the promised time a driver counts as late, in milliseconds. The promise
@@ -36,7 +36,7 @@ pub fn grace_ms(policy: &Policy, booking: &Booking) -> u64 {
 /// is that of the booking.
 pub fn may_replace(policy: &Policy, scope: Scope, booking: &Booking) -> bool {
     let is_replaceable = |offer: &Offer| {
-        offer.spec.company == Company::Alone && !is_protected(policy, scope, booking, offer)
+        offer.spec.sharing == SharingMode::Private && !is_protected(policy, scope, booking, offer)
     };
     reassign::changes(booking) < changes_max(policy, true).into()
         && accepted_offer(booking).is_some_and(is_replaceable)

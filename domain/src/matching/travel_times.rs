@@ -25,7 +25,7 @@ use crate::pricing::measure::{self, End};
 use h3o::Resolution;
 use proto::Point;
 use proto::record::matching::travel_times::{LogFactor, Ratios, Sample, TravelTimes};
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trip::Route;
 use proto::record::{Initiator, Trip};
 
@@ -59,7 +59,7 @@ const RIDE_MIN_MS: u64 = 120_000;
 /// ride without stops, long gaps or a large detour, which its driver has ended at its destination.
 pub fn driving_ms(trip: &Trip) -> Option<u64> {
     let ride = measure::measure(trip, End::of(trip)?);
-    let is_direct = trip.spec.company == Company::Alone
+    let is_direct = trip.spec.sharing == SharingMode::Private
         && trip.route == Route::default()
         && ride.paused_ms == 0
         && ride.distance_mm <= u64::from(trip.quote.estimate?.distance_m) * 1_500;
@@ -181,7 +181,8 @@ pub fn cell_factor(table: &TravelTimes, cell: u64) -> LogFactor {
     shrunk(table.cells.get(&cell), 0).clamp(-DOUBLE, DOUBLE)
 }
 
-fn drive_factor(table: &TravelTimes, hour: u8, [from, to]: [u64; 2]) -> LogFactor {
+fn drive_factor(table: &TravelTimes, hour: u8, end_cells: [u64; 2]) -> LogFactor {
+    let [from, to] = end_cells;
     let cells = cell_factor(table, from).midpoint(cell_factor(table, to));
     (hour_factor(table, hour) + cells).clamp(RATIO_MIN, RATIO_MAX)
 }

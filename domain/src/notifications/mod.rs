@@ -354,10 +354,7 @@ impl Draft {
 pub fn describe_vehicle(vehicle: &Vehicle) -> String {
     let words = [&*vehicle.color, &vehicle.make, &vehicle.model];
     let words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
-    match words.is_empty() {
-        true => vehicle.kind.to_string().to_lowercase(),
-        false => words.join(" "),
-    }
+    if words.is_empty() { vehicle.kind.to_string().to_lowercase() } else { words.join(" ") }
 }
 
 /// Returns false for frequent commands that never lead to notifications. Their events need not be
@@ -464,7 +461,7 @@ pub fn notifications(event: &Event, records: &Records, country: Country) -> Vec<
             end_of_search(booking, Message::Expired)
         }
         (_, EventKind::BookingCancelled { .. }, Records::Booking(booking))
-            if fence::is_lost(booking) =>
+            if fence::was_cancelled_as_stale(booking) =>
         {
             end_of_search(booking, Message::Lost)
         }

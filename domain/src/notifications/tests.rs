@@ -2,7 +2,7 @@
 
 use super::*;
 use proto::record::payments::Failure;
-use proto::record::rides::booking::Origin;
+use proto::record::rides::booking::BookingOrigin;
 
 const DECLINED: PaymentState = PaymentState::Failed(Failure::CardDeclined);
 
@@ -141,7 +141,7 @@ fn a_search_that_was_lost_in_an_outage_is_reported_and_a_caller_gets_an_sms() {
         all.into_iter().map(|draft| (draft.message, draft.medium)).collect::<Vec<_>>()
     };
     let [push, sms] = [Medium::Push, Medium::Sms].map(|medium| (Message::Lost, medium));
-    assert_eq!(told(Reason::Outdated, Origin::App), [push]);
-    assert_eq!(told(Reason::Outdated, Origin::Desk), [push, sms]);
-    assert_eq!(told(Reason::Restored, Origin::Desk), []);
+    assert_eq!(told(Reason::Outdated, BookingOrigin::App), [push]);
+    assert_eq!(told(Reason::Outdated, BookingOrigin::Desk), [push, sms]);
+    assert_eq!(told(Reason::Restored, BookingOrigin::Desk), []);
 }

@@ -58,9 +58,10 @@ impl Posting {
 
     /// Returns a posting that goes the other way if the amount is negative.
     pub const fn signed(debit: Account, credit: Account, minor: i64) -> Self {
-        match minor >= 0 {
-            true => Self::new(debit, credit, minor.unsigned_abs()),
-            false => Self::new(credit, debit, minor.unsigned_abs()),
+        if minor >= 0 {
+            Self::new(debit, credit, minor.unsigned_abs())
+        } else {
+            Self::new(credit, debit, minor.unsigned_abs())
         }
     }
 }
@@ -176,9 +177,10 @@ pub const fn refund_posting(collection: Collection, minor: u64) -> Option<Postin
 /// Returns the posting that changes what has gone back to a payer. `account` bears that cost.
 pub fn correction_posting(account: Account, before_minor: u64, after_minor: u64) -> Posting {
     let minor = before_minor.abs_diff(after_minor);
-    match after_minor > before_minor {
-        true => Posting::new(account, Account::Provider, minor),
-        false => Posting::new(Account::Provider, account, minor),
+    if after_minor > before_minor {
+        Posting::new(account, Account::Provider, minor)
+    } else {
+        Posting::new(Account::Provider, account, minor)
     }
 }
 

@@ -28,8 +28,8 @@ pub fn booking_row(booking: &Booking, trip: Option<&Trip>) -> Row {
         booking: booking.id,
         rider: booking.rider,
         trip: trip.map(|trip| (trip.id, trip.driver)),
-        city: booking.need.city,
-        class: booking.need.kind,
+        city: booking.requirements.city,
+        class: booking.requirements.kind,
         collection: trip.map_or(booking.method.collection(), |trip| trip.collection),
         currency: booking.quote.tariff.currency,
     };

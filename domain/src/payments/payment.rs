@@ -1,5 +1,4 @@
-//! Charges and refunds are decided here. A partition has one payment for each charged
-//! trip, and its refunds.
+//! The state machines of payments and refunds. Each charged trip has one payment. In the table, rows are states and columns are events.
 //!
 //! | state | charged | declined, current attempt | payer pays | office settles | deadline | write off |
 //! |---|---|---|---|---|---|---|
@@ -7,15 +6,11 @@
 //! | processing | paid | failed | next attempt | refused | | written off |
 //! | failed | paid | | processing, next attempt | failed, for its amount | | written off |
 //!
-//! [`collect`](crate::pricing::collect) decides which bills wait. Payer, office and deadline can race for such a bill,
-//! and the first of them in the log wins, because a payment never waits again. A wallet pays at once, so it skips
-//! "processing".
+//! [`collect`](crate::pricing::collect) decides which bills wait for approval instead of being charged at once. The payer, the office and the deadline can race to end that wait. The first command in the log wins, because a payment never returns to "waiting". A wallet pays at once, so it skips "processing".
 //!
-//! A charge counts for every attempt, because the payment intent succeeds only once. A payment that
-//! is paid or written off leaves the state, and the archive keeps it as it is.
+//! A successful charge is accepted even if it belongs to an earlier attempt, because a payment intent succeeds only once. A payment that is paid or written off moves to the archive, and never changes again.
 //!
-//! For a ride in cash, the driver's report opens the payment: as paid, or as failed. The driver is
-//! released after the report, so the release can move what they owe.
+//! For a cash ride, the driver reports whether the rider has paid, and that report creates the payment as paid or failed. The driver is released only afterwards, so that `Release` can also update the driver's balance.
 
 use crate::payments::wallet;
 use crate::pricing::collect::Action;
@@ -30,12 +25,11 @@ use proto::record::{Booking, Rider, Trip};
 use proto::time::LogTime;
 use proto::{Code, PaymentId, WallMs};
 
-/// How long a payment can be refunded, in milliseconds: 120 days, the limit of most disputes about
-/// cards.
+/// How long a payment can be refunded, in milliseconds: 120 days, the usual deadline for chargebacks.
 pub const REFUNDABLE_MS: u64 = 120 * 24 * 60 * 60 * 1_000;
-/// A rider with this many waiting bills can't book by card or wallet. Otherwise they could ride on an empty wallet, by
+/// A rider with this many bills that await approval can't book by card or wallet. Otherwise they could ride on an empty wallet, by
 /// booking short rides and going far.
-const WAITING_MAX: usize = 3;
+const WAITING_BILLS_MAX: usize = 3;
 /// How long the payer can try a failed tip again, in milliseconds.
 const FAILED_TIP_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -83,7 +77,7 @@ pub fn open(
     at: WallMs,
 ) -> Option<Payment> {
     let bill = trip.bill.filter(|_| is_charged(trip))?;
-    // Nobody charges a card on the word of a driver. The rider starts that payment.
+    // If a driver reports unpaid cash, the card is not charged on their word alone. The rider must start that payment.
     let card = card.filter(|_| trip.collection == Collection::Card);
     let charge_at = at.plus_ms(trip.quote.tariff.notice_ms.into());
     let state = match action {
@@ -108,14 +102,14 @@ pub fn open(
         tried_at: at,
         settled_at: state.is_settled().then_some(at),
         booking: booking.id,
-        city: booking.need.city,
-        class: booking.need.kind,
+        city: booking.requirements.city,
+        class: booking.requirements.kind,
         collection: trip.collection,
         objected_at: None,
     })
 }
 
-/// Returns the state in which a payment is once it may be collected.
+/// Returns the state in which the collection of a payment begins.
 const fn initial_state(collection: Collection, card: Option<&Card>) -> PaymentState {
     match (collection, card) {
         (
@@ -132,21 +126,21 @@ const fn initial_state(collection: Collection, card: Option<&Card>) -> PaymentSt
     }
 }
 
-/// Lets a payment that was never tried be collected.
+/// Begins the first attempt to collect a payment.
 pub(super) fn begin_collection(payment: &mut Payment, at: WallMs) {
     payment.state = initial_state(payment.collection, payment.card.as_ref());
     (payment.tried_at, payment.settled_at) = (at, payment.state.is_settled().then_some(at));
 }
 
-/// Ends the wait of a bill. The payer may have replaced their card in the days since the ride.
-fn end_wait(payment: &mut Payment, saved: Option<&Card>, at: WallMs) {
-    if payment.collection == Collection::Card && saved.is_some() {
-        payment.card = saved.cloned();
+/// Begins to collect a bill that was awaiting approval. It uses the payer's current card, which may have changed since the ride.
+fn end_wait(payment: &mut Payment, saved_card: Option<&Card>, at: WallMs) {
+    if payment.collection == Collection::Card && saved_card.is_some() {
+        payment.card = saved_card.cloned();
     }
     begin_collection(payment, at);
 }
 
-/// Returns when the leader must act for a payment: to charge a bill after its notice, or to write off a failed tip.
+/// Returns when the leader must act for a payment: to charge a bill whose notice period has ended, or to write off a failed tip.
 pub fn deadline(payment: &Payment) -> Option<WallMs> {
     if let PaymentState::Waiting(Wait::Notice { charge_at }) = payment.state {
         return Some(charge_at);
@@ -155,18 +149,18 @@ pub fn deadline(payment: &Payment) -> Option<WallMs> {
     is_failed_tip.then(|| payment.tried_at.plus_ms(FAILED_TIP_TTL_MS))
 }
 
-/// Begins to collect a bill whose notice period is over by the trusted time. Any other payment stays as it is.
-pub fn charge_after_notice(payment: &mut Payment, saved: Option<&Card>, time: LogTime) {
+/// Begins to collect a bill once the payer's time to object is over. It uses the log's trusted time, which stands still while the clock may be wrong.
+pub fn charge_after_notice(payment: &mut Payment, saved_card: Option<&Card>, time: LogTime) {
     if let PaymentState::Waiting(Wait::Notice { charge_at }) = payment.state
         && charge_at <= time.trusted
     {
-        end_wait(payment, saved, time.at);
+        end_wait(payment, saved_card, time.at);
     }
 }
 
-/// Refers a waiting or failed bill to the office, or fails with `BILL_DECIDED`. A failed bill remains
+/// Records the payer's objection to a waiting or failed bill, for staff to review. Other bills get `BILL_DECIDED`. A failed bill remains
 /// a debt, because otherwise any debtor could ride again by objecting.
-pub fn object(payment: &mut Payment, level: Level, at: WallMs) -> Result<(), Code> {
+pub fn object_to_bill(payment: &mut Payment, level: Level, at: WallMs) -> Result<(), Code> {
     match &mut payment.state {
         PaymentState::Waiting(wait) => *wait = Wait::Objected,
         PaymentState::Failed(_) if level >= Level::SECOND && !payment.id.is_tip() => {
@@ -180,27 +174,26 @@ pub fn object(payment: &mut Payment, level: Level, at: WallMs) -> Result<(), Cod
     Ok(())
 }
 
-/// Checks that the office can settle a payment for this amount.
+/// Checks that staff may reduce a bill to this amount.
 ///
 /// # Errors
-/// `BILL_DECIDED` unless it is a waiting or failed bill, `BAD_REQUEST` above the amount due, and `AMOUNT_NOT_ROUND`.
+/// `BILL_DECIDED` unless it is a waiting or failed bill, `SETTLEMENT_TOO_LARGE` above the amount due, and `AMOUNT_NOT_ROUND`.
 pub fn check_settlement(payment: &Payment, minor: u64) -> Result<(), Code> {
     let is_open = matches!(payment.state, PaymentState::Waiting(_) | PaymentState::Failed(_));
     if !is_open || payment.id.is_tip() {
         return Err(Code::BillDecided);
     }
     if minor > payment.total_minor {
-        return Err(Code::BadRequest);
+        return Err(Code::SettlementTooLarge);
     }
     check_round(payment.currency, minor)
 }
 
-/// Sets what the payer is to pay, and reduces the driver's part in proportion. A waiting bill is then collected, a
-/// failed one remains a debt, and one of 0 is closed. `intent` is as for [`write_off`].
+/// Sets what the payer is to pay, and reduces the driver's part in proportion. A bill that awaited approval is then collected, and a failed bill remains a debt. An amount of 0 writes the bill off. `intent` is as for [`write_off`].
 pub fn settle_bill(
     payment: &mut Payment,
     minor: u64,
-    saved: Option<&Card>,
+    saved_card: Option<&Card>,
     intent: Option<&str>,
     at: WallMs,
 ) -> Result<(), Code> {
@@ -217,7 +210,7 @@ pub fn settle_bill(
         return write_off(payment, None, at);
     }
     if matches!(payment.state, PaymentState::Waiting(_)) {
-        end_wait(payment, saved, at);
+        end_wait(payment, saved_card, at);
     }
     Ok(())
 }
@@ -227,14 +220,14 @@ pub(super) fn check_round(currency: Currency, minor: u64) -> Result<(), Code> {
     minor.is_multiple_of(rounding_step(currency).into()).then_some(()).ok_or(Code::AmountNotRound)
 }
 
-/// Stores the payment intent. The first one stays, unless `replaces` names it.
+/// Stores the id of the provider's payment intent, as a compare-and-swap: the stored id must equal `replaces`.
 pub fn set_intent(payment: &mut Payment, intent: String, replaces: Option<&str>) {
     if payment.intent.as_deref() == replaces {
         payment.intent = Some(intent);
     }
 }
 
-/// Stores the result of an attempt. A late result of an earlier attempt counts only if the card was
+/// Stores the result of an attempt to charge the card. A late result of an earlier attempt counts only if the card was
 /// charged.
 pub fn record_charge(payment: &mut Payment, result: Charge, at: WallMs) {
     match (payment.state, result) {
@@ -252,12 +245,11 @@ pub fn record_charge(payment: &mut Payment, result: Charge, at: WallMs) {
 
 /// Returns true if one payment intent can charge both cards. An intent belongs to one customer of
 /// one provider. A rider who removes the card and saves another one becomes a new customer.
-pub fn share_intents(one: &Card, other: &Card) -> bool {
+pub fn can_share_intent(one: &Card, other: &Card) -> bool {
     one.provider == other.provider && one.customer == other.customer
 }
 
-/// Pays a waiting bill, or begins the next attempt with the saved card. An intent that can't charge that card must
-/// have been cancelled before.
+/// Pays a bill that awaits approval, or retries a payment with the saved card. If that card needs a new payment intent, the caller must first cancel the old intent, and pass it as `cancelled`.
 pub fn pay_again(
     payment: &mut Payment,
     card: Option<&Card>,
@@ -268,17 +260,17 @@ pub fn pay_again(
         if payment.collection == Collection::Card && card.is_none() && payment.card.is_none() {
             return Err(Code::CardMissing); // The bill keeps waiting, so its payer can still object.
         }
-        payment.attempt += 1; // The first attempt is the one without the payer, who can now authenticate.
+        payment.attempt += 1; // Attempt 1 means that the payer is absent, and cannot authenticate.
         end_wait(payment, card, at);
         return Ok(());
     }
     let card = card.ok_or(Code::CardMissing)?;
-    let lives = payment.intent.as_deref().is_some_and(|intent| cancelled != Some(intent));
-    let moves = payment.card.as_ref().is_some_and(|old| !share_intents(old, card));
-    if lives && moves {
+    let has_live_intent = payment.intent.as_deref().is_some_and(|intent| cancelled != Some(intent));
+    let needs_new_intent = payment.card.as_ref().is_some_and(|old| !can_share_intent(old, card));
+    if has_live_intent && needs_new_intent {
         return Err(Code::Retry);
     }
-    if !lives {
+    if !has_live_intent {
         payment.intent = None;
     }
     payment.card = Some(card.clone());
@@ -288,8 +280,7 @@ pub fn pay_again(
     Ok(())
 }
 
-/// Gives up the amount. `intent` is the one that was cancelled. If the payment has another one by
-/// now, the caller must cancel that one first.
+/// Writes off an unpaid amount. `intent` is the payment intent that the caller has cancelled at the provider. If the payment has a different intent by now, this returns `RETRY`, and the caller must cancel that intent too.
 pub fn write_off(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Result<(), Code> {
     if payment.intent.as_deref() != intent {
         return Err(Code::Retry);
@@ -309,9 +300,8 @@ pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> R
     Ok(())
 }
 
-/// Updates the unpaid payments of a rider after a change of one. After a failure, further attempts
-/// do not let the rider book until one succeeds.
-pub fn note_debt(rider: &mut Rider, payment: &Payment) {
+/// Updates the rider's list of unpaid payments after `payment` has changed. A failed payment remains a debt while it is retried, so a retry alone does not let the rider book again.
+pub fn update_unpaid(rider: &mut Rider, payment: &Payment) {
     let id = payment.id;
     let known = rider.unpaid.iter_mut().find(|unpaid| unpaid.payment == id);
     let has_failed = known.as_ref().is_some_and(|known| known.standing == Standing::Debt);
@@ -341,12 +331,13 @@ pub fn has_debt(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     rider.unpaid.iter().any(is_overdue) || wallet::has_debt(&rider.wallet)
 }
 
-/// Returns true if so many of a rider's bills wait that their card or wallet pays for no other ride.
+/// Returns true if the rider has too many bills awaiting approval to book by card or wallet.
 pub fn has_too_many_waiting(rider: &Rider) -> bool {
-    rider.unpaid.iter().filter(|unpaid| unpaid.standing == Standing::Waiting).count() >= WAITING_MAX
+    rider.unpaid.iter().filter(|unpaid| unpaid.standing == Standing::Waiting).count()
+        >= WAITING_BILLS_MAX
 }
 
-/// Refuses a booking that could take a rider's record beyond [`UNPAID_MAX`] payments.
+/// Refuses a booking that could leave the rider with more than [`UNPAID_MAX`] unpaid payments.
 pub fn check_unpaid_limit(rider: &Rider) -> Result<(), Code> {
     if rider.unpaid.len() + rider.bookings().count() < UNPAID_MAX {
         return Ok(());
@@ -370,8 +361,8 @@ pub fn start_refund(
         return Err(Code::RefundProcessing);
     }
     let known = known.copied().unwrap_or_else(|| no_refunds(payment));
-    let gone_minor = known.refunded_minor.saturating_add(known.disputed_minor);
-    let left_minor = payment.total_minor.saturating_sub(gone_minor);
+    let returned_minor = known.refunded_minor.saturating_add(known.disputed_minor);
+    let left_minor = payment.total_minor.saturating_sub(returned_minor);
     let minor = minor.unwrap_or(left_minor);
     if minor == 0 || minor > left_minor {
         return Err(Code::RefundTooLarge);
@@ -385,7 +376,7 @@ pub fn start_refund(
     })
 }
 
-/// Returns the record of a paid payment of which nothing has gone back to the payer.
+/// Returns the empty refund record for a paid payment.
 pub fn no_refunds(payment: &Payment) -> Refunds {
     Refunds {
         payment: payment.id,
@@ -401,9 +392,7 @@ pub fn no_refunds(payment: &Payment) -> Refunds {
     }
 }
 
-/// Returns the refunds with the provider's sums. The provider was queried after `at_lookup` was read.
-/// If a refund was under way then or has begun since, its sum may or may not contain that one, so
-/// only the disputes count.
+/// Corrects a refund record with the provider's totals. `at_lookup` is the record as it was before the provider was queried. If a refund was in flight then or has begun since, the provider's total may or may not include it, so only the disputed amount is updated.
 pub fn reconcile_refunds(current: Refunds, at_lookup: &Refunds, returned: Returned) -> Refunds {
     let is_comparable = current == *at_lookup && at_lookup.state != RefundState::Processing;
     let refunded_minor =
@@ -411,7 +400,7 @@ pub fn reconcile_refunds(current: Refunds, at_lookup: &Refunds, returned: Return
     Refunds { refunded_minor, disputed_minor: returned.disputed_minor, ..current }
 }
 
-/// Stores the provider's decision about a refund. Returns true if that is a new refund.
+/// Stores the provider's decision about a refund. Returns true if this call has completed the refund.
 pub fn settle_refund(refunds: &mut Refunds, number: u16, refunded: bool) -> bool {
     if refunds.number != number || refunds.state != RefundState::Processing {
         return false;
@@ -430,7 +419,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_third_waiting_bill_prevents_a_booking() {
+    fn three_bills_awaiting_approval_block_booking_but_are_not_a_debt() {
         let payment = PaymentId::of(samples::trip_id(1));
         let bill = Unpaid { payment, standing: Standing::Waiting };
         let rider =
@@ -440,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refund_of_dinars_is_a_multiple_of_ten() {
+    fn a_refund_in_dinars_must_be_a_multiple_of_ten_minor_units() {
         let paid = Payment {
             total_minor: 2_600,
             currency: "KWD".parse().unwrap(),

@@ -41,14 +41,16 @@ pub fn are_friends(booker: RiderId, friends: &[RiderId]) -> bool {
 /// splits.
 pub fn open(
     wallet: &mut Wallet,
-    (payment, refunds): (&Payment, Option<&Refunds>),
+    payment: &Payment,
+    refunds: Option<&Refunds>,
     friends: &[RiderId],
     now: WallMs,
 ) -> Result<(), Code> {
     if !are_friends(payment.payer, friends) {
         return Err(Code::BadRequest);
     }
-    let (trip, currency) = (payment.id.trip(), payment.currency);
+    let trip = payment.id.trip();
+    let currency = payment.currency;
     let gone_minor = refunds.map_or(0, |it| it.refunded_minor.saturating_add(it.disputed_minor));
     let total_minor = payment.total_minor.saturating_sub(gone_minor);
     let step = u64::from(rounding_step(currency));

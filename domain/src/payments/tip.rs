@@ -21,12 +21,14 @@ pub const TIPPABLE_MS: u64 = 24 * 60 * 60 * 1_000;
 /// * `AMOUNT_NOT_ROUND`, `WALLET_TOO_LOW` and `CARD_MISSING`.
 pub fn open(
     payer: &mut Rider,
-    (ride, mut fare): (&Payment, Fare),
+    ride: &Payment,
+    mut fare: Fare,
     minor: u32,
     now: WallMs,
 ) -> Result<Payment, Code> {
     payment::check_round(ride.currency, minor.into())?;
-    let (trip, minor) = (ride.id.trip(), fare::add_tip(&mut fare, minor));
+    let trip = ride.id.trip();
+    let minor = fare::add_tip(&mut fare, minor);
     let is_recent = |ended_at: WallMs| now.since(ended_at) <= TIPPABLE_MS;
     let mut tipped: Vec<_> =
         payer.tipped.iter().copied().filter(|(_, at)| is_recent(*at)).collect();

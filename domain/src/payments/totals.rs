@@ -70,7 +70,8 @@ impl Totals {
         bounds: &[WallMs],
         at: WallMs,
         currency: Currency,
-        (minor, refunded_minor): (u64, u64),
+        minor: u64,
+        refunded_minor: u64,
     ) {
         let begun = bounds.partition_point(|bound| *bound <= at);
         if (1..bounds.len()).contains(&begun)
@@ -113,7 +114,7 @@ mod tests {
         let euro: Currency = "EUR".parse().unwrap();
         let mut totals = Totals::default();
         for at in [9, 10, 19, 20, 29, 30] {
-            totals.add(&bounds, WallMs(at), euro, (at, 0));
+            totals.add(&bounds, WallMs(at), euro, at, 0);
         }
         let rows: Vec<_> =
             totals.rows().iter().map(|row| (row.day, row.rides, row.minor)).collect();

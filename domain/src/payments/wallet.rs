@@ -78,7 +78,8 @@ pub fn has_debt(wallet: &Wallet) -> bool {
 /// `WALLET_TOO_LOW` if a debit is not covered.
 pub fn fund(
     rider: &mut Rider,
-    (change, currency): (WalletChange, Currency),
+    change: WalletChange,
+    currency: Currency,
     key: u64,
     signature: Signature,
 ) -> Result<Option<Movement>, Code> {

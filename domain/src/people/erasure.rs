@@ -97,7 +97,8 @@ pub fn anonymous_payment(mut payment: Payment) -> Payment {
 
 /// Seals the value of an archived record. `anonymous` is read in its place once the secret is gone.
 pub fn seal(
-    (owner, secret): (Party, &Secret),
+    owner: Party,
+    secret: &Secret,
     key: &[u8],
     value: &[u8],
     anonymous: Option<Vec<u8>>,

@@ -21,7 +21,8 @@ pub fn is_same_phone(one: Option<&Phone>, other: Option<&Phone>) -> bool {
 /// SMS to the national number went to the country `home`, so another code corrects a wrong recipient. Without a
 /// `home`, no SMS could be sent to that number, and any code fits.
 fn is_with_calling_code(international: &Phone, national: &Phone, home: Option<u16>) -> bool {
-    let (international, national) = (dialled(international), dialled(national));
+    let international = dialled(international);
+    let national = dialled(national);
     let Some(digits) = international.strip_prefix('+').or_else(|| international.strip_prefix("00"))
     else {
         return false;

@@ -115,11 +115,12 @@ impl Seller {
         }
         let is_line = |text: &String| text.len() <= SELLER_MAX && !text.contains(char::is_control);
         let are_lines = [&self.name, &self.address, &self.tax_number].into_iter().all(is_line);
-        match are_lines && !self.name.trim().is_empty() {
-            true => Ok(self),
-            false => Err(format!(
+        if are_lines && !self.name.trim().is_empty() {
+            Ok(self)
+        } else {
+            Err(format!(
                 "seller must have a name, and each of its texts one line of at most {SELLER_MAX} bytes"
-            )),
+            ))
         }
     }
 }

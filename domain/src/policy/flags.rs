@@ -222,10 +222,13 @@ fn choice(
 ) -> Result<Choice, String> {
     let FlagRule { variant, share_pct, .. } = rule;
     match variant {
-        Some(variant) if share_pct.is_empty() => match variants.contains_key(&variant) {
-            true => Ok(Choice::Variant(variant)),
-            false => Err(format!("variant: `{variant}` is no variant of the flag")),
-        },
+        Some(variant) if share_pct.is_empty() => {
+            if variants.contains_key(&variant) {
+                Ok(Choice::Variant(variant))
+            } else {
+                Err(format!("variant: `{variant}` is no variant of the flag"))
+            }
+        }
         None if !share_pct.is_empty() => shares(variants, default, share_pct),
         Some(_) | None => Err("it must have either `variant` or `share_pct`".to_owned()),
     }

@@ -342,9 +342,10 @@ pub struct PolicyError {
 impl Policy {
     /// Returns the bounds of surge. `is_off` is true while an operator has turned surge off.
     pub const fn surge_limits(&self, is_off: bool) -> Limits {
-        match is_off {
-            true => Limits::OFF,
-            false => Limits { min_bp: self.surge_min_bp, max_bp: self.surge_max_bp },
+        if is_off {
+            Limits::OFF
+        } else {
+            Limits { min_bp: self.surge_min_bp, max_bp: self.surge_max_bp }
         }
     }
 

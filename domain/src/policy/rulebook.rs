@@ -10,7 +10,7 @@ use crate::policy::city::Cities;
 use parking_lot::Mutex;
 use proto::record::CityId;
 use proto::record::people::vehicle::Capabilities;
-use proto::record::rides::booking::{Booking, Need};
+use proto::record::rides::booking::{Booking, Requirements};
 use proto::units::Point;
 use proto::{Scope, Slot, WallMs};
 use serde_json::{Map, Value};
@@ -171,8 +171,14 @@ impl Rulebook {
     }
 
     /// Returns what the conditions of rules test, for a booking that is created at this time.
-    pub fn subject(&self, need: &Need, pickup: Point, tier: u8, created_at: WallMs) -> RuleInput {
-        let Need { city, kind, capabilities, .. } = *need;
+    pub fn subject(
+        &self,
+        requirements: &Requirements,
+        pickup: Point,
+        tier: u8,
+        created_at: WallMs,
+    ) -> RuleInput {
+        let Requirements { city, kind, capabilities, .. } = *requirements;
         let known = self.subject_at(Some(city), created_at);
         RuleInput { kind: Some(kind), tier, pickup: Some(pickup), capabilities, ..known }
     }
@@ -181,7 +187,8 @@ impl Rulebook {
     pub fn subject_at(&self, city: Option<CityId>, at: WallMs) -> RuleInput {
         let minute_of_week = self.cities.minute_of_week(city.unwrap_or(CityId(0)), at);
         let capabilities = Capabilities::default();
-        let (pickup, destination) = (None, None);
+        let pickup = None;
+        let destination = None;
         RuleInput {
             city,
             kind: None,
@@ -196,8 +203,8 @@ impl Rulebook {
 
     /// Returns the policy of a booking.
     pub fn of(&self, booking: &Booking) -> Arc<Policy> {
-        let Booking { need, pickup, tier, opened_at, .. } = booking;
-        let known = self.subject(need, pickup.point, *tier, *opened_at);
+        let Booking { requirements, pickup, tier, opened_at, .. } = booking;
+        let known = self.subject(requirements, pickup.point, *tier, *opened_at);
         self.for_subject(&RuleInput { destination: booking.destination_point(), ..known })
     }
 
@@ -312,7 +319,12 @@ mod tests {
 
     fn subject(kind: VehicleType, tier: u8) -> RuleInput {
         let pickup = Point::from_degrees(40.758, -73.9855).unwrap();
-        Rulebook::from(Policy::default()).subject(&Need::seat(kind), pickup, tier, WallMs(0))
+        Rulebook::from(Policy::default()).subject(
+            &Requirements::seat(kind),
+            pickup,
+            tier,
+            WallMs(0),
+        )
     }
 
     #[test]

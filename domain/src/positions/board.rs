@@ -14,7 +14,7 @@
 use super::{meets, spare_capabilities};
 use crate::geo::FlatProjection;
 use proto::record::positions::cell::{Candidate, Demand};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus};
 use proto::{BookingId, MonoMs, Point};
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,12 +99,13 @@ impl Board {
     /// Returns how many other bookings than `booking` wait within `radius_m` of `center`, at most
     /// `max`.
     ///
-    /// Only those count that any car for this `need` could serve too. All others together count as
+    /// Only those count that any car for these `requirements` could serve too. All others together count as
     /// one, because they may still claim the same driver.
     pub fn waiting_near(
         &self,
-        (center, radius_m): (Point, u32),
-        need: Need,
+        center: Point,
+        radius_m: u32,
+        requirements: Requirements,
         booking: Option<BookingId>,
         max: usize,
         now: MonoMs,
@@ -112,7 +113,8 @@ impl Board {
         let flat = FlatProjection::around(center);
         let is_near = |other: &&Demand| flat.distance_within(other.pickup, radius_m).is_some();
         let is_rival = |other: &&Demand| {
-            other.need.kind == need.kind && need.capabilities.cover(other.need.capabilities)
+            other.requirements.kind == requirements.kind
+                && requirements.capabilities.cover(other.requirements.capabilities)
         };
         let others = || self.waiting(now).filter(|other| Some(other.booking) != booking);
         let rivals = others().filter(is_rival).filter(is_near);
@@ -142,9 +144,10 @@ impl Board {
         let flat = FlatProjection::around(car.point);
         let mut woken: Vec<(bool, i64, BookingId, u32, u8)> = self
             .unexpired(now)
-            .filter(|post| meets(availability, &post.demand.need))
+            .filter(|post| meets(availability, &post.demand.requirements))
             .filter_map(|post| {
-                let Demand { booking, pickup, radius_m, need, priority_ms, .. } = post.demand;
+                let Demand { booking, pickup, radius_m, requirements, priority_ms, .. } =
+                    post.demand;
                 let inaccuracy_m = u32::from(car.inaccuracy_m);
                 let distance_m = flat
                     .distance_within(pickup, radius_m.checked_sub(inaccuracy_m)?)?
@@ -152,7 +155,7 @@ impl Board {
                 let eta_ms = eta_ms(distance_m);
                 let is_too_far = eta_ms + now.since(post.posted_at) > post.demand.reach_ms;
                 let cost_ms = i64::try_from(eta_ms).unwrap_or(i64::MAX).saturating_sub(priority_ms);
-                let spare = spare_capabilities(availability, &need);
+                let spare = spare_capabilities(availability, &requirements);
                 Some((is_too_far, cost_ms, booking, distance_m, spare))
             })
             .collect();

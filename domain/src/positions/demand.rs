@@ -57,7 +57,8 @@ impl DemandCounts {
 
     /// Returns the weighted number of such bookings in the last [`WINDOW_MS`].
     pub fn count_rivals(&self, rivals: &Rivals, now: MonoMs) -> u32 {
-        let (mut elsewhere, mut neighbours) = (0, 0);
+        let mut elsewhere = 0;
+        let mut neighbours = 0;
         for ((area, _), window) in self.windows.iter().filter(|((_, of), _)| *of == rivals.kind) {
             match rivals.flat.distance_within(window.center, rivals.radius_m) {
                 _ if Some(*area) == rivals.own_area => neighbours += window.sum(now),

@@ -1,27 +1,19 @@
-//! The supply of one ring key: drivers by r8 cell.
+//! The in-memory index of the drivers in one *ring key*, which is the large H3 cell that the hash ring assigns to a node. Drivers are grouped in *buckets*, one for each H3 cell of resolution 8 (r8). A *ping* is a position update from a phone, and its *fix* is the GPS reading in it.
 //!
 //! A ping costs one lookup by driver and, nearly always, one multiplication that shows that the
-//! driver is still in the same cell. Then only the position and the time of receipt change. H3 is
-//! called when the point is not certainly inside a cell known here ([`CellShape`]), for about one
-//! ping in thirty. Among pings that arrive within [`REORDER_WINDOW_MS`], the one with the newest phone
-//! time is the last. [`quality::keep`] decides whether its fix replaces the known one.
+//! driver is still in the same cell. Then only the position and the time of receipt change. H3 is called only when that quick test ([`CellShape`]) fails for all known cells, for about one ping in thirty. Among pings that arrive within [`REORDER_WINDOW_MS`], the newest phone timestamp wins. [`quality::keep`] decides whether its fix replaces the known one.
 //!
-//! A driver is in exactly one bucket. A driver that has moved to another ring key, or is not
-//! registered, stays as a *ghost* until the sweep. A search never returns a ghost. It keeps the
-//! phone time, so that a late ping from before the move does not add the driver a second time.
+//! A driver is in exactly one bucket. A driver who has moved to another ring key, or is not registered, leaves a tombstone until [`Supply::expire`] removes it. Searches skip tombstones. The tombstone keeps the phone's last timestamp, so that a late ping from before the move does not add the driver again.
 //!
 //! Freshness depends on the time of receipt on this node's monotonic clock. A phone's clock only
 //! orders that phone's own positions, and only for a few seconds, because it may be corrected at
 //! any time. A position that is not newer does not move the driver, but it proves that the driver
 //! is there: a parked phone repeats its last position.
 //!
-//! A search returns a driver only if their availability is known. That is what
-//! the driver's partition reports: see `availability.rs`. The search is in `search.rs`, that
-//! for shared rides in `sharing.rs`, and the counts per r7 cell are in `areas.rs`. `silent.rs`
-//! has what becomes of phones that fall silent, and of those that return.
+//! A search returns a driver only after the driver's partition has reported their availability: see `availability.rs`. The search is in `search.rs`, the search for shared rides in `sharing.rs`, and the counts per r7 cell are in `areas.rs`. `silent.rs` handles phones that stop sending pings, and later resume.
 //!
 //! # Memory
-//! An entry takes 64 bytes and 12 beside it. The sweep's heap takes 16, the bucket 4, and the map by
+//! An entry takes 64 bytes, and 12 more in parallel vectors. The expiry heap takes 16, the bucket 4, and the map by
 //! driver 19 to 37. That is some 125 bytes a driver, and up to 231 just after the vectors have
 //! doubled. A test checks the sum. An accepted ride adds 20 to 39 bytes.
 //!
@@ -63,24 +55,22 @@ pub use sharing::{SHAREABLE_CARS_MAX, best_first};
 use availability::IndexedAvailability;
 use silent::SilentCars;
 
-/// Maximum number of drivers and ghosts in one ring key. It allows 3,600 for each of the 36 square
+/// Maximum number of drivers and tombstones in one index. It allows 3,600 for each of the 36 square
 /// kilometres of an r6 cell, more than its streets hold. At 190 bytes each they take 25 MB, which
 /// also bounds the memory that invented ids can take.
 pub const DRIVERS_MAX: usize = 131_072;
 
-/// The bucket number of a ghost.
+/// The bucket number of a tombstone.
 const NO_BUCKET: u16 = u16::MAX;
 
-/// A phone's times order its positions if they arrive within this time, in milliseconds. If an
-/// older time arrives later than that, the phone's clock was changed.
+/// Pings that arrive within this time of each other are ordered by the phone's timestamps, in milliseconds. If an older timestamp arrives later than that, we assume that the phone's clock was changed.
 pub const REORDER_WINDOW_MS: u64 = 3_000;
 
-/// The position of a tracker app stays fresh for at least this long, in milliseconds. The app sends one every
+/// The minimum time for which searches use a position from a GPS tracker app, in milliseconds. Such an app sends a position every
 /// 5 s, and a locked phone may delay several.
 pub const TRACKER_FRESH_MS: u64 = 30_000;
 
-/// This [`Entry::reorder_ms`] marks the ping of a tracker app. No next ping then counts as late, which
-/// is right because such an app sends one at a time, seconds apart.
+/// A sentinel in [`Entry::reorder_ms`]: the last ping came from a GPS tracker app. The next ping then never counts as reordered, which is right because such an app sends its pings one at a time, seconds apart.
 const FROM_TRACKER: u16 = u16::MAX;
 
 /// Below this speed, the heading of a phone is mostly noise, in centimetres a second: 10 km/h.
@@ -96,23 +86,23 @@ pub enum PingOutcome {
         /// The driver's availability is unknown, and the caller should request it from the driver's
         /// partition now. Until it arrives, no search returns the driver. This is true at most once
         /// every [`RETRY_AFTER_MS`]. [`Supply::drivers_to_verify`] repeats the request.
-        request: bool,
+        needs_availability: bool,
     },
-    /// The known position stays, because the ping is late, or its fix is older or coarse.
+    /// The stored position is kept, because the ping arrived out of order, or its GPS fix is older or inaccurate.
     Stale {
-        /// The driver is here, and their time of receipt was refreshed.
-        heard: bool,
+        /// True if the driver is in this index, so that their last-seen time was refreshed.
+        refreshed: bool,
     },
     /// There is no room for another driver. Nothing changed.
     Full,
 }
 
-/// Counters since the start.
+/// Counters since the index was created.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Pings that became a driver's newest position here.
     pub applied: u64,
-    /// Pings after which the known position stayed.
+    /// Pings whose position was ignored as outdated or inaccurate.
     pub stale: u64,
     /// Pings refused because the index was full.
     pub full: u64,
@@ -120,7 +110,7 @@ pub struct Counts {
     pub located: u64,
     /// Writes to a bucket: a driver was added, removed or changed cells.
     pub bucket_writes: u64,
-    /// Drivers removed by the sweep.
+    /// Drivers removed by [`Supply::expire`].
     pub expired: u64,
     /// Number of searches.
     pub searches: u64,
@@ -128,18 +118,20 @@ pub struct Counts {
     pub cells_touched: u64,
 }
 
-/// Aligned to a cache line of the processor, so that one cache miss loads all of it.
+/// One driver's position and availability. It is aligned to a cache line, so that one cache miss loads the whole entry.
 #[derive(Debug, Clone, Copy)]
 #[repr(align(64))]
 struct Entry {
     driver: DriverId,
     point: Point,
-    /// The phone's time of the last ping.
+    /// The timestamp of the last ping, by the phone's clock.
     at: WallMs,
+    /// When this node last received a ping of the driver.
     seen: MonoMs,
+    /// `None` until the driver's partition has reported their availability.
     known: Option<IndexedAvailability>,
     quality: Quality,
-    /// The time from the receipt of that ping to `seen`, in milliseconds, or [`FROM_TRACKER`].
+    /// How long before `seen` the last in-order ping arrived, in milliseconds, or [`FROM_TRACKER`]. Out-of-order pings advance `seen`, and so raise this above 0.
     reorder_ms: u16,
     /// Index in `buckets`, or [`NO_BUCKET`].
     bucket: u16,
@@ -154,27 +146,25 @@ struct Bucket {
     cell: CellIndex,
     shape: CellShape,
     slots: Vec<u32>,
-    /// Index in `areas` of the r7 parent.
+    /// Index in `areas` of this cell's parent at H3 resolution 7.
     area: u32,
-    /// Applied pings and weighted searches of this cell since [`Supply::take_load`].
+    /// The work in this cell since the last [`Supply::take_load`], as a weighted sum of pings and searches.
     load: u64,
 }
 
-/// The drivers of one ring key. See the module's text.
+/// The position index for the drivers in one ring key, which is a large H3 cell that the hash ring assigns to a node.
 #[derive(Debug)]
 pub struct Supply {
-    /// How long an availability is valid before it is requested again, in milliseconds.
+    /// How long a driver's availability is cached before it is requested again from their partition, in milliseconds.
     verify_ms: u64,
     /// See [`Supply::keep_courses`].
     keeps_courses: bool,
-    /// The hash needs no secret. Ids are hashes themselves, and a client that invents ids fills one
-    /// ring key at most. No code iterates over the map.
+    /// Each driver's index in `entries`. An unkeyed hash is safe here: ids are hashes themselves, and a client that invents ids fills one ring key at most. No code iterates over the map, so its order cannot break determinism.
     slot_of: FxHashMap<DriverId, u32>,
     entries: Vec<Entry>,
-    /// Start of each driver's waiting time, in seconds since 1970. It is outside the entries, which
-    /// fill their cache line, because few searches read it.
+    /// When each driver became idle, in seconds since 1970. Few searches read this, so it is kept outside `Entry`, whose cache line is full.
     idle_since_s: Vec<u32>,
-    /// When the driver became idle, or the time of the driver's last advice if that is later.
+    /// When each driver became idle or was last advised to move, whichever is later.
     rests_since_s: Vec<u32>,
     /// The earliest time of the next request for each driver's availability.
     request_at: Vec<MonoMs>,
@@ -184,31 +174,30 @@ pub struct Supply {
     bucket_of: BTreeMap<CellIndex, u16>,
     buckets: Vec<Bucket>,
     areas: Vec<Area>,
-    /// One item for each slot in use: the slot, and a time of receipt that may be outdated.
+    /// The expiry heap. It holds each entry's last-seen time, which is updated lazily, when the item reaches the top.
     by_seen: BinaryHeap<Reverse<(MonoMs, u32)>>,
-    /// Where drivers with a ride are going, by slot. It is outside the entries, which fill their
-    /// cache line. No code iterates over the map.
+    /// Where drivers with a ride are going, by slot. This is kept outside `Entry`, whose cache line is full. No code iterates over the map.
     stops: FxHashMap<u32, NextStop>,
     /// The itineraries of cars that have room for a further booking, by slot. No code iterates over the
     /// map.
     itineraries: FxHashMap<u32, Itinerary>,
     /// The r7 cell and the vehicle type of drivers who went off duty.
-    left: Recent<DriverId, (CellIndex, VehicleType)>,
-    /// Drivers with a ride whom the sweep has removed.
+    went_off_duty: Recent<DriverId, (CellIndex, VehicleType)>,
+    /// Drivers who are on a ride, but whose entries expired because their phones stopped sending pings.
     silent: SilentCars,
-    /// The slots of drivers who have sent a ping after a silence, since [`Supply::take_returned`].
+    /// The slots of drivers whose phones have resumed sending pings since the last [`Supply::take_returned`].
     returned: BTreeSet<u32>,
-    /// The vehicle types that were seen here, the built-in ones first. A driver's entry has the place of theirs.
+    /// The vehicle types that were seen here, the built-in ones first. An entry stores its type as an index into this list.
     kinds: Vec<VehicleType>,
     /// The slot that [`Supply::drivers_to_verify`] checks next.
     verify_cursor: usize,
-    /// Number of drivers, without ghosts.
+    /// Number of drivers, without tombstones.
     len: usize,
     counts: Counts,
 }
 
 impl Supply {
-    /// Returns an empty supply, in which an availability is valid for at most `verify_ms`.
+    /// Returns an empty index, which caches each driver's availability for at most `verify_ms`.
     pub fn new(verify_ms: u64) -> Self {
         Self {
             verify_ms,
@@ -225,7 +214,7 @@ impl Supply {
             by_seen: BinaryHeap::new(),
             stops: FxHashMap::default(),
             itineraries: FxHashMap::default(),
-            left: Recent::default(),
+            went_off_duty: Recent::default(),
             silent: SilentCars::default(),
             returned: BTreeSet::new(),
             kinds: VehicleType::BUILT_IN.to_vec(),
@@ -235,18 +224,17 @@ impl Supply {
         }
     }
 
-    /// Keeps the courses of moving cars from now on, and returns them with their positions. Call it
-    /// at feature level 2, because a node of release 0.1.0 cannot read such a response.
+    /// From now on, stores the heading of each moving car and returns it with the position. Call this only once the cluster has reached feature level 2, because a node of release 0.1.0 cannot decode such a response.
     pub const fn keep_courses(&mut self) {
         self.keeps_courses = true;
     }
 
-    /// Applies a ping from a cell of this ring key, received at `now`.
+    /// Applies a position update that was received at `now`. The position must lie in this index's area.
     pub fn ping(&mut self, ping: &Ping, now: MonoMs) -> PingOutcome {
         self.apply_ping_to_slot(self.slot_of.get(&ping.driver).copied(), ping, now)
     }
 
-    /// Applies the ping of a driver whose slot has been looked up. `None` if the driver has none.
+    /// Applies a ping. `slot` is the driver's index in `entries`, or `None` for a new driver.
     fn apply_ping_to_slot(&mut self, slot: Option<u32>, ping: &Ping, now: MonoMs) -> PingOutcome {
         match self.try_update_in_place(slot, ping, now) {
             Some(outcome) => outcome,
@@ -257,8 +245,7 @@ impl Supply {
         }
     }
 
-    /// Returns the cell of a point. H3 computes it only if no known cell certainly contains the
-    /// point.
+    /// Returns the cell of a point. It first tries a quick test against the known cells, and falls back to H3.
     fn cell_containing(&mut self, point: Point) -> CellIndex {
         let known = self.buckets.iter().find(|bucket| bucket.shape.certainly_contains(point));
         if let Some(bucket) = known {
@@ -268,9 +255,7 @@ impl Supply {
         cell_of(point)
     }
 
-    /// Removes a driver that is not registered, or that another ring key has seen at the later
-    /// phone time `at`. Returns false if the driver is not here, or has a newer position here. Only
-    /// a ping that is not older adds the driver again.
+    /// Removes a driver who is unregistered, or who moved to another index's area at phone time `at`. A tombstone keeps older pings from adding the driver again. Returns false if the driver is absent, or has a newer position here.
     pub fn forget(&mut self, driver: DriverId, at: Option<WallMs>) -> bool {
         self.silent.remove(driver);
         let Some(slot) = self.slot_of.get(&driver).copied() else { return false };
@@ -279,10 +264,10 @@ impl Supply {
             return false;
         }
         entry.at = entry.at.max(at.unwrap_or_default());
-        self.make_ghost(slot)
+        self.make_tombstone(slot)
     }
 
-    /// Notes a ping that went to another ring key, with a fix that does not replace the one here.
+    /// Handles a ping from another index's area, whose GPS fix is too old or inaccurate to move the driver there. The ping still shows that the driver is online.
     pub fn ping_elsewhere(&mut self, sighting: &Sighting, now: MonoMs) {
         let Some(slot) = self.slot_of.get(&sighting.driver).copied() else { return };
         let entry = &self.entries[slot as usize];
@@ -292,20 +277,19 @@ impl Supply {
     }
 
     /// Removes drivers without a ping for more than `older_than_ms`, the longest silent first, and
-    /// returns them. Checks at most `max` entries, and none if none is due. A free driver counts as
-    /// one who went off duty, because an app may end without a message.
+    /// returns them. Checks at most `max` entries. A removed driver who was free counts as having gone off duty, because an app may be closed without notice.
     pub fn expire(&mut self, now: MonoMs, older_than_ms: u64, max: usize) -> Vec<DriverId> {
-        self.left.expire(now);
+        self.went_off_duty.expire(now);
         self.silent.expire(now);
         let mut gone = Vec::new();
         for _ in 0..max {
             let Some(mut oldest) = self.by_seen.peek_mut() else { break };
-            let Reverse((seen_once, slot)) = *oldest;
-            if now.since(seen_once) <= older_than_ms {
+            let Reverse((seen_in_heap, slot)) = *oldest;
+            if now.since(seen_in_heap) <= older_than_ms {
                 break;
             }
             let Entry { driver, seen, known, bucket, .. } = self.entries[slot as usize];
-            if seen > seen_once {
+            if seen > seen_in_heap {
                 *oldest = Reverse((seen, slot)); // a newer ping came: back into the heap
                 continue;
             }
@@ -313,13 +297,17 @@ impl Supply {
             if let Some(stop) = self.stops.get(&slot) {
                 self.silent.insert(self.entries[slot as usize], *stop);
             }
-            if self.make_ghost(slot) {
+            if self.make_tombstone(slot) {
                 self.counts.expired += 1;
                 gone.push(driver);
                 if let Some(known) = known.filter(|known| known.status == DriverStatus::Free) {
                     let area = self.buckets[bucket as usize].area;
                     let cell = self.areas[area as usize].cell;
-                    self.left.put(driver, (cell, self.kinds[usize::from(known.kind)]), now);
+                    self.went_off_duty.put(
+                        driver,
+                        (cell, self.kinds[usize::from(known.kind)]),
+                        now,
+                    );
                 }
             }
             self.slot_of.remove(&driver);
@@ -334,14 +322,13 @@ impl Supply {
         (entry.bucket != NO_BUCKET).then(|| entry.last_position())
     }
 
-    /// Returns true if a driver is here, with a position that a search with this `fresh_ms` would use.
+    /// Returns true if a driver's position in this index is recent enough for a search with this `fresh_ms`.
     pub fn is_fresh(&self, driver: DriverId, now: MonoMs, fresh_ms: u64) -> bool {
         let entry = self.slot_of.get(&driver).map(|slot| &self.entries[*slot as usize]);
         entry.is_some_and(|entry| entry.bucket != NO_BUCKET && entry.is_fresh(now, fresh_ms))
     }
 
-    /// Returns the newest positions of drivers with a ping within `fresh_ms`, as pings for another
-    /// owner. Each comes with the time at which its phone was last heard.
+    /// Returns the newest positions of drivers with a ping within `fresh_ms`, as pings that another node can replay to take over this index. Each ping comes with the driver's last-seen time.
     pub fn positions(&self, now: MonoMs, fresh_ms: u64) -> Vec<(Ping, MonoMs)> {
         let here = self.buckets.iter().flat_map(|bucket| &bucket.slots);
         let fresh = here
@@ -355,12 +342,12 @@ impl Supply {
         self.len
     }
 
-    /// Returns true if there is no driver, not even a silent one with a ride.
+    /// Returns true if the index has no drivers. A driver on a ride still counts after their phone has stopped sending pings.
     pub fn is_empty(&self) -> bool {
         self.len == 0 && self.silent.is_empty()
     }
 
-    /// Returns the counters since the start.
+    /// Returns the counters since the index was created.
     pub fn counts(&self) -> Counts {
         self.counts
     }
@@ -376,29 +363,29 @@ impl Supply {
         let slot = slot?;
         let entry = &self.entries[slot as usize];
         let here = entry.bucket != NO_BUCKET;
-        // A ghost's cell may be merged into this ring key before the driver's next ping. Then the
-        // old owner returns the driver with the same ping that made the ghost.
-        let stale = match here {
-            false => ping.at < entry.at,
-            true => ping.at <= entry.at && entry.ping_age_ms(now) < REORDER_WINDOW_MS,
+        // A tombstone accepts a ping with an equal timestamp. The cell that the driver moved to may be merged into this index, and its old owner then hands over the very ping that caused the tombstone.
+        let stale = if here {
+            ping.at <= entry.at && entry.ping_age_ms(now) < REORDER_WINDOW_MS
+        } else {
+            ping.at < entry.at
         };
         if stale {
             self.counts.stale += 1;
             if here {
                 self.refresh_last_seen(slot, now);
             }
-            return Some(PingOutcome::Stale { heard: here });
+            return Some(PingOutcome::Stale { refreshed: here });
         }
         let bucket = entry.bucket;
         if here && self.try_keep_fix(slot, &ping.sighting(), ping.from_tracker, now) {
             self.counts.stale += 1;
-            return Some(PingOutcome::Stale { heard: true });
+            return Some(PingOutcome::Stale { refreshed: true });
         }
-        let bucket = self.buckets.get(bucket as usize)?; // a ghost has none
+        let bucket = self.buckets.get(bucket as usize)?; // a tombstone has none
         bucket.shape.certainly_contains(ping.point).then(|| self.update_in_place(slot, ping, now))
     }
 
-    /// Applies a newer ping if the known fix stays. Returns false, and changes nothing, if it does not.
+    /// If a newer ping has a worse fix than the stored one, records the ping's time, keeps the stored fix and returns true. Otherwise changes nothing.
     fn try_keep_fix(&mut self, slot: u32, new: &Sighting, from_tracker: bool, now: MonoMs) -> bool {
         let Entry { at, quality, .. } = self.entries[slot as usize];
         let Some(kept) = quality::keep(quality, new.quality, new.at.since(at)) else {
@@ -409,13 +396,13 @@ impl Supply {
         true
     }
 
-    /// Replaces the fix of a driver whose time of receipt is up to date. Returns true if the
-    /// availability is missing and a request is due, at most once every [`RETRY_AFTER_MS`].
+    /// Stores a ping's GPS fix. The caller must have updated `seen`. Returns true if the caller should request the driver's missing availability, which happens at most once every [`RETRY_AFTER_MS`].
     fn replace_fix(&mut self, slot: u32, ping: &Ping) -> bool {
-        let (entry, request_at) =
-            (&mut self.entries[slot as usize], &mut self.request_at[slot as usize]);
+        let entry = &mut self.entries[slot as usize];
+        let request_at = &mut self.request_at[slot as usize];
         if is_coarse(entry.quality.accuracy_m) && !is_coarse(ping.accuracy_m) {
-            *request_at = entry.seen; // the driver's partition defends a good fix against other cells
+            // Tell the driver's partition of the accurate fix now, so that an inaccurate ping in another cell does not move the driver there.
+            *request_at = entry.seen;
         }
         entry.point = ping.point;
         let has_course = self.keeps_courses && ping.speed_cms >= MOVING_MIN_CMS;
@@ -430,7 +417,7 @@ impl Supply {
         is_due
     }
 
-    /// Refreshes the time of receipt of a driver, and keeps the position.
+    /// Refreshes a driver's last-seen time, and keeps the position.
     fn refresh_last_seen(&mut self, slot: u32, now: MonoMs) {
         self.note_return(slot, now);
         let entry = &mut self.entries[slot as usize];
@@ -448,10 +435,10 @@ impl Supply {
     /// Applies a newer ping of a driver that stays in the same bucket.
     fn update_in_place(&mut self, slot: u32, ping: &Ping, now: MonoMs) -> PingOutcome {
         self.refresh_last_seen(slot, now);
-        PingOutcome::Applied { moved: false, request: self.replace_fix(slot, ping) }
+        PingOutcome::Applied { moved: false, needs_availability: self.replace_fix(slot, ping) }
     }
 
-    /// Moves the driver of a ping that is not stale into the bucket of `cell`.
+    /// Applies a newer ping, and moves its driver into the bucket of `cell`.
     fn move_to_cell(
         &mut self,
         slot: Option<u32>,
@@ -474,19 +461,21 @@ impl Supply {
         let now = now.max(entry.seen);
         entry.seen = now;
         if old_bucket == NO_BUCKET {
-            self.request_at[slot as usize] = now; // the driver's partition needs the new cell at once
+            // The driver's partition needs the new cell at once.
+            self.request_at[slot as usize] = now;
             self.len += 1;
         }
         self.enter_bucket(slot, bucket);
         self.buckets[bucket as usize].load += 1;
-        PingOutcome::Applied { moved: true, request: self.replace_fix(slot, ping) }
+        PingOutcome::Applied { moved: true, needs_availability: self.replace_fix(slot, ping) }
     }
 
-    /// Returns a slot for a new driver, as a ghost. `None` if there is no room.
+    /// Allocates an entry for a new driver, and returns its slot. The entry is a tombstone until it enters a bucket. `None` if the index is full.
     fn allocate_slot(&mut self, ping: &Ping, now: MonoMs) -> Option<u32> {
         let Ping { driver, point, at, .. } = *ping;
         let bucket = NO_BUCKET;
-        let (place, half_heading) = ([0; 3], 0);
+        let place = [0; 3];
+        let half_heading = 0;
         let known = None;
         let quality = ping.quality();
         let entry = Entry {
@@ -519,8 +508,8 @@ impl Supply {
         Some(slot)
     }
 
-    /// Turns the driver in `slot` into a ghost. Returns false if it was one.
-    fn make_ghost(&mut self, slot: u32) -> bool {
+    /// Turns the driver in `slot` into a tombstone. Returns false if the entry was already a tombstone.
+    fn make_tombstone(&mut self, slot: u32) -> bool {
         if self.entries[slot as usize].bucket == NO_BUCKET {
             return false;
         }
@@ -556,7 +545,7 @@ impl Supply {
 
     fn leave_bucket(&mut self, slot: u32) {
         let entry @ Entry { bucket, known, seen, .. } = self.entries[slot as usize];
-        let Some(bucket) = self.buckets.get_mut(bucket as usize) else { return }; // a ghost
+        let Some(bucket) = self.buckets.get_mut(bucket as usize) else { return }; // a tombstone
         if let Some(known) = known {
             self.areas[bucket.area as usize].remove_driver(known, seen);
         }
@@ -582,8 +571,8 @@ impl Entry {
     }
 
     fn course(&self) -> Option<Course> {
-        let (heading_deg, accuracy_m) =
-            (u16::from(self.half_heading) * 2 % 360, self.quality.accuracy_m);
+        let heading_deg = u16::from(self.half_heading) * 2 % 360;
+        let accuracy_m = self.quality.accuracy_m;
         (self.half_heading > 0 && !is_coarse(accuracy_m))
             .then_some(Course { heading_deg, accuracy_m })
     }
@@ -597,13 +586,14 @@ impl Entry {
         self.reorder_ms == FROM_TRACKER
     }
 
-    /// Returns the time since the last ping was received, in milliseconds. Late pings do not count.
+    /// Returns the time since the last ping was received, in milliseconds. Out-of-order pings are ignored.
     fn ping_age_ms(&self, now: MonoMs) -> u64 {
         now.since(self.seen) + u64::from(self.reorder_ms)
     }
 
     fn set_last_ping(&mut self, at: WallMs, quality: Quality, from_tracker: bool) {
-        (self.at, self.quality) = (at, quality);
+        self.at = at;
+        self.quality = quality;
         self.reorder_ms = if from_tracker { FROM_TRACKER } else { 0 };
     }
 
@@ -620,8 +610,7 @@ impl Entry {
         }
     }
 
-    /// Returns the pings from which another replica builds this entry: one with the fix, and a coarse
-    /// one if the fix is being held against such pings.
+    /// Returns the pings from which another replica can rebuild this entry. The first has the stored fix. If inaccurate fixes have been ignored since, a second ping stands for them.
     fn as_pings(&self) -> impl Iterator<Item = Ping> {
         let Self { driver, point, at, quality: Quality { age_ms, accuracy_m, held_ms }, .. } =
             *self;
@@ -640,7 +629,7 @@ impl Entry {
     }
 }
 
-/// Converts an index of one of the vectors above. None is longer than [`DRIVERS_MAX`].
+/// Narrows a vector index to `u32`. The vectors of [`Supply`] have at most [`DRIVERS_MAX`] items.
 fn index(position: usize) -> u32 {
     u32::try_from(position).expect("bounded by DRIVERS_MAX")
 }

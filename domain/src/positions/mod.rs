@@ -10,9 +10,9 @@
 //! * [`demand`]: recent bookings by area. [`recent`]: riders and drivers of the last five minutes.
 
 use proto::record::matching::explain::Filter;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::DriverAvailability;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 
 pub mod board;
 pub mod demand;
@@ -21,25 +21,30 @@ pub mod quality;
 pub mod recent;
 pub mod validate;
 
-/// Returns true if a driver with this availability can serve `need`, busy or not. The driver works
+/// Returns true if a driver with this availability can serve `requirements`, busy or not. The driver works
 /// in the city of the booking, and their vehicle has one of the accepted types.
-pub fn meets(availability: &DriverAvailability, need: &Need) -> bool {
-    unmet_requirement(availability, need).is_none()
+pub fn meets(availability: &DriverAvailability, requirements: &Requirements) -> bool {
+    unmet_requirement(availability, requirements).is_none()
 }
 
-/// Returns what a driver with this availability lacks for `need`, if anything.
-pub fn unmet_requirement(availability: &DriverAvailability, need: &Need) -> Option<Filter> {
-    let room = match need.company {
-        Company::Alone | Company::Riders => availability.seats,
-        Company::Goods => availability.boxes,
+/// Returns what a driver with this availability lacks for `requirements`, if anything.
+pub fn unmet_requirement(
+    availability: &DriverAvailability,
+    requirements: &Requirements,
+) -> Option<Filter> {
+    let room = match requirements.sharing {
+        SharingMode::Private | SharingMode::Riders => availability.seats,
+        SharingMode::Goods => availability.boxes,
     };
-    if availability.city != need.city {
+    if availability.city != requirements.city {
         Some(Filter::City)
-    } else if availability.kind != need.kind && !need.also.contains(availability.kind) {
+    } else if availability.kind != requirements.kind
+        && !requirements.also.contains(availability.kind)
+    {
         Some(Filter::Vehicle)
-    } else if !availability.capabilities.cover(need.capabilities) {
+    } else if !availability.capabilities.cover(requirements.capabilities) {
         Some(Filter::Capability)
-    } else if room < need.seats {
+    } else if room < requirements.seats {
         Some(Filter::Seats)
     } else {
         None
@@ -48,7 +53,7 @@ pub fn unmet_requirement(availability: &DriverAvailability, need: &Need) -> Opti
 
 /// Returns how many of a driver's capabilities a booking does not need. A vehicle of another type
 /// than the requested one counts as one more. So it stays free for its own riders if it can.
-pub fn spare_capabilities(availability: &DriverAvailability, need: &Need) -> u8 {
-    let spare = (availability.capabilities.0 & !need.capabilities.0).count_ones();
-    u8::try_from(spare + u32::from(availability.kind != need.kind)).unwrap_or(u8::MAX)
+pub fn spare_capabilities(availability: &DriverAvailability, requirements: &Requirements) -> u8 {
+    let spare = (availability.capabilities.0 & !requirements.capabilities.0).count_ones();
+    u8::try_from(spare + u32::from(availability.kind != requirements.kind)).unwrap_or(u8::MAX)
 }

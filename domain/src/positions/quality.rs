@@ -16,9 +16,10 @@ pub const GOOD_FIX_HOLD_MS: u16 = 60_000;
 pub fn keep(known: Quality, new: Quality, elapsed_ms: u64) -> Option<Quality> {
     let age_ms = known.age_ms.saturating_add(elapsed_ms.try_into().unwrap_or(u32::MAX));
     let is_worse = is_coarse(new.accuracy_m) && !is_coarse(known.accuracy_m);
-    let held_ms = match is_worse {
-        true => known.held_ms.saturating_add(elapsed_ms.try_into().unwrap_or(u16::MAX)),
-        false => 0,
+    let held_ms = if is_worse {
+        known.held_ms.saturating_add(elapsed_ms.try_into().unwrap_or(u16::MAX))
+    } else {
+        0
     };
     let stays = new.age_ms > age_ms || is_worse && held_ms < GOOD_FIX_HOLD_MS;
     stays.then_some(Quality { age_ms, held_ms, ..known })

@@ -75,14 +75,13 @@ impl RecentRiders {
     /// Counts the rider of a waiting booking with its pickup in this area, for [`WINDOW_MS`] from now.
     /// Of several bookings, the newest one counts.
     pub fn record_booking(&mut self, demand: &Demand, area: CellIndex, now: MonoMs) {
-        let Demand { booking, need, age_ms, .. } = *demand;
+        let Demand { booking, requirements, age_ms, .. } = *demand;
         let booked_at = MonoMs(now.0.saturating_sub(age_ms.into()));
-        let counts = |(_, known): &(MonoMs, Rider)| match known.booking == booking {
-            true => !known.found,
-            false => known.booked_at <= booked_at,
+        let counts = |(_, known): &(MonoMs, Rider)| {
+            if known.booking == booking { !known.found } else { known.booked_at <= booked_at }
         };
         if self.entries.get(&booking.slot()).is_none_or(counts) {
-            let rider = Rider { area, kind: need.kind, found: false, booking, booked_at };
+            let rider = Rider { area, kind: requirements.kind, found: false, booking, booked_at };
             self.put(booking.slot(), rider, now);
         }
     }
@@ -100,7 +99,7 @@ impl RecentRiders {
 mod tests {
     use super::*;
     use crate::geo::cell_of;
-    use proto::record::rides::booking::Need;
+    use proto::record::rides::booking::Requirements;
     use proto::{Point, WallMs};
 
     fn pickup() -> Point {
@@ -113,7 +112,11 @@ mod tests {
 
     fn demand(slot: u16, number: u64, age_ms: u32) -> Demand {
         let booking = BookingId::generate(Slot(slot), WallMs(1), number);
-        Demand { need: Need::seat(VehicleType::SUV), age_ms, ..samples::demand(booking, pickup()) }
+        Demand {
+            requirements: Requirements::seat(VehicleType::SUV),
+            age_ms,
+            ..samples::demand(booking, pickup())
+        }
     }
 
     fn counts(riders: &RecentRiders, now: u64) -> (usize, usize) {

@@ -61,13 +61,15 @@ pub fn decide(trip: &Trip, bill: Bill, left_minor: u64) -> Decision {
 fn compare_with_quote(trip: &Trip, bill: Bill) -> (Action, Option<ReviewReason>) {
     let Bill::Ride { fare, measured_minor, distance_m, assumed_m, .. } = bill else {
         // The rider may have waited at the right door while the car stood at a wrong pin.
-        return match matches!(bill, Bill::NoShow { .. }) && trip.pickup.is_approximate {
-            true => (Action::ChargeAfterNotice, Some(ReviewReason::Unproven)),
-            false => (Action::ChargeNow, None),
+        return if matches!(bill, Bill::NoShow { .. }) && trip.pickup.is_approximate {
+            (Action::ChargeAfterNotice, Some(ReviewReason::Unproven))
+        } else {
+            (Action::ChargeNow, None)
         };
     };
     let quote = trip.quote.baseline();
-    let (billed_minor, driven_m) = (fare.total_minor - fare.tip_minor, distance_m - assumed_m);
+    let billed_minor = fare.total_minor - fare.tip_minor;
+    let driven_m = distance_m - assumed_m;
     let reason = if billed_minor > 2 * quote.price_minor.unwrap_or(measured_minor) {
         ReviewReason::AboveQuote
     } else if trip.top_speed_kmh > 0 && quote.distance_m.is_some_and(|m| driven_m < m.div_ceil(2)) {
@@ -76,9 +78,10 @@ fn compare_with_quote(trip: &Trip, bill: Bill) -> (Action, Option<ReviewReason>)
         let is_low = 2 * fare.price_minor() < measured_minor;
         return (Action::ChargeNow, is_low.then_some(ReviewReason::LowPrice));
     };
-    match billed_minor <= 2 * measured_minor {
-        true => (Action::ChargeAfterNotice, Some(reason)),
-        false => (Action::ReferToOffice, Some(reason)),
+    if billed_minor <= 2 * measured_minor {
+        (Action::ChargeAfterNotice, Some(reason))
+    } else {
+        (Action::ReferToOffice, Some(reason))
     }
 }
 
@@ -105,7 +108,8 @@ pub fn allowance_left(payer: &Rider, tariff: &Tariff, now: WallMs) -> u64 {
 
 /// Counts an amount against a payer's allowance on the UTC day of `now`.
 pub fn use_allowance(payer: &mut Rider, currency: Currency, minor: u64, now: WallMs) {
-    let (used, day) = (&mut payer.allowance_used, now.0 / DAY_MS);
+    let used = &mut payer.allowance_used;
+    let day = now.0 / DAY_MS;
     if used.day != day {
         *used = AllowanceUsed { day, ..AllowanceUsed::default() };
     }

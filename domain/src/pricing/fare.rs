@@ -1,23 +1,19 @@
-//! The price of a ride. It uses integers only. Each line is rounded half up, once, and the lines
-//! add up.
+//! The price of a ride, in integer arithmetic. Each line item is rounded half up once, so the items add up exactly.
 //!
 //! ```text
 //! base + distance + time + pauses   as the tariff has them
 //!      + surge                      the same, times (surge - 1)
 //!      - discount                   of a shared ride, on all of that
-//!      + what is missing to the minimum
+//!      + top-up to the minimum fare
 //!      + waiting at the pickup
 //!      = subtotal;  + tax on it + extras + tip = total
 //! ```
 //!
-//! That is the *measured price*. A *set price* replaces it wherever the ride ends: an agreed or a fixed price, the
-//! reading of a taximeter, or the quote of a shared ride or a delivery. Goods that go back to their sender cost that
-//! twice. A ride that is broken off costs the lower of both prices. The tip is cut to the price of the ride.
+//! That is the *measured price*. Some rides have a *set price* instead, wherever they end: an agreed or fixed price, a taximeter reading, or the quote of a shared ride or delivery. A delivery that returns to its sender costs twice its quote. A ride that is cut short costs the lower of the measured and the set price. The tip is capped at the price of the ride.
 //!
-//! If the prices include the tax, the lines add up to subtotal and tax together.
+//! If the prices include the tax, the line items add up to the subtotal plus the tax.
 //!
-//! A tariff can round the price with its tax to an amount that coins can pay. Subtotal and tax then
-//! follow from that amount. Beside an agreed, fixed or taximeter price, only the waiting is rounded.
+//! A tariff can round the price including tax to an amount that coins can pay. Subtotal and tax are then derived from the rounded amount. With a set price, only the waiting charge is rounded.
 //!
 //! In currencies with three decimals, lines are rounded to ten minor units. Payment services refuse
 //! to charge other amounts. [`chargeable`] does the same to the fixed prices of a tariff.
@@ -25,7 +21,7 @@
 use crate::pricing::measure::{self, End, Measurement, metres};
 use proto::record::Reason;
 use proto::record::pricing::fare::{Bill, Currency, Estimate, Fare, ONE_BP, Quote, Tariff};
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trip::{CODE_ATTEMPTS_MAX, Ending, Trip};
 use proto::record::{Booking, Initiator, TripState};
 
@@ -33,23 +29,21 @@ use proto::record::{Booking, Initiator, TripState};
 const KM_MM: u64 = 1_000_000;
 /// A minute in milliseconds.
 const MINUTE_MS: u64 = 60_000;
-/// Tolerance between odometer and trail in metres, on top of a fifth of the trail.
+/// The odometer may differ from the GPS distance by a fifth plus this many metres.
 const ODOMETER_SLACK_M: u32 = 500;
 /// How late a driver may be before the rider can cancel free of charge, in milliseconds.
 const DRIVER_LATE_MS: u64 = 300_000;
 
-/// Returns the number of minor units of which all amounts in a currency are multiples.
+/// Returns the smallest amount that can be charged in a currency, in minor units.
 pub(crate) const fn rounding_step(currency: Currency) -> u32 {
     if currency.decimals() == 3 { 10 } else { 1 }
 }
 
-/// Returns a tariff whose base, minimum and fixed prices and cancellation fee can be charged. Operators
-/// set prices without a currency, because that comes from the city. The allowance is derived here, so that a later
-/// change of the destination cannot raise it.
+/// Rounds a tariff's fixed amounts so that they can be charged in its currency. Operators set prices without a currency, which comes from the city. The limit from [`daily_allowance_minor`] is also frozen here, so that a later change of the destination cannot raise it.
 pub fn chargeable(tariff: Tariff) -> Tariff {
     let step = rounding_step(tariff.currency);
     let rounded = |minor: u32| minor.saturating_add(step / 2) / step * step;
-    // The least common multiple suits both coins and payment services.
+    // A price must be a multiple of both the tariff's and the currency's rounding step, so use their least common multiple.
     let common_step =
         |minor: u32| (1..=step).map(|n| minor.saturating_mul(n)).find(|it| it.is_multiple_of(step));
     Tariff {
@@ -63,8 +57,7 @@ pub fn chargeable(tariff: Tariff) -> Tariff {
     }
 }
 
-/// Returns the allowance of a tariff. Unless it is set, it is the price of ten minimum fares, or of 30 km in an hour if
-/// that is more. So it suits any currency, and is 60.00 for the default tariff.
+/// Returns the daily limit on automatic charges above the prices that a payer has accepted. It defaults to the greater of ten minimum fares and the fare for a one-hour, 30 km ride (60.00 with the default tariff). Deriving it from fares makes it fit any currency.
 pub fn daily_allowance_minor(tariff: &Tariff) -> u32 {
     tariff.daily_allowance_minor.unwrap_or_else(|| {
         let long_ride_minor = fare(tariff, ONE_BP, 30 * KM_MM, 60 * MINUTE_MS, 0).lines_minor();
@@ -72,10 +65,12 @@ pub fn daily_allowance_minor(tariff: &Tariff) -> u32 {
     })
 }
 
-/// Returns the prices of a ride that has a stop or a detour. A fixed price does not cover that, but
-/// becomes its minimum, or a stop at the corner would be a way around it.
+/// Returns the tariff for a ride with a stop or a detour, to which a fixed price does not apply. The fixed price becomes the minimum fare, because a rider could otherwise avoid it by adding a stop.
 pub fn without_fixed_price(tariff: Tariff) -> Tariff {
-    let fixed = set_price(&tariff, tariff.fixed_minor, 0);
+    // Round the fixed price up to the tariff's step, so that the final fare cannot be rounded down below it.
+    let rounded_up =
+        tariff.round_to_minor.and_then(|step| tariff.fixed_minor.checked_next_multiple_of(step));
+    let fixed = fare_from_total(&tariff, rounded_up.unwrap_or(tariff.fixed_minor), 0);
     let least_minor = if tariff.tax_included { fixed.total_minor } else { fixed.subtotal_minor };
     let minimum_minor = tariff.minimum_minor.max(u32::try_from(least_minor).unwrap_or(u32::MAX));
     Tariff { fixed_minor: 0, minimum_minor, ..tariff }
@@ -94,18 +89,20 @@ pub fn fare(
     moving_ms: u64,
     paused_ms: u64,
 ) -> Fare {
-    fare_with_discount(tariff, (surge_bp, 0), distance_mm, moving_ms, paused_ms)
+    fare_with_discount(tariff, surge_bp, 0, distance_mm, moving_ms, paused_ms)
 }
 
-/// Returns the fare of a ride that goes as its quote expects.
+/// Returns the fare for a quote's estimated distance and duration.
 pub fn quoted_fare(quote: &Quote) -> Fare {
     let Estimate { distance_m, duration_s } = quote.estimate.unwrap_or_default();
-    let (distance_mm, moving_ms) = (u64::from(distance_m) * 1_000, u64::from(duration_s) * 1_000);
+    let distance_mm = u64::from(distance_m) * 1_000;
+    let moving_ms = u64::from(duration_s) * 1_000;
     match quote.set_price_minor() {
-        Some(minor) => set_price(&quote.tariff, minor, moving_ms),
+        Some(minor) => fare_from_total(&quote.tariff, minor, moving_ms),
         None => fare_with_discount(
             &without_fixed_price(quote.tariff),
-            (quote.surge_bp, quote.discount_bp),
+            quote.surge_bp,
+            quote.discount_bp,
             distance_mm,
             moving_ms,
             0,
@@ -113,29 +110,34 @@ pub fn quoted_fare(quote: &Quote) -> Fare {
     }
 }
 
-/// Returns the fare of a fixed, agreed or taximeter price. It always includes the tax.
-fn set_price(tariff: &Tariff, minor: u32, moving_ms: u64) -> Fare {
+/// Breaks a fixed, agreed or taximeter price down into a fare. Such a total includes tax, whatever the tariff says.
+fn fare_from_total(tariff: &Tariff, minor: u32, moving_ms: u64) -> Fare {
     let lines = Fare { agreed_minor: minor.into(), tax_included: true, ..Fare::default() };
-    with_totals(tariff, lines, moving_ms)
+    with_totals(tariff, lines, Some(minor.into()), moving_ms)
 }
 
 fn fare_with_discount(
     tariff: &Tariff,
-    (surge_bp, discount_bp): (u32, u32),
+    surge_bp: u32,
+    discount_bp: u32,
     distance_mm: u64,
     moving_ms: u64,
     paused_ms: u64,
 ) -> Fare {
     let step = u64::from(rounding_step(tariff.currency));
     let base_minor = u64::from(tariff.base_minor);
-    let distance_minor =
-        share(distance_mm, tariff.per_distance_minor, tariff.distance_unit.millimetres(), step);
-    let time_minor = share(moving_ms, tariff.per_minute_minor, MINUTE_MS, step);
-    let paused_minor = share(paused_ms, tariff.per_paused_minute_minor, MINUTE_MS, step);
+    let distance_minor = mul_div_rounded(
+        distance_mm,
+        tariff.per_distance_minor,
+        tariff.distance_unit.millimetres(),
+        step,
+    );
+    let time_minor = mul_div_rounded(moving_ms, tariff.per_minute_minor, MINUTE_MS, step);
+    let paused_minor = mul_div_rounded(paused_ms, tariff.per_paused_minute_minor, MINUTE_MS, step);
     let plain = base_minor + distance_minor + time_minor + paused_minor;
-    let surge_minor = share(plain, surge_bp.saturating_sub(ONE_BP), ONE_BP.into(), step);
-    let discount_minor =
-        share(plain + surge_minor, discount_bp, ONE_BP.into(), step).min(plain + surge_minor);
+    let surge_minor = mul_div_rounded(plain, surge_bp.saturating_sub(ONE_BP), ONE_BP.into(), step);
+    let discount_minor = mul_div_rounded(plain + surge_minor, discount_bp, ONE_BP.into(), step)
+        .min(plain + surge_minor);
     let reduced = plain + surge_minor - discount_minor;
     let lines = Fare {
         base_minor,
@@ -148,29 +150,32 @@ fn fare_with_discount(
         tax_included: tariff.tax_included,
         ..Fare::default()
     };
-    with_totals(tariff, lines, moving_ms)
+    with_totals(tariff, lines, None, moving_ms)
 }
 
-/// Returns a fare with the subtotal, tax, total and platform's share that follow from its lines.
-fn with_totals(tariff: &Tariff, lines: Fare, moving_ms: u64) -> Fare {
+/// Computes a fare's subtotal, tax, total and platform share from its line items. `set_minor` is the price including tax, if it is set (by agreement, for example) instead of measured.
+fn with_totals(tariff: &Tariff, lines: Fare, set_minor: Option<u64>, moving_ms: u64) -> Fare {
     let step = u64::from(rounding_step(tariff.currency));
-    let lines_minor = lines.lines_minor();
-    let added_tax_minor =
-        if lines.tax_included { 0 } else { share(lines_minor, tariff.tax_bp, ONE_BP.into(), step) };
-    let exact_minor = lines_minor + added_tax_minor;
-    let price_minor = match lines.agreed_minor {
-        0 => round_price(tariff, exact_minor),
-        agreed_minor => agreed_minor + round_half_up(tariff, exact_minor - agreed_minor),
+    let added_tax_bp = if lines.tax_included { 0 } else { tariff.tax_bp };
+    let with_tax = |minor| minor + mul_div_rounded(minor, added_tax_bp, ONE_BP.into(), step);
+    let exact_minor = with_tax(lines.lines_minor());
+    let price_minor = match (tariff.round_to_minor, set_minor) {
+        (None, _) => exact_minor,
+        (Some(_), None) => round_price(tariff, exact_minor),
+        (Some(_), Some(set_minor)) => {
+            set_minor + round_half_up(tariff, with_tax(lines.waiting_minor))
+        }
     };
     let tax_minor = if lines.tax_included || price_minor != exact_minor {
         let with_tax_bp = u64::from(ONE_BP) + u64::from(tariff.tax_bp);
-        share(price_minor, tariff.tax_bp, with_tax_bp, step).min(price_minor)
+        mul_div_rounded(price_minor, tariff.tax_bp, with_tax_bp, step).min(price_minor)
     } else {
-        added_tax_minor
+        exact_minor - lines.lines_minor()
     };
     let subtotal_minor = price_minor - tax_minor;
-    let platform_minor = share(subtotal_minor, tariff.platform_bp.min(ONE_BP), ONE_BP.into(), 1);
-    let least_minor = share(moving_ms, tariff.driver_minute_minor, MINUTE_MS, 1);
+    let platform_minor =
+        mul_div_rounded(subtotal_minor, tariff.platform_bp.min(ONE_BP), ONE_BP.into(), 1);
+    let least_minor = mul_div_rounded(moving_ms, tariff.driver_minute_minor, MINUTE_MS, 1);
     Fare {
         subtotal_minor,
         tax_minor,
@@ -180,14 +185,14 @@ fn with_totals(tariff: &Tariff, lines: Fare, moving_ms: u64) -> Fare {
     }
 }
 
-/// Rounds a price to the tariff's step. A ride that costs anything does not become free.
+/// Rounds a price to a multiple of the tariff's `round_to_minor`. A positive price stays positive.
 pub(crate) fn round_price(tariff: &Tariff, minor: u64) -> u64 {
     let least_minor = tariff.round_to_minor.filter(|_| minor > 0).unwrap_or(0);
     round_half_up(tariff, minor).max(least_minor.into())
 }
 
 fn round_half_up(tariff: &Tariff, minor: u64) -> u64 {
-    share(minor, 1, 1, tariff.round_to_minor.unwrap_or(1).max(1).into())
+    mul_div_rounded(minor, 1, 1, tariff.round_to_minor.unwrap_or(1).max(1).into())
 }
 
 /// Returns the quote for a ride of `distance_m` metres and `duration_s` seconds.
@@ -206,7 +211,7 @@ pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) ->
     })
 }
 
-/// Returns a quote with the total that follows from its other fields.
+/// Recomputes a quote's total from its other fields.
 pub fn with_total(quote: Quote) -> Quote {
     Quote { total_minor: quoted_fare(&quote).total_minor, ..quote }
 }
@@ -220,12 +225,13 @@ pub fn bill(trip: &Trip) -> Option<Bill> {
         }
         TripState::Cancelled if is_no_show(trip) => {
             let fee_minor = trip.quote.tariff.cancel_fee_minor.into();
-            (fee_minor > 0 && !is_locked(trip)).then_some(Bill::NoShow { fee_minor })
+            (fee_minor > 0 && !is_start_code_locked(trip)).then_some(Bill::NoShow { fee_minor })
         }
         TripState::Cancelled => {
             let since_assigned_ms = ended.at.since(trip.transitions.first()?.at);
             let fee_minor = cancellation_fee(&trip.quote.tariff, ended.by, since_assigned_ms);
-            (!is_locked(trip) && fee_minor > 0).then_some(Bill::Cancellation { fee_minor })
+            (!is_start_code_locked(trip) && fee_minor > 0)
+                .then_some(Bill::Cancellation { fee_minor })
         }
         TripState::Assigned | TripState::Arrived | TripState::InProgress | TripState::Paused => {
             None
@@ -238,15 +244,15 @@ pub fn is_no_show(trip: &Trip) -> bool {
     trip.last_reason() == Some(&Reason::NoShow)
 }
 
-/// Returns true if the driver has entered too many wrong start codes. The rider then pays no fee.
-fn is_locked(trip: &Trip) -> bool {
+/// Returns true if the driver has entered a wrong PIN too often when starting the trip. The rider then pays no fee.
+fn is_start_code_locked(trip: &Trip) -> bool {
     trip.code.is_some_and(|code| code.wrong >= CODE_ATTEMPTS_MAX)
 }
 
 /// Returns the bill of a completed ride.
 fn price(trip: &Trip, ending: &Ending, ride: Measurement) -> Bill {
     let measured = metered_fare(trip, trip.quote.tariff, ride);
-    let whole = set_fare(trip, ending, ride.moving_ms)
+    let whole = set_price_fare(trip, ending, ride.moving_ms)
         .unwrap_or_else(|| metered_fare(trip, without_fixed_price(trip.quote.tariff), ride));
     let is_reduced = ending.is_broken_off && measured.total_minor < whole.total_minor;
     let mut fare = if is_reduced { measured } else { whole };
@@ -254,7 +260,8 @@ fn price(trip: &Trip, ending: &Ending, ride: Measurement) -> Bill {
     fare.total_minor += fare.extras_minor;
     add_tip(&mut fare, trip.quote.tip_minor.unwrap_or(0));
 
-    let (distance_m, assumed_m) = (metres(ride.distance_mm), metres(ride.assumed_mm));
+    let distance_m = metres(ride.distance_mm);
+    let assumed_m = metres(ride.assumed_mm);
     let disagrees =
         |odometer_m| distance_m.abs_diff(odometer_m) > distance_m / 5 + ODOMETER_SLACK_M;
     Bill::Ride {
@@ -273,36 +280,33 @@ pub(super) fn metered_fare(trip: &Trip, tariff: Tariff, ride: Measurement) -> Fa
     let Quote { surge_bp, discount_bp, .. } = trip.quote;
     let Measurement { distance_mm, moving_ms, paused_ms, .. } = ride;
     let fare =
-        fare_with_discount(&tariff, (surge_bp, discount_bp), distance_mm, moving_ms, paused_ms);
-    with_waiting(trip, fare, moving_ms)
+        fare_with_discount(&tariff, surge_bp, discount_bp, distance_mm, moving_ms, paused_ms);
+    with_waiting(trip, fare, None, moving_ms)
 }
 
-/// Returns the set price of a ride, with the wait at the pickup. `None` if the ride has none.
-fn set_fare(trip: &Trip, ending: &Ending, moving_ms: u64) -> Option<Fare> {
+/// Returns the fare of a ride whose price is fixed, agreed, quoted or read from a taximeter, including the wait at the pickup. `None` if the ride is priced by measured distance and time.
+fn set_price_fare(trip: &Trip, ending: &Ending, moving_ms: u64) -> Option<Fare> {
     let quote = &trip.quote;
-    if trip.spec.company == Company::Alone && quote.set_price_minor().is_none() {
-        // A taximeter also runs while the car waits.
+    if trip.spec.sharing == SharingMode::Private && quote.set_price_minor().is_none() {
+        // The taximeter's reading already includes the wait at the pickup.
         let reading = ending.meter_minor.filter(|_| has_taximeter(quote));
-        return reading.map(|minor| set_price(&quote.tariff, minor, moving_ms));
+        return reading.map(|minor| fare_from_total(&quote.tariff, minor, moving_ms));
     }
     let fare = quoted_fare(quote);
-    Some(with_waiting(
-        trip,
-        if trip.is_returned() { round_trip_fare(fare) } else { fare },
-        moving_ms,
-    ))
+    let fare = if trip.is_returned() { round_trip_fare(fare) } else { fare };
+    Some(with_waiting(trip, fare, Some(fare.price_minor()), moving_ms))
 }
 
-fn with_waiting(trip: &Trip, fare: Fare, moving_ms: u64) -> Fare {
+fn with_waiting(trip: &Trip, fare: Fare, set_minor: Option<u64>, moving_ms: u64) -> Fare {
     let tariff = &trip.quote.tariff;
     let step = rounding_step(tariff.currency).into();
-    match share(trip.waited_ms.into(), tariff.per_paused_minute_minor, MINUTE_MS, step) {
+    match mul_div_rounded(trip.waited_ms.into(), tariff.per_paused_minute_minor, MINUTE_MS, step) {
         0 => fare,
-        waiting_minor => with_totals(tariff, Fare { waiting_minor, ..fare }, moving_ms),
+        waiting_minor => with_totals(tariff, Fare { waiting_minor, ..fare }, set_minor, moving_ms),
     }
 }
 
-/// Adds a tip to a fare, as far as all its tips stay within the price of the ride. Returns what was added.
+/// Adds a tip to a fare, and returns the amount added. The sum of all tips is capped at the price of the ride.
 pub fn add_tip(fare: &mut Fare, minor: u32) -> u64 {
     let added_minor = fare.price_minor().saturating_sub(fare.tip_minor).min(minor.into());
     fare.tip_minor += added_minor;
@@ -310,7 +314,7 @@ pub fn add_tip(fare: &mut Fare, minor: u32) -> u64 {
     added_minor
 }
 
-/// Returns the fare of a way there and back.
+/// Doubles a fare, for a delivery that has returned to its sender.
 const fn round_trip_fare(fare: Fare) -> Fare {
     Fare {
         base_minor: 2 * fare.base_minor,
@@ -331,17 +335,16 @@ const fn round_trip_fare(fare: Fare) -> Fare {
 
 /// Returns the fee for cancelling a trip this long after its driver was assigned.
 pub fn cancellation_fee(tariff: &Tariff, by: Initiator, since_assigned_ms: u64) -> u64 {
-    match since_assigned_ms > u64::from(tariff.cancel_free_ms) && by == Initiator::Rider {
-        true => tariff.cancel_fee_minor.into(),
-        false => 0,
+    if since_assigned_ms > u64::from(tariff.cancel_free_ms) && by == Initiator::Rider {
+        tariff.cancel_fee_minor.into()
+    } else {
+        0
     }
 }
 
-/// Returns true if a trip was cancelled while its driver was on the way, but should have arrived
-/// long before. A driver who has reported the arrival is still on the way if their car is not
-/// there. The accepted offer of the booking has the estimated pickup time. The deadline of the pickup
-/// is later for a shared ride or a booking for later. The driver of a next ride counts as late
-/// until they arrive, because they were not on the way at first.
+/// Returns true if a trip was cancelled while its driver was long overdue, so that the rider pays no fee.
+///
+/// A driver is overdue `DRIVER_LATE_MS` after both the offer's estimated arrival and the pickup deadline, which is later for shared and scheduled rides. A reported arrival counts only if the car is at the pickup. A driver who had to finish another trip first counts as late until they arrive.
 pub fn was_driver_late(trip: &Trip, booking: &Booking) -> bool {
     let accepted = booking.offers.iter().find(|(offer, _)| offer.id == trip.offer);
     let Some((offer, _)) = accepted else { return false };
@@ -360,7 +363,7 @@ pub fn was_driver_late(trip: &Trip, booking: &Booking) -> bool {
 }
 
 /// Returns `amount` times `rate` over `whole`, rounded half up to a multiple of `step`.
-fn share(amount: u64, rate: u32, whole: u64, step: u64) -> u64 {
+fn mul_div_rounded(amount: u64, rate: u32, whole: u64, step: u64) -> u64 {
     let exact = u128::from(amount) * u128::from(rate);
     let whole = u128::from(whole) * u128::from(step);
     let steps = (exact + whole / 2) / whole;

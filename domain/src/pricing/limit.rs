@@ -3,7 +3,7 @@
 
 use crate::pricing::fare;
 use crate::pricing::measure::{self, End};
-use proto::code::Refusal;
+use proto::code::{Code, Refusal};
 use proto::record::Trip;
 use proto::record::pricing::fare::{Currency, Quote};
 
@@ -43,10 +43,10 @@ impl Limit {
     }
 
     /// Returns the refusal of a field whose amount is outside the limit.
-    pub fn refusal(self, field: &str) -> Refusal {
+    pub fn refusal(self, code: Code, field: &str) -> Refusal {
         let Self { max_minor, step } = self;
         let steps = if step > 1 { format!(", in steps of {step}") } else { String::new() };
-        Refusal::bad_request(field, format!("must be 0 to {max_minor}{steps}"))
+        Refusal::new(code, format!("{field}: must be 0 to {max_minor}{steps}"))
     }
 
     /// Returns true if there is no amount, or if it is within the limit.

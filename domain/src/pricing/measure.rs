@@ -40,7 +40,8 @@ pub struct End {
 impl End {
     /// Returns the end of a completed trip.
     pub fn of(trip: &Trip) -> Option<Self> {
-        let (ending, step) = (trip.ending.as_ref()?, trip.transitions.last()?);
+        let ending = trip.ending.as_ref()?;
+        let step = trip.transitions.last()?;
         Some(Self { at: step.taken_at(), point: ending.dropoff, is_late: step.age_ms.is_some() })
     }
 }

@@ -23,9 +23,10 @@ pub const fn is_direct(distance_m: u32, direct_m: u32) -> bool {
 pub fn with_new_tariff(booked: Quote, [old, new]: [Tariff; 2], is_direct: bool) -> Quote {
     let Tariff { currency, cancel_free_ms, cancel_fee_minor, daily_allowance_minor, .. } =
         booked.tariff;
-    let tariff = match old == new || new.currency != currency {
-        true => booked.tariff,
-        false => Tariff { cancel_free_ms, cancel_fee_minor, daily_allowance_minor, ..new },
+    let tariff = if old == new || new.currency != currency {
+        booked.tariff
+    } else {
+        Tariff { cancel_free_ms, cancel_fee_minor, daily_allowance_minor, ..new }
     };
     fare::with_total(Quote {
         tariff,

@@ -10,8 +10,8 @@
 //! ```
 //!
 //! A booking for later is *scheduled* before it is open: see [`schedule`]. Before the pickup, an assigned
-//! booking may change to a better driver: see [`reassign`]. A phone can bring back a trip: see
-//! [`restore`]. A booking for later follows its city to another region: see [`transfer`].
+//! booking may change to a better driver: see [`reassign`]. After an outage, a trip can be restored from the driver's phone: see
+//! [`restore`]. When another region takes over a city, the scheduled bookings move there: see [`transfer`].
 
 pub mod attempts;
 pub mod desk;
@@ -29,21 +29,19 @@ use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, Of
 use proto::record::{Attempt, Initiator, Trip, TripState};
 use proto::{BookingId, Code, DriverId, OfferId, TripId, WallMs};
 
-/// Maximum number of replacements of a booking whose drivers cancelled.
+/// How many times a ride is rebooked automatically after its driver cancels.
 pub const REPLACEMENTS_MAX: u8 = 5;
 
-/// The decision about an accepted offer.
+/// The result of assigning a booking to a driver who has accepted its offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
-    /// The booking takes this driver. The caller creates a trip with the first id. The second id is
-    /// the booking's former trip, which ends.
-    Created(TripId, Option<TripId>),
-    /// The booking took this driver before. This is the trip.
+    /// The driver is now assigned. The caller must create `trip`, and cancel `former_trip` if the booking had another driver.
+    Assigned { trip: TripId, former_trip: Option<TripId> },
+    /// This is a retry: the offer was assigned earlier, and became this trip.
     AlreadyAssigned(TripId),
 }
 
-/// Records the intent to offer. Refused if the booking has ended, the attempt is past, the driver
-/// has its offer now, or [`OFFERS_MAX`] others were asked. Only staff may offer it to a driver who has declined.
+/// Records an offer before it is sent to the driver. Refused if the search has ended, the offer comes from an earlier search radius, the driver already has a pending offer, or [`OFFERS_MAX`] other drivers were asked. Only staff may offer the booking again to a driver who has declined it.
 pub fn offer_start(
     booking: &mut Booking,
     offer: &Offer,
@@ -54,14 +52,14 @@ pub fn offer_start(
     if booking.offers.iter().any(|(known, _)| known.id == offer.id) {
         return Ok(());
     }
-    let forbids = |state| {
+    let blocks_new_offer = |state| {
         state == OfferState::Pending || state == OfferState::Declined && offer.rank.is_some()
     };
     if offer.attempt < booking.attempt
         || booking
             .offers
             .iter()
-            .any(|(known, state)| known.driver == offer.driver && forbids(*state))
+            .any(|(known, state)| known.driver == offer.driver && blocks_new_offer(*state))
     {
         return Err(Code::OfferExpired);
     }
@@ -81,8 +79,7 @@ pub fn offer_start(
     Ok(())
 }
 
-/// Adds a pending offer. A full record makes room by dropping the oldest offer whose driver has a later one, so
-/// repeated offers never use it up.
+/// Adds a pending offer. If the list is full, it drops the oldest offer to a driver who also has a later offer. So asking the same drivers again never exhausts the list.
 fn add_offer(booking: &mut Booking, offer: &Offer) -> Result<(), Code> {
     if street::hailed_driver(booking).is_some_and(|driver| driver != offer.driver) {
         return Err(Code::DriverUnsuitable);
@@ -104,10 +101,10 @@ fn add_offer(booking: &mut Booking, offer: &Offer) -> Result<(), Code> {
 pub fn offer_end(
     booking: &mut Booking,
     offer: OfferId,
-    fate: OfferEndCause,
+    cause: OfferEndCause,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
-    let (state, why) = match fate {
+    let (state, why) = match cause {
         OfferEndCause::Declined => (OfferState::Declined, OfferCloseReason::Declined),
         OfferEndCause::NotHeld => (OfferState::Cancelled, OfferCloseReason::NotHeld),
         OfferEndCause::Expired => (OfferState::Expired, OfferCloseReason::Expired),
@@ -132,21 +129,21 @@ pub fn assign(
     trip: TripId,
     events: &mut Vec<EventKind>,
 ) -> Result<Decision, Code> {
-    // The decision stays after the trip has ended, because the same accept may arrive again.
+    // A retry may arrive even after the trip has ended, and must get the same trip.
     if let Some(created) = trip_of_offer(booking, offer) {
         return Ok(Decision::AlreadyAssigned(created));
     }
-    let searches = booking.state.is_searching();
-    let has = accepted_offer(booking).and(booking.trip);
-    let live = |(known, state): &&(Offer, OfferState)| {
+    let is_searching = booking.state.is_searching();
+    let former_trip = accepted_offer(booking).and(booking.trip);
+    let is_pending_offer = |(known, state): &&(Offer, OfferState)| {
         known.id == offer && known.driver == driver && *state == OfferState::Pending
     };
-    let Some((Offer { attempt, .. }, _)) = booking.offers.iter().find(live) else {
-        return Err(if searches { Code::OfferExpired } else { Code::OfferTaken });
+    let Some((Offer { attempt, .. }, _)) = booking.offers.iter().find(is_pending_offer) else {
+        return Err(if is_searching { Code::OfferExpired } else { Code::OfferTaken });
     };
     let attempt = *attempt;
     for (known, state) in &mut booking.offers {
-        *state = match (*state, has) {
+        *state = match (*state, former_trip) {
             (OfferState::Pending, _) if known.id == offer => OfferState::Accepted,
             (OfferState::Pending, _) => {
                 events.push(offer_closed_event(known, OfferCloseReason::Assigned));
@@ -156,7 +153,7 @@ pub fn assign(
             (other, _) => other,
         };
     }
-    events.push(match has {
+    events.push(match former_trip {
         None => {
             attempts::mark_assigned(booking, attempt);
             EventKind::BookingAssigned { driver, trip }
@@ -165,10 +162,10 @@ pub fn assign(
     });
     booking.state = BookingState::Assigned { offer, driver, trip };
     booking.trip = Some(trip);
-    Ok(Decision::Created(trip, has))
+    Ok(Decision::Assigned { trip, former_trip })
 }
 
-/// Returns the trip that an offer has become, also if the booking has changed its driver since.
+/// Returns the trip that was created for an offer, even if the booking has changed its driver since.
 pub fn trip_of_offer(booking: &Booking, offer: OfferId) -> Option<TripId> {
     let current = accepted_offer(booking).map(|offer| offer.id).zip(booking.trip);
     let mut trips = reassign::former(booking).chain(current);
@@ -184,7 +181,7 @@ pub fn cancel(
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     match booking.state {
-        // Another booking has replaced this one. The rider must cancel that one.
+        // This booking was replaced, so the rider must cancel the replacement.
         BookingState::Cancelled { .. } if booking.replaced_by.is_some() => {
             return Err(Code::BookingEnded);
         }
@@ -208,7 +205,7 @@ pub fn cancel(
 /// Ends the search without a driver. A booking that has a driver or has ended does not change.
 pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<EventKind>) {
     if booking.is_hail() {
-        // An expired booking would alert the desk, but this passenger waits for no car.
+        // Cancel a failed street hail instead. Expiry would alert the dispatchers, although nobody is waiting for a car.
         let _is_settled =
             cancel(booking, Initiator::System, Some(Reason::HailNotTaken), attempts, events);
     } else if booking.state.is_searching() {
@@ -220,9 +217,9 @@ pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<Even
     }
 }
 
-/// Updates a booking after a step of its trip. Pending offers to better drivers end, because a
+/// Updates a booking after its trip has changed. Any pending offer to reassign the booking to a better driver ends, because a
 /// booking keeps its driver from the pickup on.
-pub fn follow(booking: &mut Booking, trip: &Trip, events: &mut Vec<EventKind>) {
+pub fn sync_with_trip(booking: &mut Booking, trip: &Trip, events: &mut Vec<EventKind>) {
     let why = match trip.state {
         TripState::Cancelled => OfferCloseReason::Cancelled,
         TripState::Assigned
@@ -247,15 +244,14 @@ pub fn follow(booking: &mut Booking, trip: &Trip, events: &mut Vec<EventKind>) {
     }
 }
 
-/// Takes over the stops, the destination and the estimate of its trip, for a later driver.
-pub fn follow_route(booking: &mut Booking, trip: &Trip) {
+/// Copies the trip's stops, destination and quote to the booking, so that a replacement driver gets the current route.
+pub fn copy_route(booking: &mut Booking, trip: &Trip) {
     booking.stops = trip.route.stops.iter().map(|(place, _)| place.clone()).collect();
     booking.destination = trip.destination.clone();
     booking.quote = trip.quote;
 }
 
-/// Returns a new booking with the same booking request, for one whose driver cancelled. It is not
-/// offered to that driver again. `None` after [`REPLACEMENTS_MAX`] replacements, and for a hail.
+/// After a driver has cancelled, returns a replacement booking for the same ride, which is not offered to that driver. Returns `None` after [`REPLACEMENTS_MAX`] replacements, and for a street hail.
 pub fn replace(
     booking: &mut Booking,
     id: BookingId,
@@ -270,12 +266,12 @@ pub fn replace(
     next.replacements += 1;
     next.passed_over.push(driver);
     if next.promised_driver() != Some(driver) {
-        next.promise = None; // The rider must not wait for the promised driver a second time.
+        next.preassigned = None; // The rider must not wait for the preassigned driver a second time.
     }
     Some(next)
 }
 
-/// Returns an open booking for the same ride, and notes it as the replacement of this one.
+/// Returns an open booking for the same ride, and records it as the replacement of `booking`.
 fn successor(
     booking: &mut Booking,
     id: BookingId,
@@ -311,8 +307,8 @@ pub fn pending(booking: &Booking) -> impl Iterator<Item = &Offer> {
 
 /// Returns the accepted offer, which belongs to the current trip.
 pub fn accepted_offer(booking: &Booking) -> Option<&Offer> {
-    let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
-    won.map(|(offer, _)| offer)
+    let accepted = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
+    accepted.map(|(offer, _)| offer)
 }
 
 /// Stores the time of the last change.
@@ -321,7 +317,7 @@ pub fn touch(booking: &mut Booking, at: WallMs) {
     booking.updated_at = at;
 }
 
-/// Returns why a booking gets no further offers, if its search is over.
+/// Checks that a booking is searching for a driver.
 pub fn check_searching(booking: &Booking) -> Result<(), Code> {
     match booking.state {
         BookingState::Open | BookingState::Offering => Ok(()),
@@ -334,7 +330,7 @@ pub fn check_searching(booking: &Booking) -> Result<(), Code> {
     }
 }
 
-/// Ends the pending offers of a booking that needs them no more.
+/// Cancels all pending offers.
 fn end_offers(booking: &mut Booking, why: OfferCloseReason, events: &mut Vec<EventKind>) {
     for (offer, state) in &mut booking.offers {
         if *state == OfferState::Pending {

@@ -1,12 +1,8 @@
-//! The state machine of a driver: the only lock in the system.
+//! The state machine of a driver. It is the system's only lock: it keeps two bookings from taking the same driver.
 //!
-//! A driver has up to four *jobs*. Each is an offer that they have to answer, or one that they have
-//! accepted. At most one job has no trip yet, and [`itinerary::are_compatible`] says which jobs may be
-//! together. A job leaves only after its trip has ended, so what holds for jobs holds for trips.
+//! A driver has up to four *jobs*. A job is an offer that awaits the driver's answer, or that they have accepted. Only one job at a time may be waiting to become a trip, and [`itinerary::are_compatible`] says which jobs can be combined. A job is removed only after its trip has ended, so the limits on jobs also apply to trips.
 //!
-//! A timer ends a job in the state *offered*. Only the booking's response or the trip's end ends one
-//! that is *accepted*. Every command names its offer. A command that arrives late, twice or out of
-//! order finds the offer in `outcomes` and changes nothing.
+//! An *offered* job can time out. An *accepted* job ends only when the booking refuses it or its trip ends: a timeout would be unsafe, because the booking may already have created the trip. Every command names its offer, and `outcomes` remembers the offers that have ended. So late, duplicate and reordered commands change nothing.
 //!
 //! ```text
 //!            Hold               Accept             Confirm
@@ -17,7 +13,7 @@
 //!     +-- Release ------+------ Release -----+----- Release -----+
 //! ```
 //!
-//! If a phone brings back a trip after the loss of a region, [`readmit`] binds its driver at once.
+//! When a trip is restored from a phone after the loss of a region, [`reserve_for_restored_trip`] goes straight to the last state.
 
 mod idle;
 
@@ -30,7 +26,7 @@ use proto::record::people::party::{Rating, is_banned};
 use proto::record::people::vehicle::Vehicle;
 use proto::record::rides::driver::DailyTrips;
 use proto::record::rides::driver::{Driver, Duty, Job, JobState, Kyc, OUTCOMES_MAX, OfferEnd};
-use proto::record::rides::itinerary::{Action, Company, Insertion, Placement};
+use proto::record::rides::itinerary::{Action, Insertion, Placement, SharingMode};
 use proto::record::{Ban, CityId, Offer, Profile, TripState};
 use proto::{Code, DriverId, OfferId, TripId, WallMs};
 use std::collections::{BTreeMap, VecDeque};
@@ -46,7 +42,7 @@ pub struct Registration {
     pub name: String,
     pub city: CityId,
     pub vehicle: Vehicle,
-    /// The verification, if there is one.
+    /// The driver's identity verification ("know your customer").
     pub kyc: Option<Kyc>,
     /// Phone number, code and language.
     pub profile: Profile,
@@ -105,14 +101,13 @@ pub fn is_verified(driver: &Driver, now: WallMs) -> bool {
     driver.kyc.as_ref().is_some_and(|kyc| now < kyc.until)
 }
 
-/// Returns true if a driver may take no further ride, because they are banned or not verified.
+/// Returns true if a driver is banned or unverified, which bars them from further rides.
 pub fn is_ineligible(driver: &Driver, now: WallMs) -> bool {
     is_banned(driver.ban.as_ref(), now) || !is_verified(driver, now)
 }
 
-/// Puts a driver on or off duty. Going off duty declines a held offer, and is refused while an
-/// accepted offer or a trip is open. A driver who has missed an offer goes on duty again to say
-/// that they are back.
+/// Puts a driver on or off duty. Going off duty declines an unanswered offer, and is refused while an
+/// accepted offer or a trip is open. A driver who let an offer expire can repeat the request to go on duty, which clears `has_missed_offer`.
 pub fn set_duty(
     driver: &mut Driver,
     online: bool,
@@ -140,30 +135,29 @@ pub fn set_duty(
 
 /// Bans a driver, or lifts the ban.
 ///
-/// An open offer is declined. A driver without trips goes off duty at once, and another one when their
-/// trips have ended. The driver's actor has a next ride replaced.
+/// A ban declines the driver's open offer. The driver goes off duty at once, or when their trips have ended. If a ride is queued behind the current trip, the driver actor has that ride rebooked.
 pub fn ban(driver: &mut Driver, ban: Option<Ban>, now: WallMs, events: &mut Vec<EventKind>) {
     driver.ban = ban;
     go_offline_if_ineligible(driver, now, events);
 }
 
-/// Verifies a driver, or ends the verification. A driver who is not verified goes off duty as if
+/// Sets or revokes a driver's identity verification. An unverified driver goes off duty as if
 /// they were banned.
 pub fn set_kyc(driver: &mut Driver, kyc: Option<Kyc>, now: WallMs, events: &mut Vec<EventKind>) {
     driver.kyc = kyc;
     go_offline_if_ineligible(driver, now, events);
 }
 
-/// Takes a driver off duty who is banned or not verified.
+/// Takes a banned or unverified driver off duty.
 fn go_offline_if_ineligible(driver: &mut Driver, now: WallMs, events: &mut Vec<EventKind>) {
     if is_ineligible(driver, now) {
         end_offered(driver, OfferEnd::Declined, events);
-        // This is refused during a trip. [`release`] calls it again when the trip ends.
+        // Going off duty is refused during a trip. [`release`] tries again when the trip ends.
         let _on_a_trip = set_duty(driver, false, now, events);
     }
 }
 
-/// Returns why a driver cannot get an offer now, if so.
+/// Checks that a driver is eligible, on duty and without a job.
 pub fn can_accept(driver: &Driver, now: WallMs) -> Result<(), Code> {
     match driver.duty {
         _ if is_banned(driver.ban.as_ref(), now) => Err(Code::DriverBanned),
@@ -184,11 +178,10 @@ fn day_of(at: WallMs) -> u32 {
     u32::try_from(at.0 / (24 * 60 * 60 * 1_000)).unwrap_or(u32::MAX)
 }
 
-/// Adds an offer to the jobs of a driver who is on duty, if it fits.
+/// Reserves an on-duty driver for an offer, by adding the offer to their jobs.
 ///
 /// # Errors
-/// `DRIVER_BUSY` if another job has no trip yet, if the offer's placement was made for other jobs, or if
-/// the car has no room for it.
+/// `DRIVER_BUSY` if another offer is still waiting to become a trip, if the driver's jobs have changed since the offer's stops were planned, or if the car has no room.
 pub fn hold(
     driver: &mut Driver,
     offer: &Offer,
@@ -205,10 +198,10 @@ pub fn hold(
     if driver.duty == Duty::Offline {
         return Err(Code::DriverOffline);
     }
-    let is_asked = |job: &Job| job.trip().is_none() || job.offer.booking == offer.booking;
-    let is_leaving = !driver.jobs.is_empty() && is_ineligible(driver, now);
-    let is_too_large = offer.spec.load > driver.vehicle.capacity(offer.spec.company);
-    if driver.jobs.iter().any(is_asked) || is_leaving || is_too_large {
+    let blocks_offer = |job: &Job| job.trip().is_none() || job.offer.booking == offer.booking;
+    let is_going_off_duty = !driver.jobs.is_empty() && is_ineligible(driver, now);
+    let is_too_large = offer.spec.load > driver.vehicle.capacity(offer.spec.sharing);
+    if driver.jobs.iter().any(blocks_offer) || is_going_off_duty || is_too_large {
         return Err(Code::DriverBusy);
     }
     let (after, insertion) = match (&driver.jobs[..], offer.placement) {
@@ -244,11 +237,11 @@ pub fn expire_hold(
         .job(offer)
         .is_some_and(|job| job.is_offered() || seeded_bugs.has(SeededBug::TtlFreesTaken))
     {
-        end(driver, offer, OfferEnd::Expired, events);
+        end_job(driver, offer, OfferEnd::Expired, events);
     }
 }
 
-/// Declines an offer. Declining it twice is no error.
+/// Declines an offer. A repeated call succeeds.
 pub fn decline(
     driver: &mut Driver,
     offer: OfferId,
@@ -256,7 +249,7 @@ pub fn decline(
 ) -> Result<(), Code> {
     match driver.job(offer).map(|job| job.state) {
         Some(JobState::Offered) => {
-            end(driver, offer, OfferEnd::Declined, events);
+            end_job(driver, offer, OfferEnd::Declined, events);
             return Ok(());
         }
         Some(JobState::Accepted { .. }) => return Err(Code::OfferAlreadyAccepted),
@@ -271,7 +264,7 @@ pub fn decline(
     }
 }
 
-/// Accepts an offer. Accepting it again with the same key is no error.
+/// Accepts an offer. A retry with the same idempotency key succeeds.
 pub fn accept(
     driver: &mut Driver,
     offer: OfferId,
@@ -279,9 +272,10 @@ pub fn accept(
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let Some(job) = driver.jobs.iter_mut().find(|job| job.offer.id == offer) else {
-        let is_taken = driver.accepted().any(|job| job.offer.spec.company == Company::Alone);
+        let has_private_ride =
+            driver.accepted().any(|job| job.offer.spec.sharing == SharingMode::Private);
         return Err(match outcome(driver, offer) {
-            _ if is_taken => Code::DriverBusy,
+            _ if has_private_ride => Code::DriverBusy,
             Some(OfferEnd::Expired | OfferEnd::Declined) => Code::OfferExpired,
             Some(OfferEnd::Taken) => Code::OfferTaken,
             Some(OfferEnd::Done) => Code::OfferAlreadyAccepted,
@@ -304,22 +298,22 @@ pub fn accept(
 /// Stores the trip that the booking created for an accepted offer.
 pub fn confirm(driver: &mut Driver, offer: OfferId, trip: TripId) {
     if let Some(job) = driver.jobs.iter_mut().find(|job| job.offer.id == offer)
-        && let JobState::Accepted { trip: noted @ None, .. } = &mut job.state
+        && let JobState::Accepted { trip: stored @ None, .. } = &mut job.state
     {
-        *noted = Some(trip);
-        // Cells must learn that the car can take a further job.
-        driver.version += u64::from(itinerary::room_beside(driver).is_some());
+        *stored = Some(trip);
+        // If the car has room for another job, raise the version, so that the position index accepts the new availability.
+        driver.version += u64::from(itinerary::spare_capacity(driver).is_some());
     }
 }
 
-/// Binds a driver to a trip that their phone has brought back. An offer that they only hold ends. The
-/// order of the stops was lost, so they are sorted by their deadlines.
+/// Reserves a driver for a trip that is being restored from their phone, and ends any unanswered offer. The phone's backup lacks the order of the stops, so they are sorted by deadline.
 ///
-/// Refused if the trip has ended for this driver, or if it does not fit what they have accepted.
-pub fn readmit(
+/// Refused if the driver has already finished the trip, or if it is incompatible with their accepted jobs.
+pub fn reserve_for_restored_trip(
     driver: &mut Driver,
     offer: &Offer,
-    (trip, after): (TripId, Option<TripId>),
+    trip: TripId,
+    after: Option<TripId>,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     if outcome(driver, offer.id) == Some(OfferEnd::Done) {
@@ -339,17 +333,17 @@ pub fn readmit(
         end_offered(driver, OfferEnd::Taken, events);
     }
     driver.jobs = jobs;
-    driver.order = by_deadline(driver);
+    driver.order = stops_by_deadline(driver);
     driver.duty = Duty::Online;
-    // A phone whose socket is open learns from the log which booking it has to follow.
+    // These events tell the event stream to the driver's app which booking to follow.
     events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
     events.push(EventKind::OfferAccepted { offer: offer.id });
     emit_availability(driver, events);
     Ok(())
 }
 
-/// Returns the stops of all jobs, the most urgent first. The stops of a next ride come last.
-fn by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
+/// Returns the stops of all jobs, the most urgent first. A ride that is queued behind another trip comes last.
+fn stops_by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
     let mut stops = Vec::new();
     for job in &driver.jobs {
         let Offer { id, spec, .. } = job.offer;
@@ -363,11 +357,9 @@ fn by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
     stops.into_iter().map(|(_, stop)| stop).collect()
 }
 
-/// Frees the driver of this offer, held or taken. Returns the offer, or `None` if the driver did
-/// not have it.
+/// Frees the driver from an offer, whether or not they have accepted it. Returns the offer, or `None` if the driver did not have it.
 ///
-/// An offer without an outcome that the driver never had is marked as ended too, because it may
-/// still arrive.
+/// `Release` can overtake `Hold`. So an unknown offer is recorded as ended, and its late `Hold` is refused.
 pub fn release(
     driver: &mut Driver,
     offer: OfferId,
@@ -375,14 +367,14 @@ pub fn release(
     now: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Option<Offer> {
-    let Some(left) = driver.job(offer).map(|job| job.offer.clone()) else {
+    let Some(released) = driver.job(offer).map(|job| job.offer.clone()) else {
         if ended.is_none() && outcome(driver, offer).is_none() {
-            remember(driver, offer, OfferEnd::Taken);
+            record_outcome(driver, offer, OfferEnd::Taken);
         }
         return None;
     };
     let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
-    end(driver, offer, how, events);
+    end_job(driver, offer, how, events);
     if ended == Some(TripState::Completed) {
         driver.driven = DailyTrips { day: day_of(now), trips: trips_today(driver, now) + 1 };
     }
@@ -390,10 +382,10 @@ pub fn release(
         driver.idle_since = now;
     }
     go_offline_if_ineligible(driver, now, events);
-    Some(left)
+    Some(released)
 }
 
-/// Returns true if the driver's actor must attend to a job: it has no trip yet, or waits for another ride.
+/// Returns true if the driver's actor has work left: an offer has yet to become a trip, or a ride is queued behind the current trip.
 pub fn has_open_work(driver: &Driver) -> bool {
     driver.jobs.iter().any(|job| job.trip().is_none() || driver.is_next(job))
 }
@@ -406,12 +398,12 @@ pub fn outcome(driver: &Driver, offer: OfferId) -> Option<OfferEnd> {
 /// Ends the offer that waits for the driver's answer, if there is one.
 fn end_offered(driver: &mut Driver, how: OfferEnd, events: &mut Vec<EventKind>) {
     if let Some(offer) = driver.offered().map(|offer| offer.id) {
-        end(driver, offer, how, events);
+        end_job(driver, offer, how, events);
     }
 }
 
 /// Removes a job and its stops.
-fn end(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
+fn end_job(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
     driver.jobs.retain(|job| job.offer.id != offer);
     driver.order.retain(|(of, _)| *of != offer);
     if matches!(how, OfferEnd::Declined | OfferEnd::Expired) {
@@ -420,12 +412,12 @@ fn end(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<Even
     if how != OfferEnd::Taken {
         driver.has_missed_offer = how == OfferEnd::Expired;
     }
-    remember(driver, offer, how);
+    record_outcome(driver, offer, how);
     events.push(EventKind::OfferEnded { offer, how });
     emit_availability(driver, events);
 }
 
-fn remember(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
+fn record_outcome(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
     if driver.outcomes.len() == OUTCOMES_MAX {
         driver.outcomes.pop_front();
     }

@@ -4,7 +4,7 @@
 //! bring their trips there. When the first region returns, its records still show those riders as
 //! waiting. If it acted on them, it would send second cars and charge for no-shows.
 //!
-//! So the epoch of a city is a fencing token (Kleppmann, *Designing Data-Intensive Applications*,
+//! So each move of a city to another region has an epoch, which is a fencing token (Kleppmann, *Designing Data-Intensive Applications*,
 //! chapter 8). A region's [`Fence`] is the epoch of the last move that it missed. Its rides from
 //! before that epoch are *stale*, and [`decide`] says what becomes of each request about them.
 
@@ -14,8 +14,7 @@ use proto::record::rides::trip::Ended;
 use proto::record::{Booking, BookingState, Reason};
 use proto::{RegionId, TripId, WallMs};
 
-/// The epoch of the last move of a city that a region missed. Epochs are wall-clock times, so they
-/// compare with the times in ids.
+/// When another region last took over a city while this region was unreachable. Rides from before then are stale. This epoch is a wall-clock time, so it can be compared with the creation times in ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fence(pub WallMs);
 
@@ -25,30 +24,27 @@ impl Fence {
         trip.created_at() < self.0
     }
 
-    /// Returns true if a booking was made before the fence, and has not come here by a later
-    /// transfer.
+    /// Returns true if a booking was made before the fence. For a booking that was transferred between regions, the time of the transfer counts.
     pub fn covers_booking(self, booking: &Booking) -> bool {
         booking.id.created_at().max(WallMs(transfer::version(booking))) < self.0
     }
 }
 
-/// A ride from before the fence that is not over in the fenced region.
+/// A ride that this region still has open from before another region took over its city.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StaleRide {
-    /// A booking for now without a driver. Its rider has had to book again, or has left.
+    /// An immediate booking that has no driver. By now, its rider has booked again or given up.
     Search,
-    /// A booking without a driver that follows its city: one for later, or one that was already
-    /// leaving. The other region may have served it by now.
+    /// An unassigned booking that is scheduled, or was already being transferred. It must move to the city's new region, which may have served it by now.
     Transfer,
     /// A trip, with what other regions say about it.
-    Trip(Elsewhere),
+    Trip(RemoteStatus),
 }
 
 impl StaleRide {
     /// Classifies a booking without a driver. `is_served` is true if this region serves its city.
     ///
-    /// Returns `None` for a booking that goes on here as usual. That includes a ride for later
-    /// whose city has come back, because a short outage must not empty the diary.
+    /// Returns `None` for a booking that goes on here as usual. That includes a scheduled booking whose city this region serves again, because a short outage must not cancel future rides.
     pub fn of_booking(booking: &Booking, fence: Fence, is_served: bool) -> Option<Self> {
         let waits = booking.state == BookingState::Scheduled || booking.state.is_searching();
         if !waits || !fence.covers_booking(booking) {
@@ -63,16 +59,16 @@ impl StaleRide {
     }
 }
 
-/// What the regions with an older fence, or with none, say about a stale trip.
+/// The status of a stale trip in the other regions. Only regions with an older fence, or with no fence, are asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Elsewhere {
-    /// The driver's phone has brought it to this region.
+pub enum RemoteStatus {
+    /// The given region has restored the trip from the driver's phone.
     UnderWay(RegionId),
-    /// This region has ended it, and has made its bill.
+    /// The given region has ended and billed the trip.
     Over(Ended, RegionId),
-    /// None of them has it. The takeover may have been a false alarm, and the phone still here.
+    /// No other region has the trip. The takeover may have been a false alarm, so the phone may still use this region.
     Unknown,
-    /// One of them gives no answer, and the others do not have it.
+    /// A region did not respond, and the others do not have the trip.
     NoResponse,
 }
 
@@ -82,58 +78,56 @@ pub enum Action {
     Read,
     /// The driver takes a step of their trip, such as its start or a cancellation.
     DriverStep,
-    /// The rider, staff or a safety check cancel or change it.
+    /// The rider, staff or a safety check cancel or change the ride.
     Change,
-    /// The cluster looks for a driver or for another one, or gives up the search.
+    /// The cluster searches for a first or a better driver, or gives up the search.
     Dispatch,
     /// A driver who has accepted a pending offer asks for the ride.
     Assign,
 }
 
-/// What the fenced region does.
+/// How a region that is back from an outage handles an action on a stale ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// It goes on as usual, but books no replacement if the driver cancels.
+    /// Serve the request as usual, but book no replacement if the driver cancels.
     Serve,
-    /// It changes nothing now, and responds with `RETRY`.
+    /// Change nothing, and respond with `RETRY`.
     Defer,
-    /// It defers the action, and cancels the booking without a fee at its next scan.
+    /// Defer the action. The next background scan cancels the booking without a fee.
     Cancel,
-    /// It ends the offer, so that the booking refuses it for good and its driver becomes free.
+    /// End the offer, so that the booking refuses it for good and the driver becomes free.
     EndOffer,
-    /// It changes nothing, and responds with `WRONG_REGION`. It must not close its own copy,
-    /// because it would report that end, and the other region would then stop the real ride.
+    /// Change nothing, and respond with `WRONG_REGION`. The local copy must stay open: its end would be reported to the given region, which would then stop the real ride.
     Redirect(RegionId),
-    /// It ends its copy as this region has ended the trip, without a second bill.
+    /// End the local copy as the given region has ended the trip, without a second bill.
     Settle(Ended, RegionId),
 }
 
 /// Decides about an action on a stale ride.
 pub const fn decide(ride: StaleRide, action: Action) -> Verdict {
-    use {Action::*, Elsewhere::*, StaleRide::*};
+    use {Action::*, RemoteStatus::*, StaleRide::*};
     match (ride, action) {
         (Search, Dispatch | Assign) => Verdict::Cancel,
-        // A booking cannot leave while an offer is pending, so an acceptance must get its response.
+        // A booking cannot be transferred while an offer is pending, so `Assign` must get a response.
         (Search | Transfer, Read | DriverStep | Change) | (Transfer, Assign) => Verdict::Serve,
         (Transfer | Trip(_), Dispatch) => Verdict::Defer,
         (Trip(_), Assign) => Verdict::EndOffer,
         (Trip(UnderWay(region)), _) => Verdict::Redirect(region),
         (Trip(Over(ended, region)), _) => Verdict::Settle(ended, region),
-        // A driver who is here must be able to finish, even if the other region has failed since.
+        // A driver whose phone uses this region must be able to finish the trip, even if the other region has failed since.
         (Trip(Unknown), _) | (Trip(NoResponse), Read | DriverStep) => Verdict::Serve,
         (Trip(NoResponse), Change) => Verdict::Defer,
     }
 }
 
-/// Returns true if a fenced region has cancelled this search.
-pub fn is_lost(booking: &Booking) -> bool {
+/// Returns true if a region that came back from an outage has cancelled this unassigned booking as stale.
+pub fn was_cancelled_as_stale(booking: &Booking) -> bool {
     let is_outdated =
         matches!(booking.state, BookingState::Cancelled { reason: Some(Reason::Outdated), .. });
     is_outdated && booking.trip.is_none()
 }
 
-/// Returns true if the search for a booking could have lasted until `at`. Afterwards nobody waits
-/// for it, so a message about its loss would only confuse.
+/// Returns true if the search for a booking could have lasted until `at`. After that the rider has stopped waiting, so a message about the lost booking would only confuse them.
 pub fn may_still_wait(usual: &Policy, booking: &Booking, at: WallMs) -> bool {
     let policy = schedule::policy_of(usual, booking);
     at.since(booking.opened_at) < u64::from(policy.booking_ttl_ms.max(policy.rider_wait_ms))
@@ -170,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ride_for_later_follows_its_city_or_stays() {
+    fn a_scheduled_booking_is_transferred_only_if_another_region_serves_its_city() {
         let schedule = Some(Schedule { pickup_at: WallMs(9), due_at: Some(WallMs(8)) });
         let booking = Booking { schedule, ..samples::booking(BookingState::Scheduled) };
         assert_eq!(StaleRide::of_booking(&booking, fence(), false), Some(StaleRide::Transfer));
@@ -178,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn verdicts_by_ride_and_action() {
+    fn each_action_on_a_stale_ride_gets_the_expected_verdict() {
         use Verdict::{Cancel, Defer, EndOffer, Serve};
         let ended = Ended::without_bill(TripId::from_raw(5), TripState::Completed);
         let (redirect, settle) = (Verdict::Redirect(OTHER), Verdict::Settle(ended, OTHER));
@@ -188,10 +182,10 @@ mod tests {
         for (ride, verdicts) in [
             (StaleRide::Search, [Serve, Serve, Serve, Cancel, Cancel]),
             (StaleRide::Transfer, [Serve, Serve, Serve, Defer, Serve]),
-            (trip(Elsewhere::UnderWay(OTHER)), [redirect, redirect, redirect, Defer, EndOffer]),
-            (trip(Elsewhere::Over(ended, OTHER)), [settle, settle, settle, Defer, EndOffer]),
-            (trip(Elsewhere::Unknown), [Serve, Serve, Serve, Defer, EndOffer]),
-            (trip(Elsewhere::NoResponse), [Serve, Serve, Defer, Defer, EndOffer]),
+            (trip(RemoteStatus::UnderWay(OTHER)), [redirect, redirect, redirect, Defer, EndOffer]),
+            (trip(RemoteStatus::Over(ended, OTHER)), [settle, settle, settle, Defer, EndOffer]),
+            (trip(RemoteStatus::Unknown), [Serve, Serve, Serve, Defer, EndOffer]),
+            (trip(RemoteStatus::NoResponse), [Serve, Serve, Defer, Defer, EndOffer]),
         ] {
             assert_eq!(actions.map(|action| decide(ride, action)), verdicts, "{ride:?}");
         }

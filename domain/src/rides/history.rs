@@ -74,7 +74,8 @@ pub fn past_trip_record(
     at: WallMs,
 ) -> (Key, Vec<u8>) {
     let Offer { booking, pickup, destination, .. } = *offer;
-    let (pickup, destination) = (coarsen(pickup), destination.map(coarsen));
+    let pickup = coarsen(pickup);
+    let destination = destination.map(coarsen);
     let Ended { trip, state, earned, .. } = ended;
     let owed_minor =
         earned.map_or(0, |earned| earnings::balance_with_held_earnings(driver, earned.currency));

@@ -14,7 +14,7 @@ use crate::rides::street;
 use proto::record::events::event::EventKind;
 use proto::record::payments::{AllowanceUsed, Method, PaymentTerms};
 use proto::record::people::party::{Rating, is_banned};
-use proto::record::rides::booking::Origin;
+use proto::record::rides::booking::BookingOrigin;
 use proto::record::rides::booking::{DESK_SCHEDULED_MAX, SCHEDULED_MAX};
 use proto::record::rides::delivery::DELIVERIES_MAX;
 use proto::record::wallet::{Reservation, Wallet};
@@ -85,7 +85,7 @@ pub fn can_book(rider: &Rider, terms: PaymentTerms, now: WallMs) -> Result<(), C
         return Err(Code::RiderBusy);
     }
     payment::check_unpaid_limit(rider)?;
-    check_credit(rider, Origin::App, terms, now)
+    check_credit(rider, BookingOrigin::App, terms, now)
 }
 
 /// Returns an error if a booking for later may not open now. `own` is the active ride, unless a dispatcher has
@@ -143,12 +143,12 @@ pub fn check_money(
 /// their card nor their wallet pays for it.
 fn check_credit(
     rider: &Rider,
-    origin: Origin,
+    origin: BookingOrigin,
     terms: PaymentTerms,
     now: WallMs,
 ) -> Result<(), Code> {
     let is_charged = terms.method.collection().is_by_cluster();
-    let debt_counts = is_charged || origin != Origin::Desk;
+    let debt_counts = is_charged || origin != BookingOrigin::Desk;
     match terms.method {
         Method::Account if !rider.profile.account => Err(Code::Unauthorized),
         _ if debt_counts && payment::has_debt(rider, terms.grace_ms, now) => Err(Code::PaymentDue),

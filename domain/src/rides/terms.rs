@@ -1,10 +1,10 @@
-//! The terms of a new booking: its city, class, payment method, schedule and price.
+//! The terms of a new booking: its city, vehicle class, payment method, schedule and price.
 //!
 //! The node that receives a booking decides these, because the rider's partition does not have the configuration.
 //! Some inputs need I/O, and which ones depends on the city and the class. So the rules have two pure stages:
 //!
 //! 1. [`plan`] chooses the city, the class and the payment method.
-//! 2. The node looks up the [`Facts`] for that plan: the drive, the surge, the rider's quote and a promised driver.
+//! 2. The node looks up the [`Facts`] for that plan: the route's distance and duration, the surge, the rider's quote and any preassigned driver.
 //! 3. [`decide`] sets the schedule and the price.
 //!
 //! Quotes use the same [`Ride`] and [`RideOption`], so a quote and its booking cannot follow different rules.
@@ -24,12 +24,12 @@ use proto::code::{Code, Refusal};
 use proto::record::payments::{Method, PaymentTerms};
 use proto::record::pricing::fare::{ONE_BP, Quote};
 use proto::record::rides::booking::{
-    BookingDetails, BookingDraft, Need, Origin, Promise, Schedule, Terms,
+    BookingDetails, BookingDraft, BookingOrigin, PreassignedDriver, Requirements, Schedule, Terms,
 };
 use proto::record::{CityId, Driver, Place, VehicleType};
 use proto::{DriverId, RiderId, WallMs};
 
-/// A request for a booking, whose fields are each valid by themselves.
+/// A request for a booking. Each field is validated, but their combination is not checked yet.
 #[derive(Debug, Clone)]
 pub struct BookingRequest {
     pub rider: RiderId,
@@ -38,13 +38,13 @@ pub struct BookingRequest {
     /// Whether a member of staff sends the request, even if they do so in the rider's name.
     pub is_sent_by_staff: bool,
     pub details: BookingDetails,
-    /// Its city and class are not chosen yet.
-    pub need: Need,
+    /// The city and the vehicle class in here are placeholders until [`plan`] chooses them.
+    pub requirements: Requirements,
     /// `None` leaves the choice to [`plan`].
     pub class: Option<VehicleType>,
     /// `None` leaves the choice to [`plan`].
     pub method: Option<Method>,
-    /// The time of a ride for later. It is still text, because reading it needs the city's time zone.
+    /// The pickup time of a scheduled ride. It is still text, because parsing it needs the city's time zone.
     pub pickup_at: Option<String>,
     pub driver: Option<NamedDriver>,
     pub agreed_minor: Option<u32>,
@@ -54,21 +54,21 @@ pub struct BookingRequest {
 /// The driver whom a request asks for.
 #[derive(Debug, Clone)]
 pub enum NamedDriver {
-    /// Staff have named this call sign.
+    /// Staff have chosen the driver with this call sign.
     CallSign(String),
-    /// A driver who works in this city books for their own car.
+    /// A driver books their own car for a passenger who has hailed it. `city` is where the driver works.
     Hailed { id: DriverId, city: CityId },
 }
 
 impl BookingRequest {
-    /// Returns a request for one seat, now, that leaves all other choices open.
+    /// Returns a request for an immediate ride with one seat, and defaults for everything else.
     pub fn new(rider: RiderId, details: BookingDetails) -> Self {
         Self {
             rider,
             tier: 0,
             is_sent_by_staff: false,
             details,
-            need: Need::seat(VehicleType::SEDAN),
+            requirements: Requirements::seat(VehicleType::SEDAN),
             class: None,
             method: None,
             pickup_at: None,
@@ -78,7 +78,7 @@ impl BookingRequest {
         }
     }
 
-    /// Returns the request of a driver whose car was hailed. `car` is where that car is now.
+    /// Returns the booking request for a passenger who has hailed `driver` in the street. `car` is where that car is now.
     ///
     /// # Errors
     /// Those of [`driver::can_accept`], and `NOT_AT_PLACE` if the car has no current position.
@@ -92,7 +92,7 @@ impl BookingRequest {
         driver::can_accept(driver, now)?;
         let detail = "the car has no current position; send one, and try again with a new key";
         let details = BookingDetails {
-            origin: Origin::Hail,
+            origin: BookingOrigin::Hail,
             pickup: car.ok_or_else(|| Refusal::new(Code::NotAtPlace, detail))?,
             destination,
             stops: Vec::new(),
@@ -108,28 +108,28 @@ impl BookingRequest {
     }
 }
 
-/// A request with all that follows from the configuration alone.
+/// A booking request with its city, vehicle class and payment method, which are chosen from the configuration alone.
 #[derive(Debug)]
 pub struct Plan {
     pub request: BookingRequest,
     pub ride: Ride,
-    /// The ride in the chosen class.
+    /// The ride's terms in the chosen vehicle class.
     pub option: RideOption,
     method: Method,
     external_method: Option<Method>,
 }
 
-/// What the node has looked up for a [`Plan`].
+/// The inputs that need I/O. The node looks them up for a [`Plan`], and passes them to [`decide`].
 #[derive(Debug, Clone)]
 pub struct Facts {
-    /// All legs of the journey together. `None` for a ride without a destination.
+    /// The distance and duration of the whole journey. `None` for a ride without a destination.
     pub drive: Option<Drive>,
     /// The current surge multiplier at the pickup, in basis points.
     pub surge_bp: u32,
-    /// The quote that came with the request, if this cluster has sealed it.
+    /// The quote that the rider sent with the request, if it is authentic.
     pub held: Option<SealedQuote>,
-    /// The request's [`NamedDriver`].
-    pub promise: Option<Promise>,
+    /// The driver whom the request asks for, resolved from its [`NamedDriver`].
+    pub preassigned: Option<PreassignedDriver>,
 }
 
 /// Chooses the city, the class and the payment method of a booking.
@@ -145,12 +145,12 @@ pub fn plan(
     let wanted = RideRequest {
         scope: settings.rulebook().scope_of(request.rider.slot()),
         tier: request.tier,
-        need: request.need,
+        requirements: request.requirements,
         pickup: pickup.point,
         stops: stops.iter().map(|stop| stop.point).collect(),
         destination: destination.as_ref().map(|place| place.point),
         pickup_at: request.pickup_at.as_deref(),
-        by_dispatcher: *origin == Origin::Desk,
+        by_dispatcher: *origin == BookingOrigin::Desk,
     };
     let ride = Ride::plan(wanted, settings, now)?;
     if matches!(request.driver, Some(NamedDriver::Hailed { city, .. }) if city != ride.city()) {
@@ -161,7 +161,7 @@ pub fn plan(
     Ok(Plan { request, ride, option, method, external_method })
 }
 
-/// Returns who collects the fare and, if that is another system, the method that the client named.
+/// Returns the payment method. If another system collects the fare, that is `External`, and the second value is the method that the client asked for.
 fn choose_method(
     policy: &Policy,
     request: &BookingRequest,
@@ -171,7 +171,8 @@ fn choose_method(
     // A card or a wallet needs a known payer, and a quote that bounds the bill.
     let is_paid_in_car = is_street || request.details.destination.is_none();
     let usual = if is_paid_in_car { Method::Cash } else { policy.default_payment().method };
-    let (named, listed) = (request.method.unwrap_or(usual), &policy.payment_methods);
+    let named = request.method.unwrap_or(usual);
+    let listed = &policy.payment_methods;
     if listed.is_empty() && !matches!(named, Method::Wallet | Method::Account) {
         return Ok((Method::External, Some(named).filter(|named| *named != Method::External)));
     }
@@ -191,34 +192,38 @@ fn choose_method(
 /// # Errors
 /// * `PRICE_CHANGED` if the rider must see the [current quote](Plan::current_quote) first.
 /// * `BAD_REQUEST` if the agreed price or the tip is above its limit.
-/// * That of [`Ride::check_length`].
+/// * The error of [`Ride::check_length`].
 pub fn decide(plan: &Plan, facts: &Facts) -> Result<BookingDraft, Refusal> {
     let Plan { request, ride, option, method, external_method } = plan;
     facts.drive.map_or(Ok(()), |drive| ride.check_length(drive))?;
     let origin = request.details.origin;
     let mut quote = plan.accepted_quote(facts)?;
-    // A caller has no card for the fee, and a debt would block their next call.
+    // Phone and street customers have no card to charge a cancellation fee to, and a debt would block their next booking.
     if origin.is_call() && *method == Method::Cash || request.rider.is_street() {
         quote.tariff.cancel_fee_minor = 0;
     }
-    quote.is_accepted = origin == Origin::App && !request.is_sent_by_staff;
-    let quote = desk::reprice_quote(quote, Some(request.agreed_minor), Some(request.tip_minor))?;
+    quote.is_accepted = origin == BookingOrigin::App && !request.is_sent_by_staff;
+    // Any invalid field of a new booking is a `BAD_REQUEST`. The error code is stored in the Raft log, so
+    // older nodes must be able to decode it.
+    let quote = desk::reprice_quote(quote, Some(request.agreed_minor), Some(request.tip_minor))
+        .map_err(|refusal| Refusal { code: Code::BadRequest, ..refusal })?;
     // A wallet sets aside the highest price that the rider was shown, and the tip.
     let highest_minor =
         option.price_range_minor(&quote).map_or(quote.total_minor, |range| *range.end());
-    let reserve_minor = match *method == Method::Wallet {
-        true => highest_minor + quote.tip_minor.map_or(0, u64::from),
-        false => 0,
+    let reserve_minor = if *method == Method::Wallet {
+        highest_minor + quote.tip_minor.map_or(0, u64::from)
+    } else {
+        0
     };
     let terms = Terms {
-        need: option.need,
+        requirements: option.requirements,
         quote,
         tier: request.tier,
         payment: PaymentTerms { method: *method, reserve_minor, ..option.policy.default_payment() },
         external_method: *external_method,
         schedule: plan.schedule(facts),
         variants: ride.variants(option, request.rider),
-        promise: facts.promise.clone(),
+        preassigned: facts.preassigned.clone(),
     };
     Ok(BookingDraft { details: request.details.clone(), terms })
 }
@@ -243,17 +248,25 @@ impl Plan {
     fn accepted_quote(&self, facts: &Facts) -> Result<Quote, Code> {
         let Self { request, ride, option, .. } = self;
         let current = self.current_quote(facts);
-        let is_unquoted = request.details.origin == Origin::Hail || current.estimate.is_none();
+        let is_unquoted =
+            request.details.origin == BookingOrigin::Hail || current.estimate.is_none();
         match &facts.held {
             _ if request.agreed_minor.is_some() || is_unquoted => {
                 Ok(Quote { surge_bp: ONE_BP, ..current })
             }
-            Some(held) if !held.is_for(&option.need, &ride.journey) => Err(Code::PriceChanged),
+            Some(held) if !held.is_for(&option.requirements, &ride.journey) => {
+                Err(Code::PriceChanged)
+            }
             Some(held) if held.tariff != current.tariff && !ride.has_zones_of(&held.journey) => {
                 Err(Code::PriceChanged)
             }
             Some(held)
-                if held.covers(request.rider, &option.need, &ride.journey, ride.requested_at) =>
+                if held.covers(
+                    request.rider,
+                    &option.requirements,
+                    &ride.journey,
+                    ride.requested_at,
+                ) =>
             {
                 let surge_bp = held.surge_bp.min(current.surge_bp);
                 Ok(Quote {
@@ -274,7 +287,8 @@ impl Plan {
     }
 
     fn schedule(&self, facts: &Facts) -> Option<Schedule> {
-        let (pickup_at, policy) = (self.ride.journey.pickup_at?, &self.option.policy);
+        let pickup_at = self.ride.journey.pickup_at?;
+        let policy = &self.option.policy;
         let ride_ms = facts.drive.map_or(0, |drive| drive.ms);
         let usual_ms = schedule::default_lead_ms(policy, self.ride.begins_outside(), ride_ms);
         let chosen_ms = self.request.details.desk.as_ref().and_then(|desk| desk.lead_ms);

@@ -9,9 +9,9 @@
 //! | completed | already ended | already ended | already ended | already ended | already ended | already completed |
 //! | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled |
 //!
-//! The report about cash follows a completed trip, and changes only who collects the fare.
+//! After a completed cash ride, the driver reports the payment. That step leaves the state as it is.
 //!
-//! The other steps are in the table as those that they resemble, and have further conditions:
+//! Each remaining step behaves like a step of the table above, with an additional condition:
 //!
 //! | step | like | condition |
 //! |---|---|---|
@@ -19,8 +19,8 @@
 //! | change the stops | none: the state stays | the ride is private: [`route`] |
 //! | no-show | cancel, after the arrival | the car has waited at the pickup: [`waiting`] |
 //! | undeliverable | resume | the car has waited at the destination: [`waiting`] |
-//! | hand over | end | the proof is right |
-//! | replace | cancel, before the arrival | the cluster takes it |
+//! | hand over | end | the proof of delivery is valid |
+//! | replace | cancel, before the arrival | the system sends the step |
 
 pub mod backdating;
 pub mod route;
@@ -48,14 +48,13 @@ use proto::record::rides::trip::{
 use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
 
 /// Maximum number of transitions of a trip. It allows 100 pauses, more than a day of errands needs.
-/// Beyond it a pause is refused, so that the trip can still be ended.
+/// Near the limit, pauses are refused, so that the trip can still be ended.
 pub const TRANSITIONS_MAX: usize = 208;
 
-/// The time without a transition after which a trip is abandoned, in milliseconds.
+/// How long a trip may go without a transition before it counts as abandoned, in milliseconds.
 const ABANDONED_AFTER_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Returns true if nobody will end a trip any more: the phones are lost, or the trip ended after the backup
-/// from which it was restored. It is then cancelled without a charge, so that its rider and driver are free.
+/// Returns true if an open trip has had no transition for a day. That happens if the phones are lost, or if a backup has restored a trip that had since ended. Such a trip is cancelled without a charge, so that its rider and driver are free.
 pub fn is_abandoned(trip: &Trip, now: WallMs) -> bool {
     let is_old = |last: &Transition| now.since(last.at) > ABANDONED_AFTER_MS;
     !trip.state.is_over() && trip.transitions.last().is_some_and(is_old)
@@ -65,10 +64,10 @@ pub fn is_abandoned(trip: &Trip, now: WallMs) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parties {
     pub rider: RiderCard,
-    /// The rider's own start code.
+    /// The rider's personal PIN, which they tell the driver to start a trip.
     pub pin: Option<Pin>,
     pub driver: DriverCard,
-    /// The driver's trip that must end first.
+    /// The driver's current trip, if the new trip is queued behind it.
     pub after: Option<TripId>,
     pub rules: TripRules,
 }
@@ -82,7 +81,7 @@ pub fn create(
     at: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Option<Trip> {
-    // A caller has no app, so they learn the code from an SMS.
+    // A rider who booked by phone has no app, so they get the start code by SMS.
     let has_passenger_phone = booking.passenger().is_some_and(|it| it.phone.is_some());
     let has_phone = has_passenger_phone || parties.rider.phone.is_some();
     let is_unreachable = booking.origin.is_call() && (booking.sms_failed || !has_phone);
@@ -91,7 +90,7 @@ pub fn create(
         _ if booking.rider.is_street() || is_unreachable => None,
         CodeRule::None => None,
         CodeRule::Trip(digits) => Some(digits),
-        // The rider's own code lasts, so no SMS may disclose it.
+        // The rider's personal code is reused for every trip, so it is never sent by SMS.
         CodeRule::RiderOr(digits) => Some(parties.pin.filter(|_| !is_texted).unwrap_or(digits)),
     };
     let accepted = |(_, state): &&(Offer, OfferState)| *state == OfferState::Accepted;
@@ -141,12 +140,19 @@ pub fn create(
             })
         }),
     };
-    note(&mut trip, None, Initiator::Driver, None, Stamp { at, region: id.region() }, events);
+    record_transition(
+        &mut trip,
+        None,
+        Initiator::Driver,
+        None,
+        Stamp { at, region: id.region() },
+        events,
+    );
     Some(trip)
 }
 
-/// Returns the state after a step, or the error of the tables above.
-pub fn next(from: TripState, step: &TripStep) -> Result<TripState, Code> {
+/// Returns the state after a step, or the error if the step is invalid in this state. See the module's tables.
+pub fn next_state(from: TripState, step: &TripStep) -> Result<TripState, Code> {
     use TripState::{Arrived, Assigned, Cancelled, Completed, InProgress, Paused};
     use TripStep::{
         Arrive, Cancel, Cash, End, HandOver, NoShow, Pause, Reach, Replace, Reroute, Resume, Start,
@@ -181,10 +187,10 @@ pub fn next(from: TripState, step: &TripStep) -> Result<TripState, Code> {
     }
 }
 
-/// The party that takes a step.
+/// Who requests a trip step, such as the start or a cancellation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StepInitiator {
-    /// The role.
+    /// Whether the rider, the driver or the system takes the step.
     pub by: Initiator,
     /// The driver's id, if a driver takes the step.
     pub driver: Option<DriverId>,
@@ -193,7 +199,7 @@ pub struct StepInitiator {
     pub car: CarLocation,
 }
 
-/// When and where a trip moves.
+/// The time and region that are recorded with a transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     /// The time of the command.
@@ -202,20 +208,19 @@ pub struct Stamp {
     pub region: RegionId,
 }
 
-/// Moves a trip. Only its own driver drives it, and only its driver and its rider change its way or
-/// cancel it. Staff may take each step.
+/// Applies a step to a trip. The trip's rider may only change the route or cancel. Its driver may take every step except `Replace`, and staff may take all steps.
 ///
-/// A refused step changes nothing, except that a wrong code uses up one try.
+/// A refused step changes nothing, except that a wrong PIN counts towards [`CODE_ATTEMPTS_MAX`].
 pub fn step(
     trip: &mut Trip,
     step: &TripStep,
-    mover: StepInitiator,
+    initiator: StepInitiator,
     stamp: Stamp,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
-    authorize(trip, step, mover)?;
+    authorize(trip, step, initiator)?;
     let from = trip.state;
-    let to = next(from, step)?;
+    let to = next_state(from, step)?;
     if let TripStep::Cash { paid } = step {
         return payment::report_cash(trip, *paid);
     }
@@ -229,20 +234,20 @@ pub fn step(
         && to != from
         && !to.is_over()
         && trip.after.is_some()
-        && !mover.car.is_clear
+        && !initiator.car.is_clear
     {
         return Err(Code::EarlierTripOpen);
     }
-    if to == TripState::Paused && to != from && !has_room(trip) {
+    if to == TripState::Paused && to != from && !has_spare_transitions(trip) {
         return Err(Code::TripAlreadyPaused);
     }
-    let age_ms = backdating::accepted_age_ms(trip, step, mover.car, stamp);
-    let reason = apply_step(trip, step, mover, stamp.at, age_ms)?;
+    let age_ms = backdating::accepted_age_ms(trip, step, initiator.car, stamp);
+    let reason = apply_step(trip, step, initiator, stamp.at, age_ms)?;
     trip.state = to;
     trip.release_due = to.is_over();
-    note(trip, Some(from), mover.by, reason, stamp, events);
-    if let Some(made) = trip.transitions.last_mut() {
-        made.age_ms = age_ms;
+    record_transition(trip, Some(from), initiator.by, reason, stamp, events);
+    if let Some(transition) = trip.transitions.last_mut() {
+        transition.age_ms = age_ms;
     }
     if to.is_over() {
         backdating::finish_meter(trip);
@@ -254,13 +259,13 @@ pub fn step(
     Ok(())
 }
 
-fn authorize(trip: &Trip, step: &TripStep, mover: StepInitiator) -> Result<(), Code> {
-    match mover.by {
+fn authorize(trip: &Trip, step: &TripStep, initiator: StepInitiator) -> Result<(), Code> {
+    match initiator.by {
         Initiator::System => Ok(()),
-        Initiator::Driver if mover.driver != Some(trip.driver) => Err(Code::UnauthorizedDriver),
+        Initiator::Driver if initiator.driver != Some(trip.driver) => Err(Code::UnauthorizedDriver),
         Initiator::Driver if *step == TripStep::Replace => Err(Code::Unauthorized),
         Initiator::Driver => Ok(()),
-        Initiator::Rider if mover.rider != Some(trip.rider) => Err(Code::Unauthorized),
+        Initiator::Rider if initiator.rider != Some(trip.rider) => Err(Code::Unauthorized),
         Initiator::Rider if matches!(step, TripStep::Reroute(_) | TripStep::Cancel { .. }) => {
             Ok(())
         }
@@ -268,31 +273,30 @@ fn authorize(trip: &Trip, step: &TripStep, mover: StepInitiator) -> Result<(), C
     }
 }
 
-/// Returns true if a trip can make a transition that it does not need for its end.
-fn has_room(trip: &Trip) -> bool {
+/// Returns true if an optional transition, such as a pause, leaves enough of [`TRANSITIONS_MAX`] to end the trip.
+fn has_spare_transitions(trip: &Trip) -> bool {
     trip.transitions.len() + 4 <= TRANSITIONS_MAX
 }
 
-/// Checks the conditions of a step that the state allows, and stores what it brings. Returns the reason
-/// of its transition.
+/// Checks the conditions that are specific to a step, such as the PIN at the start, and stores the step's data. Returns the reason to record with the transition.
 fn apply_step(
     trip: &mut Trip,
     step: &TripStep,
-    mover: StepInitiator,
+    initiator: StepInitiator,
     at: WallMs,
     age_ms: Option<u32>,
 ) -> Result<Option<Reason>, Code> {
     let taken_at = WallMs(at.0.saturating_sub(age_ms.map_or(0, u64::from)));
     match step {
         TripStep::Start { pin } => {
-            if mover.by == Initiator::Driver {
+            if initiator.by == Initiator::Driver {
                 check_start_code(trip, *pin)?;
             }
-            trip.waited_ms = waiting::charged_ms(trip, mover, taken_at).unwrap_or(0);
-            backdating::begin_meters(trip, mover.car.report.unwrap_or_default(), at);
+            trip.waited_ms = waiting::charged_ms(trip, initiator, taken_at).unwrap_or(0);
+            backdating::begin_meters(trip, initiator.car.report.unwrap_or_default(), at);
         }
         TripStep::Cancel { reason } => {
-            let is_there = mover.car.at.is_some_and(|car| meter::is_at(trip.pickup.point, car));
+            let is_there = initiator.car.at.is_some_and(|car| meter::is_at(trip.pickup.point, car));
             trip.was_away = trip.state == TripState::Arrived
                 && waiting::needs_position(trip, &trip.pickup)
                 && !is_there;
@@ -305,28 +309,30 @@ fn apply_step(
             if fare::has_taximeter(&trip.quote)
                 && !Limit::of_meter(trip, end).allows(ending.meter_minor)
             {
-                return Err(Code::BadRequest);
+                return Err(Code::InvalidMeterReading);
             }
-            let reason = hand_over(trip, None, mover.by)?;
+            let reason = check_delivery_proof(trip, None, initiator.by)?;
             trip.ending = Some(ending.clone());
             return Ok(reason);
         }
         TripStep::HandOver(ending, proof) => {
-            hand_over(trip, Some(proof), mover.by)?;
+            check_delivery_proof(trip, Some(proof), initiator.by)?;
             trip.ending = Some(ending.clone());
         }
         TripStep::Reach { stop, version } => {
-            route::reach(trip, *stop, *version, mover, age_ms.is_some())?
+            route::reach(trip, *stop, *version, initiator, age_ms.is_some())?
         }
         TripStep::Reroute(new) => {
-            return route::change(trip, new, mover.by, at).map(|()| Some(Reason::StopsChanged));
+            return route::change(trip, new, initiator.by, at).map(|()| Some(Reason::StopsChanged));
         }
-        TripStep::NoShow => return waiting::check(trip, mover, at).map(|()| Some(Reason::NoShow)),
+        TripStep::NoShow => {
+            return waiting::check(trip, initiator, at).map(|()| Some(Reason::NoShow));
+        }
         TripStep::Undeliverable => {
             if trip.handover.is_none() || trip.is_returned() {
                 return Err(Code::StopsFixed);
             }
-            waiting::check(trip, mover, at)?;
+            waiting::check(trip, initiator, at)?;
             trip.handover.iter_mut().for_each(|handover| handover.is_returned = true);
             return Ok(Some(Reason::Undeliverable));
         }
@@ -340,8 +346,8 @@ fn apply_step(
     Ok(None)
 }
 
-/// Checks the proof that ends a delivery. Goods that went back need none. Returns the reason of the end.
-fn hand_over(
+/// Checks the proof that ends a delivery. Goods that were returned to the sender need no proof. Returns the reason to record with the transition.
+fn check_delivery_proof(
     trip: &mut Trip,
     proof: Option<&Proof>,
     by: Initiator,
@@ -356,19 +362,19 @@ fn hand_over(
         (ProofRule::None, _) => {}
         (_, None) if by == Initiator::System => return Ok(Some(Reason::WithoutProof)),
         (ProofRule::Code(pin), Some(Proof::Code(given))) => {
-            try_code(pin, Some(*given), &mut handover.wrong)?
+            check_pin(pin, Some(*given), &mut handover.wrong)?
         }
-        (ProofRule::Code(_) | ProofRule::Reference, _) => return Err(Code::BadRequest),
+        (ProofRule::Code(_) | ProofRule::Reference, _) => return Err(Code::ProofRequired),
     }
     Ok(None)
 }
 
-/// Ends a trip whose booking changed to a better driver. It has no bill.
-pub fn leave(trip: &mut Trip, stamp: Stamp, events: &mut Vec<EventKind>) {
+/// Cancels a trip free of charge, because its booking was reassigned to another driver.
+pub fn cancel_as_reassigned(trip: &mut Trip, stamp: Stamp, events: &mut Vec<EventKind>) {
     close(trip, TripState::Cancelled, Reason::Reassigned, stamp, events);
 }
 
-/// Ends a trip without a step of its parties, in any state. It has no bill.
+/// Ends a trip on behalf of the system, from any state and without a bill.
 pub fn close(
     trip: &mut Trip,
     to: TripState,
@@ -378,10 +384,10 @@ pub fn close(
 ) {
     let from = trip.state;
     (trip.state, trip.release_due) = (to, true);
-    note(trip, Some(from), Initiator::System, Some(reason), stamp, events);
+    record_transition(trip, Some(from), Initiator::System, Some(reason), stamp, events);
 }
 
-/// Gives a trip a new version after a change that is no transition, so that its driver's phone replaces its copy.
+/// Raises a trip's version after an edit, such as a new price, so that the driver's phone refreshes its backup.
 pub fn mark_edited(trip: &mut Trip, now: WallMs) {
     let at = trip.last_edit.map_or(now, |last| now.max(last.at.plus_ms(1)));
     trip.last_edit = Some(Edit { at, region: trip.region });
@@ -389,11 +395,11 @@ pub fn mark_edited(trip: &mut Trip, now: WallMs) {
 
 /// Checks the code that starts the trip.
 fn check_start_code(trip: &mut Trip, given: Option<Pin>) -> Result<(), Code> {
-    trip.code.as_mut().map_or(Ok(()), |code| try_code(code.pin, given, &mut code.wrong))
+    trip.code.as_mut().map_or(Ok(()), |code| check_pin(code.pin, given, &mut code.wrong))
 }
 
-/// Compares a code. A wrong one uses up one try.
-fn try_code(pin: Pin, given: Option<Pin>, wrong: &mut u8) -> Result<(), Code> {
+/// Checks `given` against `pin`, and counts failed attempts in `wrong`.
+fn check_pin(pin: Pin, given: Option<Pin>, wrong: &mut u8) -> Result<(), Code> {
     if *wrong >= CODE_ATTEMPTS_MAX {
         return Err(Code::OtpTriesExceeded);
     }
@@ -404,9 +410,13 @@ fn try_code(pin: Pin, given: Option<Pin>, wrong: &mut u8) -> Result<(), Code> {
     Err(Code::InvalidOtp)
 }
 
-/// Adds the positions that the driver's phone recorded to a trip's distance. Returns the new ones.
-/// Positions from before the start do not count, nor do those for a trip that is over.
-pub fn trail(trip: &mut Trip, driver: DriverId, piece: &TrailPiece, at: WallMs) -> Vec<TrailPoint> {
+/// Adds the positions that the driver's phone recorded to a trip's distance. Returns the positions that were added. Positions count only from the trip's start, and only while the trip is under way.
+pub fn add_trail(
+    trip: &mut Trip,
+    driver: DriverId,
+    piece: &TrailPiece,
+    at: WallMs,
+) -> Vec<TrailPoint> {
     let Some(setup) = measure::meter_setup(trip) else { return Vec::new() };
     if driver != trip.driver || trip.state.is_over() {
         return Vec::new();
@@ -420,7 +430,7 @@ pub fn trail(trip: &mut Trip, driver: DriverId, piece: &TrailPiece, at: WallMs) 
 }
 
 /// Adds a live position of the driver to a trip's distance.
-/// Positions from before the start do not count, nor do those for a trip that is over.
+/// Positions count only from the trip's start, and only while the trip is under way.
 pub fn add_live_position(trip: &mut Trip, seen: LivePosition, at: WallMs) {
     if let Some(setup) = measure::meter_setup(trip).filter(|_| !trip.state.is_over())
         && meter::is_within_trip(seen.pinged_at, setup.started_at, at)
@@ -429,8 +439,7 @@ pub fn add_live_position(trip: &mut Trip, seen: LivePosition, at: WallMs) {
     }
 }
 
-/// Returns what it would cost the rider to cancel a trip now, in minor units. Fails as the
-/// cancellation would.
+/// Returns what it would cost the rider to cancel a trip now, in minor units. If the cancellation would be refused, returns its error.
 pub fn cancellation_fee(
     mut trip: Trip,
     booking: &Booking,
@@ -438,9 +447,10 @@ pub fn cancellation_fee(
     stamp: Stamp,
 ) -> Result<u64, Code> {
     let car = CarLocation { at: car, ..CarLocation::default() };
-    let mover = StepInitiator { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
+    let initiator =
+        StepInitiator { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
     let cancel = TripStep::Cancel { reason: None };
-    step(&mut trip, &cancel, mover, stamp, &mut Vec::new())?;
+    step(&mut trip, &cancel, initiator, stamp, &mut Vec::new())?;
     let bill = trip.bill.filter(|_| !fare::was_driver_late(&trip, booking));
     Ok(bill.map_or(0, |bill| bill.total_minor()))
 }
@@ -460,7 +470,7 @@ pub fn earned_amounts(trip: &Trip) -> Option<Earned> {
     Some(Earned { currency, total_minor, driver_minor, collection: trip.collection })
 }
 
-fn note(
+fn record_transition(
     trip: &mut Trip,
     from: Option<TripState>,
     by: Initiator,

@@ -20,7 +20,7 @@ use crate::pricing::measure;
 use proto::record::Trip;
 use proto::record::positions::is_coarse;
 use proto::record::pricing::fare::Estimate;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trip::TripState;
 pub use proto::record::sos::safety::Sign;
 use proto::rpc::LastPosition;
@@ -67,7 +67,7 @@ fn expected_distance_and_time(trip: &Trip) -> Estimate {
     const PICKUP_SLACK_MS: u64 = 120_000;
     // A ride without an estimate heads only for its pickup, where no sign depends on one.
     let quoted @ Estimate { distance_m, duration_s } = trip.quote.estimate.unwrap_or_default();
-    if trip.spec.company == Company::Alone {
+    if trip.spec.sharing == SharingMode::Private {
         return quoted;
     }
     let allowed_s =

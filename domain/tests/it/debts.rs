@@ -6,7 +6,7 @@ use domain::machine::{Machine, system};
 use proptest::prelude::*;
 use proto::record::command::{Command, Outcome};
 use proto::record::payments::{Charge, Failure, Method, Signature};
-use proto::record::rides::booking::{BookingDetails, BookingDraft, Origin, Schedule};
+use proto::record::rides::booking::{BookingDetails, BookingDraft, BookingOrigin, Schedule};
 use proto::record::wallet::WalletChange;
 use proto::record::{Ban, BanReason, Booking, BookingState, Initiator, Reason};
 use proto::{Code, PaymentId, WallMs, codec};
@@ -52,7 +52,12 @@ impl Hotel {
         Ok(Booking::try_from(self.apply(command)?).unwrap().state)
     }
 
-    fn book_for_later(&mut self, n: u64, origin: Origin, method: Method) -> Result<(), Code> {
+    fn book_for_later(
+        &mut self,
+        n: u64,
+        origin: BookingOrigin,
+        method: Method,
+    ) -> Result<(), Code> {
         let draft = Ok(for_later(origin, method));
         self.apply(Command::CreateBooking { booking: booking_id(n), rider: ada(), draft }).map(drop)
     }
@@ -62,7 +67,7 @@ impl Hotel {
         self.state_after(Command::ReplaceBooking {
             booking,
             replacement,
-            draft: Ok(for_later(Origin::Desk, method)),
+            draft: Ok(for_later(BookingOrigin::Desk, method)),
         })
     }
 
@@ -94,7 +99,7 @@ enum Debt {
 
 const DEBTS: [Debt; 3] = [Debt::DeclinedCard, Debt::ChargeWithoutResult, Debt::OverdrawnWallet];
 
-fn for_later(origin: Origin, method: Method) -> Box<BookingDraft> {
+fn for_later(origin: BookingOrigin, method: Method) -> Box<BookingDraft> {
     let mut terms = samples::terms_paid_by(method, 0);
     terms.schedule = Some(Schedule { pickup_at: DUE_AT.plus_ms(600_000), due_at: Some(DUE_AT) });
     samples::draft(BookingDetails { origin, ..samples::details() }, terms)
@@ -105,7 +110,7 @@ proptest! {
     fn no_payment_state_stops_a_confirmed_ride(
         debt in prop::sample::select(&DEBTS),
         method in prop::sample::select(&Method::ALL),
-        origin in prop::sample::select(&[Origin::App, Origin::Desk, Origin::Sms]),
+        origin in prop::sample::select(&[BookingOrigin::App, BookingOrigin::Desk, BookingOrigin::Sms]),
         removes_card: bool,
     ) {
         let mut hotel = Hotel::new();
@@ -131,15 +136,15 @@ fn only_the_desk_books_for_a_debtor_and_not_by_card() {
         let mut hotel = Hotel::new();
         hotel.run_into(debt);
         for (origin, method) in [
-            (Origin::App, Method::Cash),
-            (Origin::App, Method::Account),
-            (Origin::Sms, Method::Cash),
-            (Origin::Desk, Method::Card),
+            (BookingOrigin::App, Method::Cash),
+            (BookingOrigin::App, Method::Account),
+            (BookingOrigin::Sms, Method::Cash),
+            (BookingOrigin::Desk, Method::Card),
         ] {
             assert_eq!(hotel.book_for_later(2, origin, method), Err(Code::PaymentDue), "{debt:?}");
         }
-        hotel.book_for_later(2, Origin::Desk, Method::Cash).unwrap();
-        hotel.book_for_later(3, Origin::Desk, Method::Account).unwrap();
+        hotel.book_for_later(2, BookingOrigin::Desk, Method::Cash).unwrap();
+        hotel.book_for_later(3, BookingOrigin::Desk, Method::Account).unwrap();
         assert_eq!(hotel.replace(2, 4, Method::Card), Err(Code::PaymentDue), "nor by an edit");
     }
 }
@@ -147,7 +152,7 @@ fn only_the_desk_books_for_a_debtor_and_not_by_card() {
 #[test]
 fn a_ban_cancels_a_ride_for_later_when_it_is_due() {
     let mut hotel = Hotel::new();
-    hotel.book_for_later(2, Origin::App, Method::Cash).unwrap();
+    hotel.book_for_later(2, BookingOrigin::App, Method::Cash).unwrap();
     let ban = Some(Ban { until: WallMs(u64::MAX), reason: BanReason::Strikes });
     hotel.apply(Command::BanRider { rider: ada(), ban }).unwrap();
     let reason = Some(Reason::Refused { code: Code::RiderBanned });

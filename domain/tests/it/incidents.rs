@@ -55,9 +55,12 @@ fn kind() -> impl Strategy<Value = EntryKind> {
         })
     });
     let party = any::<Option<bool>>().prop_map(|rider| {
-        let party = |rider| match rider {
-            true => Party::Rider(RiderId::from_raw(1)),
-            false => Party::Driver(DriverId::from_raw(1)),
+        let party = |rider| {
+            if rider {
+                Party::Rider(RiderId::from_raw(1))
+            } else {
+                Party::Driver(DriverId::from_raw(1))
+            }
         };
         EntryKind::Identified { party: rider.map(party) }
     });

@@ -7,7 +7,7 @@ use proto::machine::{Level, StateMachine};
 use proto::record::admin::desk::JobQuery;
 use proto::record::admin::list::{BookingPhase, ListKind, ListPage, ListQuery, ListRow};
 use proto::record::command::{Command, Outcome};
-use proto::record::rides::booking::{BookingDetails, Need, Schedule, Terms};
+use proto::record::rides::booking::{BookingDetails, Requirements, Schedule, Terms};
 use proto::record::{CityId, DriverStatus, Key, TripState, VehicleType};
 use proto::{BookingId, RiderId, TripId, WallMs, codec};
 use samples::{SLOT, booking_id, nth_offer, place};
@@ -54,9 +54,10 @@ impl Partition {
         let name = format!("rider {n}");
         let rider = RiderId::of_name(&name);
         self.does(n, samples::register_rider(samples::rider(rider, &name)));
-        let need = Need { city: CityId(city), ..Need::seat(VehicleType::SEDAN) };
+        let requirements =
+            Requirements { city: CityId(city), ..Requirements::seat(VehicleType::SEDAN) };
         let later = |pickup_at| Schedule { pickup_at, due_at: Some(pickup_at) };
-        let terms = Terms { need, schedule: pickup_at.map(later), ..samples::terms() };
+        let terms = Terms { requirements, schedule: pickup_at.map(later), ..samples::terms() };
         let details = BookingDetails {
             pickup: place("here"),
             destination: Some(place("there")),

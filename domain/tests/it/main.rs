@@ -12,6 +12,7 @@ mod matching;
 mod offline_rides;
 mod payments;
 mod phone_backup;
+mod refusals;
 mod regions;
 mod schedule;
 mod script;

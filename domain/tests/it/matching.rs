@@ -4,7 +4,8 @@
 use domain::geo;
 use domain::matching::claim::{self, Claim, Claims};
 use domain::matching::dispatch::{
-    self, Dispatch, Effect, Event, Findings, Prospect, RankedCandidate, Start, WIDEST_RADIUS_M,
+    self, Dispatch, Effect, Event, Findings, InitialState, Prospect, RankedCandidate,
+    WIDEST_RADIUS_M,
 };
 use domain::policy::Policy;
 use domain::rides::booking;
@@ -58,7 +59,7 @@ impl Town {
         for n in 0..bookings.len() {
             let policy = town.policy.clone();
             let mut out = Vec::new();
-            let begun = Dispatch::begin(town.now, policy, Start::default(), &mut out);
+            let begun = Dispatch::begin(town.now, policy, InitialState::default(), &mut out);
             town.bookings[n].1 = Some(begun);
             town.act(n, out);
         }
@@ -101,9 +102,9 @@ impl Town {
                 Effect::Claim { candidate, priority_ms, contended } => {
                     self.claim(n, candidate, priority_ms, contended);
                 }
-                Effect::Start { candidate, attempt } => {
+                Effect::RecordOffer { candidate, attempt } => {
                     let offer = offer(n, candidate, attempt);
-                    let started = Event::Started(candidate.driver, Some(offer));
+                    let started = Event::OfferRecorded(candidate.driver, Some(offer));
                     self.send(soon, Due::Booking(n, started));
                 }
                 Effect::Hold(offer) => {
@@ -112,17 +113,17 @@ impl Town {
                     self.drivers[driver].2 = Some(n);
                     let out = self.drivers.iter().filter(|(.., held)| *held == Some(n)).count();
                     assert!(out <= self.policy.max_offers_per_attempt.into(), "{out} at once");
-                    let held = Event::Held(offer.id, Some(HoldResponse::Held));
+                    let held = Event::HoldCompleted(offer.id, Some(HoldResponse::Held));
                     self.send(soon, Due::Booking(n, held));
                     // The driver accepts at once. The first driver that accepts gets the booking.
                     if self.got[n].is_none() {
                         self.got[n] = Some(driver);
-                        let settled = Event::Settled(Some(offer.id));
+                        let settled = Event::BookingResolved(Some(offer.id));
                         self.send(soon.plus_ms(1), Due::Booking(n, settled));
                     }
                 }
                 Effect::WakeAt(at) => self.send(at, Due::Booking(n, Event::Tick)),
-                Effect::Expire => self.send(soon, Due::Booking(n, Event::Settled(None))),
+                Effect::Expire => self.send(soon, Due::Booking(n, Event::BookingResolved(None))),
                 Effect::Release(driver, _) => self.release(driver),
                 Effect::EndOffer(..)
                 | Effect::Locate(_)
@@ -156,7 +157,7 @@ impl Town {
             self.got.iter().enumerate().filter(|(other, got)| *other != n && got.is_none());
         let waiting = u32::try_from(others.count()).unwrap();
         let candidates = candidates.into_iter().map(|car| self.prospect(car)).collect();
-        Event::Found(Findings {
+        Event::SearchCompleted(Findings {
             candidates,
             competition: Competition { waiting, recent: 0 },
             ..Findings::default()
@@ -177,7 +178,7 @@ impl Town {
                 && looks
             {
                 let car = Candidate { point, distance_m, ..samples::candidate(driver) };
-                self.send(soon, Due::Booking(n, Event::Woken(self.prospect(car))));
+                self.send(soon, Due::Booking(n, Event::DriverFreed(self.prospect(car))));
             }
         }
     }
@@ -203,7 +204,7 @@ impl Town {
                 claim::Effect::Response(ticket, response) => {
                     let n = self.tickets.remove(&ticket).unwrap();
                     let at = self.now.plus_ms(HOP_MS);
-                    let claimed = Event::Claimed(driver_id(driver), Some(response));
+                    let claimed = Event::ClaimCompleted(driver_id(driver), Some(response));
                     self.send(at, Due::Booking(n, claimed));
                 }
                 claim::Effect::WakeAt(at) => self.send(at, Due::Claims(driver)),
@@ -244,7 +245,7 @@ fn after_an_hour_of_missed_offers_a_new_car_is_asked_first() {
     let policy = Policy { booking_ttl_ms: 7_200_000, ..Policy::default() };
     let mut record = samples::booking(BookingState::Open);
     let (mut now, mut wake_at, mut effects) = (MonoMs(0), MonoMs(0), Vec::new());
-    let mut dispatch = Dispatch::begin(now, policy, Start::default(), &mut effects);
+    let mut dispatch = Dispatch::begin(now, policy, InitialState::default(), &mut effects);
     let mut offers = 0;
     loop {
         let event = match (!effects.is_empty()).then(|| effects.remove(0)) {
@@ -252,9 +253,9 @@ fn after_an_hour_of_missed_offers_a_new_car_is_asked_first() {
                 if now < HOUR { &silent } else { &later }.search(0, radius_m)
             }
             Some(Effect::Claim { candidate, .. }) => {
-                Event::Claimed(candidate.driver, Some(ClaimResponse::Granted))
+                Event::ClaimCompleted(candidate.driver, Some(ClaimResponse::Granted))
             }
-            Some(Effect::Start { candidate, attempt }) => {
+            Some(Effect::RecordOffer { candidate, attempt }) => {
                 offers += 1;
                 let offer = offer(offers, candidate, attempt);
                 booking::offer_start(&mut record, &offer, &[], &mut Vec::new()).unwrap();
@@ -262,9 +263,9 @@ fn after_an_hour_of_missed_offers_a_new_car_is_asked_first() {
                     assert_eq!(offer.driver, driver_id(12));
                     break;
                 }
-                Event::Started(offer.driver, Some(offer))
+                Event::OfferRecorded(offer.driver, Some(offer))
             }
-            Some(Effect::Hold(offer)) => Event::Held(offer.id, Some(HoldResponse::Held)),
+            Some(Effect::Hold(offer)) => Event::HoldCompleted(offer.id, Some(HoldResponse::Held)),
             Some(Effect::EndOffer(offer, fate)) => {
                 booking::offer_end(&mut record, offer, fate, &mut Vec::new()).unwrap();
                 continue;
@@ -290,23 +291,24 @@ fn pushed_offers_get_their_whole_time_until_the_riders_wait_is_over() {
     let pickup = Point::from_degrees(40.75, -73.98).unwrap();
     let town = Town::new(&[pickup], &[pickup; 12], 1);
     let (mut now, mut wake_at, mut effects) = (MonoMs(0), MonoMs(0), Vec::new());
-    let mut dispatch = Dispatch::begin(now, Policy::default(), Start::default(), &mut effects);
+    let mut dispatch =
+        Dispatch::begin(now, Policy::default(), InitialState::default(), &mut effects);
     let (mut offers, mut offered_at_s) = (0, Vec::new());
     loop {
         let event = match (!effects.is_empty()).then(|| effects.remove(0)) {
             Some(Effect::Search { radius_m }) => town.search(0, radius_m),
             Some(Effect::Claim { candidate, .. }) => {
-                Event::Claimed(candidate.driver, Some(ClaimResponse::GrantedAway))
+                Event::ClaimCompleted(candidate.driver, Some(ClaimResponse::GrantedAway))
             }
-            Some(Effect::Start { candidate, attempt }) => {
+            Some(Effect::RecordOffer { candidate, attempt }) => {
                 assert!(candidate.is_away);
                 offers += 1;
                 offered_at_s.push(now.0 / 1_000);
                 let offer =
                     Offer { ttl_ms: 35_000, shown_ms: 30_000, ..offer(offers, candidate, attempt) };
-                Event::Started(offer.driver, Some(offer))
+                Event::OfferRecorded(offer.driver, Some(offer))
             }
-            Some(Effect::Hold(offer)) => Event::Held(offer.id, Some(HoldResponse::Held)),
+            Some(Effect::Hold(offer)) => Event::HoldCompleted(offer.id, Some(HoldResponse::Held)),
             Some(Effect::WakeAt(at)) => {
                 wake_at = at;
                 continue;

@@ -8,7 +8,7 @@ use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, StepReport, TripStep};
 use proto::record::pricing::fare::{Bill, ONE_BP, ReviewReason, Tariff};
 use proto::record::rides::booking::Terms;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trail::{LivePosition, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{Ending, StopState};
 use proto::record::{Key, Place, Trip};
@@ -31,7 +31,7 @@ struct Ride {
     no_gps: Range<u32>,
     /// Whether the app also records and sends positions while its `end` waits.
     is_careless: bool,
-    company: Company,
+    sharing: SharingMode,
     /// When the driver reports a booked stop. They resume 10 s later.
     stop_s: Option<u32>,
 }
@@ -59,7 +59,7 @@ impl Ride {
             no_network: 0..0,
             no_gps: 0..0,
             is_careless: false,
-            company: Company::Alone,
+            sharing: SharingMode::Private,
             stop_s: None,
         }
     }
@@ -90,7 +90,7 @@ impl Ride {
 
     fn assignment(&self) -> Vec<Command> {
         let mut offer = samples::nth_offer(1);
-        offer.spec.company = self.company;
+        offer.spec.sharing = self.sharing;
         let tariff = Tariff { minimum_minor: 0, ..samples::quote().tariff };
         let quote = fare::quote(
             tariff,
@@ -284,7 +284,7 @@ fn a_stop_without_a_network_counts_from_its_press_although_the_car_has_left() {
 fn a_shared_ride_without_a_network_costs_its_quote_although_the_car_drives_on() {
     for no_network in [219..381, 59..150, 1..381] {
         let ride =
-            Ride { no_network, company: Company::Riders, is_careless: true, ..Ride::plain() };
+            Ride { no_network, sharing: SharingMode::Riders, is_careless: true, ..Ride::plain() };
         let Trip { bill, quote, review, .. } = ride.play(SeededBugs::default());
         assert_eq!((bill.unwrap().total_minor(), review), (quote.total_minor, None), "{ride:?}");
     }

@@ -4,7 +4,7 @@ use domain::machine::{Machine, system};
 use proto::machine::{Level, StateMachine};
 use proto::record::command::Command;
 use proto::record::events::event::{Event, EventKind};
-use proto::record::rides::booking::Origin;
+use proto::record::rides::booking::BookingOrigin;
 use proto::record::rides::booking::{SCHEDULED_MAX, Schedule, Terms};
 use proto::record::{Initiator, Key};
 use proto::{RiderId, WallMs, codec};
@@ -70,8 +70,8 @@ fn in_any_order_only_a_dispatcher_adds_a_ride_to_those_under_way() {
             let step = steps / 5_u64.pow(n) % 5;
             if step < 3 {
                 let (booking, mut details) = (booking_id(n.into()), samples::details());
-                details.origin =
-                    [Origin::App, Origin::Sms, Origin::Desk][usize::try_from(step).unwrap()];
+                details.origin = [BookingOrigin::App, BookingOrigin::Sms, BookingOrigin::Desk]
+                    [usize::try_from(step).unwrap()];
                 let draft = Ok(samples::draft(details, samples::terms()));
                 let create = Command::CreateBooking { booking, rider: ada(), draft };
                 let is_booked = !apply(machine, 0, create).is_empty();

@@ -30,10 +30,10 @@ use crate::peers::Lane;
 use crate::replicated::cluster::Change;
 use crate::replicated::images::Part;
 use crate::replicated::ledger_impl::log_read_error;
-use crate::replicated::messages::{Body, Reply};
+use crate::replicated::messages::{Body, LedgerResponse};
 use crate::replicated::shared::LocalReplica;
 use crate::replicated::state::snapshot::Header;
-use crate::replicated::state::values::{Piece, Position, SegmentId, segment_references};
+use crate::replicated::state::values::{Position, SegmentId, SnapshotItem, segment_references};
 use crate::replicated::{CLUSTER_GROUP, Replicated, SeededBug};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -75,7 +75,7 @@ pub enum CutError {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Content {
     /// The first chunk of a group has the header.
-    Chunk(GroupId, Option<Box<Header>>, Vec<Piece>),
+    Chunk(GroupId, Option<Box<Header>>, Vec<SnapshotItem>),
     Segment(GroupId, SegmentId, Bytes),
 }
 
@@ -129,7 +129,7 @@ impl Replicated {
         body: Body,
     ) -> Result<u64, CutError> {
         match self.request(node, Lane::Consensus, body).await {
-            Ok(Reply::LastCommand(index)) => Ok(index),
+            Ok(LedgerResponse::LastCommand(index)) => Ok(index),
             Ok(_) | Err(_) => Err(CutError::NoLeader(group)),
         }
     }
@@ -177,7 +177,7 @@ impl Replicated {
     /// ten minutes, or its node has restarted.
     pub async fn object(&self, id: &ObjectId) -> Result<Option<Object>, Refused> {
         match self.request(id.node, Lane::Snapshots, Body::GetObject(id.clone())).await {
-            Ok(Reply::Object(object)) => Ok(object),
+            Ok(LedgerResponse::Object(object)) => Ok(object),
             Ok(_) | Err(_) => Err(Refused::Unknown),
         }
     }
@@ -190,16 +190,16 @@ impl Replicated {
         let mut more = Vec::new();
         let content = match part {
             Part::Chunk(number, after) => {
-                let pieces = image.chunks_after(after, CHUNK_BYTES).next().unwrap_or_default();
-                let last = pieces.last().map(Piece::position);
+                let items = image.chunks_after(after, CHUNK_BYTES).next().unwrap_or_default();
+                let last = items.last().map(SnapshotItem::position);
                 let next = last.filter(|last| image.chunks_after(last, 1).next().is_some());
                 more.extend(next.map(|last| Part::Chunk(number.saturating_add(1), last)));
                 more.extend(
-                    segment_references(&pieces)
+                    segment_references(&items)
                         .iter()
                         .map(|(id, segment)| Part::Segment(*id, *segment)),
                 );
-                Content::Chunk(group, (*number == 0).then(|| Box::new(image.header())), pieces)
+                Content::Chunk(group, (*number == 0).then(|| Box::new(image.header())), items)
             }
             Part::Segment(id, segment) if image.archive().segments().get(id) == Some(segment) => {
                 let bytes = match image.archive().unsaved_segment(*id) {

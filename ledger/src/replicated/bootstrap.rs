@@ -265,7 +265,8 @@ fn seed_config_mismatch(
              data directories"
         ))
     } else if list(seed) != list(me) {
-        let (theirs, mine) = (text(seed), text(me));
+        let theirs = text(seed);
+        let mine = text(me);
         Some(format!("seed {at} has another seed list, `{theirs}`, than this node, `{mine}`"))
     } else if seed.layout != me.layout {
         Some(format!("seed {at} has {}, and this node has {}", seed.layout, me.layout))

@@ -182,7 +182,8 @@ impl ClockState {
 
     /// Agrees on a time. If the machine's clock is close to it, the node uses that, because NTP is more precise.
     fn adopt_offset(&mut self, mut time: i64, now: MonoMs) {
-        let (before, mut step_min_ms) = (self.offset(), PEER_STEP_MIN_MS);
+        let before = self.offset();
+        let mut step_min_ms = PEER_STEP_MIN_MS;
         if offsets_agree(time, self.machine) {
             (time, step_min_ms, self.distrust) = (self.machine, OWN_STEP_MIN_MS, None);
         }
@@ -262,14 +263,15 @@ impl Clock for AgreedClock {
 
 impl Agreement for AgreedClock {
     fn resume(&self, stored: Option<WallMs>) {
-        let (mut state, now) = (self.sampled_state(), self.mono());
+        let mut state = self.sampled_state();
+        let now = self.mono();
         state.resume(stored.map(|stored| offset(stored, now)), now);
         self.offset.store(state.offset(), Ordering::Relaxed);
     }
 
     fn reading(&self) -> Reading {
-        let (ClockVote { machine, trust, agreed }, now) =
-            (self.sampled_state().vote(), self.mono());
+        let ClockVote { machine, trust, agreed } = self.sampled_state().vote();
+        let now = self.mono();
         Reading {
             machine: offset_to_wall(machine, now),
             trust,

@@ -102,7 +102,7 @@ pub(crate) enum Change {
     Join(Join),
     /// Set the status of a known node. From feature level 2, `SetDraining` and `SetDead` replace
     /// it.
-    Stand(NodeId, NodeStatus),
+    SetStatus(NodeId, NodeStatus),
     /// An operator made this node continue alone, on this disk. Entries that it does not have are lost.
     Recover(NodeId, DiskId, Recovery),
     /// The highest feature level that a node's build supports.
@@ -133,7 +133,7 @@ impl Change {
         if level >= Level::SECOND {
             return Self::SetDraining(node, is_draining);
         }
-        Self::Stand(node, if is_draining { NodeStatus::Draining } else { NodeStatus::Active })
+        Self::SetStatus(node, if is_draining { NodeStatus::Draining } else { NodeStatus::Active })
     }
 
     /// Returns the command that marks a node as dead or alive at a feature level.
@@ -141,7 +141,7 @@ impl Change {
         if level >= Level::SECOND {
             return Self::SetDead(node, is_dead);
         }
-        Self::Stand(node, if is_dead { NodeStatus::Dead } else { NodeStatus::Active })
+        Self::SetStatus(node, if is_dead { NodeStatus::Dead } else { NodeStatus::Active })
     }
 }
 
@@ -249,7 +249,7 @@ impl Cluster {
                 }
             }
             Change::Join(_)
-            | Change::Stand(..)
+            | Change::SetStatus(..)
             | Change::SetDraining(..)
             | Change::SetDead(..)
             | Change::Know(..)
@@ -289,7 +289,7 @@ impl Cluster {
             }
             Change::AcknowledgeLoss => self.lossy = 0,
             Change::BackedUp(at) => self.backed_up_at = Some(at),
-            Change::Stand(node, status) => {
+            Change::SetStatus(node, status) => {
                 let may_leave = self.active_node_ids().count() != usize::from(self.replicas);
                 return self.update_node(node, may_leave, |entry| entry.with_status(status));
             }

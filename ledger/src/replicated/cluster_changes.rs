@@ -8,7 +8,7 @@ use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::splits::SplitCell;
 use crate::replicated::cluster::{CLUSTER_GROUP, Change};
 use crate::replicated::ledger_impl::log_read_error;
-use crate::replicated::messages::{Body, Reply};
+use crate::replicated::messages::{Body, LedgerResponse};
 use crate::replicated::settings::PROPOSE_TIMEOUT;
 use proto::codec;
 
@@ -25,7 +25,7 @@ impl Replicated {
         };
         let body = Body::SetDocument(new);
         match self.0.sender.call(hint, Lane::Consensus, PROPOSE_TIMEOUT, body).await {
-            Ok(Reply::DocumentSet(set)) => Ok(set),
+            Ok(LedgerResponse::DocumentSet(set)) => Ok(set),
             Ok(_) => Err(Refused::NotLeader { hint: None }),
             Err(_) => Err(Refused::Unknown),
         }
@@ -76,6 +76,6 @@ impl Replicated {
         expected: u64,
         cells: Vec<SplitCell>,
     ) -> Result<Result<(), ChangeRejected>, Refused> {
-        Ok(self.change(Change::SetSplits(expected, cells)).await?.map(drop))
+        Ok(self.propose_change(Change::SetSplits(expected, cells)).await?.map(drop))
     }
 }

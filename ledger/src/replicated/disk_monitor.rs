@@ -75,7 +75,8 @@ impl DiskMonitor {
             }
             let mut probe = pin!(journal.put(Self::PROBE_KEY.to_vec(), Vec::new()));
             let written = loop {
-                let (began, is_logged) = (clock.mono(), self.is_stalled());
+                let began = clock.mono();
+                let is_logged = self.is_stalled();
                 let finished = timeout(Duration::from_millis(TICK_MS), &mut probe).await;
                 self.0.lock().pending_ms += clock.mono().since(began).min(TICK_MS);
                 if self.is_stalled() && !is_logged {

@@ -5,16 +5,16 @@ use super::backup::Content;
 use super::bootstrap::{EmptyNode, InitialSet, Layout, MemberRecord, Objection, SeedStatus};
 use super::cluster::{Change, ClusterId};
 use super::images::{self, Object, ObjectId};
-use super::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
+use super::messages::{Body, Frame, Kind, LedgerResponse, Part, RaftRequest};
 use super::rollback::{PeerSyncCounts, Stamp, SyncCount};
 use super::state::snapshot::{Header, Progress};
 use super::state::sweep::{Sweep, SweepState};
 use super::state::timeline::Timeline;
-use super::state::values::{Piece, Position, Segment, SegmentId, Track};
-use super::state::{StampedCommand, Upkeep, archive, snapshot_files};
+use super::state::values::{Position, Segment, SegmentId, SnapshotItem, Track};
+use super::state::{StampedCommand, SystemOp, archive, snapshot_files};
 use super::{
     ChangeRejected, Cluster, Document, HistoryRetention, Join, LastAddresses, NewDocument,
-    NodeEntry, NodeStatus, Origin, Recovery, Redundancy, SplitCell, Splits, StoredVersion,
+    NodeEntry, NodeMetadata, NodeStatus, Recovery, Redundancy, SplitCell, Splits, StoredVersion,
 };
 use crate::store::{DiskId, KeyId, KeysInUse};
 use bytes::Bytes;
@@ -103,12 +103,19 @@ fn header() -> Header {
     Header { version: 5, progress, values: 12, events: 13, records: 14, segments: 15, archive }
 }
 
-fn pieces() -> Vec<Piece> {
+/// A variant was renamed after its fixture was frozen. Gives it the name that its line still has.
+fn frozen_as<T>(mut variants: Vec<(String, T)>, current: &str, frozen: &str) -> Vec<(String, T)> {
+    let (name, _) = variants.iter_mut().find(|(name, _)| name == current).unwrap();
+    frozen.clone_into(name);
+    variants
+}
+
+fn items() -> Vec<SnapshotItem> {
     vec![
-        Piece::Value(b"key".into(), b"value".into()),
-        Piece::Event(300, 1, AT, b"event".into()),
-        Piece::Record(Class::Day, b"key".into(), b"record".into()),
-        Piece::Segment(SEGMENT_ID, SAMPLE_ARCHIVE_SEGMENT),
+        SnapshotItem::Value(b"key".into(), b"value".into()),
+        SnapshotItem::Event(300, 1, AT, b"event".into()),
+        SnapshotItem::Record(Class::Day, b"key".into(), b"record".into()),
+        SnapshotItem::Segment(SEGMENT_ID, SAMPLE_ARCHIVE_SEGMENT),
     ]
 }
 
@@ -130,7 +137,7 @@ fn the_state_of_group_0_keeps_its_bytes() {
     let changes = vec![
         Change::Bootstrap(cluster()),
         Change::Join(Join { disk: DISK, zone: "a".into(), level: LEVEL }),
-        Change::Stand(NODE, NodeStatus::Draining),
+        Change::SetStatus(NODE, NodeStatus::Draining),
         Change::Recover(NODE, DISK, RECOVERY),
         Change::Know(NODE, LEVEL),
         Change::Raise(LEVEL),
@@ -143,7 +150,7 @@ fn the_state_of_group_0_keeps_its_bytes() {
         Change::SetDraining(NODE, true),
         Change::SetDead(NODE, true),
     ];
-    check("ledger/change.hex", each_variant(changes));
+    check("ledger/change.hex", frozen_as(each_variant(changes), "SetStatus", "Stand"));
     let rejections = vec![
         ChangeRejected::NotBootstrapped,
         ChangeRejected::TooManyNodes,
@@ -179,7 +186,7 @@ fn what_a_node_knows_of_itself_keeps_its_bytes() {
         cluster: cluster(),
     };
     let member = Some(("hansom".into(), member));
-    check_one("ledger/origin.hex", Origin { disk: DISK, stored: stored.clone(), member });
+    check_one("ledger/origin.hex", NodeMetadata { disk: DISK, stored: stored.clone(), member });
 
     let objection = Some(Objection::Listening);
     let empty = EmptyNode { disk: DISK, seeds: addresses, layout: LAYOUT, stored, objection };
@@ -193,8 +200,8 @@ fn what_a_node_knows_of_itself_keeps_its_bytes() {
 #[test]
 fn snapshots_segments_and_backups_keep_their_bytes() {
     let keep = HistoryRetention { trails_ms: 30_000, rides_ms: 400_000, confirmed: AT };
-    let upkeeps = vec![Upkeep::Sweep(Sweep { keep, fingerprint: (6, 7) }), Upkeep::Recovery];
-    let stamped = |(name, upkeep)| {
+    let system_ops = vec![SystemOp::Sweep(Sweep { keep, fingerprint: (6, 7) }), SystemOp::Recovery];
+    let stamped = |(name, system_op)| {
         (
             name,
             StampedCommand {
@@ -203,17 +210,17 @@ fn snapshots_segments_and_backups_keep_their_bytes() {
                 is_in_doubt: false,
                 level: LEVEL,
                 command: BYTES,
-                upkeep: Some(upkeep),
+                system_op: Some(system_op),
             },
         )
     };
-    check("ledger/stamped.hex", each_variant(upkeeps).into_iter().map(stamped).collect());
+    check("ledger/stamped.hex", each_variant(system_ops).into_iter().map(stamped).collect());
 
     let manifest =
         snapshot_files::Manifest { meta: b"meta".into(), index: 300, header: header(), chunks: 2 };
     check_one("ledger/snapshot_manifest.hex", manifest);
-    // A chunk of a snapshot, and a segment, are lists of pieces.
-    check("ledger/piece.hex", each_variant(pieces()));
+    // A chunk of a snapshot, and a segment, are lists of items.
+    check("ledger/piece.hex", each_variant(items()));
     check(
         "ledger/class.hex",
         each_variant(vec![Class::Day, Class::Trail, Class::Ride, Class::Permanent]),
@@ -221,7 +228,7 @@ fn snapshots_segments_and_backups_keep_their_bytes() {
     check("ledger/track.hex", each_variant(vec![Track::Events, Track::Records(Class::Trail)]));
 
     let contents = vec![
-        Content::Chunk(GROUP, Some(Box::new(header())), pieces()),
+        Content::Chunk(GROUP, Some(Box::new(header())), items()),
         Content::Segment(GROUP, SEGMENT_ID, BYTES),
     ];
     check("ledger/backup_object.hex", each_variant(contents));
@@ -246,10 +253,10 @@ fn frames_between_ledgers_keep_their_bytes() {
     let parts = vec![
         Part::Begin { transfer: 1, vote: "vote".into(), meta: "meta".into(), header: header() },
         Part::Segment { transfer: 1, id: SEGMENT_ID, bytes: BYTES },
-        Part::Pieces { transfer: 1, number: 2, pieces: pieces() },
+        Part::Items { transfer: 1, number: 2, items: items() },
         Part::End { transfer: 1 },
     ];
-    check("ledger/snapshot_part.hex", each_variant(parts));
+    check("ledger/snapshot_part.hex", frozen_as(each_variant(parts), "Items", "Pieces"));
 
     let bodies = vec![
         Body::RaftRequest(vec![RaftRequest { group: GROUP, kind: Kind::Vote, bytes: BYTES }]),
@@ -268,19 +275,23 @@ fn frames_between_ledgers_keep_their_bytes() {
     check("ledger/frame.hex", each_variant(bodies).into_iter().map(frame).collect());
 
     let replies = vec![
-        Reply::Responses(vec![Ok(BYTES), Err("why".into())]),
-        Reply::Snapshot(Ok(BYTES)),
-        Reply::Changed(Ok(cluster())),
-        Reply::Busy,
-        Reply::UnknownNode,
-        Reply::Malformed,
-        Reply::IsMember(true),
-        Reply::DocumentSet(Ok(StoredVersion { version: 4, at: AT, stamp: AT })),
-        Reply::Time(Some(Reading { machine: AT, trust: Trust::Confirmed, agreed: Some(AT) })),
-        Reply::Segment(BYTES),
-        Reply::Leads(Redundancy::Quorum),
-        Reply::LastCommand(300),
-        Reply::Object(Some(Object { bytes: BYTES, more: vec![object_id()] })),
+        LedgerResponse::Responses(vec![Ok(BYTES), Err("why".into())]),
+        LedgerResponse::Snapshot(Ok(BYTES)),
+        LedgerResponse::Changed(Ok(cluster())),
+        LedgerResponse::Busy,
+        LedgerResponse::UnknownNode,
+        LedgerResponse::Malformed,
+        LedgerResponse::IsMember(true),
+        LedgerResponse::DocumentSet(Ok(StoredVersion { version: 4, at: AT, stamp: AT })),
+        LedgerResponse::Time(Some(Reading {
+            machine: AT,
+            trust: Trust::Confirmed,
+            agreed: Some(AT),
+        })),
+        LedgerResponse::Segment(BYTES),
+        LedgerResponse::Leads(Redundancy::Quorum),
+        LedgerResponse::LastCommand(300),
+        LedgerResponse::Object(Some(Object { bytes: BYTES, more: vec![object_id()] })),
     ];
     check("ledger/reply.hex", each_variant(replies));
 }

@@ -3,13 +3,13 @@
 
 use super::cluster::{Change, Join, NodeStatus};
 use crate::replicated::cluster::documents::NewDocument;
-use crate::replicated::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
+use crate::replicated::messages::{Body, Frame, Kind, LedgerResponse, Part, RaftRequest};
 use crate::replicated::raft::types::{Append, Ballot, Entry, LogId, RaftEntry, SnapshotMeta, Vote};
 use crate::replicated::raft::{format, log};
 use crate::replicated::rollback::Stamp;
 use crate::replicated::state::snapshot::{Header, SnapshotAssembler, StateSnapshot};
 use crate::replicated::state::snapshot_files;
-use crate::replicated::state::values::{Piece, Segment, SegmentId, Track};
+use crate::replicated::state::values::{Segment, SegmentId, SnapshotItem, Track};
 use crate::store::{Batch, DiskId, MemoryDisk, Store};
 use bytes::Bytes;
 use fuzz::corrupted;
@@ -37,11 +37,15 @@ fn header() -> Header {
     StateSnapshot::default().header()
 }
 
-fn pieces() -> Vec<Piece> {
+fn items() -> Vec<SnapshotItem> {
     let id = SegmentId { track: Track::Events, number: 7 };
     let segment = Segment { bytes: 300, digest: 1 << 60, upto: (400, 1), at: WallMs(5) };
-    let value = Piece::Value(b"key".to_vec(), b"value".to_vec());
-    vec![Piece::Segment(id, segment), value, Piece::Record(Class::Ride, vec![1], vec![2; 40])]
+    let value = SnapshotItem::Value(b"key".to_vec(), b"value".to_vec());
+    vec![
+        SnapshotItem::Segment(id, segment),
+        value,
+        SnapshotItem::Record(Class::Ride, vec![1], vec![2; 40]),
+    ]
 }
 
 fn frames() -> Vec<Vec<u8>> {
@@ -65,14 +69,14 @@ fn frames() -> Vec<Vec<u8>> {
     let meta = bytes.clone();
     let parts = [
         Part::Begin { transfer: 1, vote, meta, header: header() },
-        Part::Pieces { transfer: 1, number: 0, pieces: pieces() },
+        Part::Items { transfer: 1, number: 0, items: items() },
         Part::End { transfer: 1 },
     ];
     let parts = parts.into_iter().map(|part| Body::Snapshot(group, part));
     let bodies = [
         Body::RaftRequest(vec![words(Kind::Append), words(Kind::PreVote), words(Kind::HandOver)]),
         Body::Change(Change::Join(join)),
-        Body::Change(Change::Stand(node, NodeStatus::Draining)),
+        Body::Change(Change::SetStatus(node, NodeStatus::Draining)),
         Body::Change(Change::Know(node, level)),
         Body::SetDocument(document),
         Body::IsMember(group),
@@ -91,7 +95,7 @@ fn fuzz_frames_of_peers() {
             let again = codec::encode(&frame);
             assert!(codec::decode::<Frame>(&again).is_ok());
         }
-        let _response = codec::decode::<(Stamp, Reply)>(bytes);
+        let _response = codec::decode::<(Stamp, LedgerResponse)>(bytes);
     });
 }
 
@@ -114,11 +118,11 @@ fn fuzz_words_of_the_consensus_library() {
 
 #[test]
 fn fuzz_parts_of_snapshots() {
-    each(vec![codec::encode(&(header(), pieces())), codec::encode(&header())], |bytes| {
-        if let Ok((header, pieces)) = codec::decode::<(Header, Vec<Piece>)>(bytes)
+    each(vec![codec::encode(&(header(), items())), codec::encode(&header())], |bytes| {
+        if let Ok((header, items)) = codec::decode::<(Header, Vec<SnapshotItem>)>(bytes)
             && let Ok(mut assembly) = SnapshotAssembler::new(header)
         {
-            assembly.add(pieces);
+            assembly.add(items);
             let _snapshot = assembly.finish();
         }
     });

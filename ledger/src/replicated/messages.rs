@@ -9,14 +9,14 @@ use crate::replicated::images::{Object, ObjectId};
 use crate::replicated::rollback::Stamp;
 use crate::replicated::state::segment_files::SegmentAddress;
 use crate::replicated::state::snapshot::Header;
-use crate::replicated::state::values::{Piece, Segment, SegmentId};
+use crate::replicated::state::values::{Segment, SegmentId, SnapshotItem};
 use crate::store::DiskId;
 use bytes::Bytes;
 use proto::units::Reading;
 use proto::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-/// A request to a peer. The response is a [`Stamp`] and a [`Reply`].
+/// A request to a peer. The response is a [`Stamp`] and a [`LedgerResponse`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Frame {
     /// The sender and its disk. A node with a replaced disk is not the same member.
@@ -69,21 +69,21 @@ pub(crate) enum Kind {
     HandOver,
 }
 
-/// A part of a snapshot. The parts of a transfer arrive in order, one at a time. `Pieces`
+/// A part of a snapshot. The parts of a transfer arrive in order, one at a time. `Items`
 /// refer to segments. The replies to them list those that are missing, which follow next.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "few parts exist at a time")]
 pub(crate) enum Part {
     Begin { transfer: u64, vote: Bytes, meta: Bytes, header: Header },
     Segment { transfer: u64, id: SegmentId, bytes: Bytes },
-    Pieces { transfer: u64, number: u32, pieces: Vec<Piece> },
+    Items { transfer: u64, number: u32, items: Vec<SnapshotItem> },
     End { transfer: u64 },
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum Reply {
+pub(crate) enum LedgerResponse {
     Responses(Vec<Result<Bytes, String>>),
-    /// The missing segments for `Pieces`, the Raft library's reply for `End`.
+    /// The missing segments for `Items`, the Raft library's reply for `End`.
     Snapshot(Result<Bytes, String>),
     Changed(Result<Cluster, ChangeRejected>),
     /// The node cannot handle the request now.

@@ -1,4 +1,4 @@
-//! Replication with Multi-Raft: each group is a Raft group of its own on several nodes. The ledger
+//! Replication with Multi-Raft: each partition is a Raft group with replicas on several nodes. One more group, group 0, stores the cluster's metadata. The ledger
 //! acknowledges a command once a majority of the group's disks hold it. When a leader dies, a
 //! follower that has every acknowledged command takes over.
 //!
@@ -6,11 +6,11 @@
 //! |---|---|
 //! | `offline` | inspects and verifies the data directory of a stopped node |
 //! | `recovery` | merges the directories of stopped nodes after a majority was lost |
-//! | `backup` | cuts all groups at one moment, hands their state out, and restores it |
-//! | `rollback` | detects a disk that went back in time |
+//! | `backup` | takes a consistent snapshot across all groups, exports it, and restores it |
+//! | `rollback` | detects a disk that was replaced with an older copy |
 //! | `disk_monitor` | detects a disk that is slow or hangs |
 //! | `open` | opens the stores and starts the background tasks |
-//! | `peer_requests` | responds to other ledgers |
+//! | `peer_requests` | handles requests from the ledgers of other nodes |
 //! | `tasks` | background tasks: feature levels, heartbeats and elections, members, old replicas, sweeps, healing |
 //! | `ledger_impl` | the `Ledger` trait, for the actors |
 //! | `cluster_changes` | requests to group 0: documents, split cells |
@@ -19,16 +19,16 @@
 //! | `readiness` | whether this node's replicas are current enough for new clients |
 //! | `redundancy` | whether each group has a quorum, or all its voters |
 //! | `shared` | what the modules above share |
-//! | `raft` | all code that names openraft |
+//! | `raft` | all code that uses openraft |
 //! | `messages` | messages between ledgers |
 //! | `state` | the state of one replica, its snapshots, and its history |
 //! | `bootstrap` | the rules by which an empty node joins or bootstraps a cluster |
-//! | `origin` | the disk, cluster and id of this node, as stored |
+//! | `node_metadata` | the disk, cluster and id of this node, as stored |
 //! | `journal` | the write-ahead log of the node |
 //! | `settings` | settings, dependencies and errors |
-//! | `cluster` | the state of group 0: nodes, and the plan for replicas |
-//! | `clocks` | the agreed clock of a node |
-//! | `handover` | how long a group has no leader during a hand-over |
+//! | `cluster` | the state of group 0: nodes, and the placement of replicas |
+//! | `clocks` | the wall-clock time on which the nodes agree |
+//! | `handover` | how long a group has no leader during a leadership transfer |
 //! | `stats` | the progress of replicas, and groups taken over after a failure |
 
 pub mod backup;
@@ -49,9 +49,9 @@ mod lag;
 mod leader_hints;
 mod ledger_impl;
 pub(crate) mod messages;
+mod node_metadata;
 pub mod offline;
 mod open;
-mod origin;
 mod peer_requests;
 mod raft;
 mod readiness;
@@ -74,7 +74,7 @@ pub use cluster::{
 };
 pub use disk_monitor::DiskMonitor;
 pub use journal::{Journal, JournalFailed};
-pub use origin::{LastAddresses, Origin, last_addresses};
+pub use node_metadata::{LastAddresses, NodeMetadata, last_addresses};
 pub use readiness::NotCaughtUp;
 pub use redundancy::Redundancy;
 pub use seeded_bugs::{SeededBug, SeededBugs};
@@ -95,10 +95,10 @@ use crate::store::DiskId;
 use bootstrap::MemberRecord;
 use bytes::Bytes;
 use cluster::Change;
-use messages::{Body, Reply};
+use messages::{Body, LedgerResponse};
 use proto::{GroupId, NodeId, codec};
 use settings::PROPOSE_TIMEOUT;
-use state::{StampedCommand, Upkeep};
+use state::{StampedCommand, SystemOp};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -120,14 +120,12 @@ impl Replicated {
         self.0.replicas.read().values().cloned().collect()
     }
 
-    /// Returns a watch on the cluster's nodes, plan, split cells and versions of documents, as this
-    /// node last received them.
+    /// Returns a watch on this node's copy of the cluster metadata: nodes, replica placement, split map cells and configuration versions.
     pub fn watch_cluster_info(&self) -> watch::Receiver<Arc<ClusterInfo>> {
         self.0.cluster.subscribe()
     }
 
-    /// Calls `observer` whenever a partition has committed a command that this node proposed. The
-    /// simulation measures its coverage with it. Only the first observer is kept.
+    /// Calls `observer` whenever a partition has committed a command that this node proposed. The simulation uses this to measure which commands it covers. Only the first observer is kept.
     pub fn observe_commits(&self, observer: CommitObserver) {
         self.0.commit_observer.get_or_init(|| observer);
     }
@@ -155,8 +153,7 @@ impl Replicated {
             .filter(|node| (self.0.live_nodes)().contains(node))
     }
 
-    /// Gives an empty node an id, and returns the record that it must store before it starts. A
-    /// disk that retries gets the same id. Works on every node.
+    /// Assigns an id to a node that joins with an empty disk, and returns the record that the node must store before it starts. A retry with the same disk gets the same id. Can be called on any node.
     pub async fn admit(&self, join: Join) -> Result<Result<MemberRecord, ChangeRejected>, Refused> {
         let disk = join.disk;
         Ok(self.submit_change(Change::Join(join)).await?.and_then(|cluster| {
@@ -165,18 +162,17 @@ impl Replicated {
         }))
     }
 
-    /// Deletes a node from group 0. It can never return with its disk, so the caller must have
-    /// checked that no group counts on its vote. Works on every node.
+    /// Removes a node from the cluster. The node can never rejoin with its disk, so the caller must first check that no group needs its vote. Can be called on any node.
     pub async fn remove(&self, node: NodeId) -> Result<Result<Cluster, ChangeRejected>, Refused> {
         self.submit_change(Change::Remove(node)).await
     }
 
-    /// Sets [`Cluster::lossy`] to 0. Works on every node.
+    /// Records that an operator has seen the warning about possible data loss, by setting [`Cluster::lossy`] to 0. Can be called on any node.
     pub async fn acknowledge_loss(&self) -> Result<Result<Cluster, ChangeRejected>, Refused> {
         self.submit_change(Change::AcknowledgeLoss).await
     }
 
-    /// Begins or cancels the drain of a node. Works on every node.
+    /// Begins or cancels the drain of a node. Can be called on any node.
     pub async fn set_draining(
         &self,
         node: NodeId,
@@ -185,38 +181,40 @@ impl Replicated {
         self.submit_change(Change::set_draining(node, is_draining, self.0.level())).await
     }
 
-    /// Has the leader of group 0 apply a change. Then waits briefly for this node's replica, so
-    /// that the caller usually reads their own write.
+    /// Commits a change to the cluster metadata, through the leader of its Raft group (group 0). Then waits briefly until this node's replica has applied the change, so that the caller usually reads their own write.
     async fn submit_change(
         &self,
         change: Change,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
-        let changed = self.change_at_leader(change).await?;
+        let changed = self.propose_change_at_leader(change).await?;
         if let Ok(cluster) = &changed {
-            let mut known = self.watch_cluster_info();
-            let applied = known.wait_for(|known| known.cluster.version >= cluster.version);
+            let mut info = self.watch_cluster_info();
+            let applied = info.wait_for(|info| info.cluster.version >= cluster.version);
             let _is_late = tokio::time::timeout(PROPOSE_TIMEOUT / 2, applied).await.is_err();
         }
         Ok(changed)
     }
 
-    async fn change_at_leader(
+    async fn propose_change_at_leader(
         &self,
         change: Change,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
-        let hint = match self.change(change.clone()).await {
+        let hint = match self.propose_change(change.clone()).await {
             Err(Refused::NotLeader { hint: Some(hint) }) => hint,
             other => return other,
         };
         match self.0.sender.call(hint, Lane::Consensus, PROPOSE_TIMEOUT, Body::Change(change)).await
         {
-            Ok(Reply::Changed(changed)) => Ok(changed),
+            Ok(LedgerResponse::Changed(changed)) => Ok(changed),
             Ok(_) => Err(Refused::NotLeader { hint: None }),
             Err(_) => Err(Refused::Unknown),
         }
     }
 
-    async fn change(&self, change: Change) -> Result<Result<Cluster, ChangeRejected>, Refused> {
+    async fn propose_change(
+        &self,
+        change: Change,
+    ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
         let committed = self.propose_to(CLUSTER_GROUP, codec::encode(&change)).await?;
         self.0.read_cluster();
         codec::decode(&committed.outcome).map_err(|_| Refused::Unknown)
@@ -226,7 +224,7 @@ impl Replicated {
         if command.len() > COMMAND_BYTES_MAX {
             return Err(Refused::TooLarge);
         }
-        // The log keeps the command, and the buffer is larger than its content.
+        // The log keeps the command in memory, so copy it to drop the buffer's spare capacity.
         let committed = self.append(group, Bytes::copy_from_slice(&command), None).await?;
         if let Some(observer) = self.0.commit_observer.get().filter(|_| group != CLUSTER_GROUP) {
             observer(&command, &committed);
@@ -234,16 +232,18 @@ impl Replicated {
         Ok(committed)
     }
 
+    /// Stamps a command with the time and the feature level (the features that all nodes support), proposes it, and waits for the commit.
     async fn append(
         &self,
         group: GroupId,
         command: Bytes,
-        upkeep: Option<Upkeep>,
+        system_op: Option<SystemOp>,
     ) -> Result<Committed, Refused> {
-        let here = self.leader_replica(group)?;
-        let Ok(_room) = self.0.proposals.try_acquire() else { return Err(Refused::Overloaded) };
-        self.wait_while_held(&here).await;
-        // In this order, because the time may step when the doubt ends.
+        let local = self.leader_replica(group)?;
+        let Ok(_permit) = self.0.proposals.try_acquire() else { return Err(Refused::Overloaded) };
+        // A backup briefly pauses proposals, to get a consistent snapshot of all groups.
+        self.wait_while_held(&local).await;
+        // When a doubt about the clock is resolved, the clock may jump to the correct time. Read `doubt()` before the time, so that a time from before the jump is never marked as trusted.
         let is_in_doubt = self.0.clock.doubt().is_some();
         let mut at = self.0.clock.wall();
         if self.0.settings.seeded_bugs.has(SeededBug::TimeNeverReturns) {
@@ -257,8 +257,8 @@ impl Replicated {
                 .is_ok_and(|(_, last)| state::timeline::may_precede_correction(last, step))
         };
         let step = step.filter(is_pending).map(Box::new);
-        let stamped = StampedCommand { at, step, is_in_doubt, level, command, upkeep };
-        let proposed = tokio::time::timeout(PROPOSE_TIMEOUT, here.replica.propose(stamped)).await;
+        let stamped = StampedCommand { at, step, is_in_doubt, level, command, system_op };
+        let proposed = tokio::time::timeout(PROPOSE_TIMEOUT, local.replica.propose(stamped)).await;
         let proposed = proposed.unwrap_or(Err(Refused::Unknown));
         if proposed.is_ok() {
             self.0.commands.fetch_add(1, Ordering::Relaxed);
@@ -266,14 +266,14 @@ impl Replicated {
         proposed
     }
 
-    /// Returns this node's replica of a group, once a quorum has confirmed that it leads.
+    /// Returns this node's replica of a group, once a quorum has confirmed that this node is still the leader.
     async fn confirmed_leader_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
-        let here = self.leader_replica(group)?;
+        let local = self.leader_replica(group)?;
         self.0.reads.fetch_add(1, Ordering::Relaxed);
         if !self.0.settings.seeded_bugs.has(SeededBug::ReadWithoutBarrier) {
-            here.reader.confirm_leadership().await?;
+            local.reader.confirm_leadership().await?;
         }
-        Ok(here)
+        Ok(local)
     }
 
     /// Returns this node's replica of a group, or an error if this node does not lead the group.
@@ -295,11 +295,11 @@ impl Replicated {
 
     /// Takes a snapshot of a group now. Returns the log index that it covers, once it is durable.
     pub async fn take_snapshot(&self, group: GroupId) -> Result<u64, Refused> {
-        let here = self.local_replica(group)?;
-        let (applied, _) = here.replica.store().applied_index_and_len();
-        // openraft ignores the request while it builds an earlier snapshot, so it is repeated.
+        let local = self.local_replica(group)?;
+        let (applied, _) = local.replica.store().applied_index_and_len();
+        // openraft ignores the request while it builds an earlier snapshot, so repeat the request until a snapshot covers `applied`.
         loop {
-            here.replica.take_snapshot().await;
+            local.replica.take_snapshot().await;
             for _ in 0..1_000 {
                 match self.0.deps.snapshots.newest(group) {
                     Some(covered) if covered >= applied => return Ok(covered),
@@ -311,27 +311,27 @@ impl Replicated {
 
     /// Returns the status of each replica on this node.
     pub fn replicas(&self) -> Vec<ReplicaStatus> {
-        let status = |here: Arc<LocalReplica>| {
-            // Read under one lock, so that equal indexes can be compared by fingerprint.
-            let (applied, fingerprint) = here.replica.store().fingerprint();
-            let members = here.replica.members();
-            let group = here.replica.group;
+        let status = |local: Arc<LocalReplica>| {
+            // Both values are read under one lock, so that replicas with the same applied index must have the same fingerprint.
+            let (applied, fingerprint) = local.replica.store().fingerprint();
+            let members = local.replica.members();
+            let group = local.replica.group;
             ReplicaStatus {
                 group,
                 leads: self.0.leadership.borrow().contains_key(&group),
-                term: here.replica.role().term,
-                can_campaign: here.can_campaign(self.0.me()),
-                last: here.log.last_of_term(),
+                term: local.replica.role().term,
+                can_campaign: local.can_campaign(self.0.me()),
+                last: local.log.last_of_term(),
                 quorums: members.quorums,
                 voters: members.voters,
                 learners: members.learners,
                 applied,
-                values: here.replica.store().applied_index_and_len().1,
-                entries: here.log.len(),
-                segments: here.replica.store().archived_segment_count(),
+                values: local.replica.store().applied_index_and_len().1,
+                entries: local.log.len(),
+                segments: local.replica.store().archived_segment_count(),
                 snapshot: self.0.deps.snapshots.newest(group),
                 fingerprint,
-                level: here.replica.store().level(),
+                level: local.replica.store().level(),
             }
         };
         self.local_replicas().into_iter().map(status).collect()
@@ -339,11 +339,10 @@ impl Replicated {
 
     /// Panics if the state of a replica violates the invariants of its state machine. For simulations.
     pub fn check_invariants(&self) {
-        self.local_replicas().iter().for_each(|here| here.replica.store().check_invariants());
+        self.local_replicas().iter().for_each(|local| local.replica.store().check_invariants());
     }
 
-    /// Returns counters since the start: writes and syncs of the write-ahead log, frames, commands
-    /// and reads.
+    /// Returns counters since this node started: writes and syncs of the write-ahead log, frames sent to peers, commands and reads.
     pub fn counts(&self) -> ReplicatedCounts {
         let counts = self.0.journal.counts();
         ReplicatedCounts {
@@ -359,8 +358,8 @@ impl Replicated {
     pub async fn stop(&self) {
         self.0.tasks().abort_all();
         self.0.leadership.send_replace(Leadership::new());
-        for here in self.local_replicas() {
-            here.replica.stop().await;
+        for local in self.local_replicas() {
+            local.replica.stop().await;
         }
         self.0.journal.stop().await;
         self.0.snapshot_journal.stop().await;

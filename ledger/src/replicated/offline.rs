@@ -3,7 +3,7 @@
 
 use super::bootstrap::MemberRecord;
 use super::cluster::{CLUSTER_GROUP, ClusterMachine};
-use super::origin::Origin;
+use super::node_metadata::NodeMetadata;
 use super::settings::Retention;
 use super::state::State;
 use crate::replicated::raft::log::{self, LogSummary, StoredLog};
@@ -96,7 +96,7 @@ fn damaged_snapshot(why: impl std::fmt::Display) -> OfflineError {
 pub struct StoppedNode<S> {
     pub(super) log_store: S,
     pub(super) snapshot_store: S,
-    pub(super) origin: Origin,
+    pub(super) metadata: NodeMetadata,
     /// Also has an empty log for each group that has only a snapshot.
     pub(super) logs: BTreeMap<GroupId, StoredLog>,
     pub(super) snapshots: BTreeMap<GroupId, LoadedSnapshot>,
@@ -123,8 +123,8 @@ impl<S: Store> StoppedNode<S> {
         log_store: S,
         snapshot_store: S,
     ) -> Result<Self, OfflineError> {
-        let origin = Origin::load(&log_store).map_err(describe_store_error(LOG_DIR))?;
-        let origin = origin.unwrap_or(Origin { disk, stored: None, member: None });
+        let metadata = NodeMetadata::load(&log_store).map_err(describe_store_error(LOG_DIR))?;
+        let metadata = metadata.unwrap_or(NodeMetadata { disk, stored: None, member: None });
         let (snapshots, snapshot_index) =
             snapshot_files::load(&snapshot_store).map_err(damaged_snapshot)?;
         let mut logs = log::load(&log_store).map_err(describe_store_error(LOG_DIR))?;
@@ -138,11 +138,11 @@ impl<S: Store> StoppedNode<S> {
                 return Err(damaged_snapshot(why));
             }
         }
-        Ok(Self { log_store, snapshot_store, origin, logs, snapshots, snapshot_index })
+        Ok(Self { log_store, snapshot_store, metadata, logs, snapshots, snapshot_index })
     }
 
     pub(super) fn member(&self) -> Option<&MemberRecord> {
-        self.origin.member.as_ref().map(|(_, member)| member)
+        self.metadata.member.as_ref().map(|(_, member)| member)
     }
 
     /// Returns the voters in a replica's last list of members, from its log or else its snapshot.
@@ -198,6 +198,6 @@ impl<S: Store> StoppedNode<S> {
                 keys: contents.keys().map(<[u8]>::to_vec).collect(),
             });
         }
-        Ok(OnDisk { disk: self.origin.disk, member: self.origin.member.clone(), groups })
+        Ok(OnDisk { disk: self.metadata.disk, member: self.metadata.member.clone(), groups })
     }
 }

@@ -5,7 +5,7 @@ use super::cluster::{CLUSTER_GROUP, ClusterMachine};
 use super::handover::HandOvers;
 use super::images::Images;
 use super::journal::Journal;
-use super::origin::{self, Origin};
+use super::node_metadata::{self, NodeMetadata};
 use super::rollback::{PeerSyncCounts, RollbackDetector};
 use super::seeded_bugs::{SeededBug, SeededBugs};
 use super::settings::RolledBack;
@@ -22,7 +22,7 @@ use crate::replicated::raft::state_machine_store::{StateMachineStore, StoreDeps}
 use crate::replicated::shared::{ClusterInfo, LocalReplica, Shared};
 use crate::replicated::state::segment_files::{SegmentFiles, Segments};
 use crate::replicated::state::snapshot_files::{self, LoadedSnapshot, SnapshotIndex, Snapshots};
-use crate::store::{Batch, Pages, Store};
+use crate::store::{Batch, IndexStore, Store};
 use crate::task_monitor::TaskMonitor;
 use parking_lot::{Mutex, RwLock};
 use proto::machine::StateMachine;
@@ -46,7 +46,7 @@ const PROPOSALS_IN_FLIGHT_MAX: usize = 4_096;
 
 /// What was found on the disk, before anything runs.
 struct StoredState {
-    origin: Option<Origin>,
+    metadata: Option<NodeMetadata>,
     has_begun: bool,
     is_joining: bool,
     logs: BTreeMap<GroupId, StoredLog>,
@@ -61,9 +61,9 @@ struct StoredState {
 fn load_stored_state<S: Store>(
     log: &S,
     shelf: &S,
-    pages: Arc<dyn Pages>,
+    index_store: Arc<dyn IndexStore>,
 ) -> Result<StoredState, OpenReplicatedError> {
-    if let Some(witness) = origin::rolled_back(log)? {
+    if let Some(witness) = node_metadata::rolled_back(log)? {
         return Err(RolledBack(witness).into());
     }
     let (kept, on_shelf) = snapshot_files::load(shelf).map_err(|error| {
@@ -72,17 +72,17 @@ fn load_stored_state<S: Store>(
     let on_disk = on_shelf.iter().flat_map(|(group, all)| {
         all.iter().flat_map(|one| &one.segments).map(|(id, segment)| ((*group, *id), *segment))
     });
-    let files = SegmentFiles::open(shelf.reader(), pages, on_disk.collect());
+    let files = SegmentFiles::open(shelf.reader(), index_store, on_disk.collect());
     Ok(StoredState {
         files: files.map_err(|error| OpenReplicatedError::Index(error.to_string()))?,
-        origin: Origin::load(log)?,
-        has_begun: origin::has_started_groups(log)?,
-        is_joining: origin::is_joining(log)?,
+        metadata: NodeMetadata::load(log)?,
+        has_begun: node_metadata::has_started_groups(log)?,
+        is_joining: node_metadata::is_joining(log)?,
         logs: log::load(log)?,
         loaded_snapshots: kept,
         snapshot_index: on_shelf,
         writes: log.writes(),
-        witnessed: origin::read_peer_sync_counts(log)?,
+        witnessed: node_metadata::read_peer_sync_counts(log)?,
     })
 }
 
@@ -90,20 +90,20 @@ fn load_stored_state<S: Store>(
 async fn read_stores<S: Store>(
     log: S,
     shelf: S,
-    pages: Arc<dyn Pages>,
+    index_store: Arc<dyn IndexStore>,
     simulated: Option<Duration>,
     settings: &Settings,
 ) -> Result<(StoredState, Journal, Journal), OpenReplicatedError> {
     Ok(match simulated {
         Some(sync_takes) => {
-            let found = load_stored_state(&log, &shelf, pages)?;
+            let found = load_stored_state(&log, &shelf, index_store)?;
             let journal = Journal::on_task(log, sync_takes, settings.seeded_bugs);
             (found, journal, Journal::on_task(shelf, sync_takes, SeededBugs::default()))
         }
         None => {
             // Reads on a blocking thread, not on the runtime's threads.
             let reading = tokio::task::spawn_blocking(move || {
-                load_stored_state(&log, &shelf, pages).map(|found| (found, log, shelf))
+                load_stored_state(&log, &shelf, index_store).map(|found| (found, log, shelf))
             });
             let read = reading.await;
             let read = read.unwrap_or_else(|died| std::panic::resume_unwind(died.into_panic()));
@@ -134,7 +134,7 @@ async fn store_first_entries(
     for (group, voters) in &plan {
         batch.append(logs.entry(*group).or_default().insert_first_entry(*group, voters));
     }
-    origin::mark_groups_started(&mut batch);
+    node_metadata::mark_groups_started(&mut batch);
     journal.write_through(batch).await.map_err(|_| OpenReplicatedError::Journal)?;
     Ok(plan)
 }
@@ -158,13 +158,13 @@ impl Replicated {
         settings: Settings,
         parts: Parts<S>,
     ) -> Result<Self, OpenReplicatedError> {
-        let Parts { log, snapshots: shelf, pages, simulated, clock, .. } = parts;
+        let Parts { log, snapshots: shelf, index_store, simulated, clock, .. } = parts;
         let Parts { peers, live_nodes: living, new_machine, .. } = parts;
         let (found, journal, snapshot_journal) =
-            read_stores(log, shelf, pages, simulated, &settings).await?;
+            read_stores(log, shelf, index_store, simulated, &settings).await?;
         journal.set_pace(settings.pace.clone()).await.map_err(|_| OpenReplicatedError::Journal)?;
         let StoredState {
-            origin,
+            metadata,
             has_begun,
             mut is_joining,
             logs: mut tails,
@@ -174,20 +174,23 @@ impl Replicated {
             writes,
             witnessed,
         } = found;
-        let Some(Origin { disk, member: Some((_, member)), .. }) = origin else {
+        let Some(NodeMetadata { disk, member: Some((_, member)), .. }) = metadata else {
             return Err(OpenReplicatedError::NoMember);
         };
         log::check_levels_supported(&tails, &kept, settings.level)?;
         if let Some(clock) = clock.agreement() {
             clock.resume(last_trusted_time(&tails, &kept));
         }
-        let new_groups = match !has_begun && member.cluster.version == 1 {
-            true => store_first_entries(&member, &mut tails, &journal).await?,
-            false => ReplicaPlacement::new(),
+        let new_groups = if !has_begun && member.cluster.version == 1 {
+            store_first_entries(&member, &mut tails, &journal).await?
+        } else {
+            ReplicaPlacement::new()
         };
         if member.cluster.version > 1 && tails.is_empty() {
             is_joining = true;
-            origin::set_joining(&journal, true).await.map_err(|_| OpenReplicatedError::Journal)?;
+            node_metadata::set_joining(&journal, true)
+                .await
+                .map_err(|_| OpenReplicatedError::Journal)?;
         }
         let awaited_groups = if is_joining { member.cluster.groups().count() } else { 0 };
         let known = ClusterInfo { cluster: member.cluster.clone(), ..ClusterInfo::default() };

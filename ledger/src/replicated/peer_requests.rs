@@ -3,7 +3,7 @@
 use super::Replicated;
 use crate::contract::BoxFuture;
 use crate::peers::{Lane, Receive};
-use crate::replicated::messages::{Body, Frame, Kind, Reply};
+use crate::replicated::messages::{Body, Frame, Kind, LedgerResponse};
 use crate::replicated::raft::receive;
 use proto::units::Agreement;
 use proto::{NodeId, codec};
@@ -18,7 +18,7 @@ impl Receive for Replicated {
         Box::pin(async move {
             let (from, reply) = match codec::decode::<Frame>(&frame) {
                 Ok(frame) => (frame.from, self.respond(frame).await),
-                Err(_) => (NodeId::NONE, Reply::Malformed),
+                Err(_) => (NodeId::NONE, LedgerResponse::Malformed),
             };
             codec::encode(&(self.0.sender.rollback.stamp_for(from), reply))
         })
@@ -32,36 +32,39 @@ impl Replicated {
         to: NodeId,
         lane: Lane,
         body: Body,
-    ) -> Result<Reply, String> {
+    ) -> Result<LedgerResponse, String> {
         if to != self.0.me() {
             return self.0.sender.call(to, lane, REPLY_TIMEOUT, body).await;
         }
         Ok(self.serve(to, body).await)
     }
 
-    pub(super) async fn respond(&self, Frame { from, disk, stamp, body }: Frame) -> Reply {
+    pub(super) async fn respond(&self, Frame { from, disk, stamp, body }: Frame) -> LedgerResponse {
         let core = &self.0;
         if core.knows_other_disk(from, disk) {
-            return Reply::UnknownNode;
+            return LedgerResponse::UnknownNode;
         }
         if !core.sender.rollback.check(from, stamp)
             || core.broken.borrow().is_some()
             || core.sender.is_withdrawn(&body)
         {
-            return Reply::Busy;
+            return LedgerResponse::Busy;
         }
         // A sender that is not in this node's list yet is served too. It may lead the groups from
         // which this node would learn of its join.
         self.serve(from, body).await
     }
 
-    async fn serve(&self, from: NodeId, body: Body) -> Reply {
+    async fn serve(&self, from: NodeId, body: Body) -> LedgerResponse {
         let core = &self.0;
         match body {
-            Body::Change(change) => self.change(change).await.map_or(Reply::Busy, Reply::Changed),
+            Body::Change(change) => self
+                .propose_change(change)
+                .await
+                .map_or(LedgerResponse::Busy, LedgerResponse::Changed),
             Body::SetDocument(new) => match self.set_document_as_leader(new).await {
-                Ok(set) => Reply::DocumentSet(set),
-                Err(_) => Reply::Busy,
+                Ok(set) => LedgerResponse::DocumentSet(set),
+                Err(_) => LedgerResponse::Busy,
             },
             Body::RaftRequest(requests) => {
                 let responses = requests.iter().map(|request| async {
@@ -82,30 +85,36 @@ impl Replicated {
                     }
                     Ok(response)
                 });
-                Reply::Responses(futures_util::future::join_all(responses).await)
+                LedgerResponse::Responses(futures_util::future::join_all(responses).await)
             }
-            Body::GetTime => Reply::Time(core.clock.agreement().map(Agreement::reading)),
+            Body::GetTime => LedgerResponse::Time(core.clock.agreement().map(Agreement::reading)),
             Body::GetSegment(address, segment) => {
                 let bytes = core.deps.segments.load(address, segment).await;
-                bytes.map_or(Reply::Busy, |bytes| Reply::Segment(bytes.into()))
+                bytes.map_or(LedgerResponse::Busy, |bytes| LedgerResponse::Segment(bytes.into()))
             }
-            Body::Leads(group) => self.redundancy_of(group).await.map_or(Reply::Busy, Reply::Leads),
-            Body::Hold(cut, group) => {
-                self.hold_group(cut, group).await.map_or(Reply::Busy, Reply::LastCommand)
+            Body::Leads(group) => {
+                self.redundancy_of(group).await.map_or(LedgerResponse::Busy, LedgerResponse::Leads)
             }
-            Body::Release(group) => {
-                self.release_group(group).await.map_or(Reply::Busy, Reply::LastCommand)
+            Body::Hold(cut, group) => self
+                .hold_group(cut, group)
+                .await
+                .map_or(LedgerResponse::Busy, LedgerResponse::LastCommand),
+            Body::Release(group) => self
+                .release_group(group)
+                .await
+                .map_or(LedgerResponse::Busy, LedgerResponse::LastCommand),
+            Body::GetObject(id) => {
+                self.local_object(&id).await.map_or(LedgerResponse::Busy, LedgerResponse::Object)
             }
-            Body::GetObject(id) => self.local_object(&id).await.map_or(Reply::Busy, Reply::Object),
             Body::IsMember(group) => match self.is_member(group, from).await {
-                Ok(counted) => Reply::IsMember(counted),
-                Err(_) => Reply::Busy,
+                Ok(counted) => LedgerResponse::IsMember(counted),
+                Err(_) => LedgerResponse::Busy,
             },
             Body::Snapshot(group, part) => match self.replica_for_data(group).await {
-                Ok(here) => Reply::Snapshot(
+                Ok(here) => LedgerResponse::Snapshot(
                     core.incoming_snapshots.receive_part(from, &here.replica, part).await,
                 ),
-                Err(why) => Reply::Snapshot(Err(why)),
+                Err(why) => LedgerResponse::Snapshot(Err(why)),
             },
         }
     }

@@ -10,7 +10,7 @@
 use super::cluster::CLUSTER_GROUP;
 use super::redundancy::Redundancy;
 use super::shared::LocalReplica;
-use super::{Replicated, origin};
+use super::{Replicated, node_metadata};
 use futures_util::future::join_all;
 use proto::{GroupId, MonoMs, NodeId};
 use std::collections::BTreeMap;
@@ -126,7 +126,7 @@ impl Replicated {
             sleep(JOIN_POLL_INTERVAL).await;
         }
         // The ledger reports a failed journal by itself.
-        let _reported = origin::set_joining(&self.0.journal, false).await;
+        let _reported = node_metadata::set_joining(&self.0.journal, false).await;
     }
 
     fn is_in_sync_voter(&self, group: GroupId) -> bool {

@@ -9,13 +9,13 @@
 
 use super::bootstrap::{ClusterId, MemberRecord};
 use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster, Recovery};
+use super::node_metadata::ROLLED_BACK_KEY;
 use super::offline::{NewMachine, OfflineError, StoppedNode};
-use super::origin::ROLLED_BACK_KEY;
 use super::raft::log;
 use super::state::segment_files::{self, SegmentAddress, segment_key};
 use super::state::snapshot_files::{LoadedSnapshot, snapshot_rows};
-use super::state::values::{Piece, Segment, Track};
-use super::state::{Lookup, StampedCommand, State, Upkeep, archive};
+use super::state::values::{Segment, SnapshotItem, Track};
+use super::state::{Lookup, StampedCommand, State, SystemOp, archive};
 use crate::contract::LiveRecords;
 use crate::store::{Batch, Pair, Store, StoreError};
 use proto::machine::Level;
@@ -142,9 +142,9 @@ impl<S: Store> RecoveryPlan<S> {
         let record = segments
             .filter(|(id, segment)| id.track == track && segment.at >= since)
             .filter_map(|(id, segment)| self.read_segment((group, *id), segment))
-            .flat_map(|(_, bytes)| archive::decode_pieces(&bytes).unwrap_or_default())
-            .find_map(|piece| {
-                let Piece::Record(_, found, record) = piece else { return None };
+            .flat_map(|(_, bytes)| archive::decode_items(&bytes).unwrap_or_default())
+            .find_map(|item| {
+                let SnapshotItem::Record(_, found, record) = item else { return None };
                 (found == key).then_some(record)
             });
         state.open(key, record?)
@@ -184,14 +184,14 @@ impl<S: Store> RecoveryPlan<S> {
             let cancel_drain = codec::encode(&Change::set_draining(me, false, level));
             commands.entry(CLUSTER_GROUP).or_default().push(cancel_drain);
         }
-        let StoppedNode { log_store, origin, .. } = &mut self.survivors[TARGET];
+        let StoppedNode { log_store, metadata, .. } = &mut self.survivors[TARGET];
         let recovery = Recovery { at: now, replaces: self.target.cluster_id, restored_at: None };
-        let change = Change::Recover(me, origin.disk, recovery);
-        if let Some((_, member)) = &mut origin.member {
+        let change = Change::Recover(me, metadata.disk, recovery);
+        if let Some((_, member)) = &mut metadata.member {
             member.cluster_id = new_id;
         }
         // One batch, so that the node belongs either to the old cluster or to the new one.
-        let mut batch = origin.to_batch();
+        let mut batch = metadata.to_batch();
         batch.delete(ROLLED_BACK_KEY.to_vec());
         let logs = log::load(log_store)?;
         for group in self.cluster.groups() {
@@ -223,7 +223,7 @@ impl<S: Store> RecoveryPlan<S> {
         if let Some(LoadedSnapshot { meta, index, snapshot }) = newer {
             let stored = self.survivors[TARGET].snapshot_index.get(&group);
             let number = stored.and_then(|all| all.last()).map_or(1, |last| last.number + 1);
-            for row in snapshot_rows((group, number), index, meta, &snapshot) {
+            for row in snapshot_rows(group, number, index, meta, &snapshot) {
                 self.put_snapshot_row(row)?;
             }
         }
@@ -273,15 +273,15 @@ pub(super) fn recovery_entries(
     at: WallMs,
     level: Level,
 ) -> Vec<StampedCommand> {
-    let entry = |command: Vec<u8>, upkeep| StampedCommand {
+    let entry = |command: Vec<u8>, system_op| StampedCommand {
         at,
         step: None,
         is_in_doubt: false,
         level,
         command: command.into(),
-        upkeep,
+        system_op,
     };
     let marker = if group == CLUSTER_GROUP { codec::encode(change) } else { Vec::new() };
     let commands = commands.into_iter().map(|command| entry(command, None));
-    std::iter::once(entry(marker, Some(Upkeep::Recovery))).chain(commands).collect()
+    std::iter::once(entry(marker, Some(SystemOp::Recovery))).chain(commands).collect()
 }

@@ -2,7 +2,7 @@
 //! reply, so a node may act on it, for example by giving up its disk.
 
 use super::Replicated;
-use super::messages::{Body, Reply};
+use super::messages::{Body, LedgerResponse};
 use crate::contract::{Ledger, Refused};
 use crate::peers::Lane;
 use futures_util::future::join_all;
@@ -34,7 +34,7 @@ impl Replicated {
         unasked.insert(self.0.me());
         for node in self.leader(group).into_iter().chain(Ledger::replicas(self, group)) {
             if unasked.remove(&node)
-                && let Ok(Reply::Leads(strength)) =
+                && let Ok(LedgerResponse::Leads(strength)) =
                     self.request(node, Lane::Consensus, Body::Leads(group)).await
             {
                 return Some((node, strength));

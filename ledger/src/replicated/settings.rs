@@ -4,7 +4,7 @@ use super::seeded_bugs::SeededBugs;
 use crate::contract::Term;
 use crate::pace::Pace;
 use crate::peers::Peers;
-use crate::store::{Pages, StoreError};
+use crate::store::{IndexStore, StoreError};
 use proto::machine::{Level, StateMachine};
 use proto::units::Clock;
 use proto::{GroupId, NodeId, WallMs};
@@ -108,12 +108,12 @@ impl Default for Settings {
 
 /// The stores and services that a [`Replicated`](super::Replicated) uses.
 pub struct Parts<S> {
-    /// The store of the write-ahead log. Its [`Origin`](super::Origin) must make it a member.
+    /// The store of the write-ahead log. Its [`NodeMetadata`](super::NodeMetadata) must make it a member.
     pub log: S,
     /// The store of snapshots and history segments.
     pub snapshots: S,
     /// The index of archived records.
-    pub pages: Arc<dyn Pages>,
+    pub index_store: Arc<dyn IndexStore>,
     /// `Some` writes on tasks of the current runtime instead of separate threads, and each sync
     /// takes this long. For simulations.
     pub simulated: Option<Duration>,

@@ -20,7 +20,9 @@ use crate::contract::{Committed, Cursor, LoggedEvent};
 use crate::packed_map::PackedMap;
 use crate::replicated::state::snapshot::{SnapshotError, StateSnapshot};
 use crate::replicated::state::sweep::Sweep;
-use crate::replicated::state::values::{EventPosition, Piece, Segment, SegmentId, Track, digest};
+use crate::replicated::state::values::{
+    EventPosition, Segment, SegmentId, SnapshotItem, Track, digest,
+};
 use crate::store::scan_back_to;
 use change_feed::ChangeFeed;
 use proto::WallMs;
@@ -109,19 +111,19 @@ impl State {
         if progress.swept.created_at == WallMs(0) {
             (progress.swept.created_at, progress.swept.at) = (at, stamped.at);
         }
-        if stamped.upkeep == Some(Upkeep::Recovery) {
+        if stamped.system_op == Some(SystemOp::Recovery) {
             let by_clock = (at.0 / 1_000).saturating_mul(ENTRIES_PER_S_MAX);
             progress.offset = by_clock.max(progress.offset.saturating_add(ENTRIES_PER_S_MAX));
         }
         let position = index.saturating_add(progress.offset);
         let time = LogTime { position, at, trusted: progress.timeline.trusted.min(at) };
-        let applied = match stamped.upkeep {
-            Some(Upkeep::Sweep(Sweep { keep, .. })) => {
+        let applied = match stamped.system_op {
+            Some(SystemOp::Sweep(Sweep { keep, .. })) => {
                 let trusted = progress.swept.advance_trusted_time(stamped.at, keep, self.retention);
                 self.machine.sweep(LogTime { trusted, ..time }, level)
             }
-            Some(Upkeep::Recovery) if stamped.command.is_empty() => Applied::default(),
-            Some(Upkeep::Recovery) | None => {
+            Some(SystemOp::Recovery) if stamped.command.is_empty() => Applied::default(),
+            Some(SystemOp::Recovery) | None => {
                 self.machine.execute(time, level, &stamped.command, wants_outcome)
             }
         };
@@ -150,9 +152,9 @@ impl State {
             self.expire(at);
         }
         self.seal_events();
-        if let Some(Upkeep::Sweep(Sweep { keep, fingerprint })) = stamped.upkeep {
+        if let Some(SystemOp::Sweep(Sweep { keep, fingerprint })) = stamped.system_op {
             let StateSnapshot { archive, progress, .. } = &mut self.snapshot;
-            progress.swept.sweep(archive, keep, [stamped.at, archived_at], upto, self.retention);
+            progress.swept.sweep(archive, keep, stamped.at, archived_at, upto, self.retention);
             let own = self.snapshot.progress.swept.fingerprint;
             self.differs = own.0 == fingerprint.0 && own != fingerprint;
             self.snapshot.progress.swept.fingerprint = self.current().fingerprint();
@@ -199,9 +201,10 @@ impl State {
         let wanted = self.machine.events_wanted();
         let StateSnapshot { events, archive, progress, .. } = &mut self.snapshot;
         let oldest = WallMs(now.0.saturating_sub(ms));
-        let oldest_wanted = match progress.timeline.has_returned_within(wanted_ms) {
-            true => WallMs(0),
-            false => WallMs(now.0.saturating_sub(wanted_ms)),
+        let oldest_wanted = if progress.timeline.has_returned_within(wanted_ms) {
+            WallMs(0)
+        } else {
+            WallMs(now.0.saturating_sub(wanted_ms))
         };
         let is_over = |place: EventPosition, at: WallMs| {
             let is_wanted = wanted.is_some_and(|wanted| place > wanted) && at >= oldest_wanted;
@@ -228,22 +231,22 @@ impl State {
         let Retention { events_max, segment_bytes, .. } = self.retention;
         let StateSnapshot { events, archive, .. } = &mut self.snapshot;
         while events.size() > events_max {
-            let mut pieces = Vec::new();
+            let mut items = Vec::new();
             let mut bytes = 0;
-            for event in events.iter().take(events_max / 2 + 1) {
-                let piece = Piece::event(event);
-                bytes += piece.size();
-                pieces.push(piece);
+            for (position, (at, event)) in events.iter().take(events_max / 2 + 1) {
+                let item = SnapshotItem::event(*position, *at, event);
+                bytes += item.size();
+                items.push(item);
                 if bytes >= segment_bytes {
                     break;
                 }
             }
-            for piece in &pieces {
-                if let Piece::Event(index, n, ..) = piece {
+            for item in &items {
+                if let SnapshotItem::Event(index, n, ..) = item {
                     events.remove_mut(&(*index, *n));
                 }
             }
-            archive.seal_events(&pieces);
+            archive.seal_events(&items);
         }
     }
 
@@ -381,13 +384,13 @@ pub(crate) struct StampedCommand {
     /// The cluster's feature level, as the proposer last received it. `apply` never lowers it.
     pub(crate) level: Level,
     pub(crate) command: bytes::Bytes,
-    pub(crate) upkeep: Option<Upkeep>,
+    pub(crate) system_op: Option<SystemOp>,
 }
 
-/// What an entry does to the ledger's own part of the state.
+/// An operation of the ledger itself, which a log entry carries beside or instead of a command for the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Upkeep {
-    /// The entry has no command.
+pub(crate) enum SystemOp {
+    /// Archives and deletes old data. The entry has no command.
     Sweep(Sweep),
     /// The group continues after entries may have been lost. The entry need not have a command.
     Recovery,
@@ -426,7 +429,7 @@ mod tests {
             is_in_doubt: false,
             level: Level(level),
             command,
-            upkeep: None,
+            system_op: None,
         }
     }
 
@@ -460,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn a_picture_in_pieces_is_the_state_again() {
+    fn a_snapshot_is_reassembled_from_its_items() {
         let mut whole = state(200);
         let snapshot = state(200).snapshot();
         let mut assembly = SnapshotAssembler::new(snapshot.header()).unwrap();
@@ -478,13 +481,14 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_continued_after_any_of_its_pieces() {
+    fn a_snapshot_is_continued_after_any_of_its_items() {
         let mut state = state(100);
         state.apply(101, &stamped(2_000, 1, "+k=t1"));
         let snapshot = state.snapshot();
-        let all: Vec<Piece> = snapshot.chunks(usize::MAX).flatten().collect();
-        for (n, piece) in all.iter().enumerate() {
-            let rest: Vec<Piece> = snapshot.chunks_after(&piece.position(), 99).flatten().collect();
+        let all: Vec<SnapshotItem> = snapshot.chunks(usize::MAX).flatten().collect();
+        for (n, item) in all.iter().enumerate() {
+            let rest: Vec<SnapshotItem> =
+                snapshot.chunks_after(&item.position(), 99).flatten().collect();
             assert_eq!(rest, all[n + 1..]);
         }
     }
@@ -495,10 +499,10 @@ mod tests {
             rides_ms: 3 * SOME.ms,
             confirmed: WallMs(confirmed),
         };
-        let upkeep = Some(Upkeep::Sweep(Sweep { keep, fingerprint }));
+        let system_op = Some(SystemOp::Sweep(Sweep { keep, fingerprint }));
         state.apply(
             state.without_write_back().progress.index + 1,
-            &StampedCommand { upkeep, ..stamped(at, 1, "") },
+            &StampedCommand { system_op, ..stamped(at, 1, "") },
         );
     }
 
@@ -533,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn a_picture_with_a_piece_missing_is_refused() {
+    fn a_snapshot_with_a_missing_item_is_refused() {
         let snapshot = state(100).snapshot();
         for missing in 0..snapshot.chunks(100).count() {
             let mut assembly = SnapshotAssembler::new(snapshot.header()).unwrap();

@@ -7,7 +7,7 @@
 //! a <u64::MAX - when> <key>    its size; so the last of these is the oldest
 //! ```
 
-use super::{Batch, Pages, StoreError};
+use super::{Batch, IndexStore, StoreError};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ const OVERHEAD_BYTES: u64 = 32;
 /// A store for values with a limit on their age and total size; see the module.
 #[derive(Debug)]
 pub struct CappedStore {
-    pages: Box<dyn Pages>,
+    index_store: Box<dyn IndexStore>,
     bytes_max: u64,
     age_max_ms: u64,
     /// The stored size in bytes. The lock also makes writers take turns.
@@ -32,13 +32,13 @@ impl CappedStore {
     /// Opens a store with an index of its own, and with limits in bytes and milliseconds. Counts
     /// the values that are already there.
     pub fn open(
-        pages: Box<dyn Pages>,
+        index_store: Box<dyn IndexStore>,
         bytes_max: u64,
         age_max_ms: u64,
     ) -> Result<Self, StoreError> {
-        let sizes = pages.scan_back(&[AGE_PREFIX], None, usize::MAX)?;
+        let sizes = index_store.scan_back(&[AGE_PREFIX], None, usize::MAX)?;
         let bytes = sizes.iter().map(|(_, size)| size_of(size)).sum();
-        Ok(Self { pages, bytes_max, age_max_ms, bytes: Mutex::new(bytes) })
+        Ok(Self { index_store, bytes_max, age_max_ms, bytes: Mutex::new(bytes) })
     }
 
     /// Stores values at time `now_ms`, replacing older ones with their keys. Deletes values that are
@@ -48,7 +48,7 @@ impl CappedStore {
         let mut batch = Batch::default();
         let mut held = *bytes;
         for (key, value) in values {
-            if let Some(old) = self.pages.get(&value_key(key))? {
+            if let Some(old) = self.index_store.get(&value_key(key))? {
                 held = held.saturating_sub(entry_bytes(key, old.len().saturating_sub(8)));
                 batch.delete(age_key(stored_at(&old), key));
             }
@@ -58,7 +58,7 @@ impl CappedStore {
             batch.put(age_key(now_ms, key), added.to_be_bytes().into());
         }
         for (age, size) in
-            self.pages.scan_back(&[AGE_PREFIX], None, EVICTIONS_PER_PUT + 2 * values.len())?
+            self.index_store.scan_back(&[AGE_PREFIX], None, EVICTIONS_PER_PUT + 2 * values.len())?
         {
             let Some((put_ms, old)) = parse_age_key(&age) else { continue };
             let too_old = now_ms.saturating_sub(put_ms) > self.age_max_ms;
@@ -71,7 +71,7 @@ impl CappedStore {
                 batch.delete(age.clone());
             }
         }
-        self.pages.write(batch)?;
+        self.index_store.write(batch)?;
         *bytes = held;
         Ok(())
     }
@@ -79,7 +79,7 @@ impl CappedStore {
     /// Returns the values of all keys that begin with `prefix`, greatest key first. Skips values
     /// that are too old at `now_ms`.
     pub fn with_prefix(&self, prefix: &[u8], now_ms: u64) -> Result<Vec<Vec<u8>>, StoreError> {
-        let pairs = self.pages.scan_back(&value_key(prefix), None, usize::MAX)?;
+        let pairs = self.index_store.scan_back(&value_key(prefix), None, usize::MAX)?;
         let fresh = |value: &Vec<u8>| now_ms.saturating_sub(stored_at(value)) <= self.age_max_ms;
         let values = pairs.into_iter().map(|(_, value)| value).filter(fresh);
         Ok(values.map(|value| value.get(8..).unwrap_or_default().to_vec()).collect())
@@ -92,7 +92,7 @@ impl CappedStore {
 
     /// Closes the files.
     pub fn close(&self) {
-        self.pages.close();
+        self.index_store.close();
     }
 }
 
@@ -126,10 +126,10 @@ fn size_of(bytes: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{MemoryPages, SledPages};
+    use crate::store::{MemoryIndex, SledIndex};
 
     fn capped(bytes_max: u64, age_max_ms: u64) -> CappedStore {
-        CappedStore::open(Box::new(MemoryPages::default()), bytes_max, age_max_ms).unwrap()
+        CappedStore::open(Box::new(MemoryIndex::default()), bytes_max, age_max_ms).unwrap()
     }
 
     fn one(key: &[u8], value: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
@@ -162,7 +162,7 @@ mod tests {
     fn a_value_put_again_is_counted_once_and_found_after_a_restart() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("capped");
-        let open = || CappedStore::open(Box::new(SledPages::open(&path).unwrap()), 1 << 20, 1_000);
+        let open = || CappedStore::open(Box::new(SledIndex::open(&path).unwrap()), 1 << 20, 1_000);
         let capped = open().unwrap();
         capped.put(&one(b"key", b"before"), 10).unwrap();
         capped.put(&one(b"key", b"after"), 20).unwrap();

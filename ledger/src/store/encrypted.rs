@@ -231,7 +231,8 @@ impl<S: Store> Store for Encrypted<S> {
     }
 
     fn reader(&self) -> StoreReader {
-        let (read, keys) = (self.store.reader(), self.keys.clone());
+        let read = self.store.reader();
+        let keys = self.keys.clone();
         Arc::new(move |key| read(key)?.map(|sealed| keys.open(key, &sealed)).transpose())
     }
 

@@ -74,7 +74,9 @@ impl MemoryDisk {
     /// Returns a separate disk with what would survive a crash now.
     pub fn after_crash(&self) -> Self {
         let DiskState { synced, writes, .. } = &*self.0.lock();
-        let (seen, synced, writes) = (synced.clone(), synced.clone(), *writes);
+        let seen = synced.clone();
+        let synced = synced.clone();
+        let writes = *writes;
         Self(Arc::new(Mutex::new(DiskState { synced, seen, writes, ..DiskState::default() })))
     }
 

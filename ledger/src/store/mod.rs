@@ -6,9 +6,9 @@ mod directory;
 mod encrypted;
 mod fjall;
 mod identity;
+mod index;
 mod last_synced;
 mod memory;
-mod pages;
 mod torn_write;
 
 pub use self::fjall::LogStore;
@@ -16,9 +16,9 @@ pub use capped::CappedStore;
 pub use directory::DirectoryError;
 pub use encrypted::{Encrypted, KeyId, KeysInUse, StorageKeys};
 pub use identity::DiskId;
+pub(crate) use index::scan_back_to;
+pub use index::{IndexStore, MemoryIndex, SledIndex};
 pub use memory::{MemoryDisk, MemoryStore};
-pub(crate) use pages::scan_back_to;
-pub use pages::{MemoryPages, Pages, SledPages};
 
 use proto::codec::{self, CodecError};
 use std::error::Error;
@@ -46,9 +46,9 @@ pub enum StoreError {
         #[source]
         source: std::io::Error,
     },
-    /// The index of pages failed or is damaged.
+    /// The index failed or is damaged.
     #[error("the index failed: {0}")]
-    Pages(#[from] ::sled::Error),
+    Index(#[from] ::sled::Error),
     /// The log store failed or is damaged.
     #[error("the database failed: {0}")]
     Log(#[from] ::fjall::Error),
@@ -97,7 +97,7 @@ impl StoreError {
             | Self::MissingKey(_)
             | Self::Closed
             | Self::Crashed => false,
-            Self::Io { .. } | Self::Pages(_) | Self::Log(_) | Self::Corrupt { .. } => {
+            Self::Io { .. } | Self::Index(_) | Self::Log(_) | Self::Corrupt { .. } => {
                 let first: &dyn Error = self;
                 let mut causes = std::iter::successors(Some(first), |error| (*error).source());
                 causes.find_map(|error| error.downcast_ref::<std::io::Error>()).is_none_or(

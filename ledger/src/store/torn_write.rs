@@ -12,7 +12,8 @@
 //!
 //! ```text
 //! 1, items: u32, sequence number: u64
-//! for each item: 2, kind: u8, compression: u8, keyspace: u64, key length: u16, value length: u32 twice, key, value
+//! for each item: 2, kind: u8, compression: u8, keyspace: u64, key length: u16,
+//!                value length: u32 twice, key, value
 //! 3, XXH3 of the items: u64, "FJL\x03"
 //! ```
 //!

@@ -32,9 +32,14 @@ fn image(objects: &Objects, group: u16) -> Image {
 fn restore(objects: &Objects) -> Result<Disks, RestoreError> {
     let disks = Disks::default();
     let recovery = Recovery { at: WallMs(9_000_000), replaces: ClusterId(1), restored_at: None };
-    let ids = (DiskId(77), ClusterId(7));
-    let mut restore =
-        Restore::begin(disks.snapshots.open(), ids, recovery, &image(objects, 0), vec![])?;
+    let mut restore = Restore::begin(
+        disks.snapshots.open(),
+        DiskId(77),
+        ClusterId(7),
+        recovery,
+        &image(objects, 0),
+        vec![],
+    )?;
     for group in 1..=GROUPS {
         restore.add_image(&image(objects, group), vec![b"restored=yes".into()])?;
     }

@@ -8,11 +8,11 @@ use crate::replicated::bootstrap::{
     self, EmptyNode, InitialSet, Layout, MemberRecord, SeedStatus, Step,
 };
 use crate::replicated::{
-    CLUSTER_GROUP, ChangeRejected, Join, OpenReplicatedError, Origin, Parts, Retention, SeededBugs,
-    Settings, TooOld,
+    CLUSTER_GROUP, ChangeRejected, Join, NodeMetadata, OpenReplicatedError, Parts, Retention,
+    SeededBugs, Settings, TooOld,
 };
 use crate::store::{DiskId, Pair};
-use crate::{BoxFuture, Committed, Ledger, MemoryDisk, MemoryPages, Refused, Replicated};
+use crate::{BoxFuture, Committed, Ledger, MemoryDisk, MemoryIndex, Refused, Replicated};
 use parking_lot::Mutex;
 use proto::machine::{Level, StateMachine};
 use proto::units::{Clock, MonoMs};
@@ -162,7 +162,7 @@ pub(super) struct Cluster {
     /// The feature level and state machine of nodes that run another build.
     pub(super) builds: BTreeMap<NodeId, Build>,
     /// The indexes of nodes that keep theirs when they restart.
-    pub(super) pages: BTreeMap<NodeId, Arc<MemoryPages>>,
+    pub(super) index_store: BTreeMap<NodeId, Arc<MemoryIndex>>,
     /// The zones of nodes that have one.
     pub(super) zones: BTreeMap<NodeId, String>,
 }
@@ -196,7 +196,7 @@ impl Cluster {
             retention: Retention::default(),
             build,
             builds: BTreeMap::new(),
-            pages: BTreeMap::new(),
+            index_store: BTreeMap::new(),
             zones: BTreeMap::new(),
             initial,
         };
@@ -230,8 +230,9 @@ impl Cluster {
 
     async fn enroll(&mut self, disk: DiskId, record: MemberRecord) {
         let mut log = self.disks.entry(record.node).or_default().log.open();
-        let origin = Origin { disk, stored: None, member: Some(("test".to_owned(), record)) };
-        origin.save(&mut log).await.unwrap();
+        let metadata =
+            NodeMetadata { disk, stored: None, member: Some(("test".to_owned(), record)) };
+        metadata.save(&mut log).await.unwrap();
     }
 
     /// Lets a blank disk on the machine of `node` find its place, as `forwarding::peer::discovery` does.
@@ -290,7 +291,7 @@ impl Cluster {
         let parts = Parts {
             log: disks.log.open(),
             snapshots: disks.snapshots.open(),
-            pages: self.pages.get(&node).cloned().unwrap_or_default(),
+            index_store: self.index_store.get(&node).cloned().unwrap_or_default(),
             simulated: Some(Duration::from_millis(1)),
             clock: Arc::new(AgreedClock::new(clock)),
             peers: Arc::new(Line { me: node, board: board.clone() }),

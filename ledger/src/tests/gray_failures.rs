@@ -60,7 +60,8 @@ async fn a_node_with_a_stalled_disk_leads_nothing_until_the_disk_recovers() {
     let took_ms = cluster.until("the stall is noticed", |_| node.disk_fault().is_some()).await;
     assert!((4_900..=7_200).contains(&took_ms), "{took_ms}");
     assert!(matches!(node.disk_fault(), Some(DiskFault::Stalled { .. })));
-    sleep(Duration::from_secs(8)).await; // for the elections, and the hand-overs to the second choice
+    // For the elections, and the hand-overs to the second choice.
+    sleep(Duration::from_secs(8)).await;
     let terms = || cluster.up[&NODES[1]].replicas().iter().map(|it| it.term).collect::<Vec<_>>();
     let before = terms();
     for _ in 0..300 {

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, Disks};
 use super::history::{GROUP, all, cluster, expected};
 use crate::replicated::{LedgerFailure, Redundancy, SeededBugs};
-use crate::{Ledger, MemoryPages};
+use crate::{Ledger, MemoryIndex};
 use proto::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +56,7 @@ async fn the_scrub_finds_damage_that_nobody_reads() {
     let mut cluster = with_history().await;
     let node = NodeId(2);
     // With an index that survives, the start reads no segment.
-    cluster.pages.insert(node, Arc::new(MemoryPages::default()));
+    cluster.index_store.insert(node, Arc::new(MemoryIndex::default()));
     for damages in [false, true] {
         cluster.crash(node, 0).await;
         if damages {

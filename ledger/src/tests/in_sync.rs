@@ -41,7 +41,7 @@ impl Cluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_version_falls_when_the_power_fails_right_after_a_node_has_shown_it() {
+async fn a_version_that_a_node_has_served_survives_a_power_cut() {
     for bug in [None, Some(SeededBug::CommitNotStored)] {
         let mut cluster = Cluster::settled(3, bug).await;
         let node = cluster.follower(CLUSTER_GROUP);

@@ -3,7 +3,7 @@
 
 use super::cluster::Cluster;
 use crate::peers::Receive;
-use crate::replicated::messages::{Body, Frame, Kind, RaftRequest, Reply};
+use crate::replicated::messages::{Body, Frame, Kind, LedgerResponse, RaftRequest};
 use crate::replicated::rollback::Stamp;
 use crate::replicated::{CLUSTER_GROUP, LedgerFailure};
 use crate::{DiskId, Replicated};
@@ -32,12 +32,15 @@ async fn a_member_hears_who_has_joined_without_its_knowing() {
         let body = Body::RaftRequest(vec![words(CLUSTER_GROUP), words(GroupId(1))]);
         let frame = Frame { from, disk: DiskId(u128::MAX), stamp: Stamp::default(), body };
         let reply = cluster.up[&who].receive(codec::encode(&frame)).await;
-        codec::decode::<(Stamp, Reply)>(&reply).unwrap().1
+        codec::decode::<(Stamp, LedgerResponse)>(&reply).unwrap().1
     };
     let heard = requested(NodeId(1), NodeId(9)).await;
-    assert!(matches!(&heard, Reply::Responses(responses) if responses.len() == 2), "{heard:?}");
+    assert!(
+        matches!(&heard, LedgerResponse::Responses(responses) if responses.len() == 2),
+        "{heard:?}"
+    );
     // An id with another disk is refused.
-    assert!(matches!(requested(NodeId(1), NodeId(2)).await, Reply::UnknownNode));
+    assert!(matches!(requested(NodeId(1), NodeId(2)).await, LedgerResponse::UnknownNode));
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,11 +2,11 @@
 
 use super::cluster::{Cluster, groups};
 use crate::peers::Receive;
-use crate::replicated::messages::{Body, Frame, Reply};
+use crate::replicated::messages::{Body, Frame, LedgerResponse};
 use crate::replicated::rollback::Stamp;
 use crate::replicated::{NodeStatus, ReplicaStatus};
-use crate::store::{Batch, Pages};
-use crate::{DiskId, MemoryPages, Replicated};
+use crate::store::{Batch, IndexStore};
+use crate::{DiskId, MemoryIndex, Replicated};
 use proto::{GroupId, NodeId, codec};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,9 +36,9 @@ async fn counts(cluster: &Cluster, on: NodeId, group: GroupId, requested: NodeId
     let body = Body::IsMember(group);
     let frame = codec::encode(&Frame { from: on, disk, stamp: Stamp::default(), body });
     let reply = cluster.up[&requested].receive(frame).await;
-    let reply = codec::decode::<(Stamp, Reply)>(&reply).unwrap().1;
-    assert!(matches!(reply, Reply::IsMember(_) | Reply::Busy), "{reply:?}");
-    if let Reply::IsMember(counted) = reply { Some(counted) } else { None }
+    let reply = codec::decode::<(Stamp, LedgerResponse)>(&reply).unwrap().1;
+    assert!(matches!(reply, LedgerResponse::IsMember(_) | LedgerResponse::Busy), "{reply:?}");
+    if let LedgerResponse::IsMember(counted) = reply { Some(counted) } else { None }
 }
 
 /// A leader that the isolated replica cannot reach may have added it again, and relies on all
@@ -250,14 +250,16 @@ async fn a_restarted_node_deletes_the_rest_of_a_removed_history() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     cluster.crash(node, 0).await;
 
-    let pages = Arc::new(MemoryPages::default());
+    let index_store = Arc::new(MemoryIndex::default());
     let records = [&b"r"[..], &group.0.to_be_bytes()].concat();
     let mut batch = Batch::default();
     batch.put([&records[..], b"past/1"].concat(), b"a ride".to_vec());
-    pages.write(batch).unwrap();
-    cluster.pages.insert(node, Arc::clone(&pages));
+    index_store.write(batch).unwrap();
+    cluster.index_store.insert(node, Arc::clone(&index_store));
     cluster.start(node).await.unwrap();
     cluster
-        .until("the rest is deleted", |_| pages.scan_back(&records, None, 1).unwrap().is_empty())
+        .until("the rest is deleted", |_| {
+            index_store.scan_back(&records, None, 1).unwrap().is_empty()
+        })
         .await;
 }

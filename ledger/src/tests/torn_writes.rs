@@ -1,4 +1,4 @@
-//! Power cuts on real files: a disk loses some sectors of what was not synced, and keeps the others.
+//! Simulates power cuts on real files: some unsynced sectors are lost, while others reach the disk.
 
 use super::log_store::{all, copy, entry, entry_key, files, is_journal, put};
 use crate::DiskId;
@@ -21,13 +21,12 @@ fn journal_in(directory: &Path) -> PathBuf {
 /// A store at the moment of a power cut, before the disk has lost anything.
 struct PowerCut {
     directory: TempDir,
-    /// The length of the journal, and the rows, after each write. The first is that of the empty store.
+    /// The journal's length and the store's rows after each write. Index 0 describes the empty store.
     states: Vec<(usize, Vec<Pair>)>,
 }
 
 impl PowerCut {
-    /// Writes values of these lengths, and syncs after each of the first `synced`. The file `synced` is left as it was at
-    /// the start, as the page cache may leave it.
+    /// Writes values of these lengths, and syncs after each of the first `synced` writes. Then resets the marker file that records the last sync, as if its updates had never left the page cache.
     fn after(lengths: &[usize], synced: usize) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
@@ -53,8 +52,8 @@ impl PowerCut {
         fs::read(journal_in(self.directory.path())).unwrap().len()
     }
 
-    /// Returns a copy whose journal has zeros in a range.
-    fn losing(&self, bytes: Range<usize>) -> TempDir {
+    /// Returns a copy of the store in which these bytes of the journal are zeroed.
+    fn copy_with_zeroed(&self, bytes: Range<usize>) -> TempDir {
         let torn = tempfile::tempdir().unwrap();
         copy(self.directory.path(), torn.path());
         let journal = journal_in(torn.path());
@@ -66,26 +65,26 @@ impl PowerCut {
     }
 }
 
-/// Returns the parts of a range that lie in one sector each.
+/// Splits a range of bytes at sector boundaries.
 fn sectors(Range { start, end }: Range<usize>) -> impl Iterator<Item = Range<usize>> {
     let numbers = start / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES);
     numbers.map(move |n| start.max(n * SECTOR_BYTES)..end.min((n + 1) * SECTOR_BYTES))
 }
 
 #[test]
-fn a_store_opens_with_all_that_was_synced_whichever_unsynced_sector_is_lost() {
+fn synced_writes_survive_the_loss_of_any_unsynced_sector() {
     const SYNCED: usize = 2;
-    // Two lazy writes, a document of 11 KB, and an entry share the sync that the power cut interrupts.
+    // The power cut interrupts a sync of four writes: two small ones, a document of 11 KB, and a log entry.
     let cut = PowerCut::after(&[300, 2_000, 40, 700, 11_000, 200], SYNCED);
     for lost in sectors(cut.states[SYNCED].0..cut.journal_len()) {
-        let torn = cut.losing(lost.clone());
+        let torn = cut.copy_with_zeroed(lost.clone());
         let mut store = open(torn.path()).unwrap_or_else(|error| panic!("{lost:?}: {error}"));
         let mut rows = all(&store).unwrap();
         assert!(cut.states[SYNCED..].iter().any(|(_, state)| *state == rows), "{lost:?}");
         let is_end = lost.end == cut.journal_len();
         assert!(is_end || torn.path().join("torn-write").exists(), "{lost:?}");
 
-        // No dropped batch comes back behind the next one.
+        // Batches that the recovery has dropped must not reappear after a further write.
         put(&mut store, b"z", b"next");
         store.sync().unwrap();
         drop(store);
@@ -95,11 +94,11 @@ fn a_store_opens_with_all_that_was_synced_whichever_unsynced_sector_is_lost() {
 }
 
 #[test]
-fn a_lost_sector_of_a_synced_write_is_refused_and_no_file_changes() {
-    // Only the last, unsynced batch says that the one before it was synced. That is number 4, after the store's own.
+fn a_store_that_lost_a_synced_sector_refuses_to_open_and_changes_no_file() {
+    // The only evidence that the third value was synced is in the unsynced batch after it. That value is write number 4, because a new store makes one write itself.
     let cut = PowerCut::after(&[300, 5_000, 2_000, 1_000], 3);
     for lost in sectors(0..cut.states[3].0) {
-        let damaged = cut.losing(lost.clone());
+        let damaged = cut.copy_with_zeroed(lost.clone());
         let contents =
             || files(damaged.path()).iter().map(|it| fs::read(it).unwrap()).collect::<Vec<_>>();
         let before = contents();
@@ -112,14 +111,17 @@ fn a_lost_sector_of_a_synced_write_is_refused_and_no_file_changes() {
     }
 }
 
-/// This is the limit that `docs/explanation/limits.md` names.
+/// A known limitation, listed in `docs/explanation/limits.md`. The marker is the file that records the last sync.
 #[test]
 fn damage_to_the_last_sync_is_noticed_only_if_the_marker_has_reached_the_disk() {
     let cut = PowerCut::after(&[300, 5_000], 2);
     let middle = cut.journal_len() - 2_000..cut.journal_len() - 1_500;
-    assert_eq!(all(&open(cut.losing(middle.clone()).path()).unwrap()).unwrap(), cut.states[1].1);
+    assert_eq!(
+        all(&open(cut.copy_with_zeroed(middle.clone()).path()).unwrap()).unwrap(),
+        cut.states[1].1
+    );
 
     drop(open(cut.directory.path()).unwrap()); // writes the marker
-    let refused = open(cut.losing(middle).path());
+    let refused = open(cut.copy_with_zeroed(middle).path());
     assert!(matches!(refused, Err(DirectoryError::LostWrites { .. })), "{refused:?}");
 }

@@ -42,10 +42,8 @@ impl StateMachine for Toy {
         let events = value.split(|byte| *byte == b',').map(<[u8]>::to_vec).collect();
         let archived = archive.then(|| (past(&String::from_utf8_lossy(&value)), value.clone()));
         let archived = archived.into_iter().collect();
-        let old = match value.is_empty() {
-            true => self.0.remove(&key),
-            false => self.0.insert(key.clone(), value),
-        };
+        let old =
+            if value.is_empty() { self.0.remove(&key) } else { self.0.insert(key.clone(), value) };
         Applied {
             outcome: old.unwrap_or_default(),
             changed: vec![key],

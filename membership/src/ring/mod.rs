@@ -1,10 +1,10 @@
 //! Consistent hashing with virtual nodes, as in ringpop: the ring assigns an owner to each key.
 //!
 //! Every member puts [`TOKENS_PER_WEIGHT`] tokens per unit of weight on a circle of 2^64 positions.
-//! A token's position is the frozen hash of (member id, token number), so it does not depend on
-//! other members. A key's position is the frozen hash of its big-endian bytes. Its owner is the
+//! A token's position is the [`frozen_hash`] (a hash that no release may change) of (member id, token number), so it does not depend on
+//! other members. A key's position is the same hash of its big-endian bytes. The key's owner is the
 //! member with the first token at or after that position. So a join moves keys only to the new
-//! member, and a leave only from the old one.
+//! member, and a departure moves only the keys of the member that left.
 
 use proto::NodeId;
 use proto::slot::frozen_hash;
@@ -12,9 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 mod spread;
 
-/// Tokens per unit of weight. The coefficient of variation of load is about 1 / sqrt(tokens), 3 %
-/// here. The worst of 1,000 random sets of three members stays under 8 %. Fifty members have 51,200
-/// tokens: 0.6 MB, and a few milliseconds to sort at each membership change.
+/// Tokens (virtual nodes) per unit of a member's weight. The load varies between members by about 1 / sqrt(tokens), which is 3 % here. In 1,000 random rings of three members, it varied by less than 8 %. Fifty members have 51,200 tokens, which take 0.6 MB, and a few milliseconds to sort at each membership change.
 pub const TOKENS_PER_WEIGHT: u32 = 1_024;
 /// The largest weight of a member. It limits a member to 16,384 tokens.
 pub const WEIGHT_MAX: u32 = 16;
@@ -26,13 +24,12 @@ pub struct Ring {
     /// Sorted; `owners[i]` is the member index of the token at `positions[i]`.
     positions: Vec<u64>,
     owners: Vec<u32>,
-    /// The number of members and of zones with tokens. A walk may end once it has met all of them.
+    /// How many members and zones have tokens. `lookup_n` can stop once it has seen all of them.
     members_with_tokens: usize,
     zones: usize,
     version: u64,
 }
 
-/// A member on the ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct RingMember {
     id: NodeId,
@@ -40,7 +37,6 @@ struct RingMember {
     zone: String,
 }
 
-/// Returns the position of a member's token.
 fn token_position(id: NodeId, token: u32) -> u64 {
     let mut bytes = [0; 12];
     bytes[..8].copy_from_slice(&id.0.to_be_bytes());
@@ -48,19 +44,17 @@ fn token_position(id: NodeId, token: u32) -> u64 {
     frozen_hash(&bytes)
 }
 
-/// Packs a token into one number, which sorts faster than a pair: its position, then its member
-/// index.
+/// Packs a token's position (high bits) and member index (low bits) into one number, which sorts faster than a pair.
 fn pack_token(position: u64, index: u32) -> u128 {
     u128::from(position) << 32 | u128::from(index)
 }
 
 /// Returns the position and the member index of a packed token.
-#[expect(clippy::cast_possible_truncation, reason = "the casts undo `pack`")]
+#[expect(clippy::cast_possible_truncation, reason = "the casts undo `pack_token`")]
 const fn unpack_token(token: u128) -> (u64, u32) {
     ((token >> 32) as u64, token as u32)
 }
 
-/// Returns the position of a key.
 fn key_position(key: u64) -> u64 {
     frozen_hash(&key.to_be_bytes())
 }
@@ -84,9 +78,9 @@ impl Ring {
             .map(|(id, weight, zone)| (id, (weight.min(WEIGHT_MAX), zone.into())))
             .collect();
         let mut version = 0u64;
-        let mut listed = Vec::with_capacity(members.len());
+        let mut ring_members = Vec::with_capacity(members.len());
         let mut tokens: Vec<u128> = Vec::new();
-        let mut seated = 0;
+        let mut members_with_tokens = 0;
         let mut zones: BTreeSet<String> = BTreeSet::new();
         for (index, (id, (weight, zone))) in (0u32..).zip(members) {
             version = version.wrapping_add(member_checksum(id, weight, &zone));
@@ -94,20 +88,20 @@ impl Ring {
                 (0..weight * TOKENS_PER_WEIGHT).map(|t| pack_token(token_position(id, t), index)),
             );
             if weight > 0 {
-                seated += 1;
+                members_with_tokens += 1;
                 zones.insert(zone.clone());
             }
-            listed.push(RingMember { id, weight, zone });
+            ring_members.push(RingMember { id, weight, zone });
         }
-        // Member indexes are in order of id, so if two tokens have one position, the lower id wins
+        // Member indexes are in order of id, so if two tokens have the same position, the lower id wins
         // on every node.
         tokens.sort_unstable();
         let (positions, owners) = tokens.into_iter().map(unpack_token).unzip();
         Self {
-            members: listed,
+            members: ring_members,
             positions,
             owners,
-            members_with_tokens: seated,
+            members_with_tokens,
             zones: zones.len(),
             version,
         }
@@ -115,33 +109,31 @@ impl Ring {
 
     /// Returns the owner of `key`, or `None` if no member has weight.
     pub fn lookup(&self, key: u64) -> Option<NodeId> {
-        self.owners_clockwise(key).next().map(|index| index.id)
+        self.owners_clockwise(key).next().map(|member| member.id)
     }
 
-    /// Returns the preference list of `key`: at most `n` distinct members, the owner first. Then
-    /// come the next members clockwise in zones that are not listed yet. When no such zone is left,
-    /// the others follow in ring order.
+    /// Returns up to `n` distinct members for the replicas of `key`, spread over zones. The owner comes first, then the first member clockwise from each other zone, then the remaining members in ring order.
     pub fn lookup_n(&self, key: u64, n: usize) -> Vec<NodeId> {
-        let mut met: Vec<&RingMember> = Vec::new();
+        let mut seen: Vec<&RingMember> = Vec::new();
         let mut zones: BTreeSet<&str> = BTreeSet::new();
         let mut first_of_zone: Vec<NodeId> = Vec::new();
-        for index in self.owners_clockwise(key) {
-            let enough = met.len() >= n && zones.len() == self.zones;
-            if enough || first_of_zone.len() >= n || met.len() == self.members_with_tokens {
+        for member in self.owners_clockwise(key) {
+            let enough = seen.len() >= n && zones.len() == self.zones;
+            if enough || first_of_zone.len() >= n || seen.len() == self.members_with_tokens {
                 break;
             }
-            if met.iter().any(|known| known.id == index.id) {
+            if seen.iter().any(|known| known.id == member.id) {
                 continue;
             }
-            met.push(index);
-            if zones.insert(&index.zone) {
-                first_of_zone.push(index.id);
+            seen.push(member);
+            if zones.insert(&member.zone) {
+                first_of_zone.push(member.id);
             }
         }
         let mut list = first_of_zone;
-        for index in met {
-            if list.len() < n && !list.contains(&index.id) {
-                list.push(index.id);
+        for member in seen {
+            if list.len() < n && !list.contains(&member.id) {
+                list.push(member.id);
             }
         }
         list
@@ -153,7 +145,7 @@ impl Ring {
         self.version
     }
 
-    /// Returns each member's exact part of the circle, from 0 to 1.
+    /// Returns each member's exact fraction of the ring, from 0 to 1.
     pub fn shares(&self) -> BTreeMap<NodeId, f64> {
         let mut arcs: Vec<u128> = vec![0; self.members.len()];
         let mut previous = self.positions.last().copied().unwrap_or(0);
@@ -166,15 +158,15 @@ impl Ring {
         let circle = arcs.iter().sum::<u128>().max(1) as f64;
         self.members
             .iter()
-            .map(|index| index.id)
+            .map(|member| member.id)
             .zip(arcs.iter().map(|arc| *arc as f64 / circle))
             .collect()
     }
 
-    /// Returns the owners of all tokens, once around from the key's position.
+    /// Returns the owner of each token, for one full turn of the ring from the key's position.
     fn owners_clockwise(&self, key: u64) -> impl Iterator<Item = &RingMember> {
-        let place = key_position(key);
-        let start = self.positions.partition_point(|position| *position < place);
+        let key_at = key_position(key);
+        let start = self.positions.partition_point(|position| *position < key_at);
         let (before, after) = self.owners.split_at(start);
         after.iter().chain(before).filter_map(|owner| self.members.get(*owner as usize))
     }

@@ -108,9 +108,12 @@ impl SplitTable {
         }
         let finer = coarse.children(Resolution::Seven);
         finer
-            .flat_map(|fine| match self.split.contains(&fine) {
-                true => fine.children(Resolution::Eight).collect(),
-                false => vec![fine],
+            .flat_map(|fine| {
+                if self.split.contains(&fine) {
+                    fine.children(Resolution::Eight).collect()
+                } else {
+                    vec![fine]
+                }
             })
             .collect()
     }

@@ -12,6 +12,7 @@ import { url } from '../url.js';
 /** @import { Run } from '../run.js' */
 
 const POLL_INTERVAL_MS = 500;
+const EXTENT_TTL_MS = 2_000;
 const LAMP_TEXTS = { up: 'running', down: 'dead', late: 'catching up' };
 
 /** @param {AbortSignal} signal @param {() => void} onopen called once, when all cars are on the map */
@@ -22,6 +23,8 @@ export function demoStrip(signal, onopen) {
     /** @type {string | null} */
     let rideLeader = null;
     let isOpen = false;
+    /** @type {number | undefined} */
+    let firstProgress_ms;
     const draw = () => last && show(strip, ...contents(last, rideLeader));
     const poll = async () => {
         while (!signal.aborted) {
@@ -32,7 +35,10 @@ export function demoStrip(signal, onopen) {
     };
     const changed = (/** @type {Run} */ run) => {
         last = run;
-        if (!isOpen && (run.visit ?? run).progress) {
+        // Nodes cache where the cars are, and the first cars may be in one corner of the town.
+        const { progress } = run.visit ?? run;
+        firstProgress_ms ??= progress?.at_ms;
+        if (!isOpen && progress && progress.at_ms - (firstProgress_ms ?? 0) >= EXTENT_TTL_MS) {
             isOpen = true;
             onopen();
         }

@@ -3,7 +3,7 @@
 /** @import { Visit } from '../ui.js' */
 /** @import { Cell, Emergency, Waiting } from '../draw.js' */
 /** @import { Bounds } from '../geo.js' */
-/** @import { Warning } from '../dev/types' */
+/** @import { LiveCell, Warning } from '../dev/types' */
 
 import { config, curl } from '../api.js';
 import { BaseMap } from '../base-map.js';
@@ -68,6 +68,8 @@ export function open({ main, signal, query }) {
     let emergencies = [];
     /** @type {Cell[]} */
     let cells = [];
+    /** The cells that are drawn. @type {Cell[]} */
+    let outlines = [];
     /** @type {Chosen | null} */
     let chosen = query.get('car') ? { kind: 'car', id: /** @type {string} */ (query.get('car')) } : null;
     /** The stops of the chosen car. @type {Parameters<typeof drawItinerary>[3]} */
@@ -101,7 +103,7 @@ export function open({ main, signal, query }) {
             label: 'Map. Arrow keys move it, plus and minus zoom, Enter chooses the nearest car.',
             ground: (context) => {
                 base.draw(context, view);
-                if (areas) drawCells(context, view, cells, { ownersOnly: config.demo });
+                if (areas) drawCells(context, view, outlines, { ownersOnly: config.demo });
             },
             cars: (context, _, now) => {
                 const moving = tracks.move(now);
@@ -127,7 +129,7 @@ export function open({ main, signal, query }) {
     // The legend, or the demo's story, covers a part of a wide map.
     view.inset =
         view.width > 600
-            ? { left: config.demo ? 430 : 220, top: 0, right: 0, bottom: 0 }
+            ? { left: config.demo ? 430 : 220, top: 0, right: config.demo ? 120 : 0, bottom: 0 }
             : { left: 0, top: 56, right: 0, bottom: 0 };
 
     const layers = () => ['cars', 'bookings', 'nodes', ...(areas ? ['cells'] : [])];
@@ -162,11 +164,17 @@ export function open({ main, signal, query }) {
                 count();
             },
             cells: (event, from) => {
-                cells = event.cells.map((cell) => {
+                // The demo shows who owns its town, whose cells are all split.
+                const parts = event.cells.flatMap((cell) =>
+                    (cell.parts ?? []).map((part) => ({ ...cell, ...part })),
+                );
+                const place = (/** @type {LiveCell} */ cell) => {
                     const corners = cell.outline.map(([x, y]) => from.place(x, y));
                     const { left, top, right, bottom } = around(corners);
                     return { ...cell, corners, centre: { x: (left + right) / 2, y: (top + bottom) / 2 } };
-                });
+                };
+                cells = event.cells.map(place);
+                outlines = config.demo && parts.length ? parts.map(place) : cells;
                 if (areas) view.redraw();
                 count();
             },
@@ -345,16 +353,17 @@ export function open({ main, signal, query }) {
                 h(
                     'span',
                     'Areas',
-                    areas
-                        ? h('small', config.demo ? 'by the node that owns them' : 'waiting / free cars')
-                        : null,
+                    areas ? h('small', config.demo ? 'by owner' : 'waiting / free cars') : null,
                 ),
                 h('i', { 'aria-hidden': 'true' }, 'Areas'),
             ),
-            areas ? ownerKey(cells.filter(({ corners }) => touches(around(corners), view.bounds()))) : null,
+            areas
+                ? ownerKey(outlines.filter(({ corners }) => touches(around(corners), view.bounds())))
+                : null,
             share < 1 ? h('p', `The map shows ${percent(share)} of the cars. Zoom in to see all.`) : null,
             partial ? h('p', 'A node did not respond. Some cars are missing.') : null,
-            alarm
+            // The demo repairs its own faults.
+            alarm && !config.demo
                 ? h(
                       'p',
                       { class: 'alarm' },

@@ -147,6 +147,9 @@ const REFUSALS = {
 /** The node words its refusals in English only. In other languages, these stand in for them. @type {Record<string, string>} */
 const TRANSLATED_REFUSALS = {
     BAD_REQUEST: t('That was not accepted. Check what you have entered.'),
+    INVALID_TIP: t('That was not accepted. Check what you have entered.'),
+    INVALID_METER_READING: t('That was not accepted. Check what you have entered.'),
+    PROOF_REQUIRED: t('That was not accepted. Check what you have entered.'),
     RATE_LIMITED: t('There were too many requests. Wait a moment, and try again.'),
     RIDE_TOO_LONG: t('This ride is too long. Call the office.'),
     CITY_CLOSED: t('We take no bookings just now.'),

@@ -2,12 +2,12 @@
 //! are safe, and they ask for help or do not answer. Or a driver has pressed SOS in a tracker app.
 
 use super::table::StoredIncident;
-use super::{Origin, Sender, Sos, SosCaller, records};
+use super::{EntryOrigin, Sender, Sos, SosCaller, records};
 use actors::deps::{Alarm, Alarms};
-use domain::quota::{FairPool, Holder, Permit};
 use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::{Code, Refusal};
+use proto::quota::{FairPool, Holder, Permit};
 use proto::record::logins::Digest;
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
@@ -72,7 +72,8 @@ impl Sos {
         is_alarm: bool,
         fix: Option<Fix>,
     ) -> Result<(), Refusal> {
-        let (at, party) = (self.clock.wall(), Party::Driver(driver));
+        let at = self.clock.wall();
+        let party = Party::Driver(driver);
         let [current, previous] = [0, 1].map(|ago| {
             let hour = (at.0 / 3_600_000).saturating_sub(ago);
             let half = |n: u8| u128::from(Digest::of(&format!("{key} {hour} {n}")).prefix());
@@ -97,7 +98,7 @@ impl Sos {
         };
         let entry = Entry { key: EntryKey { incident: id, source: PHONE, n }, at, kind };
         let holder = Holder::person(party);
-        let origin = Origin::Request { address: holder, token: Some(holder) };
+        let origin = EntryOrigin::Request { address: holder, token: Some(holder) };
         let sender = Sender { caller: Some(SosCaller::Person(party)), origin };
         match self.accept_entries(id, vec![entry], sender).await? {
             0 => Err(Refusal::new(Code::Retry, "no disk has confirmed it in time")),
@@ -142,7 +143,7 @@ impl Sos {
         let at = self.clock.wall();
         let (raised, records) = initial_entries(alarm, at);
         let entry = Entry { key, at, kind: EntryKind::Raised(Box::new(raised)) };
-        let sender = Sender { caller, origin: Origin::Cluster(Box::new(records)) };
+        let sender = Sender { caller, origin: EntryOrigin::Cluster(Box::new(records)) };
         let copies = self.accept_entries(id, vec![entry], sender).await;
         if self.summary(id).is_none() {
             self.alarms.lock().incidents.remove(&alarm_key);
@@ -157,9 +158,10 @@ impl Sos {
 /// Returns the tap, and what the cluster knows of the ride.
 fn initial_entries(alarm: Alarm, now: WallMs) -> (Raised, Caller) {
     let Alarm { trip, car, sign, wants_help, contacts, language } = alarm;
-    let response = match wants_help {
-        true => "The rider asks for help.",
-        false => "The rider does not answer whether they are safe.",
+    let response = if wants_help {
+        "The rider asks for help."
+    } else {
+        "The rider does not answer whether they are safe."
     };
     let why = match sign {
         Some(Sign::NotStarted) => " The driver has arrived at another place.",

@@ -8,13 +8,13 @@ use connectors::notifications::{
     Budget, Channel, Delivered, Failed, Notification, Recipient, Service,
 };
 use connectors::sos::RESPONSE_TIMEOUT;
-use domain::quota::Holder;
 use domain::seeded_bugs::SeededBug;
 use domain::sos::incident::best_fix;
 use domain::sos::incident::contacts::InformedContacts;
 use domain::sos::incident::escalation::{Due, due, is_responsible, order, rank};
 use domain::sos::incident::{self, State, car, is_anonymous, lacks_records, state};
 use forwarding::metrics::gauge;
+use proto::quota::Holder;
 use proto::record::Phone;
 use proto::record::sos::incident::{
     Action, DETAIL_MAX, Delivery, DeliveryOutcome, DeliverySequence, EntryKind, Incident, cut,

@@ -88,8 +88,15 @@ impl Deref for SosApp {
 impl Gate for SosApp {
     fn serve(self, endpoint: Arc<Endpoint<Self>>, request: Request) -> ResponseFuture {
         Box::pin(async move {
-            let gate = (self.verifier.as_deref(), &*self.audit);
-            serve_emergency_service(gate, (&*endpoint, &self), request).await.into_response()
+            serve_emergency_service(
+                self.verifier.as_deref(),
+                &self.audit,
+                &endpoint,
+                &self,
+                request,
+            )
+            .await
+            .into_response()
         })
     }
 }

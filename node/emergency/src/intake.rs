@@ -95,9 +95,10 @@ fn has_field(item: &Value, field: &str) -> bool {
 fn unnumbered_entry(incident: IncidentId, text: &str, at: WallMs, is_tap: bool) -> Entry {
     let source = frozen_hash(&[&[u8::from(!is_tap)], text.as_bytes()].concat()).max(UNVERIFIED + 1);
     let text = Private(SosNote::from(text).normalize());
-    let kind = match is_tap {
-        true => EntryKind::Raised(Box::new(Raised { text, ..Raised::default() })),
-        false => EntryKind::Note { agent: None, text },
+    let kind = if is_tap {
+        EntryKind::Raised(Box::new(Raised { text, ..Raised::default() }))
+    } else {
+        EntryKind::Note { agent: None, text }
     };
     Entry { key: EntryKey { incident, source, n: 0 }, at, kind }
 }

@@ -1,18 +1,17 @@
-//! The emergency service. Any node accepts an emergency alone, also before its ledger is open. It
+//! The emergency service. Any node can accept an SOS call without its peers, even before its Raft store is open. It
 //! then informs the dispatch centre, support and the caller's contacts.
 //!
 //! An incident is a grow-only set of immutable entries (a CRDT), and nodes merge their sets by
-//! union. So it needs no quorum, and no ride decision may read it: two nodes can know different
-//! entries for some seconds.
+//! union. Writes therefore need no quorum, but two nodes can disagree for some seconds. For that reason, decisions about rides must never depend on an incident.
 //!
 //! * `intake`: what phones send. `alarm`: riders who were asked whether they are safe. `store`:
 //!   entries on disk. `table`: their summaries in memory.
 //! * `replication`: entries on other nodes. `deliver`: messages and voice tasks. `connectors::sos`:
 //!   the adapter for dispatch centres.
-//! * `settings`: the table `emergencies`. `views`, `texts`: what people and systems get.
+//! * `settings`: the configuration table `emergencies`. `views`, `texts`: what people and systems get.
 //! * `tracking`: the link for contacts and dispatch centres.
 //! * `records`: what the cluster knows of a caller. `car`: where their car is.
-//! * `retention`: when closed incidents leave.
+//! * `retention`: when closed incidents are deleted.
 //!
 //! The endpoints are in `endpoints`.
 
@@ -36,13 +35,11 @@ mod views;
 pub use texts::ContactMessage;
 pub use tracking::IncidentLink;
 
-use actors::deps::{RandomSource as _, Router};
 use arc_swap::ArcSwap;
 use connectors::notifications::links::append_link;
 use connectors::notifications::{Channel, Channels, Service};
 use deliver::Attempts;
 use domain::policy::country::Country;
-use domain::quota::Holder;
 use domain::seeded_bugs::SeededBugs;
 use domain::sos::incident::{self, State};
 use forwarding::peer::pool::Pool;
@@ -55,12 +52,15 @@ use membership::Membership;
 use metrics::SosMetrics;
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::quota::Holder;
+use proto::random::RandomSource as _;
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{
     Action, Caller, CarFix, DETAIL_MAX, Delivery, DeliveryOutcome, Entry, EntryKind, Incident,
     PHONE, RangeSet, TEXT_MAX, UNVERIFIED, cut,
 };
+use proto::rpc::Router;
 use proto::units::Clock;
 use proto::{IncidentId, MonoMs, NodeId, Point, WallMs};
 use replication::{Peers, WriteAcks};
@@ -76,28 +76,26 @@ use texts::{Context, TextContext};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, broadcast};
 
-/// Changes that may wait for a slow reader of the stream for support.
+/// How many changes are buffered for a slow reader of the support team's incident stream.
 const CHANGE_BUFFER_SIZE: usize = 256;
-/// A stream begins with what was closed in this time, in milliseconds. Its reader may have missed
-/// the closing, because streams end each minute, and with their node.
+/// How long a closed incident is still sent to new subscribers of the incident stream, in milliseconds. A subscriber may have missed the closing while it reconnected, because streams end each minute, and when their node stops.
 const RECENTLY_CLOSED_MS: u64 = 300_000;
-/// Maximum number of numbers of missing entries in a response to a phone, as many as its next
-/// request has.
+/// How many missing entries one response asks a phone to resend, at most. That many fit into its next request.
 const MISSING_ENTRIES_MAX: usize = 120;
 
-/// How many anonymous incidents are closed at the same time. They share the syncs of the disk.
+/// How many anonymous incidents are closed at the same time. Concurrent writes share an fsync.
 const CLOSE_CONCURRENCY: usize = 64;
 
-/// A caller whom a valid token proves.
+/// The person who calls for help, as identified by a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SosCaller {
     /// A rider or driver with their own token.
     Person(Party),
-    /// The same, but the token was revoked. It may be the owner, or the thief of their phone.
+    /// A rider or driver whose token was revoked. The caller may be that person, or someone who stole their phone.
     LockedOut(Party),
-    /// A rider or driver whom the gateway or an operator of their tenant has named.
+    /// A rider or driver on whose behalf their tenant's gateway or operator sends the request.
     NamedByTenant(Party),
-    /// A caller behind a gateway or an operator of the whole cluster, who need not name them.
+    /// A person on whose behalf a cluster-wide gateway or operator sends the request. Naming the person is optional.
     Trusted(Option<Party>),
 }
 
@@ -112,20 +110,20 @@ impl SosCaller {
     }
 }
 
-/// Who sends entries, as the limits see them.
+/// The sender of an incident's entries, for rate limits and quotas.
 #[derive(Debug, Clone)]
 pub struct Sender {
-    /// `None` without a valid token, and if the token of a tenant names nobody.
+    /// `None` if the caller is anonymous: the token is missing or invalid, or a tenant's gateway or operator has named no person.
     pub caller: Option<SosCaller>,
-    pub origin: Origin,
+    pub origin: EntryOrigin,
 }
 
-/// Where entries come from.
+/// Where an incident's new entries come from.
 #[derive(Debug, Clone)]
-pub enum Origin {
-    /// A request from this address, with the holder of its valid token.
+pub enum EntryOrigin {
+    /// An HTTP request. `address` identifies its IP address for quotas, and `token` the owner of its token, if that is valid.
     Request { address: Holder, token: Option<Holder> },
-    /// An alarm of the cluster itself, with the records of its rider. No limit refuses it.
+    /// An alarm that the cluster raised itself, with the rider's details. It is exempt from all limits.
     Cluster(Box<Caller>),
 }
 
@@ -133,20 +131,19 @@ pub enum Origin {
 /// was raised, and its id.
 pub(crate) type ListCursor = (bool, WallMs, IncidentId);
 
-/// What the service asks of the firm's configuration. A node that has started alone cannot read that
-/// configuration, so each method then responds with defaults, and none waits.
+/// The service's access to the taxi firm's configuration. A node that has started without its peers cannot read that configuration, so each method then returns a default at once.
 pub trait Firm: Send + Sync {
-    /// Returns the country of a place, or else of the first city.
+    /// Returns the country at a position. Falls back to the country of the firm's first city.
     fn country(&self, at: Option<Point>) -> Country;
     /// Returns the SMS to an emergency contact, in the language of the caller or else of the city.
     fn contact_text(&self, message: &ContactMessage) -> String;
     /// Returns the URL of a tracking link. `None` if the firm has no public address.
     fn link_url(&self, link: IncidentLink) -> Option<String>;
-    /// Opens the token of a tracking link, and counts the request against the link's rate limit.
+    /// Verifies and decodes the token of a tracking link, and counts the request against the link's rate limit.
     fn open_link(&self, token: Option<&str>) -> Result<IncidentLink, Refusal>;
 }
 
-/// What the service needs.
+/// The dependencies of the emergency service.
 pub struct SosDeps {
     pub clock: Arc<dyn Clock>,
     pub rng: Arc<SeededRandom>,
@@ -155,7 +152,7 @@ pub struct SosDeps {
     /// Sends SMS and mails.
     pub channels: Arc<Channels>,
     pub firm: Arc<dyn Firm>,
-    /// Takes all messages in a simulation.
+    /// In a simulation, receives all outgoing messages instead of the real channels.
     pub simulated: Option<Arc<dyn Channel>>,
     pub monitor: TaskMonitor,
     pub seeded_bugs: SeededBugs,
@@ -163,27 +160,27 @@ pub struct SosDeps {
 
 /// The emergency service of a node.
 pub struct Sos {
-    /// Set once the node has read or got its id.
+    /// This node's id, set once it is known.
     node: OnceLock<NodeId>,
     store: IncidentStore,
     settings: ArcSwap<Settings>,
-    /// Set once the node has its place in the cluster.
+    /// Set once the node has joined the cluster.
     peers: OnceLock<Peers>,
-    /// Set once the node has loaded the streets.
+    /// Set once the node has loaded the road map.
     roads: OnceLock<Arc<Roads>>,
-    /// The way to the partitions. Set once the node serves clients.
+    /// The router through which a caller's records are read. Set once the node serves clients.
     records: OnceLock<Weak<dyn Router>>,
     /// Set once the ledger is open.
     ledger: OnceLock<car::LedgerView>,
-    /// When this node reads the records of an incident next. `None` while it reads them.
+    /// For each incident, when to look up its caller's records next. `None` during a lookup.
     lookups: Mutex<BTreeMap<IncidentId, Option<MonoMs>>>,
     /// Sends SMS and mails.
     channels: Arc<Channels>,
     firm: Arc<dyn Firm>,
-    /// Takes all messages in a simulation, also those to dispatch centres.
+    /// In a simulation, receives all outgoing messages, including those to dispatch centres.
     simulated: Option<Arc<dyn Channel>>,
     changes: broadcast::Sender<IncidentId>,
-    /// Wakes `deliver`.
+    /// Wakes the task that sends alerts (`deliver::run`).
     wake: Notify,
     attempts: Mutex<Attempts>,
     alarms: Mutex<alarm::OpenAlarms>,
@@ -200,18 +197,18 @@ impl fmt::Debug for Sos {
     }
 }
 
-/// Reads the summaries of a store, to start the service with them.
+/// Loads the summaries of all stored incidents, for [`Sos::start`].
 pub fn load(store: &impl Store) -> Result<Vec<(IncidentId, Incident)>, StoreError> {
     store::load(store)
 }
 
 impl Sos {
-    /// Returns the threads of this service.
+    /// Returns the tokio runtime on which this service runs.
     pub const fn threads(&self) -> &Handle {
         &self.threads
     }
 
-    /// Starts the service on its threads, with the incidents of its store.
+    /// Starts the service on the runtime `threads`. `stored` has the incidents that [`load`] read from disk.
     pub fn start(
         deps: SosDeps,
         threads: &Handle,
@@ -281,7 +278,7 @@ impl Sos {
         let _set_before = self.node.set(node);
     }
 
-    /// Connects the service to those of the other nodes.
+    /// Starts replicating incidents with the other nodes.
     pub fn attach_peers(self: &Arc<Self>, membership: &Membership, pool: Arc<Pool>) {
         let peers = Peers::new(self.node(), membership.clone(), pool);
         if self.peers.set(peers).is_ok() {
@@ -292,25 +289,24 @@ impl Sos {
         }
     }
 
-    /// Gives the service the streets, for addresses.
+    /// Gives the service the road map, to turn positions into addresses.
     pub fn attach_roads(&self, roads: Arc<Roads>) {
-        let _ = self.roads.set(roads); // it has them already
+        let _ = self.roads.set(roads); // fails only if already set
     }
 
-    /// Returns the streets, once the node has read them.
+    /// Returns the road map, once the node has loaded it.
     pub fn roads(&self) -> Option<Arc<Roads>> {
         self.roads.get().cloned()
     }
 
-    /// Uses other settings from now on.
+    /// Replaces the settings while the service runs.
     pub fn set_settings(&self, settings: Settings) {
         self.settings.store(Arc::new(settings));
         self.wake.notify_one();
         self.log_unreachable_staff();
     }
 
-    /// Logs the people of the support team whom this node cannot inform. Otherwise the first
-    /// emergency would show it.
+    /// Logs an error if this node lacks the SMS or mail service to alert a member of the support team. Otherwise nobody would notice the misconfiguration before the first emergency.
     pub(crate) fn log_unreachable_staff(&self) {
         let settings = self.settings.load();
         let people = settings.unreachable_staff(|service| self.has_channel(service));
@@ -332,7 +328,7 @@ impl Sos {
         &self.store.disk_monitor
     }
 
-    /// Returns once the disk of the incidents has failed.
+    /// Waits until the disk that stores incidents fails.
     pub async fn failed(&self) {
         self.store.failed().await;
     }
@@ -346,7 +342,7 @@ impl Sos {
         self.peers.get()
     }
 
-    /// Returns the live members. A node that knows no others is alone.
+    /// Returns the cluster's live nodes, or only this node before it has joined.
     fn live_members(&self) -> Vec<NodeId> {
         self.peers().map_or_else(|| vec![self.node()], Peers::live)
     }
@@ -356,27 +352,26 @@ impl Sos {
         self.simulated.is_some() || self.channels.has(service)
     }
 
-    /// Tells streams and `deliver` about changes.
+    /// Announces new entries to the incident streams, and to the task that sends alerts.
     fn notify_changed(&self, entries: &[Entry]) {
         for incident in replication::incidents(entries) {
-            let _ = self.changes.send(incident); // nobody follows
+            let _ = self.changes.send(incident); // fails only without subscribers
         }
         if entries.iter().any(|entry| !matches!(entry.kind, EntryKind::Position(_))) {
             self.wake.notify_one();
         }
     }
 
-    /// Adds entries of other nodes. Returns how many are new.
-    async fn merge(&self, entries: &[Entry], held: OnSynced) -> Result<usize, Refusal> {
-        let new = self.store.merge(entries, held).await?;
+    /// Stores incident entries that were replicated from other nodes. Returns how many are new.
+    async fn merge(&self, entries: &[Entry], on_synced: OnSynced) -> Result<usize, Refusal> {
+        let new = self.store.merge(entries, on_synced).await?;
         if new > 0 {
             self.notify_changed(entries);
         }
         Ok(new)
     }
 
-    /// Adds entries of this node to an incident, and sends them to the others. Returns once a disk
-    /// has them.
+    /// Appends the entries that `decide` returns to an incident, and replicates them. Succeeds if at least one node has written them to disk.
     async fn write(
         &self,
         id: IncidentId,
@@ -395,7 +390,7 @@ impl Sos {
     }
 }
 
-/// Returns true if an incident has a proven caller, and a sender has not proven to be them.
+/// Returns true if an incident belongs to an authenticated caller, and the sender is not authenticated as that person.
 fn is_different_caller(incident: &Incident, sender: Option<SosCaller>) -> bool {
     match sender {
         None => incident.verified,
@@ -410,9 +405,9 @@ fn is_different_caller(incident: &Incident, sender: Option<SosCaller>) -> bool {
     }
 }
 
-/// Requests of phones.
+/// Requests from callers' phones.
 impl Sos {
-    /// Returns what apps need before an emergency.
+    /// Returns the SOS settings that apps fetch in advance, such as the number to dial.
     pub fn settings(&self) -> api::SosSettings {
         api::SosSettings {
             dial: self.caller_dial(self.firm.country(None)),
@@ -420,21 +415,20 @@ impl Sos {
         }
     }
 
-    /// Returns the number that riders and drivers dial in a country.
+    /// Returns the emergency number that riders and drivers dial in a country.
     pub fn caller_dial(&self, country: Country) -> String {
         self.settings.load().dial.caller.as_deref().unwrap_or(country.emergency_number).to_owned()
     }
 
-    /// Returns the number that agents call for an incident.
+    /// Returns the emergency number that support agents call for an incident.
     fn agent_dial(&self, incident: &Incident) -> String {
         let country = self.firm.country(incident::best_fix(incident).map(|fix| fix.value.point));
         self.settings.load().dial.agent.as_deref().unwrap_or(country.emergency_number).to_owned()
     }
 
-    /// Accepts a request of a phone. Returns the response, and whether the incident is new.
+    /// Stores an SOS call, or an update to it, from a phone. Returns whether the incident is new, and the response.
     ///
-    /// Once a token has named the caller, the incident is theirs. Entries of other senders are kept
-    /// apart and replace nothing, and these senders do not learn where the caller is.
+    /// An incident belongs to its first authenticated caller. Entries from anyone else are stored separately as unverified, and the response to such a sender omits the caller's location.
     pub(crate) async fn upload(
         &self,
         id: IncidentId,
@@ -443,7 +437,7 @@ impl Sos {
     ) -> Result<(bool, api::SosReceipt), Refusal> {
         let began_us = self.clock.precise_us();
         let id = self.resolve_incident(id, body, sender.caller);
-        let (state, is_other) = {
+        let (state, is_other_sender) = {
             let table = self.store.table();
             let known = table.get(id).map(|known| &known.incident);
             (
@@ -452,25 +446,23 @@ impl Sos {
             )
         };
         if state.is_none() {
-            // A flood is refused before its bodies are parsed.
+            // Check the limits on new incidents before parsing the body, so that a flood of requests is cheap to refuse.
             self.store.admit(&sender)?;
         }
         let mut entries = intake::entries(id, body, self.clock.wall(), state);
-        if is_other {
+        if is_other_sender {
             entries = entries.into_iter().map(intake::mark_unverified).collect();
         }
-        let source = if is_other { UNVERIFIED } else { PHONE };
+        let source = if is_other_sender { UNVERIFIED } else { PHONE };
         let sent =
             entries.iter().filter(|entry| entry.key.source == source).map(|it| it.key.n).max();
-        let held = self.accept_entries(id, entries, sender).await?;
+        let copies = self.accept_entries(id, entries, sender).await?;
         let took = Duration::from_micros(self.clock.precise_us().saturating_sub(began_us));
         self.metrics.response_seconds.observe(took.as_secs_f64());
-        Ok((state.is_none(), self.receipt(id, (source, sent), held)))
+        Ok((state.is_none(), self.receipt(id, source, sent, copies)))
     }
 
-    /// Returns the incident that a request is about. A closed incident is opened again only by its
-    /// caller. The tap of another sender begins one of its own, whose id has all bits inverted, so
-    /// that an agent checks it first.
+    /// Returns the incident that a request is about. Only the original caller can reopen a closed incident. If someone else presses the SOS button with that id, they get a separate incident, so that an agent checks it first. The separate incident's id is `id` with all bits inverted.
     fn resolve_incident(
         &self,
         id: IncidentId,
@@ -511,12 +503,12 @@ impl Sos {
         Ok(copies.wait(members).await)
     }
 
-    /// Returns the response to a phone. `sent` is the highest number in its request, of this
-    /// source.
+    /// Returns the response to a phone. `sent` is the highest entry number from `source` in the request, and `copies` is how many disks have the entries.
     fn receipt(
         &self,
         id: IncidentId,
-        (source, sent): (u64, Option<u32>),
+        source: u64,
+        sent: Option<u32>,
         copies: u32,
     ) -> api::SosReceipt {
         let incident = self.summary(id).unwrap_or_default();
@@ -543,12 +535,12 @@ impl Sos {
         self.store.table().get(id).map(|known| known.incident.clone())
     }
 
-    /// Returns an incident that people may still see.
+    /// Returns an incident, unless its retention period is over.
     fn visible_incident(&self, id: IncidentId) -> Result<Incident, Code> {
         self.summary(id).filter(|incident| !self.is_expired(incident)).ok_or(Code::IncidentNotFound)
     }
 
-    /// Returns the address of a place. Without streets, it is the plus code.
+    /// Returns the address of a position. Without a road map, the address has only a plus code (Open Location Code).
     fn address(&self, at: Point) -> api::IncidentAddress {
         let plus_code = proto::plus_code::plus_code(at);
         let found = self.roads.get().and_then(|roads| roads.address(at));
@@ -557,9 +549,9 @@ impl Sos {
     }
 }
 
-/// Requests of support.
+/// Requests from the support team.
 impl Sos {
-    /// Returns the row of an incident.
+    /// Returns an incident as it appears in the support team's list.
     fn row(&self, id: IncidentId, incident: &Incident) -> api::Incident {
         let agent_dial = &self.agent_dial(incident);
         views::row(
@@ -583,7 +575,7 @@ impl Sos {
         api::IncidentDetails { link: self.link(id, incident), ..details }
     }
 
-    /// Returns the text of a message.
+    /// Returns the text of an alert about an incident. `action` determines the audience.
     fn message_text(&self, id: IncidentId, incident: &Incident, action: Action) -> String {
         let agent_dial = &self.agent_dial(incident);
         let context =
@@ -611,14 +603,12 @@ impl Sos {
         cut(&text, connectors::notifications::TEXT_MAX).to_owned()
     }
 
-    /// Returns the row of an incident that has changed. `None` if it is not known.
+    /// Returns an incident as it appears in the support team's list. `None` if it is unknown or expired.
     pub(crate) fn incident(&self, id: IncidentId) -> Option<api::Incident> {
         self.visible_incident(id).ok().map(|incident| self.row(id, &incident))
     }
 
-    /// Returns incidents, the newest first, and the place of the next page. Without `state`, they
-    /// are those that are not closed. Until they are closed, those of callers with a valid token
-    /// come before all others, because a stranger can fill a page with emergencies.
+    /// Returns incidents, the newest first, and the cursor of the next page. Without `state`, lists all that are not closed. Among incidents that are still open, those with an authenticated caller come first, because an anonymous sender could fill a page with false alarms.
     pub(crate) fn list(
         &self,
         state: Option<State>,
@@ -634,7 +624,7 @@ impl Sos {
                 }
                 None => true,
             };
-            let place = |id, incident: &Incident| {
+            let sort_key = |id, incident: &Incident| {
                 let is_first = !incident::is_anonymous(incident) && state != Some(State::Closed);
                 Reverse((is_first, incident.raised_at.unwrap_or_default(), id))
             };
@@ -642,22 +632,23 @@ impl Sos {
             let open = (!is_closed).then(|| table.open()).into_iter().flatten();
             let closed = is_closed.then(|| table.iter()).into_iter().flatten();
             let wanted = open.chain(closed).filter(|(_, known)| is_wanted(known));
-            let mut places: Vec<_> = wanted.map(|(id, known)| place(id, &known.incident)).collect();
-            places.retain(|place| after.is_none_or(|after| *place > Reverse(after)));
-            places.sort_unstable();
-            for place in places.into_iter().take(max + 1) {
-                let known = table.get(place.0.2);
-                found.extend(known.map(|known| (place, known.incident.clone())));
+            let mut sort_keys: Vec<_> =
+                wanted.map(|(id, known)| sort_key(id, &known.incident)).collect();
+            sort_keys.retain(|sort_key| after.is_none_or(|after| *sort_key > Reverse(after)));
+            sort_keys.sort_unstable();
+            for sort_key in sort_keys.into_iter().take(max + 1) {
+                let known = table.get(sort_key.0.2);
+                found.extend(known.map(|known| (sort_key, known.incident.clone())));
             }
         }
         let has_more = found.len() > max;
         found.truncate(max);
-        let next = found.last().filter(|_| has_more).map(|(Reverse(place), _)| *place);
+        let next = found.last().filter(|_| has_more).map(|(Reverse(sort_key), _)| *sort_key);
         let rows = found.iter().map(|(Reverse((.., id)), incident)| self.row(*id, incident));
         (rows.collect(), next)
     }
 
-    /// Returns the incidents that were closed a moment ago.
+    /// Returns the incidents that were closed within the last `RECENTLY_CLOSED_MS`.
     pub(crate) fn recently_closed(&self) -> Vec<api::Incident> {
         let now = self.clock.wall();
         let is_wanted = |known: &table::StoredIncident| {
@@ -678,7 +669,7 @@ impl Sos {
         Ok(self.details_view(id, &incident, events))
     }
 
-    /// Returns positions of an incident from a number on, and the number of the next page.
+    /// Returns a page of the caller's positions from entry number `first`, and the number at which the next page begins.
     pub(crate) async fn trail(
         &self,
         id: IncidentId,
@@ -701,12 +692,12 @@ impl Sos {
         Ok(trail)
     }
 
-    /// Returns the changes of all incidents from now on.
+    /// Subscribes to changes. The receiver gets the id of each incident that changes.
     pub(crate) fn watch(&self) -> broadcast::Receiver<IncidentId> {
         self.changes.subscribe()
     }
 
-    /// Adds a decision of an agent, and returns the row after it.
+    /// Records a support agent's action, such as closing the incident, and returns the updated incident.
     async fn record_decision(
         &self,
         id: IncidentId,
@@ -716,7 +707,7 @@ impl Sos {
         self.incident(id).ok_or_else(|| Code::IncidentNotFound.into())
     }
 
-    /// Takes over an incident.
+    /// Records that a support agent has taken over an incident.
     pub(crate) async fn acknowledge(
         &self,
         id: IncidentId,
@@ -729,7 +720,6 @@ impl Sos {
         self.record_decision(id, decide).await
     }
 
-    /// Adds a text of an agent.
     pub(crate) async fn add_note(
         &self,
         id: IncidentId,
@@ -743,7 +733,7 @@ impl Sos {
         Ok(api::IncidentNote { at_ms, agent: Some(agent.to_owned()), text })
     }
 
-    /// Marks a voice task as done. A task that does not wait any more stays as it is.
+    /// Records that an agent has done a task, such as phoning the caller. Does nothing if the task is no longer pending.
     pub(crate) async fn finish_task(
         &self,
         id: IncidentId,
@@ -768,39 +758,39 @@ impl Sos {
         self.record_decision(id, decide).await
     }
 
-    /// Closes the anonymous incidents that nobody has taken over, and that this node has known for
-    /// `older_than_ms`. Returns how many.
+    /// Closes the anonymous incidents that have waited for a support agent for at least `older_than_ms`, by this node's clock. Returns how many were closed.
     pub(crate) async fn close_anonymous(
         &self,
         agent: &str,
         reason: &str,
         older_than_ms: u64,
     ) -> u32 {
-        let is_meant =
+        let should_close =
             |it: &Incident| incident::is_anonymous(it) && incident::state(it) == State::Open;
         let now = self.clock.mono();
-        let meant: Vec<IncidentId> = {
+        let to_close: Vec<IncidentId> = {
             let table = self.store.table();
             let old = table
                 .open()
                 .filter(|(_, known)| known.local_times.ages(now).open_ms >= older_than_ms);
-            old.filter(|(_, known)| is_meant(&known.incident)).map(|(id, _)| id).collect()
+            old.filter(|(_, known)| should_close(&known.incident)).map(|(id, _)| id).collect()
         };
         let close = |id| {
             self.write(id, |incident| {
-                let (agent, reason) = (agent.to_owned(), cut(reason, DETAIL_MAX).to_owned());
+                let agent = agent.to_owned();
+                let reason = cut(reason, DETAIL_MAX).to_owned();
                 let closed = EntryKind::Closed { agent, reason, taps: incident::taps(incident) };
-                // A token may have come meanwhile.
-                is_meant(incident)
+                // Check again, because the caller may have authenticated meanwhile.
+                should_close(incident)
                     .then(|| vec![closed])
                     .ok_or_else(|| Code::IncidentRaisedAgain.into())
             })
         };
-        let results = stream::iter(meant).map(close).buffer_unordered(CLOSE_CONCURRENCY);
+        let results = stream::iter(to_close).map(close).buffer_unordered(CLOSE_CONCURRENCY);
         results.fold(0, async |closed, result| closed + u32::from(result.is_ok())).await
     }
 
-    /// Closes an incident if the agent has seen all of its taps.
+    /// Closes an incident unless the caller has pressed the SOS button again. `taps` is the number of presses that the agent has seen.
     pub(crate) async fn close(
         &self,
         id: IncidentId,
@@ -810,17 +800,18 @@ impl Sos {
     ) -> Result<api::Incident, Refusal> {
         let agent = agent.to_owned();
         let reason = cut(reason, DETAIL_MAX).to_owned();
-        let is_blind = self.seeded_bugs.has(domain::seeded_bugs::SeededBug::SosCloseIgnoresTaps);
+        let ignores_taps =
+            self.seeded_bugs.has(domain::seeded_bugs::SeededBug::SosCloseIgnoresTaps);
         let decide = |incident: &Incident| {
             let known = incident::taps(incident);
-            if taps < known && !is_blind {
+            if taps < known && !ignores_taps {
                 return Err(Code::IncidentRaisedAgain.into());
             }
             if taps > known {
                 let detail = "this node does not know all taps yet; nothing was changed";
                 return Err(Refusal::new(Code::Retry, detail));
             }
-            let taps = if is_blind { known } else { taps };
+            let taps = if ignores_taps { known } else { taps };
             Ok(vec![EntryKind::Closed { agent, reason, taps }])
         };
         self.record_decision(id, decide).await

@@ -5,7 +5,6 @@
 //! it. A node tries each second until the partitions respond, and stores the result as an entry.
 
 use super::Sos;
-use actors::deps::{Context, Router};
 use domain::notifications::describe_vehicle;
 use domain::seeded_bugs::SeededBug;
 use domain::sos::incident;
@@ -16,7 +15,7 @@ use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Caller, DETAIL_MAX, EntryKind, cut};
 use proto::record::{Trip, TripState};
-use proto::rpc::{GetBooking, GetDriver, GetReach, GetRider, GetTrip};
+use proto::rpc::{Context, GetBooking, GetDriver, GetReach, GetRider, GetTrip, Router};
 use proto::{IncidentId, Scope, WallMs};
 use std::sync::{Arc, Weak};
 use std::time::Duration;

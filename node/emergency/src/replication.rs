@@ -8,7 +8,6 @@
 
 use super::Sos;
 use super::store::{IncidentDigest, OnSynced};
-use actors::deps::Context;
 use forwarding::peer::pool::{Lane, Pool};
 use forwarding::router::Service;
 use futures_util::future::BoxFuture;
@@ -17,7 +16,7 @@ use membership::{Membership, View};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::record::sos::incident::{Entry, SentEntries};
-use proto::rpc::{CompareIncidents, FetchEntries, Rpc, SosRequest, StoreEntries};
+use proto::rpc::{CompareIncidents, Context, FetchEntries, Rpc, SosRequest, StoreEntries};
 use proto::{IncidentId, NodeId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};

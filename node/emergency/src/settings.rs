@@ -149,9 +149,10 @@ pub fn checked(table: EmergencyTable) -> Result<Settings, String> {
         if name.trim().is_empty() || name.len() > NAME_LEN_MAX || !name.chars().all(is_plain) {
             return Err("a name must have 1 to 100 ASCII characters and no slash".to_owned());
         }
-        match names.insert(name.clone()) {
-            true => Ok(name),
-            false => Err(format!("the name {name} is used twice")),
+        if names.insert(name.clone()) {
+            Ok(name)
+        } else {
+            Err(format!("the name {name} is used twice"))
         }
     };
     let centre = |name: &str, to: &str, token: Option<Secret>| {

@@ -15,7 +15,7 @@ mod limits;
 pub(crate) use limits::is_full;
 
 use super::table::{StoredIncident, Table};
-use super::{Origin, Sender, SosCaller, is_different_caller};
+use super::{EntryOrigin, Sender, SosCaller, is_different_caller};
 use domain::seeded_bugs::{SeededBug, SeededBugs};
 use domain::sos::incident::{self, retention};
 use ledger::replicated::{DiskMonitor, Journal, JournalFailed};
@@ -296,9 +296,10 @@ impl IncidentStore {
         let place = self.reserve_queue_slot().await?;
         let mut table = self.table();
         let known = table.get(id).map(|known| &known.incident);
-        let holder = match limits::opens_incident(known, &entries) {
-            true => limits::admit(&table, &sender, self.seeded_bugs)?,
-            false => None,
+        let holder = if limits::opens_incident(known, &entries) {
+            limits::admit(&table, &sender, self.seeded_bugs)?
+        } else {
+            None
         };
         let identified =
             sender.caller.filter(|it| limits::may_identify(&table, known, &entries, *it));
@@ -314,7 +315,7 @@ impl IncidentStore {
         if let Some(caller) = identified {
             own.push(EntryKind::Identified { party: caller.party() });
         }
-        if let Origin::Cluster(caller) = sender.origin
+        if let EntryOrigin::Cluster(caller) = sender.origin
             && known.is_none_or(|incident| incident.records.is_none())
         {
             own.push(EntryKind::Records { taps: 1, caller });
@@ -549,10 +550,10 @@ impl IncidentStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use domain::quota::Holder;
     use forwarding::clock::SystemClock;
     use ledger::MemoryDisk;
     use proto::WallMs;
+    use proto::quota::Holder;
 
     pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -571,7 +572,7 @@ mod tests {
     pub(super) fn sender(caller: Option<SosCaller>) -> Sender {
         Sender {
             caller,
-            origin: Origin::Request { address: Holder::stranger(b"localhost"), token: None },
+            origin: EntryOrigin::Request { address: Holder::stranger(b"localhost"), token: None },
         }
     }
 

@@ -1,9 +1,9 @@
 //! The summaries of all incidents in memory, with what this node has seen by its own clock. An
 //! incident takes about 1 KB.
 
-use domain::quota::Holder;
 use domain::sos::incident::escalation::{Ages, open_for_ms};
 use domain::sos::incident::{self, State};
+use proto::quota::Holder;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Entry, EntryKind, Incident, PHONE};
 use proto::slot::frozen_hash;
@@ -164,9 +164,10 @@ impl Table {
         if !was_open && known.is_open() {
             known.local_times = StoredIncident::new(Incident::default(), now).local_times;
         }
-        match known.is_open() {
-            true => self.open.insert(id),
-            false => self.open.remove(&id),
+        if known.is_open() {
+            self.open.insert(id)
+        } else {
+            self.open.remove(&id)
         };
         if !matches!(entry.kind, EntryKind::Position(_)) {
             known.catch_up(now);

@@ -142,9 +142,10 @@ impl<'a> TextContext<'a> {
         let who = self.caller_name();
         let place = self.place();
         let car_place = self.car_place();
-        let quiet = match self.incident.silent {
-            true => " Do not call the phone of the caller: a sound could endanger them.",
-            false => "",
+        let quiet = if self.incident.silent {
+            " Do not call the phone of the caller: a sound could endanger them."
+        } else {
+            ""
         };
         match action {
             Action::CallCentre => {

@@ -26,7 +26,8 @@ pub struct IncidentLink {
 impl Sos {
     /// Returns a new link. `None` if the incident is closed, or the node has no `public_url`.
     pub(super) fn link(&self, id: IncidentId, incident: &Incident) -> Option<String> {
-        let (generation, round) = (incident.link_generation.unwrap_or(0), incident.closed.taps);
+        let generation = incident.link_generation.unwrap_or(0);
+        let round = incident.closed.taps;
         let link = self.firm.link_url(IncidentLink { id, generation, round });
         link.filter(|_| incident::state(incident) != State::Closed)
     }

@@ -1,4 +1,4 @@
-//! Hansom's ringpop: any node accepts a request, finds its owner, and then has to **handle or forward** it.
+//! Request routing, modelled on Uber's library ringpop: any node accepts a request, finds its owner, and then has to **handle or forward** it.
 //!
 //! | ringpop | here |
 //! |---|---|

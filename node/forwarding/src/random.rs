@@ -1,9 +1,9 @@
 //! Randomness: the generator behind every id. It is named by its algorithm, so that a seed gives
 //! the same numbers in later versions.
 
-use actors::deps::RandomSource;
 use parking_lot::Mutex;
 use proto::cipher::Secret;
+use proto::random::RandomSource;
 use rand::rngs::{ChaCha8Rng, SysError, SysRng};
 use rand::{Rng, SeedableRng, TryRng as _};
 

@@ -8,14 +8,13 @@
 //! access!(healthz: public, untraced);
 //! ```
 //!
-//! It has the [`Roles`], the [`Tenancy`], and any of the options of [`Access`]. An endpoint that needs no
-//! token names its [`Authentication`] in place of the first two. `routes!` does not compile for a handler
+//! A declaration lists the [`Roles`], the [`Tenancy`], and any options of [`Access`]. An endpoint that needs no token names its [`Authentication`] instead of roles and tenancy. `routes!` does not compile for a handler
 //! without a declaration.
 
 use axum::http::Method;
 use std::ops::BitOr;
 
-/// A set of roles. Operators are in every set, and all other roles are denied unless they are named.
+/// A set of roles. Operators are always allowed. Any other role must be listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Roles(u8);
 
@@ -45,20 +44,19 @@ impl BitOr for Roles {
 
 /// How an endpoint keeps tenants apart.
 ///
-/// From `Rider` on, the `{id}` in the path names a record of that kind, and another tenant's record is
-/// refused as if it did not exist. The router checks that again, but stale reads, positions and streams
-/// do not pass the router.
+/// For `Rider` and the variants below it, the `{id}` in the path names a record of that kind, and another tenant's record is
+/// refused as if it did not exist. The RPC router makes the same check, but that alone would miss stale reads, positions and streams, which bypass it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tenancy {
-    /// Tenants may not call it.
+    /// Only the platform that hosts the tenants may call the endpoint.
     Platform,
-    /// The handler keeps to the principal's scope.
+    /// The handler itself restricts the request to the caller's tenant.
     Filtered,
-    /// It shows only what all tenants share.
+    /// The endpoint shows only data that all tenants share.
     Shared,
-    /// In addition, a rider reaches only their own id.
+    /// `{id}` is a rider of the caller's tenant. Riders may use only their own id.
     Rider,
-    /// In addition, a driver reaches only their own id.
+    /// `{id}` is a driver of the caller's tenant. Drivers may use only their own id.
     Driver,
     Booking,
     Trip,
@@ -67,16 +65,16 @@ pub enum Tenancy {
     Zone,
 }
 
-/// What a caller must show.
+/// The credentials that an endpoint requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Authentication {
     /// A valid token with one of these roles.
     Token(Roles, Tenancy),
     /// `signed`: a signature or a secret in the request, which the handler checks.
     Signed,
-    /// `emergency`: nothing. The request has a principal if its token counts in an emergency.
+    /// `emergency`: no credentials. A token only identifies the caller, and an invalid token is ignored.
     Emergency,
-    /// `public`: nothing. The gate applies no limits either, unless the endpoint is `sheddable`.
+    /// `public`: no credentials. The only limit is load shedding, if the endpoint is `sheddable`.
     Public,
 }
 
@@ -84,26 +82,23 @@ pub enum Authentication {
 #[derive(Debug, Clone, Copy)]
 pub struct Access {
     pub authentication: Authentication,
-    /// Served also by a node that has not yet seen enough of its cluster, so that operators can repair it.
+    /// Serves the endpoint even while a starting node still waits for its peers, so that operators can repair the cluster.
     pub before_ready: bool,
-    /// Counts against the tenant's limits although it is no `GET`. For work that can wait, such as a quote.
+    /// Applies the tenant's rate limits, which by default cover only `GET`s. For work that can wait, such as a quote.
     pub metered: bool,
-    /// A `GET` that does not count against them, because a phone needs it for the next step of a trip.
+    /// Exempts a `GET` from the tenant's rate limits, because a phone needs it for the next step of a trip.
     pub unmetered: bool,
-    /// An overloaded node may refuse it, as it may any `GET` that is open to riders or drivers. For other
-    /// reads that can wait, such as tiles.
+    /// Lets an overloaded node refuse the request. By default, it sheds only `GET`s that are open to riders or drivers. For other reads that can wait, such as map tiles.
     pub sheddable: bool,
-    /// Such a `GET` that an overloaded node still serves, because it delivers offers or replaces polls.
+    /// Exempts a `GET` from load shedding, because it delivers offers or replaces polling.
     pub essential: bool,
     /// Exempt from all shared limits, and served before the node is ready. For monitoring.
     pub unlimited: bool,
-    /// No record in the [audit trail](super::audit), unless the request is forbidden. For what neither changes a
-    /// record nor shows a person, and for positions.
+    /// Records only forbidden requests in the [audit trail](super::audit). For position updates, and for read-only requests without personal data.
     pub unaudited: bool,
-    /// Serves a rider's token without reading whether its device was removed, although it is no `GET`.
-    /// For requests that change nothing, and for a call for help.
+    /// Skips the check that a rider's device is still signed in, which by default precedes every write. For requests that change nothing, and for a call for help.
     pub any_device: bool,
-    /// No span. For positions, which outnumber all other requests, and for monitoring.
+    /// Records no tracing span. For positions, which outnumber all other requests, and for monitoring.
     pub untraced: bool,
 }
 
@@ -123,8 +118,7 @@ impl Access {
         }
     }
 
-    /// Returns true if a request gives way to offers, steps and positions on an overloaded node. Endpoints
-    /// for staff or for repairs do not: their callers are few, and need them most in an overload.
+    /// Returns true if an overloaded node may refuse the request. Endpoints for staff or for repairs are exempt, because they get little traffic and matter most during an overload.
     pub(super) fn is_sheddable(self, method: &Method) -> bool {
         let is_for_phones = matches!(
             self.authentication,
@@ -164,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_reads_of_phones_are_sheddable_unless_the_declaration_says_otherwise() {
+    fn by_default_only_rider_and_driver_reads_are_sheddable() {
         let open_to = |roles| Access::new(Authentication::Token(roles, Tenancy::Trip));
         let for_drivers = open_to(DRIVER | SUPPORT);
         assert!(for_drivers.is_sheddable(&Method::GET) && !for_drivers.is_sheddable(&Method::POST));

@@ -59,9 +59,10 @@ impl<S: Gate> Endpoint<S> {
         let is_known =
             |name: &&str| ["", "_"].contains(name) || self.query.iter().any(|it| it == name);
         let Some(unknown) = names.find(|name| !is_known(name)) else { return Ok(()) };
-        let others = match self.query.is_empty() {
-            true => "this endpoint has none".to_owned(),
-            false => format!("the parameters are {}", self.query.join(", ")),
+        let others = if self.query.is_empty() {
+            "this endpoint has none".to_owned()
+        } else {
+            format!("the parameters are {}", self.query.join(", "))
         };
         Err(Problem::bad_request("query", format!("unknown parameter `{unknown:.40}`; {others}")))
     }
@@ -93,7 +94,9 @@ impl<S: Gate> Routes<S> {
     pub fn with(
         self,
         mut endpoint: Endpoint<S>,
-        (path, operation, methods): (String, Operation, Vec<HttpMethod>),
+        path: String,
+        operation: Operation,
+        methods: Vec<HttpMethod>,
         schemas: Vec<(String, RefOr<Schema>)>,
     ) -> Self {
         let parameters = operation.parameters.iter().flatten();
@@ -133,10 +136,10 @@ macro_rules! routes {
         let mut routes = $crate::endpoint::Routes::default();
         $(
             let mut schemas = Vec::new();
-            let operation = utoipa_axum::routes!(@resolve_types $handler : schemas);
+            let (path, operation, methods) = utoipa_axum::routes!(@resolve_types $handler : schemas);
             let access = utoipa_axum::paste!(utoipa_axum::routes!(@path [declared_access()] of $handler));
             let endpoint = $crate::endpoint::Endpoint::new($handler, access);
-            routes = routes.with(endpoint, operation, schemas);
+            routes = routes.with(endpoint, path, operation, methods, schemas);
         )+
         routes
     }};

@@ -9,18 +9,18 @@ use super::reader::Reader;
 use super::request_trace::Trace;
 use super::state::HttpState;
 use crate::auth::Identity;
-use actors::deps::Context;
 use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method, Uri, header};
-use forwarding::router::scope::check_visible;
 use futures_util::StreamExt;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
 use proto::record::Key;
 use proto::record::command::{DRIVER_KEY_BIT, Idempotency};
 use proto::record::people::party::Party;
+use proto::rpc::Context;
+use proto::rpc::scope::check_visible;
 use proto::slot::frozen_hash;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -62,7 +62,8 @@ impl RequestContext {
     pub fn new(http: &HttpState, principal: Principal, Trace(trace): Trace, key: &str) -> Self {
         let key = Some(frozen_hash(key.as_bytes()));
         let reader = Reader::new(principal.identity(), http.clock.wall());
-        let (method, path) = (Method::POST, String::new());
+        let method = Method::POST;
+        let path = String::new();
         Self { trace, method, path, key, wants_backup: false, reader, principal }
     }
     /// Returns the context with which this request is sent to owners.

@@ -21,8 +21,8 @@ pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Ref
     }
     // The desk cannot book without naming the rider, so that takes no right from it here.
     let desk = if principal.is_forwarded() { DISPATCHER | RIDER } else { DISPATCHER };
-    let (terms, tip) =
-        ("set agreed_minor or by_staff", "set tip_minor, which is the rider's money");
+    let terms = "set agreed_minor or by_staff";
+    let tip = "set tip_minor, which is the rider's money";
     rules! {
         NewRider(it) if it.account => OPERATOR, "set account";
         RiderChanges(it) if it.account.is_some() => OPERATOR, "set account";

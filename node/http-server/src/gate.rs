@@ -1,5 +1,5 @@
-//! The checks before every handler. The gate makes the request's [`Principal`], and enforces the endpoint's
-//! [`Access`](crate::access::Access). Shared limits come last, so that a forbidden request uses up nothing of them.
+//! The checks before every handler. The gate identifies the caller as a [`Principal`], and enforces the endpoint's
+//! [`Access`](crate::access::Access). The limits that callers share are checked last, so that a forbidden request does not count against them.
 
 use super::access::{Authentication, DRIVER, GATEWAY, RIDER, Roles, Tenancy};
 use super::audit::AuditTrail;
@@ -12,24 +12,23 @@ use super::request_trace::Untraced;
 use super::state::HttpState;
 use super::{guard, subprotocol};
 use crate::auth::{Identity, TokenError, Verifier};
-use actors::deps::Context;
 use axum::RequestExt as _;
 use axum::extract::{MatchedPath, RawPathParams, Request};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use domain::logins::is_device_removed;
 use forwarding::net::connections::ConnectionPermit;
-use forwarding::router::scope::check_visible;
 use proto::code::{Code, Refusal};
 use proto::record::Key;
 use proto::record::people::party::Party;
-use proto::rpc::{GetBooking, GetLogins, GetTrip};
+use proto::rpc::scope::check_visible;
+use proto::rpc::{Context, GetBooking, GetLogins, GetTrip};
 use proto::{OfferId, PaymentId, Scope};
 use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// Runs an endpoint if its declaration admits the request. This is the [`Gate`] of all but the emergency service.
+/// Runs an endpoint's handler if the request meets the endpoint's `access!` declaration. This is the [`Gate`] of every endpoint outside the emergency service.
 pub fn serve<S: Gate + AsRef<HttpState>>(
     state: S,
     endpoint: Arc<Endpoint<S>>,
@@ -56,42 +55,42 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
         Authentication::Token(roles, tenancy) => (roles, tenancy),
         Authentication::Signed => {
             guard::check_serving(http)?;
-            // The handler has yet to check the signature.
+            // The caller is unknown until the handler has checked the signature, so limit them by IP address.
             let address = client_address(request.extensions(), request.headers(), &http.proxies);
             let (request, _permit) = guard::admit(http, address.holder(), request).await?;
             return Ok(endpoint.run(request, state).await);
         }
         Authentication::Public | Authentication::Emergency => {
             if is_sheddable {
-                // Strangers keep no permit, or their waiting requests could shut out the reads of riders.
+                // Release the permit at once. Otherwise slow anonymous requests could hold all permits, and starve riders' reads.
                 drop(guard::admit_sheddable(http).await?);
             }
             return Ok(endpoint.run(request, state).await);
         }
     };
-    let offered = subprotocol::take_token(request.headers_mut());
-    let token = offered.as_deref().or(bearer(request.headers()));
+    let websocket_token = subprotocol::take_token(request.headers_mut());
+    let token = websocket_token.as_deref().or(bearer(request.headers()));
     let sender = authenticate(http, token).await?;
     let identity = sender.identity();
     let scope = sender.scope();
     let tenant = || http.host.tenant_name(scope);
     let mut audit = http.audit.begin(access, &sender, &request, tenant);
     let served = async {
-        let principal = authorize(sender, (roles, tenancy), http.tenancy, &mut request).await?;
+        let principal = authorize(sender, roles, tenancy, http.tenancy, &mut request).await?;
         if access.unlimited {
             return Ok(endpoint.run(request, state).await);
         }
         if !access.before_ready {
-            // This comes first, because a `NOT_READY` would keep apps in this region.
+            // Check the region first: after a failover, apps must be redirected to the other region, and `NOT_READY` would make them retry here.
             guard::check_region(http, &principal, roles)?;
             guard::check_serving(http)?;
         }
-        let _own =
+        let _party_permit =
             principal.token_party().map(|it| http.rate_limits.begin_request(it)).transpose()?;
         let is_metered =
             if request.method().is_safe() { !access.unmetered } else { access.metered };
         let rate = |tenant| http.host.tenant_rate(tenant);
-        let _share =
+        let _tenant_permit =
             is_metered.then(|| http.tenant_limits.begin_request(&principal, rate)).transpose()?;
         let (mut request, _permit) = guard::admit(http, principal.holder(), request).await?;
         if let Some(audit) = &mut audit {
@@ -101,7 +100,7 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
         if !request.method().is_safe() && !access.any_device {
             Box::pin(check_device(http, &principal)).await?;
         }
-        let _read = if is_sheddable { guard::admit_sheddable(http).await? } else { None };
+        let _read_permit = if is_sheddable { guard::admit_sheddable(http).await? } else { None };
         Ok::<_, Problem>(endpoint.run(request, state).await)
     };
     let mut response = served.await.into_response();
@@ -112,14 +111,12 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
             audit.add_people(people);
         }
     }
-    // For the metrics of app versions.
+    // The middleware needs the caller's identity for the metrics of app versions.
     response.extensions_mut().insert(identity);
     Ok(response)
 }
 
-/// Refuses a change from a rider's device that was removed after it got its token. Otherwise the
-/// previous holder of a number could book for 12 more hours on the card that a namesake saves. This
-/// reads the rider's partition, because the document `revoked` has no room for every sign-up.
+/// Refuses a write from a rider's device that was signed out after it got its token. Tokens last 12 hours, so when a phone number changes hands, the old device could otherwise book on the new owner's card. This reads the rider's partition, because the cluster-wide revocation list has no room for every sign-up.
 async fn check_device(http: &HttpState, principal: &Principal) -> Result<(), Problem> {
     let Some(token) = principal.token() else { return Ok(()) };
     let (Identity::Rider(_), Some(invited_at)) = (token.identity, token.device_invited_at) else {
@@ -136,8 +133,10 @@ async fn check_device(http: &HttpState, principal: &Principal) -> Result<(), Pro
 /// The gate of the emergency service. That service starts before the rest of the node, and has its own
 /// limits, so that no overload refuses a call for help.
 pub async fn serve_emergency_service<S: Gate>(
-    (verifier, trail): (Option<&Verifier>, &AuditTrail),
-    (endpoint, state): (&Endpoint<S>, &S),
+    verifier: Option<&Verifier>,
+    trail: &AuditTrail,
+    endpoint: &Endpoint<S>,
+    state: &S,
     mut request: Request,
 ) -> Result<Response, Problem> {
     let tenants = verifier.map_or(proto::Tenancy::Single, Verifier::tenancy);
@@ -146,7 +145,7 @@ pub async fn serve_emergency_service<S: Gate>(
             let token = bearer(request.headers());
             let sender = verify(verifier, token).await.map_err(|why| unauthenticated(&why))?;
             let audit = trail.begin(endpoint.access, &sender, &request, || None);
-            let response = match authorize(sender, (roles, tenancy), tenants, &mut request).await {
+            let response = match authorize(sender, roles, tenancy, tenants, &mut request).await {
                 Ok(_) => endpoint.run(request, state).await,
                 Err(problem) => problem.into_response(),
             };
@@ -166,8 +165,7 @@ pub async fn serve_emergency_service<S: Gate>(
     Ok(endpoint.run(request, state).await)
 }
 
-/// Returns who raises an emergency. It is never refused, so a wrong header is ignored, and a wrong token
-/// counts as none.
+/// Returns who raises an emergency. A call for help must not fail authentication, so invalid headers and tokens are ignored.
 fn emergency_caller(verifier: Option<&Verifier>, headers: &HeaderMap) -> Option<Principal> {
     let mut principal = match verifier {
         Some(verifier) => Principal::from_token(verifier.identify_in_emergency(bearer(headers)?)?),
@@ -176,7 +174,7 @@ fn emergency_caller(verifier: Option<&Verifier>, headers: &HeaderMap) -> Option<
     for party in named_parties(headers).flatten() {
         let _ignored = principal.act_for(party);
     }
-    // Staff must not write in a caller's name. What they raise, they can confirm as agents.
+    // Staff must not impersonate a caller, so their request counts as anonymous. They can confirm the incident afterwards.
     principal.has_role(RIDER | DRIVER | GATEWAY).then_some(principal)
 }
 
@@ -192,11 +190,11 @@ async fn verify(verifier: Option<&Verifier>, token: Option<&str>) -> Result<Prin
     Ok(Principal::from_token(token))
 }
 
-/// Returns the principal of a token that came over any protocol, and counts the request against its own rate.
+/// Verifies a token, whichever protocol carried it, and returns the caller. Counts the request against that caller's rate limit.
 pub async fn authenticate(http: &HttpState, token: Option<&str>) -> Result<Principal, Problem> {
     let verified = verify(http.verifier.as_deref(), token).await;
     if matches!(verified, Err(TokenError::UnknownTenant)) {
-        // An app signs out after a 401, so a node that has yet to read the tenants must not send one.
+        // A node that has just started may not know the tenants yet. It must not respond with 401, because the app would sign out.
         http.host.check_tenants_known()?;
     }
     let principal = verified.map_err(|why| unauthenticated(&why))?;
@@ -204,7 +202,7 @@ pub async fn authenticate(http: &HttpState, token: Option<&str>) -> Result<Princ
     Ok(principal)
 }
 
-/// Returns the principal of a request to a public endpoint, if it has a valid one.
+/// Returns the principal of a request to a public endpoint, if the request has a valid token.
 pub async fn optional_principal(http: &HttpState, headers: &HeaderMap) -> Option<Principal> {
     let mut principal = authenticate(http, bearer(headers)).await.ok()?;
     for party in named_parties(headers) {
@@ -213,10 +211,11 @@ pub async fn optional_principal(http: &HttpState, headers: &HeaderMap) -> Option
     principal.narrow_scope(http.tenancy).ok().map(|()| principal)
 }
 
-/// Completes the principal from the headers, checks its role and its tenant, and adds it to the request.
+/// Reads from the headers for which rider or driver the caller acts, and checks the caller's role and tenant. Then stores the principal in the request's extensions.
 async fn authorize(
     mut principal: Principal,
-    (roles, tenancy): (Roles, Tenancy),
+    roles: Roles,
+    tenancy: Tenancy,
     tenants: proto::Tenancy,
     request: &mut Request,
 ) -> Result<Principal, Problem> {
@@ -227,7 +226,7 @@ async fn authorize(
     let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
     principal.require_role(roles, format_args!("{} {route}", request.method()))?;
     principal.narrow_scope(tenants)?;
-    // These are percent-decoded, as the handler gets them.
+    // `RawPathParams` are percent-decoded, so we check the same id that the handler gets.
     let parameters = request.extract_parts::<RawPathParams>().await.ok();
     let id = parameters.iter().flatten().find(|(name, _)| *name == "id");
     check_tenancy(&principal, tenancy, id.map_or("", |(_, id)| id))?;
@@ -235,7 +234,7 @@ async fn authorize(
     Ok(principal)
 }
 
-/// Returns the rider and the driver in the headers. The driver comes last, and counts if there are both.
+/// Returns the rider and the driver in the headers. The driver comes last, and so wins if both are present.
 fn named_parties(headers: &HeaderMap) -> impl Iterator<Item = Result<Party, Problem>> {
     let rider = party_header(headers, "x-user-id", Party::Rider);
     rider.into_iter().chain(party_header(headers, "x-driver-id", Party::Driver))
@@ -276,13 +275,12 @@ fn check_tenancy(principal: &Principal, tenancy: Tenancy, id: &str) -> Result<()
     Ok(checked?)
 }
 
-/// Returns the refusal of what no tenant may do.
+/// Returns the error for a tenant who attempts a platform-only operation.
 pub fn platform_only() -> Refusal {
     Refusal::new(Code::Forbidden, "only the platform may do this; the token is that of a tenant")
 }
 
-/// Returns the rider of the booking, trip or payment that a path names, and the driver of its trip. A trail or a
-/// refusal names nobody, and the audit trail must still say whose data it was.
+/// Looks up the people behind the id in a URL path: a booking's rider, or the rider and driver of a trip or payment. Some responses, such as errors and GPS trails, name no person, but the audit record must still say whose data was requested.
 async fn people_of_ride(http: &HttpState, scope: Scope, path: &str) -> Vec<Party> {
     let context = Context { scope, ..http.router.internal_context(REQUEST_TIMEOUT_MS) };
     let id = path.split('/').nth(3).unwrap_or_default();

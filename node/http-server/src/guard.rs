@@ -15,9 +15,9 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use domain::quota::{Holder, Permit};
 use proto::Code;
 use proto::code::Refusal;
+use proto::quota::{Holder, Permit};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -33,7 +33,7 @@ const TRACE_ID: HeaderName = HeaderName::from_static("x-trace-id");
 /// With the value `no`, nginx sends each event at once. Otherwise it collects several KiB of them.
 const ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// Does the work that is common to all requests.
+/// Wraps every request: assigns a trace id, checks the origin, applies the timeout, renders errors, and records metrics.
 pub async fn common_middleware(
     State(http): State<Arc<HttpState>>,
     mut request: Request,
@@ -63,8 +63,7 @@ pub async fn common_middleware(
     let mut outcome = "OK";
     if let Some(mut problem) = response.extensions_mut().remove::<Problem>() {
         outcome = problem.refusal.code.as_str();
-        // While the node is overloaded, only reads get a longer retry delay. Steps of a trip do
-        // not.
+        // An overloaded node gives reads a longer retry delay. Writes keep their short delay, so that trips go on.
         if method == "GET" {
             problem.with_min_retry_delay(http.runtime.get().map_or(0, Runtime::retry_after_ms));
         }
@@ -75,7 +74,7 @@ pub async fn common_middleware(
         }
     }
     add_node_headers(&mut response, http.node, trace);
-    log(&http, trace, (method, &path), outcome, response.status());
+    log(&http, trace, method, &path, outcome, response.status());
     http.host.observe(CompletedRequest {
         method,
         route: path,
@@ -89,15 +88,8 @@ pub async fn common_middleware(
     response
 }
 
-/// Logs a request with its trace id: each one at the level `debug`, and some of those that the
-/// cluster has failed at `info`. In an outage all fail, and their lines would bury its cause.
-fn log(
-    http: &HttpState,
-    trace: u128,
-    (method, route): (&str, &str),
-    code: &str,
-    status: StatusCode,
-) {
+/// Logs a request with its trace id, at `debug`. Server errors are logged at `info`, up to a rate limit: during an outage every request fails, and those lines would bury the cause.
+fn log(http: &HttpState, trace: u128, method: &str, route: &str, code: &str, status: StatusCode) {
     if status.is_server_error() && route != "/readyz" && http.rate_limits.may_log_failure() {
         tracing::info!(trace_id = format_trace_id(trace), method, route, code, "request failed");
     } else {
@@ -111,8 +103,7 @@ fn log(
     }
 }
 
-/// Reads the body, and then takes a permit for a request in progress. So a slow upload does not
-/// block other clients. The request is served while the permit is held.
+/// Reads the body, and only then takes a concurrency permit, so that a slow upload cannot block other clients. Hold the permit while serving the request.
 pub async fn admit(
     http: &HttpState,
     holder: Holder,
@@ -123,7 +114,7 @@ pub async fn admit(
     Ok((Request::from_parts(parts, body.into()), begin_request(http, holder)?))
 }
 
-/// Takes a permit for a request in progress. Fails with `OVERLOADED` beyond the holder's share.
+/// Takes a permit for a request in progress. Fails with `OVERLOADED` if the client already uses its fair share of the permits.
 pub fn begin_request(http: &HttpState, holder: Holder) -> Result<Permit, Problem> {
     let permit = http.in_flight.try_acquire(holder);
     permit.ok_or_else(|| refusal(Code::Overloaded, "this node has too many requests in progress"))
@@ -135,16 +126,14 @@ pub async fn admit_sheddable(http: &HttpState) -> Result<Option<ReadPermit>, Pro
     Ok(Some(runtime.admit_read().await?))
 }
 
-/// Refuses requests until this node has seen enough of its cluster. A node that is cut off later
-/// still serves.
+/// Refuses requests while a starting node still waits for its peers. Once ready, the node passes this check even if it loses contact with them.
 pub fn check_serving(http: &HttpState) -> Result<(), Problem> {
     http.host.check_serving().map_err(|why| refusal(Code::NotReady, &why))
 }
 
-/// Refuses a rider or driver while this node stands down. Staff stay, to repair the cluster.
+/// Redirects riders and drivers if this region has lost its majority, and another region has taken over. Staff are still served, so that they can repair the cluster.
 ///
-/// A gateway, and any client of a node without tokens, need not say for whom it reads. It counts as
-/// an app if riders or drivers are among the `roles` of the endpoint.
+/// A request may name no person if it comes from a gateway, or if authentication is off. Such a request is redirected if the endpoint's `roles` include riders or drivers.
 pub(crate) fn check_region(
     http: &HttpState,
     caller: &Principal,
@@ -160,8 +149,7 @@ pub(crate) fn check_region(
     }
 }
 
-/// Adds the headers with the node that the client reached, and with the trace id. Proxies must not
-/// hold back events.
+/// Adds the headers with the node that the client reached, and with the trace id. For an event stream, also turns off buffering in proxies.
 pub fn add_node_headers(response: &mut Response, node: proto::NodeId, trace: u128) {
     let kind = response.headers().get(header::CONTENT_TYPE);
     if kind.is_some_and(|kind| kind == "text/event-stream") {
@@ -200,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proxy_learns_that_it_must_not_buffer_events() {
+    fn event_streams_turn_off_proxy_buffering() {
         let buffering = |kind: &'static str| {
             let mut response = ([(header::CONTENT_TYPE, kind)], "").into_response();
             add_node_headers(&mut response, proto::NodeId(1), 7);

@@ -66,11 +66,10 @@ fn check_origin(
     let Some(origin) = text(headers, header::ORIGIN) else { return Ok(()) };
     let own = origin.split_once("://").map(|(_, authority)| authority).zip(host(headers, target));
     let is_own = own.is_some_and(|(own, host)| own.eq_ignore_ascii_case(host));
-    match is_own || permitted.iter().any(|known| known.as_str() == origin) {
-        true => Ok(()),
-        false => Err(
-            "the page is from another origin, which is neither --public-url nor in --web-origins",
-        ),
+    if is_own || permitted.iter().any(|known| known.as_str() == origin) {
+        Ok(())
+    } else {
+        Err("the page is from another origin, which is neither --public-url nor in --web-origins")
     }
 }
 
@@ -95,9 +94,10 @@ fn check_host(
 /// Checks the version of the protocol. nginx adds no header by default, but most of its releases
 /// then send HTTP/1.0. Clients use newer versions.
 fn check_version(version: Version, local_only: bool) -> Result<(), &'static str> {
-    match local_only && version < Version::HTTP_11 {
-        true => Err("a node without --auth-keys refuses HTTP/1.0, because proxies use it"),
-        false => Ok(()),
+    if local_only && version < Version::HTTP_11 {
+        Err("a node without --auth-keys refuses HTTP/1.0, because proxies use it")
+    } else {
+        Ok(())
     }
 }
 

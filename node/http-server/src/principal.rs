@@ -11,11 +11,11 @@ use super::access::{
 };
 use super::problem::Problem;
 use crate::auth::{Identity, StaffRole, TokenError, VerifiedToken, Verifier};
-use domain::quota::Holder;
-use forwarding::router::scope::check_visible;
 use proto::code::{Code, Refusal};
+use proto::quota::Holder;
 use proto::record::Key;
 use proto::record::people::party::Party;
+use proto::rpc::scope::check_visible;
 use proto::{DriverId, RiderId, Scope, Tenancy};
 use std::fmt::Display;
 
@@ -194,9 +194,10 @@ impl Principal {
             return Ok(());
         }
         let (role, name) = self.sender().role();
-        let why = match roles.contains(role) {
-            true => format!("a request that names a {} may not {action}", self.identity().role().1),
-            false => format!("the role {name} may not {action}"),
+        let why = if roles.contains(role) {
+            format!("a request that names a {} may not {action}", self.identity().role().1)
+        } else {
+            format!("the role {name} may not {action}")
         };
         Err(Refusal::new(Code::Forbidden, why))
     }
@@ -240,9 +241,10 @@ impl Identity {
     }
 
     fn require_owner(self, is_owner: bool) -> Result<(), Refusal> {
-        match is_owner || self.acts_for_others() {
-            true => Ok(()),
-            false => Err(Refusal::new(Code::Forbidden, "the record is another party's")),
+        if is_owner || self.acts_for_others() {
+            Ok(())
+        } else {
+            Err(Refusal::new(Code::Forbidden, "the record is another party's"))
         }
     }
 

@@ -59,9 +59,15 @@ pub const fn status(code: Code) -> StatusCode {
         Code::Overloaded | Code::RateLimited => StatusCode::TOO_MANY_REQUESTS,
         Code::Unauthenticated => StatusCode::UNAUTHORIZED,
         Code::BadPeer => StatusCode::BAD_GATEWAY,
-        Code::BadRequest | Code::BadCoordinate | Code::InvalidOtp | Code::BadSignature => {
-            StatusCode::BAD_REQUEST
-        }
+        Code::BadRequest
+        | Code::BadCoordinate
+        | Code::InvalidOtp
+        | Code::BadSignature
+        | Code::InvalidAgreedPrice
+        | Code::InvalidTip
+        | Code::ProofRequired
+        | Code::InvalidMeterReading
+        | Code::SettlementTooLarge => StatusCode::BAD_REQUEST,
         Code::PaymentDue | Code::BillsWaiting | Code::CardMissing | Code::WalletTooLow => {
             StatusCode::PAYMENT_REQUIRED
         }

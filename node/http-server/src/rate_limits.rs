@@ -3,13 +3,13 @@
 use super::access::OPERATOR;
 use super::principal::Principal;
 use super::problem::Problem;
-use connectors::limiter::Limiter;
-use domain::quota::{FairPool, FairRate, Holder, Permit, Shares};
 use forwarding::net::connections::ClientAddress;
 use governor::Quota;
 use parking_lot::Mutex;
 use proto::DriverId;
 use proto::code::{Code, Refusal};
+use proto::limiter::Limiter;
+use proto::quota::{FairPool, FairRate, Holder, Permit, Shares};
 use proto::record::people::party::Party;
 use proto::slot::frozen_hash;
 use proto::units::Clock;

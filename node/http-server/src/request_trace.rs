@@ -3,8 +3,8 @@
 //! A client names its trace in `X-Trace-Id`, or in `traceparent` as tracing libraries do (W3C Trace
 //! Context). Dispatches have traces of their own.
 
-use actors::deps::RandomSource;
 use axum::http::HeaderMap;
+use proto::random::RandomSource;
 use proto::units::Clock;
 
 /// The trace id of a request. The guard sets it.

@@ -5,8 +5,8 @@ mod stream;
 
 use crate::tls::{self, Tls};
 use axum::Router;
-use connectors::stream::BoxStream;
 use forwarding::net;
+use forwarding::net::BoxStream;
 use forwarding::net::connections::{ConnectionPermit, Connections, EvictionSignal};
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -4,6 +4,7 @@ use crate::Principal;
 use crate::response::Sendable;
 use crate::state::HttpState;
 use axum::response::sse::Event;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -13,7 +14,7 @@ use tokio::time::{sleep, timeout};
 /// without data from the client after 75 s. This shorter time ends the stream between two events.
 /// It is random, because thousands of streams open together after the death of a node. They must
 /// not open together again every minute.
-pub const STREAM_LIFETIME_MS: (u64, u64) = (60_000, 70_000);
+pub const STREAM_LIFETIME_MS: RangeInclusive<u64> = 60_000..=70_000;
 
 /// How often an open stream checks whether its token is still valid.
 pub const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -29,9 +30,9 @@ pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 /// takes well under two seconds.
 pub const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 
-/// Returns a time between two in milliseconds.
-pub const fn random_duration((least_ms, most_ms): (u64, u64), random: u64) -> Duration {
-    Duration::from_millis(least_ms + random % (most_ms - least_ms + 1))
+/// Maps a random number to a duration in the range.
+pub const fn random_duration(range_ms: RangeInclusive<u64>, random: u64) -> Duration {
+    Duration::from_millis(*range_ms.start() + random % (*range_ms.end() - *range_ms.start() + 1))
 }
 
 /// Waits until a stream has been open for [`STREAM_LIFETIME_MS`], or its token is no longer valid.

@@ -3,10 +3,10 @@
 
 use super::principal::Principal;
 use super::rate_limits::rate_limited;
-use domain::quota::{FairPool, FairRate, Holder, Permit, Shares};
 use parking_lot::Mutex;
 use proto::Scope;
 use proto::code::{Code, Refusal};
+use proto::quota::{FairPool, FairRate, Holder, Permit, Shares};
 use proto::units::Clock;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,7 +6,7 @@
 //! * Clients prove who they are with tokens, never with certificates.
 
 use arc_swap::ArcSwap;
-use connectors::stream::BoxStream;
+use forwarding::net::BoxStream;
 use proto::WallMs;
 use rustls::ServerConfig;
 use rustls::crypto::CryptoProvider;

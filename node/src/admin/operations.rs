@@ -120,9 +120,10 @@ pub(crate) async fn cluster(
     call: RequestContext,
 ) -> Json<ClusterOrAddresses> {
     let all = app.cluster_info.cluster();
-    Json(match call.may_see_cluster() {
-        true => ClusterOrAddresses::Cluster(all),
-        false => ClusterOrAddresses::Addresses(all.into()),
+    Json(if call.may_see_cluster() {
+        ClusterOrAddresses::Cluster(all)
+    } else {
+        ClusterOrAddresses::Addresses(all.into())
     })
 }
 

@@ -164,7 +164,7 @@ async fn read<A: Rpc>(
 /// Returns the riders and drivers with this phone number, number plate or name. Fails if a node has
 /// too many searches, and the others find nobody.
 async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchResults, Refusal> {
-    let (found, is_partial) = app.router.find_people(call.context(), text).await?;
+    let (found, is_partial) = app.find_people(call.context(), text).await?;
     let results = found.people.into_iter().map(|it| search_result(call.reader(), it));
     Ok(SearchResults {
         partial: is_partial || found.more,

@@ -169,9 +169,10 @@ fn with_overrides(
         *old = value;
         // One value at a time, so that the refusal names the one that is not valid.
         if let Err(error) = serde_json::from_value::<Policy>(Value::Object(values.clone())) {
-            let problem = match missing.is_empty() {
-                true => error.to_string(),
-                false => format!("is replaced as a whole, so it also needs {}", missing.join(", ")),
+            let problem = if missing.is_empty() {
+                error.to_string()
+            } else {
+                format!("is replaced as a whole, so it also needs {}", missing.join(", "))
             };
             return Err(bad_request(&name, &problem));
         }

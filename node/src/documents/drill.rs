@@ -62,7 +62,8 @@ impl LastDrill {
         let DrillRound { began_at, load, .. } = self.round?;
         let failover_ms = (load && restored > 0)
             .then(|| PHONE_PATIENCE_MS.saturating_add(took_ms.saturating_mul(FAILOVER_PER_DRILL)));
-        let (began_at_ms, done) = (began_at.0, self.counts.is_some());
+        let began_at_ms = began_at.0;
+        let done = self.counts.is_some();
         Some(Drill { began_at_ms, done, trips, stored, restored, took_ms, failover_ms })
     }
 }

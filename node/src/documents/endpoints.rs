@@ -73,8 +73,8 @@ pub struct DocumentEntry {
     pub off: Option<bool>,
 }
 
-impl From<(String, Document)> for DocumentEntry {
-    fn from((name, document): (String, Document)) -> Self {
+impl DocumentEntry {
+    fn new(name: String, document: Document) -> Self {
         let Document { version, at, by, why, body, .. } = document;
         // Only switches have a body that is true or false.
         let off = serde_json::from_slice(&body).ok();
@@ -141,8 +141,10 @@ access!(documents: STAFF, Filtered, before_ready, unaudited);
 )]
 pub(crate) async fn documents(State(app): State<App>, call: RequestContext) -> Reply {
     let all = app.documents.all()?.into_iter();
-    let documents =
-        all.filter(|(name, _)| is_in_scope(&app, &call, name)).map(DocumentEntry::from).collect();
+    let documents = all
+        .filter(|(name, _)| is_in_scope(&app, &call, name))
+        .map(|(name, document)| DocumentEntry::new(name, document))
+        .collect();
     Ok(Json(DocumentsView { documents }).into_response())
 }
 
@@ -213,9 +215,10 @@ pub(crate) async fn set_document(
         let new = serde_json::from_slice(&new.body).unwrap_or_default(); // it has passed the check
         lock_out_changed_staff(&app, &call, &new).await?;
     }
-    let document = match dry_run {
-        true => app.documents.check(&name, edit, app.clock.wall())?,
-        false => app.documents.set(&name, edit).await?,
+    let document = if dry_run {
+        app.documents.check(&name, edit, app.clock.wall())?
+    } else {
+        app.documents.set(&name, edit).await?
     };
     Ok(Json(DocumentView::of(&name, document)).into_response())
 }

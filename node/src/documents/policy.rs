@@ -14,7 +14,7 @@ use http_server::response::{Json, Reply};
 use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::record::VehicleType;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -60,8 +60,9 @@ pub(crate) async fn policy_at(
     let city =
         book.cities().at(call.scope(), pickup).ok_or_else(|| Refusal::from(Code::NotServed))?;
     app.documents.current().vehicles().check_known("vehicle_type", vehicle_type)?;
-    let need = Need { city, ..Need::seat(vehicle_type.unwrap_or(VehicleType::SEDAN)) };
-    let subject = book.subject(&need, pickup, tier, app.clock.wall());
+    let requirements =
+        Requirements { city, ..Requirements::seat(vehicle_type.unwrap_or(VehicleType::SEDAN)) };
+    let subject = book.subject(&requirements, pickup, tier, app.clock.wall());
     let currency = book.cities().about(city).and_then(|about| about.currency);
     let setting = |Setting { name, value, rule }| {
         // The currency of the tariff applies only without city documents.

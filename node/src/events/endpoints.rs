@@ -3,7 +3,6 @@
 use crate::App;
 use crate::events::topics;
 use crate::http::openapi;
-use actors::deps::Context;
 use api::{DeadLetter, Event, EventsPage, NewCursor, Sink, SinkPartition};
 use axum::extract::State;
 use axum::response::IntoResponse;
@@ -17,7 +16,7 @@ use http_server::response::{Json, JsonSchema, Reply};
 use ledger::Partitions;
 use proto::code::{Code, Refusal};
 use proto::record::events::event::Mark;
-use proto::rpc::{EventPage, ForgetSink, GetSink, ReadEvents, RewindSink, Rpc, SinkState};
+use proto::rpc::{Context, EventPage, ForgetSink, GetSink, ReadEvents, RewindSink, Rpc, SinkState};
 use proto::{EventId, GroupId, Slot, WallMs};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -211,9 +210,10 @@ fn known_sink(name: String, responses: Responses<Option<SinkState>>) -> Result<S
             Err(problem) => missing = missing.or(Some(problem)),
         }
     }
-    match partitions.is_empty() {
-        true => Err(missing.unwrap_or_else(|| sink_not_found(&name))),
-        false => Ok(Sink { name, partitions }),
+    if partitions.is_empty() {
+        Err(missing.unwrap_or_else(|| sink_not_found(&name)))
+    } else {
+        Ok(Sink { name, partitions })
     }
 }
 
@@ -300,10 +300,11 @@ pub(crate) async fn forget_sink(
     tracing::info!(sink = name, author = by, "operator is deleting event sink cursors");
     let of = |slot| ForgetSink { slot, sink: name.clone() };
     let known = require_all(query_all_partitions(&app, call.context(), of).await?)?;
-    match known.contains(&true) {
-        true => Ok(Json(call.reader().show_to_operator(Sink { name, partitions: Vec::new() })?)
-            .into_response()),
-        false => Err(sink_not_found(&name)),
+    if known.contains(&true) {
+        Ok(Json(call.reader().show_to_operator(Sink { name, partitions: Vec::new() })?)
+            .into_response())
+    } else {
+        Err(sink_not_found(&name))
     }
 }
 

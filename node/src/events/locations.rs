@@ -62,7 +62,8 @@ impl LocationPublisher {
             let mut tasks = JoinSet::new();
             for target in targets.iter() {
                 let Some(to) = target.locations.clone() else { continue };
-                let (publisher, target) = (self.clone(), target.clone());
+                let publisher = self.clone();
+                let target = target.clone();
                 let publish = move || publisher.clone().publish(target.clone(), to.clone());
                 tasks.spawn(restart_on_panic("positions for a sink", publish));
             }

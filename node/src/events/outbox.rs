@@ -1,4 +1,4 @@
-//! Relays the outbox: runs the deliveries of the partitions that this node leads.
+//! The relay of the transactional outbox. For each partition that this node leads, a task sends the logged events to the sinks, such as Kafka or a webhook.
 
 use super::Sinks;
 use super::delivery::{DeliveryDeps, ProgressTable, SinkLimiter, failing_sinks};
@@ -28,7 +28,7 @@ impl Drop for AbortOnDrop {
     }
 }
 
-/// The deliveries of a node.
+/// Runs this node's event delivery tasks, and tracks their progress.
 pub(crate) struct Outbox {
     sinks: Arc<Sinks>,
     tenants: Arc<ArcSwap<Tenants>>,
@@ -37,7 +37,7 @@ pub(crate) struct Outbox {
     metrics: Arc<Metrics>,
     seeded_bugs: SeededBugs,
     progresses: ProgressTable,
-    /// The sinks that have a lag among the metrics.
+    /// The sinks that currently have a lag gauge.
     sinks_with_gauge: Mutex<BTreeSet<String>>,
 }
 
@@ -69,7 +69,7 @@ impl Outbox {
         }
     }
 
-    /// Starts and ends deliveries as this node gains and loses partitions, and as the sinks change.
+    /// Starts and stops delivery tasks as this node gains and loses partitions, and as the sinks change.
     pub(crate) async fn run(self: Arc<Self>) {
         let partitions = self.ledger.partitions();
         let groups: Vec<GroupId> = partitions.groups().collect();
@@ -124,7 +124,7 @@ impl Outbox {
         failing_sinks(&self.progresses)
     }
 
-    /// Sets the lag of each sink: how long the oldest event has waited that it lacks.
+    /// Sets the lag of each sink: the age of its oldest undelivered event.
     pub(crate) fn update_lag_metrics(&self) {
         let now = self.clock.wall();
         let names = self.sinks.names().into_iter().map(|name| (name, 0));
@@ -136,8 +136,8 @@ impl Outbox {
             }
         }
         drop(progresses);
-        let mut measured = self.sinks_with_gauge.lock();
-        set_lags(&self.metrics, &mut measured, lags);
+        let mut sinks_with_gauge = self.sinks_with_gauge.lock();
+        set_lags(&self.metrics, &mut sinks_with_gauge, lags);
     }
 }
 
@@ -151,18 +151,21 @@ fn deliver(
     restart_on_panic("events of a partition", start)
 }
 
-/// Sets the lags of all sinks, in milliseconds by name. Removes those of former sinks. Otherwise an
-/// alert about a removed sink would never end.
-fn set_lags(metrics: &Metrics, measured: &mut BTreeSet<String>, lags: BTreeMap<String, u64>) {
+/// Sets each sink's lag gauge from `lags`, which is in milliseconds. Deletes the gauges of removed sinks, whose alerts would otherwise fire forever.
+fn set_lags(
+    metrics: &Metrics,
+    sinks_with_gauge: &mut BTreeSet<String>,
+    lags: BTreeMap<String, u64>,
+) {
     let seconds = &metrics.sink_lag_seconds;
     let names = lags.keys().cloned().collect();
-    for sink in std::mem::replace(measured, names) {
+    for sink in std::mem::replace(sinks_with_gauge, names) {
         if !lags.contains_key(&sink) {
             seconds.remove(&SinkLabel { sink });
         }
     }
     for (sink, lag_ms) in lags {
-        // Prometheus sees the first event that a sink lacks only if the counter was there.
+        // Create the counters at zero, or Prometheus would miss their first increase.
         for outcome in ["dead_letter", "lost"] {
             let labels = SinkLabels { sink: sink.clone(), outcome };
             drop(metrics.sink_messages.get_or_create(&labels));
@@ -172,7 +175,7 @@ fn set_lags(metrics: &Metrics, measured: &mut BTreeSet<String>, lags: BTreeMap<S
     }
 }
 
-/// Adds what the partitions share for each sink.
+/// Pairs each sink with a limiter, which all partitions share.
 fn with_limiters(targets: &Arc<Vec<ConfiguredSink>>) -> Vec<(ConfiguredSink, Arc<SinkLimiter>)> {
     targets.iter().map(|target| (target.clone(), Arc::default())).collect()
 }
@@ -182,12 +185,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sink_that_was_removed_has_no_lag() {
+    fn removing_a_sink_deletes_its_lag_gauge() {
         let metrics = Metrics::default();
-        let mut measured = BTreeSet::new();
+        let mut sinks_with_gauge = BTreeSet::new();
         let mut set = |sinks: &[&str]| {
             let lags = sinks.iter().map(|sink| ((*sink).to_owned(), 1_500)).collect();
-            set_lags(&metrics, &mut measured, lags);
+            set_lags(&metrics, &mut sinks_with_gauge, lags);
             metrics.text()
         };
         let lag = |sink: &str| format!(r#"hansom_sink_lag_seconds{{sink="{sink}"}} 1.5"#);
@@ -198,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn the_counters_of_missing_events_are_there_before_the_first_one() {
+    fn counters_of_undelivered_events_start_at_zero() {
         let metrics = Metrics::default();
         set_lags(&metrics, &mut BTreeSet::new(), BTreeMap::from([("bus".to_owned(), 0)]));
         let text = metrics.text();

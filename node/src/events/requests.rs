@@ -3,19 +3,18 @@
 
 use super::delivery::ProgressTable;
 use super::feed::{Feed, predecessors};
-use actors::deps::Context;
 use actors::refusal;
 use domain::machine::system;
-use domain::quota::{FairPool, Holder};
 use forwarding::router::Service;
 use futures_util::future::BoxFuture;
 use proto::code::{Code, Refusal};
+use proto::quota::{FairPool, Holder};
 use proto::record::Key;
 use proto::record::command::{Command, Outcome};
 use proto::record::events::event::Mark;
 use proto::record::events::sink::{CursorMove, Cursors, SinkCursor};
 use proto::rpc::{
-    EventPage, EventRequest, ForgetSink, GetSink, ReadEvents, RewindSink, Rpc, SinkState,
+    Context, EventPage, EventRequest, ForgetSink, GetSink, ReadEvents, RewindSink, Rpc, SinkState,
 };
 use proto::units::Clock;
 use proto::{Slot, codec};

@@ -94,9 +94,12 @@ pub(super) fn check(
     let mut all = Vec::new();
     for (number, entry) in (1..).zip(entries) {
         let target = validate_entry(entry, clock);
-        let is_new = |target: ConfiguredSink| match names.insert(target.name.clone()) {
-            true => Ok(target),
-            false => Err("name is used twice".to_owned()),
+        let is_new = |target: ConfiguredSink| {
+            if names.insert(target.name.clone()) {
+                Ok(target)
+            } else {
+                Err("name is used twice".to_owned())
+            }
         };
         match target.and_then(is_new) {
             Ok(target) => all.push(target),
@@ -121,7 +124,8 @@ fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Configured
         return Err(format!("there is no topic {unknown}"));
     }
     let client = || -> Result<Arc<dyn Sink>, String> {
-        let (secret, clock) = (credentials.clone(), Arc::clone(clock));
+        let secret = credentials.clone();
+        let clock = Arc::clone(clock);
         Ok(match kind {
             Kind::Nats => Arc::new(Nats::new(parse_nats(&address, secret)?, clock)),
             Kind::Kafka => {

@@ -67,13 +67,16 @@ pub(crate) struct Webhooks;
 
 impl Modify for Webhooks {
     fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
-        let webhooks: Map<String, Value> = TOPICS.into_iter().map(webhook).collect();
+        let webhooks: Map<String, Value> = TOPICS
+            .into_iter()
+            .map(|(topic, content, meaning)| webhook(topic, content, meaning))
+            .collect();
         let extensions = api.extensions.get_or_insert_default();
         extensions.insert("webhooks".to_owned(), webhooks.into());
     }
 }
 
-fn webhook((topic, content, meaning): (&str, Option<&str>, &str)) -> (String, Value) {
+fn webhook(topic: &str, content: Option<&str>, meaning: &str) -> (String, Value) {
     let types = ["Event"].into_iter().chain(content);
     let types = types.map(|name| json!({ "$ref": format!("#/components/schemas/{name}") }));
     let schema = json!({ "allOf": types.collect::<Vec<_>>() });

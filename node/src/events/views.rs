@@ -15,7 +15,7 @@ use proto::record::events::event::{Event, EventKind, OfferCloseReason};
 use proto::record::payments::{PaymentState, Refunds, Wait};
 use proto::record::pricing::fare::{Bill, ONE_BP};
 use proto::record::pricing::surge::SurgeTable;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trail::TrailPiece;
 use proto::record::{Booking, BookingState, CityId, Key, Payment, Trip, TripState};
 use proto::{BookingId, DriverId, OfferId, WallMs};
@@ -42,7 +42,12 @@ pub(crate) struct Message {
 
 impl Message {
     fn new(topic: &'static str, about: Option<&Booking>, content: BTreeMap<String, Value>) -> Self {
-        Self { topic, booking: about.map(|it| it.id), city: about.map(|it| it.need.city), content }
+        Self {
+            topic,
+            booking: about.map(|it| it.id),
+            city: about.map(|it| it.requirements.city),
+            content,
+        }
     }
 }
 
@@ -360,9 +365,9 @@ fn booking_created(booking: &Booking) -> api::BookingCreated {
         rider_id: booking.rider,
         pickup: booking.pickup.point.into(),
         destination: booking.destination_point().map(Into::into),
-        vehicle_type: booking.need.kind,
-        seats: booking.need.seats,
-        capabilities: names(booking.need.capabilities),
+        vehicle_type: booking.requirements.kind,
+        seats: booking.requirements.seats,
+        capabilities: names(booking.requirements.capabilities),
         payment_method: booking.shown_method().name().to_owned(),
         estimated_fare_minor: quote.total_minor,
         currency: quote.tariff.currency.to_string(),
@@ -371,7 +376,7 @@ fn booking_created(booking: &Booking) -> api::BookingCreated {
         surge_multiplier: f64::from(quote.surge_bp) / f64::from(ONE_BP),
         replaces: booking.replaces,
         variants: booking.variants.clone(),
-        share: booking.need.company == Company::Riders,
+        share: booking.requirements.sharing == SharingMode::Riders,
         delivery: booking.delivery.is_some(),
         pickup_at_ms: booking.pickup_at().map(|at| at.0),
     }

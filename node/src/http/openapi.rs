@@ -45,7 +45,7 @@ endpoints! {
     Pay: PaymentNotFound Unauthorized PaymentSettled CardMissing KeyReused;
     RefundPayment: PaymentNotFound RefundTooLarge RefundProcessing RefundTooLate AmountNotRound KeyReused;
     ObjectToBill: PaymentNotFound BillDecided KeyReused;
-    SettleBill: PaymentNotFound BillDecided AmountNotRound KeyReused;
+    SettleBill: PaymentNotFound BillDecided SettlementTooLarge AmountNotRound KeyReused;
     AddTip: TripNotFound Unauthorized TipClosed AmountNotRound CardMissing WalletTooLow KeyReused;
     RecordCashPayment: PaymentNotFound PaymentSettled KeyReused;
     WriteOffPayment: PaymentNotFound PaymentSettled KeyReused;
@@ -76,7 +76,7 @@ endpoints! {
     Explain: BookingNotFound;
     FollowBooking: BookingNotFound;
     OfferBooking: BookingNotFound BookingScheduled BookingAssigned BookingEnded DriverNotFound DriverNotSeen DriverUnsuitable DriverBusy DriverOffline DriverBanned KycRequired KeyReused;
-    ChangeBooking: BookingNotFound Unauthorized BookingEnded KeyReused;
+    ChangeBooking: BookingNotFound Unauthorized BookingEnded InvalidAgreedPrice InvalidTip KeyReused;
     ReplaceBooking: BookingNotFound BookingAssigned BookingEnded CannotCancelInProgress UpdateRequired BadCoordinate NotServed CityClosed RideTooLong PriceChanged RiderBanned TooManyBookings PaymentDue BillsWaiting CardMissing WalletTooLow KeyReused;
     SearchAgain: BookingNotFound BookingScheduled BookingAssigned BookingEnded RiderBusy KeyReused;
     CancelBooking: BookingNotFound Unauthorized CannotCancelInProgress BookingEnded KeyReused;
@@ -88,7 +88,7 @@ endpoints! {
     Start: BadCoordinate TripNotFound UnauthorizedDriver EarlierTripOpen InvalidOtp OtpTriesExceeded TripAlreadyStarted TripAlreadyEnded TripCancelled KeyReused;
     Pause: TripNotFound UnauthorizedDriver StopsChanged NotAtPlace TripNotStarted TripAlreadyPaused TripAlreadyEnded TripCancelled KeyReused;
     Resume: TripNotFound UnauthorizedDriver TripNotStarted TripNotPaused TripAlreadyEnded TripCancelled KeyReused;
-    End: BadCoordinate TripNotFound UnauthorizedDriver InvalidOtp OtpTriesExceeded TripNotStarted TripAlreadyEnded TripCancelled KeyReused;
+    End: BadCoordinate TripNotFound UnauthorizedDriver ProofRequired InvalidMeterReading InvalidOtp OtpTriesExceeded TripNotStarted TripAlreadyEnded TripCancelled KeyReused;
     NoShow: TripNotFound UnauthorizedDriver WaitLonger NotAtPlace TripAlreadyStarted TripAlreadyEnded TripCancelled KeyReused;
     Undeliverable: TripNotFound UnauthorizedDriver WaitLonger NotAtPlace StopsFixed TripNotStarted TripNotPaused TripAlreadyEnded TripCancelled KeyReused;
     Reroute: BadCoordinate NotServed RideTooLong TripNotFound Unauthorized UnauthorizedDriver StopsChanged StopsFixed TripAlreadyEnded TripCancelled KeyReused;

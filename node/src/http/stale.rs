@@ -45,10 +45,11 @@ pub(crate) async fn read<A: Rpc, V: Serialize + PartialSchema>(
     app: &App,
     call: &RequestContext,
     freshness: Freshness,
-    (key, request): (Key, A),
+    key: Key,
+    request: A,
     view: impl FnOnce(Reader, A::Response) -> Result<V, Refusal>,
 ) -> Reply {
-    let (served, old) = find(app, call, freshness, (key, request), |_| Ok(())).await;
+    let (served, old) = find(app, call, freshness, key, request, |_| Ok(())).await;
     with_stale_header(call, served, old, view)
 }
 
@@ -57,7 +58,8 @@ pub(crate) async fn find<A: Rpc>(
     app: &App,
     call: &RequestContext,
     freshness: Freshness,
-    (key, request): (Key, A),
+    key: Key,
+    request: A,
     may: impl FnOnce(&A::Response) -> Result<(), Refusal>,
 ) -> (Served<A::Response>, bool) {
     let at_hand = if freshness.stale_ok { read_local(app, key) } else { None };

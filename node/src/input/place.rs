@@ -6,7 +6,7 @@ use api::input::Check;
 use domain::positions::validate::{self, PositionError, check_usable};
 use http_server::problem::Problem;
 use proto::record::positions::cell::Ping;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::itinerary::VIA_MAX;
 use proto::record::{Place, VehicleType};
 use proto::{DriverId, Point, WallMs};
@@ -158,7 +158,7 @@ pub(crate) struct NearbyParams {
 
 impl NearbyParams {
     /// Returns the requirements on the vehicle. `None` if every driver fits.
-    pub(crate) fn need(&self) -> Result<Option<Need>, Problem> {
+    pub(crate) fn requirements(&self) -> Result<Option<Requirements>, Problem> {
         let Some(kind) = self.vehicle_type else {
             return match (&self.capabilities, self.seats) {
                 (None, None) => Ok(None),
@@ -173,7 +173,7 @@ impl NearbyParams {
         // Without `seats`, 0 seats are required, so that the result also has vehicles on a trip.
         let free = self.seats.map_or(Ok(0), |n| seats("seats", n))?;
         let capabilities = capabilities("capabilities", &named)?;
-        Ok(Some(Need { capabilities, seats: free, ..Need::seat(kind) }))
+        Ok(Some(Requirements { capabilities, seats: free, ..Requirements::seat(kind) }))
     }
 }
 
@@ -185,14 +185,17 @@ mod tests {
     fn a_search_by_capabilities_or_seats_needs_a_vehicle_type() {
         let around = |mut value: serde_json::Value| {
             (value["lat"], value["lng"]) = (1.into(), 2.into());
-            serde_json::from_value::<NearbyParams>(value).unwrap().need()
+            serde_json::from_value::<NearbyParams>(value).unwrap().requirements()
         };
         let json = serde_json::json!({ "capabilities": "child_seat, wheelchair", "seats": 3 });
         assert!(around(json.clone()).is_err());
         let mut named = json;
         named["vehicle_type"] = "SUV".into();
-        let need = around(named).unwrap().unwrap();
-        assert_eq!((need.kind, need.capabilities.0, need.seats), (VehicleType::SUV, 3, 3));
+        let requirements = around(named).unwrap().unwrap();
+        assert_eq!(
+            (requirements.kind, requirements.capabilities.0, requirements.seats),
+            (VehicleType::SUV, 3, 3)
+        );
         assert_eq!(around(serde_json::json!({})).unwrap(), None);
         assert!(around(serde_json::json!({ "vehicle_type": "SUV", "capabilities": "x" })).is_err());
     }

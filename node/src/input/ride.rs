@@ -3,9 +3,9 @@
 use http_server::problem::Problem;
 use proto::record::admin::list::BookingPhase;
 use proto::record::people::vehicle::Capabilities;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::delivery::BOXES_MAX;
-use proto::record::rides::itinerary::{Company, SHARED_SEATS_MAX};
+use proto::record::rides::itinerary::{SHARED_SEATS_MAX, SharingMode};
 use proto::record::{DriverStatus, TripState, VehicleType};
 
 pub(crate) const fn booking_phase(status: api::BookingStatus) -> BookingPhase {
@@ -82,9 +82,13 @@ pub(crate) fn capabilities(field: &str, names: &[String]) -> Result<Capabilities
 }
 
 /// Checks what a booking needs.
-pub(crate) fn need(kind: VehicleType, n: u8, names: &[String]) -> Result<Need, Problem> {
+pub(crate) fn requirements(
+    kind: VehicleType,
+    n: u8,
+    names: &[String],
+) -> Result<Requirements, Problem> {
     let capabilities = capabilities("capabilities", names)?;
-    Ok(Need { capabilities, seats: seats("seats", n)?, ..Need::seat(kind) })
+    Ok(Requirements { capabilities, seats: seats("seats", n)?, ..Requirements::seat(kind) })
 }
 
 /// What a quote or a booking asks for besides a private ride that begins at once.
@@ -99,30 +103,33 @@ pub(crate) struct RideOptions {
 
 impl RideOptions {
     /// Checks that they go together, and returns what the ride then needs.
-    pub(crate) fn add_to(self, need: Need) -> Result<Need, Problem> {
+    pub(crate) fn add_to(self, requirements: Requirements) -> Result<Requirements, Problem> {
         let Self { share, has_stops, is_scheduled, boxes } = self;
         let is_delivery = boxes.is_some();
         let conflicts = [
             (share && has_stops, "stops", "a shared ride has no stops"),
             (share && is_scheduled, "pickup_at", "a shared ride cannot be booked for later"),
             (share && is_delivery, "delivery", "goods never share a car with riders"),
-            (share && need.seats > SHARED_SEATS_MAX, "seats", "a shared ride has 1 or 2"),
+            (share && requirements.seats > SHARED_SEATS_MAX, "seats", "a shared ride has 1 or 2"),
             (is_delivery && has_stops, "stops", "book a delivery for each recipient"),
-            (is_delivery && need.seats != 1, "seats", "a delivery has boxes instead"),
+            (is_delivery && requirements.seats != 1, "seats", "a delivery has boxes instead"),
         ];
         if let Some((_, field, why)) = conflicts.into_iter().find(|(holds, ..)| *holds) {
             return Err(Problem::bad_request(field, why));
         }
         match boxes {
-            Some(seats @ 1..=BOXES_MAX) => Ok(Need { seats, company: Company::Goods, ..need }),
+            Some(seats @ 1..=BOXES_MAX) => {
+                Ok(Requirements { seats, sharing: SharingMode::Goods, ..requirements })
+            }
             Some(_) => {
                 Err(Problem::bad_request("delivery.boxes", format!("must be 1 to {BOXES_MAX}")))
             }
             None if share => {
-                let capabilities = Capabilities(need.capabilities.0 | Capabilities::SHARED.0);
-                Ok(Need { capabilities, company: Company::Riders, ..need })
+                let capabilities =
+                    Capabilities(requirements.capabilities.0 | Capabilities::SHARED.0);
+                Ok(Requirements { capabilities, sharing: SharingMode::Riders, ..requirements })
             }
-            None => Ok(need),
+            None => Ok(requirements),
         }
     }
 }

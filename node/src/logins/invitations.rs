@@ -112,9 +112,10 @@ pub(super) async fn invite(
 
 /// Checks whether the caller may manage the logins of this person.
 fn check_may_manage(call: &RequestContext, holder: &LoginOwner) -> Result<(), Problem> {
-    match holder.is_staff() {
-        true => Ok(call.require_role(OPERATOR, "manage the sign-in of staff")?),
-        false => Ok(()),
+    if holder.is_staff() {
+        Ok(call.require_role(OPERATOR, "manage the sign-in of staff")?)
+    } else {
+        Ok(())
     }
 }
 
@@ -162,9 +163,10 @@ fn tenant_of(app: &App, person: Person) -> Option<String> {
 fn sms_recipient(app: &App, tenant: Option<&str>, phone: Option<Phone>) -> Result<Phone, Problem> {
     let refused =
         |why| Problem::bad_request("person", format!("{why}; an operator can reveal the link"));
-    match app.channels.has_for(tenant, Service::Sms) {
-        true => phone.ok_or_else(|| refused("has no phone number")),
-        false => Err(refused("cannot get an SMS, because [channels] has no service for it")),
+    if app.channels.has_for(tenant, Service::Sms) {
+        phone.ok_or_else(|| refused("has no phone number"))
+    } else {
+        Err(refused("cannot get an SMS, because [channels] has no service for it"))
     }
 }
 
@@ -188,9 +190,14 @@ async fn send(
 ) -> Result<(), Problem> {
     let current = app.documents.current();
     let scope = details.tenant.as_ref().and_then(|name| current.tenants().named(name));
-    let firm = (scope.unwrap_or(Scope::All), details.city);
-    let mut words =
-        current.sms(firm, details.locale.as_deref(), Message::Invitation, &BTreeMap::new());
+    let firm = scope.unwrap_or(Scope::All);
+    let mut words = current.sms(
+        firm,
+        details.city,
+        details.locale.as_deref(),
+        Message::Invitation,
+        &BTreeMap::new(),
+    );
     append_link(&mut words.text, link, TEXT_MAX);
     let until = app.clock.wall().plus_ms(INVITATION_TTL_MS);
     let budget = if let Person::Party(party) = person {

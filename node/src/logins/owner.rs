@@ -1,8 +1,6 @@
 //! The people who can sign in: riders, drivers, and the members in the document `staff`.
 
 use crate::App;
-use actors::deps::Context;
-use forwarding::router::scope::check_visible;
 use http_server::auth::staff::{self, Member, Staff};
 use http_server::auth::{Role, revoked};
 use proto::code::{Code, Refusal};
@@ -10,7 +8,8 @@ use proto::record::command::Command;
 use proto::record::logins::{Generation, Logins, LoginsChange, Person};
 use proto::record::people::party::Party;
 use proto::record::{CityId, Key, Phone, Profile};
-use proto::rpc::{GetDriver, GetLogins, GetRider, Submit};
+use proto::rpc::scope::check_visible;
+use proto::rpc::{Context, GetDriver, GetLogins, GetRider, Submit};
 use proto::{Scope, WallMs};
 use std::str::FromStr;
 
@@ -78,7 +77,8 @@ impl LoginOwner {
 
     /// Reads the person's record. Fails if there is none.
     pub(super) async fn details(&self, app: &App, context: Context) -> Result<Details, Refusal> {
-        let (mut has_other_login, mut city) = (false, None);
+        let mut has_other_login = false;
+        let mut city = None;
         let tenants = app.documents.current().tenants();
         let mut tenant = tenants.name(tenants.scope_of(self.person.slot())).map(str::to_owned);
         let (name, role, Profile { phone, locale, .. }) = match self.person {

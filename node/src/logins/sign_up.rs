@@ -12,7 +12,7 @@ use crate::city_views::seller;
 use crate::documents::texts::negotiate_language;
 use crate::http::openapi;
 use crate::links::SignUpLink;
-use actors::deps::Context;
+use crate::scan::unread;
 use api::input::Check;
 use api::{Empty, NewSignUp, SignUpInfo, SignUpRedemption, SignedUp};
 use axum::extract::State;
@@ -24,7 +24,6 @@ use connectors::notifications::{Budget, Channel as _, Failed, Notification, Reci
 use domain::logins::SIGN_UP_TTL_MS;
 use domain::logins::sign_up::{Answers, Choice, choose_rider};
 use domain::notifications::Message;
-use forwarding::router::scan::unread;
 use http_server::access;
 use http_server::extractors::{JsonBody, QueryParams};
 use http_server::problem::Problem;
@@ -35,7 +34,7 @@ use proto::record::logins::{Digest, LoginsChange};
 use proto::record::notifications::ContactsChange;
 use proto::record::people::party::Party;
 use proto::record::{CityId, Phone, Profile};
-use proto::rpc::{GetReach, Submit};
+use proto::rpc::{Context, GetReach, Submit};
 use proto::{RiderId, Scope, Tenancy};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -109,7 +108,8 @@ pub(super) async fn info(
     State(app): State<App>,
     QueryParams(FirmQuery { city_id }): QueryParams<FirmQuery>,
 ) -> Reply {
-    let (firm, cities) = (Firm::of(&app, city_id)?, app.documents.current().cities());
+    let firm = Firm::of(&app, city_id)?;
+    let cities = app.documents.current().cities();
     let is_open = firm.as_ref().is_some_and(|firm| firm.is_open(&app));
     let seller = firm.and_then(|firm| cities.seller(firm.city)).map(seller);
     Ok(Json(SignUpInfo { is_open, seller }).into_response())
@@ -144,14 +144,20 @@ pub(super) async fn request_link(
     if admitted.as_ref().is_err_and(|refusal| refusal.code == Code::RateLimited) {
         app.metrics.notification("sign_up", "dropped");
     }
-    let (phone, at) = (Phone(admitted?.to_string()), app.clock.wall());
+    let phone = Phone(admitted?.to_string());
+    let at = app.clock.wall();
     let link = SignUpLink { phone: phone.clone(), city: firm.city, at, nonce: app.rng.random() };
-    let sender = (firm.scope, Some(firm.city));
     let language = firm.language(&app, &headers);
-    let mut words =
-        app.documents.current().sms(sender, language.as_deref(), Message::SignUp, &BTreeMap::new());
+    let mut words = app.documents.current().sms(
+        firm.scope,
+        Some(firm.city),
+        language.as_deref(),
+        Message::SignUp,
+        &BTreeMap::new(),
+    );
     append_link(&mut words.text, &app.links.sign_up(&link), TEXT_MAX);
-    let (recipient, until) = (Recipient::Phone(phone), at.plus_ms(SIGN_UP_TTL_MS));
+    let recipient = Recipient::Phone(phone);
+    let until = at.plus_ms(SIGN_UP_TTL_MS);
     let sms = Notification::new(recipient, Budget::SignUp, &words.language, words.text, until);
     let sms = Notification { tenant: firm.tenant, ..sms };
     let key = format!("sign-up/{:016x}", app.rng.random());
@@ -251,7 +257,7 @@ impl Redemption<'_> {
         let Self { app, context, link, .. } = *self;
         let home = app.channels.calling_code(firm.tenant.as_deref());
         let number = InternationalNumber::parse(&link.phone.0, None).ok_or_else(invalid_link)?;
-        let known = app.router.riders_by_phone(context, &number, home).await?;
+        let known = app.riders_by_phone(context, &number, home).await?;
         // The rider who has used this link, or a later one, decides whether the request is a repeat.
         let used = known.riders.iter().find(|(_, logins)| logins.sign_up_link_at >= Some(link.at));
         if let Some((rider, _)) = used {
@@ -271,9 +277,14 @@ impl Redemption<'_> {
         match choice {
             Choice::Open(rider) => self.remove_other_devices(rider).await.map(|()| rider),
             Choice::OpenCaller(rider) => {
+                // A language that the office has noted is better than the setting of a phone.
+                let has_language = known
+                    .riders
+                    .iter()
+                    .any(|(it, _)| it.id == rider && it.profile.locale.is_some());
                 let changes = RiderChanges {
                     name: Some(name),
-                    locale: self.language.clone().map(Some),
+                    locale: self.language.clone().filter(|_| !has_language).map(Some),
                     ..RiderChanges::default()
                 };
                 self.submit(Command::ChangeRider { rider, changes }).await?;

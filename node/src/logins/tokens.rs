@@ -6,7 +6,6 @@ use super::owner::{Details, LoginOwner};
 use crate::App;
 use crate::http::openapi;
 use actors::ReadPermit;
-use actors::deps::Context;
 use api::{DeviceSecret, IssuedToken};
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
@@ -24,6 +23,7 @@ use http_server::response::{Json, Reply};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::code::{Code, Refusal};
 use proto::record::logins::{Digest, Logins, LoginsChange};
+use proto::rpc::Context;
 use std::ops::RangeInclusive;
 
 /// How long the token of a rider or driver lasts, in milliseconds. Other regions accept it too, so a
@@ -76,9 +76,10 @@ fn invalid_credentials() -> Refusal {
 }
 
 pub(super) fn check_secret(secret: &str) -> Result<(), Problem> {
-    match SECRET_LEN.contains(&secret.len()) {
-        true => Ok(()),
-        false => Err(Problem::bad_request("secret", "must have 32 to 128 random characters")),
+    if SECRET_LEN.contains(&secret.len()) {
+        Ok(())
+    } else {
+        Err(Problem::bad_request("secret", "must have 32 to 128 random characters"))
     }
 }
 
@@ -157,7 +158,8 @@ async fn sign_in(
 ) -> Result<IssuedToken, Refusal> {
     let (holder, logins) =
         find_logins(app, request, sent).await?.ok_or_else(invalid_credentials)?;
-    let (context, secret) = (request.context, Digest::of(&sent.secret));
+    let context = request.context;
+    let secret = Digest::of(&sent.secret);
     let (invited_at, redeem) = match device(&logins, secret) {
         Some(device) => (device.invited_at, None),
         None => {

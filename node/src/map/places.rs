@@ -6,12 +6,12 @@ use api::input::Check;
 use api::{FoundPlace, FoundPlaces, NewPlaceSearch, PlaceKind};
 use axum::extract::State;
 use axum::response::IntoResponse;
-use domain::quota::Holder;
 use http_server::access;
 use http_server::extractors::{JsonBody, RequestContext};
 use http_server::problem::Problem;
 use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
+use proto::quota::Holder;
 use proto::{Point, Scope};
 use roads::{
     AddressOrder, Found, FoundKind, Gazetteer, Roads, SearchOptions, metres, unmatched_words,
@@ -143,9 +143,10 @@ fn search_locally(
 }
 
 fn address_order(app: &App, scope: Scope, near: Point) -> AddressOrder {
-    match app.documents.current().cities().country_at(scope, Some(near)).is_house_number_first {
-        true => AddressOrder::NumberFirst,
-        false => AddressOrder::NumberLast,
+    if app.documents.current().cities().country_at(scope, Some(near)).is_house_number_first {
+        AddressOrder::NumberFirst
+    } else {
+        AddressOrder::NumberLast
     }
 }
 

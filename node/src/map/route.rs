@@ -77,9 +77,10 @@ pub(crate) async fn route(
 async fn visible_car(app: &App, reader: Reader, trip: &Trip) -> Option<CarPosition> {
     trip.heading()?;
     let car = Car::new(trip, app.streams.last_position(trip.driver).await?);
-    let others = match car.may_be_hidden_from(reader) {
-        true => other_stops(app, (trip.driver, trip.id)).await,
-        false => None,
+    let others = if car.may_be_hidden_from(reader) {
+        other_stops(app, trip.driver, trip.id).await
+    } else {
+        None
     };
     Some(car.position(reader, others.as_ref())?.into())
 }
@@ -87,7 +88,7 @@ async fn visible_car(app: &App, reader: Reader, trip: &Trip) -> Option<CarPositi
 /// Returns the places that a trip has not reached yet.
 fn remaining_stops(trip: &Trip) -> Vec<Point> {
     let pickup = match trip.progress().stage {
-        Stage::Fetching => Some(&trip.pickup),
+        Stage::ToPickup => Some(&trip.pickup),
         Stage::Driving | Stage::Paused => None,
         Stage::Over => return Vec::new(),
     };

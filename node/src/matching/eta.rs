@@ -32,7 +32,8 @@ pub(crate) fn estimator(
         Some(roads) => Arc::new(RoadEstimator { roads }),
         None => Arc::new(StraightLine),
     };
-    let (policy, off) = (Arc::clone(&documents.policy), Arc::clone(&documents.disabled_features));
+    let policy = Arc::clone(&documents.policy);
+    let off = Arc::clone(&documents.disabled_features);
     Arc::new(Estimator::new(plain, Arc::clone(clock), policy, off))
 }
 
@@ -65,9 +66,8 @@ impl Eta for RoadEstimator {
         }
         let mut is_stop = vec![false; places.len()];
         pairs.iter().for_each(|(_, to)| is_stop[*to] = true);
-        let snap = |(place, is_stop): (&Point, bool)| match is_stop {
-            true => self.roads.snap(*place).ok(),
-            false => self.roads.snap_car(*place).ok(),
+        let snap = |(place, is_stop): (&Point, bool)| {
+            if is_stop { self.roads.snap(*place).ok() } else { self.roads.snap_car(*place).ok() }
         };
         let snaps: Vec<Option<Snap>> = places.iter().zip(is_stop).map(snap).collect();
         let mut uses = vec![0_usize; places.len()];
@@ -84,9 +84,10 @@ impl Eta for RoadEstimator {
         }
         for ((one, is_outward), (numbers, many)) in searches {
             let Some(one) = &snaps[one] else { continue };
-            let times = match is_outward {
-                true => self.roads.one_to_many(one, &many),
-                false => self.roads.many_to_one(&many, one),
+            let times = if is_outward {
+                self.roads.one_to_many(one, &many)
+            } else {
+                self.roads.many_to_one(&many, one)
             };
             numbers.into_iter().zip(times).for_each(|(number, ms)| estimates[number] = ms);
         }
@@ -117,9 +118,10 @@ impl Eta for RoadEstimator {
     }
 
     fn basis(&self, policy: &Policy) -> Basis {
-        match policy.roads_eta && self.roads.is_at_speed_limits() {
-            true => Basis::SpeedLimits,
-            false => Basis::MeanSpeeds,
+        if policy.roads_eta && self.roads.is_at_speed_limits() {
+            Basis::SpeedLimits
+        } else {
+            Basis::MeanSpeeds
         }
     }
 }
@@ -259,7 +261,8 @@ mod tests {
         let clock = forwarding::clock::SystemClock::new();
         let mut took_us: Vec<u64> = (0..500)
             .map(|_| {
-                let ride = (near(0.001), near(0.01));
+                let pickup = near(0.001);
+                let dropoff = near(0.01);
                 let car = |n: u64| Sharing {
                     car: Candidate {
                         point: near(0.005),
@@ -280,8 +283,14 @@ mod tests {
                 let times = |places: &[Point], pairs: &[(usize, usize)]| {
                     eta.between(&policy, places, pairs)
                 };
-                let fits =
-                    cheapest_of_each(WallMs(0), ride, &cars, Limits::of(&policy, 600_000), times);
+                let fits = cheapest_of_each(
+                    WallMs(0),
+                    pickup,
+                    dropoff,
+                    &cars,
+                    Limits::of(&policy, 600_000),
+                    times,
+                );
                 assert!(fits.iter().any(Option::is_some));
                 clock.precise_us() - began_us
             })

@@ -4,7 +4,7 @@
 
 use actors::deps::Explanations;
 use futures_util::future::BoxFuture;
-use ledger::{CappedStore, Pages, StoreError};
+use ledger::{CappedStore, IndexStore, StoreError};
 use parking_lot::Mutex;
 use proto::record::matching::explain::Explanation;
 use proto::units::Clock;
@@ -37,12 +37,12 @@ pub(crate) struct ExplanationStore {
 }
 
 impl ExplanationStore {
-    /// Opens the store in `pages`, which must not be used for anything else.
+    /// Opens the store in `index_store`, which must not be used for anything else.
     pub(crate) fn open(
-        pages: Box<dyn Pages>,
+        index_store: Box<dyn IndexStore>,
         clock: Arc<dyn Clock>,
     ) -> Result<Arc<Self>, StoreError> {
-        let index = CappedStore::open(pages, STORED_BYTES_MAX, AGE_MAX_MS)?;
+        let index = CappedStore::open(index_store, STORED_BYTES_MAX, AGE_MAX_MS)?;
         let pending = Mutex::default();
         let dropped = AtomicU64::new(0);
         Ok(Arc::new(Self { index, clock, pending, dropped }))
@@ -114,7 +114,7 @@ impl Explanations for ExplanationStore {
 mod tests {
     use super::*;
     use forwarding::clock::SystemClock;
-    use ledger::MemoryPages;
+    use ledger::MemoryIndex;
     use proto::{NodeId, Slot, WallMs};
 
     fn explanation(term: u64) -> Explanation {
@@ -124,7 +124,7 @@ mod tests {
     #[tokio::test]
     async fn an_explanation_is_kept_for_each_term_and_dropped_where_too_many_wait() {
         let clock = Arc::new(SystemClock::new());
-        let book = ExplanationStore::open(Box::new(MemoryPages::default()), clock).unwrap();
+        let book = ExplanationStore::open(Box::new(MemoryIndex::default()), clock).unwrap();
         let booking = |n| BookingId::generate(Slot(1), WallMs(1), n);
         for term in [3, 4] {
             book.save(booking(1), explanation(term));

@@ -81,8 +81,8 @@ access!(zones: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, before_ready, 
 )]
 pub(crate) async fn zones(State(app): State<App>, call: RequestContext) -> Reply {
     let (version, policy) = app.documents.policy()?;
-    let (tenants, seen) =
-        (app.documents.current().tenants(), policy.queue_zones.seen_by(call.scope()));
+    let tenants = app.documents.current().tenants();
+    let seen = policy.queue_zones.seen_by(call.scope());
     let zones = seen.iter().map(|zone| zone_of(&tenants, zone)).collect();
     Ok(Json(Zones { version, zones }).into_response())
 }

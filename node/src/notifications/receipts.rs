@@ -14,11 +14,11 @@ use actors::refusal;
 use connectors::events::{ConfiguredSink, MAIL, Sink, SinkError, Start};
 use connectors::notifications::{Budget, Service, SmtpError};
 use domain::notifications::{Medium, sources};
-use domain::quota::Holder;
 use http_server::problem;
 use ledger::{BoxFuture, Cursor, Ledger as _};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::quota::Holder;
 use proto::record::events::event::Event;
 use proto::{EventId, GroupId, MonoMs, Scope, codec};
 use std::collections::BTreeMap;
@@ -148,9 +148,10 @@ impl Notifier {
 
 /// Returns what the refusal of a record means for the mail.
 fn read_error(refusal: Refusal) -> SinkError {
-    match refusal.code.retryable() {
-        true => SinkError::Failed(refusal.to_string()),
-        false => SinkError::Rejected(problem::status(refusal.code).as_u16()),
+    if refusal.code.retryable() {
+        SinkError::Failed(refusal.to_string())
+    } else {
+        SinkError::Rejected(problem::status(refusal.code).as_u16())
     }
 }
 

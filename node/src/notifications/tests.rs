@@ -43,7 +43,8 @@ fn each_device_with_a_service_gets_the_push_in_its_language() {
             at,
             draft(medium, if_away),
             &reach(),
-            (&texts, Sender::default()),
+            &texts,
+            Sender::default(),
             has,
         )
     };

@@ -78,7 +78,8 @@ pub(crate) async fn settle(
     sent: JsonBody<NewSettlement>,
 ) -> Reply {
     let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
-    let (minor, reason) = (sent.value.amount_minor, sent.value.reason.check("reason")?);
+    let minor = sent.value.amount_minor;
+    let reason = sent.value.reason.check("reason")?;
     tracing::info!(
         %payment, amount_minor = minor, reason, author = call.author(),
         "settlement requested by staff"

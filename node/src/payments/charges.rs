@@ -3,7 +3,6 @@
 use crate::App;
 use crate::http::openapi;
 use crate::payments::{validate, views};
-use actors::deps::Context;
 use api::{Empty, NewPaymentAttempt, NewRefund, Payment, PaymentStatus, Refund};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -20,7 +19,8 @@ use proto::record::command::Idempotency;
 use proto::record::payments::{Method, PaymentState};
 use proto::record::{Booking, BookingState, Trip};
 use proto::rpc::{
-    GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash, RefundPayment, Rpc, WriteOff,
+    Context, GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash, RefundPayment, Rpc,
+    WriteOff,
 };
 use proto::{Code, PaymentId};
 use std::collections::BTreeSet;
@@ -105,7 +105,8 @@ pub(crate) async fn pay(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<NewPaymentAttempt>,
 ) -> Reply {
-    let (rider, idempotency) = (call.rider()?, call.idempotency(&sent));
+    let rider = call.rider()?;
+    let idempotency = call.idempotency(&sent);
     let return_url = sent.value.return_url.as_deref().map(validate::return_url).transpose()?;
     let request = PayAgain { payment, rider, idempotency, return_url };
     call.respond(StatusCode::OK, send_to_provider(&app, &call, request).await?, views::payment)

@@ -4,7 +4,6 @@
 use crate::App;
 use crate::http::openapi;
 use crate::payments::charges::PROVIDER_TIMEOUT_MS;
-use actors::deps::Context;
 use api::Empty;
 use axum::extract::{Request, State};
 use axum::response::IntoResponse;
@@ -17,7 +16,7 @@ use proto::Scope;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
 use proto::record::payments::is_reference;
-use proto::rpc::LookUpPayment;
+use proto::rpc::{Context, LookUpPayment};
 use serde_json::Value;
 
 /// How the types of events begin that are about money going back to a payer.

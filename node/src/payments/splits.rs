@@ -125,10 +125,11 @@ pub(crate) async fn pay(
     let (booker, split) = find(&app, &call, trip).await?;
     let share = split::share_of(booker, &split, friend).ok_or_else(not_found)?;
     // A friend who was erased and has registered again no longer has the share in their own record.
-    let served = match split.friends.iter().any(|it| it.rider == friend && it.has_paid) {
-        true => app.router.send(GetRider { rider: friend }, call.context()).await,
-        false => app.router.submit(Command::PayShare { share }, None, call.context()).await,
+    let served = if split.friends.iter().any(|it| it.rider == friend && it.has_paid) {
+        app.router.send(GetRider { rider: friend }, call.context()).await
+    } else {
+        app.router.submit(Command::PayShare { share }, None, call.context()).await
     };
     let reply = call.respond(StatusCode::OK, served, people::rider);
-    wallets::with_shortfall(&app, &call, (friend, share.currency, share.minor), reply).await
+    wallets::with_shortfall(&app, &call, friend, share.currency, share.minor, reply).await
 }

@@ -40,7 +40,8 @@ pub(crate) async fn add(
     Id(trip): Id<TripId>,
     sent: JsonBody<NewTip>,
 ) -> Reply {
-    let (payer, minor) = (call.rider()?, sent.value.amount_minor);
+    let payer = call.rider()?;
+    let minor = sent.value.amount_minor;
     if minor == 0 {
         return Err(Problem::bad_request("amount_minor", "must be at least 1"));
     }

@@ -81,7 +81,7 @@ pub(crate) async fn change(
     let served = app.router.submit(command, Some(idempotency), call.context()).await;
     let reply = call.respond(StatusCode::CREATED, served, rider_balances);
     let Change::Debit(minor) = change else { return reply };
-    with_shortfall(&app, &call, (rider, currency, minor), reply).await
+    with_shortfall(&app, &call, rider, currency, minor, reply).await
 }
 
 /// Adds the missing amount to a reply that is `WALLET_TOO_LOW`. The log stores only the code, so the wallet
@@ -89,7 +89,9 @@ pub(crate) async fn change(
 pub(crate) async fn with_shortfall(
     app: &App,
     call: &RequestContext,
-    (rider, currency, minor): (RiderId, Currency, u64),
+    rider: RiderId,
+    currency: Currency,
+    minor: u64,
     reply: Reply,
 ) -> Reply {
     let problem = match reply {

@@ -84,7 +84,9 @@ pub(crate) async fn meta(
     let served = app.router.send(GetDriver { driver }, call.context()).await;
     let fix = app.streams.last_position(driver).await;
     let served = served.and_then(|known| Ok((known, fix.ok_or(Code::DriverNotSeen)?)));
-    call.respond(StatusCode::OK, served, views::driver_meta)
+    call.respond(StatusCode::OK, served, |reader, (driver, fix)| {
+        views::driver_meta(reader, driver, fix)
+    })
 }
 
 access!(ban_rider: SUPPORT, Rider);
@@ -233,11 +235,9 @@ pub(crate) async fn check_not_banned(app: &App, call: &RequestContext) -> Result
         | Identity::Service
         | Identity::Backup => None,
     };
-    match is_banned(ban.as_ref(), now) {
-        false => Ok(()),
-        true => {
-            Err(Refusal::new(Code::Forbidden, "a banned party sees only receipts of past rides")
-                .into())
-        }
+    if is_banned(ban.as_ref(), now) {
+        Err(Refusal::new(Code::Forbidden, "a banned party sees only receipts of past rides").into())
+    } else {
+        Ok(())
     }
 }

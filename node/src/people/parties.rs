@@ -8,12 +8,12 @@ use crate::logins::{calling_code, check_phone_change, publish_phone_change};
 use crate::people::validate::{self, NewPerson};
 use crate::people::views;
 use crate::regions::redirect;
+use crate::scan::unread;
 use api::{
     Driver, DriverChanges, Empty, NewDriver, NewRider, NewVerification, Rider, RiderChanges,
 };
 use axum::extract::State;
 use axum::http::StatusCode;
-use forwarding::router::scan::unread;
 use http_server::access;
 use http_server::access::{GATEWAY, STAFF};
 use http_server::extractors::{Id, JsonBody, QueryParams, RequestContext};
@@ -99,18 +99,11 @@ fn id_of(key: u64) -> u64 {
 /// Refuses a city that does not exist in the tenant of a driver.
 fn check_city_exists(app: &App, driver: DriverId, city: CityId) -> Result<(), Problem> {
     app.documents.ready()?;
-    match app
-        .documents
-        .current()
-        .policy
-        .load()
-        .cities()
-        .has(app.tenancy.scope_of(driver.slot()), city)
+    if app.documents.current().policy.load().cities().has(app.tenancy.scope_of(driver.slot()), city)
     {
-        true => Ok(()),
-        false => {
-            Err(Problem::bad_request("city_id", format!("there is no document city.{}", city.0)))
-        }
+        Ok(())
+    } else {
+        Err(Problem::bad_request("city_id", format!("there is no document city.{}", city.0)))
     }
 }
 
@@ -242,7 +235,7 @@ pub(crate) async fn unverify(
 
 /// Ends all promises to a driver. After a failure, a retry ends the remaining ones.
 async fn end_promises(app: &App, call: &RequestContext, driver: DriverId) -> Result<(), Refusal> {
-    for row in app.router.scan(call.context(), ListKind::Promised(driver)).await? {
+    for row in app.scan(call.context(), ListKind::Promised(driver)).await? {
         let ListRow::Booking(row) = row else { continue };
         let command = Box::new(Command::EndPromise { booking: row.id, driver });
         app.router
@@ -269,8 +262,9 @@ pub(crate) async fn rider(
     Id(rider): Id<RiderId>,
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
-    let read = (Key::Rider(rider), GetRider { rider });
-    stale::read(&app, &call, freshness, read, views::rider).await
+    let key = Key::Rider(rider);
+    let request = GetRider { rider };
+    stale::read(&app, &call, freshness, key, request, views::rider).await
 }
 
 access!(register_driver: DRIVER | GATEWAY, Filtered);
@@ -337,8 +331,9 @@ pub(crate) async fn driver(
     Id(driver): Id<DriverId>,
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
-    let read = (Key::Driver(driver), GetDriver { driver });
-    stale::read(&app, &call, freshness, read, views::driver).await
+    let key = Key::Driver(driver);
+    let request = GetDriver { driver };
+    stale::read(&app, &call, freshness, key, request, views::driver).await
 }
 
 access!(go_online: DRIVER | GATEWAY, Driver);

@@ -144,7 +144,8 @@ pub(crate) const fn driver_status(status: DriverStatus) -> api::DriverStatus {
 /// Shows a driver with the last position.
 pub(crate) fn driver_meta(
     reader: Reader,
-    (known, fix): (Driver, LastPosition),
+    known: Driver,
+    fix: LastPosition,
 ) -> Result<api::DriverMeta, Refusal> {
     reader.require_owner(DataKind::Dispatch, Party::Driver(known.id))?;
     let trip_count_today = domain::rides::driver::trips_today(&known, reader.now());

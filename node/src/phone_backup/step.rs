@@ -2,13 +2,13 @@
 
 use crate::App;
 use crate::phone_backup::views;
-use actors::deps::{Context, Vault as _};
+use actors::deps::Vault as _;
 use domain::rides::trip::ended;
 use http_server::extractors::RequestContext;
 use proto::Scope;
 use proto::record::Trip;
 use proto::record::phone_backup::{Backup, BackupKey, BackupOrders};
-use proto::rpc::{GetDriver, GetRideCopy};
+use proto::rpc::{Context, GetDriver, GetRideCopy};
 
 /// How many earlier versions of its trip a phone is told to delete. An exchange removes any that are older.
 const REPLACED_MAX: usize = 3;
@@ -21,9 +21,10 @@ pub(crate) async fn orders_after_step(
     trip: Option<&Trip>,
 ) -> Option<Box<api::BackupOrders>> {
     let trip = trip.filter(|_| call.wants_backup())?;
-    let orders = match app.seal_keys.has_keys() {
-        true => Box::pin(seal(app, Context { scope: Scope::All, ..call.context() }, trip)).await?,
-        false => BackupOrders::default(),
+    let orders = if app.seal_keys.has_keys() {
+        Box::pin(seal(app, Context { scope: Scope::All, ..call.context() }, trip)).await?
+    } else {
+        BackupOrders::default()
     };
     views::backup_orders(call.reader(), trip.driver, orders).ok().map(Box::new)
 }

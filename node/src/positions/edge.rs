@@ -14,13 +14,13 @@ mod frames;
 mod limits;
 
 use crate::documents::Documents;
+use crate::matching::search::DriverSearch;
 use crate::positions::pings::Ingest;
 use crate::telemetry::metrics::Metrics;
-use connectors::stream::BoxStream;
 use forwarding::metrics::OutcomeLabels;
+use forwarding::net::BoxStream;
 use forwarding::net::Listener;
 use forwarding::net::connections::{ConnectionPermit, Connections, EvictionSignal, HANDSHAKES_MAX};
-use forwarding::router::NodeRouter;
 use http_server::state::HttpState;
 use http_server::tls::{self, Tls};
 use limits::ConnectionLimits;
@@ -43,7 +43,7 @@ pub(crate) struct EdgeDeps {
     /// False while this node may not see all cells, so that its searches are partial.
     pub(crate) is_connected: Box<dyn Fn() -> bool + Send + Sync>,
     pub(crate) documents: Documents,
-    pub(crate) router: Arc<NodeRouter>,
+    pub(crate) driver_search: DriverSearch,
     pub(crate) pings: Arc<Ingest>,
     pub(crate) metrics: Arc<Metrics>,
     /// Tokens and rate limits are the same as over HTTP.
@@ -65,7 +65,7 @@ pub(crate) async fn listen(
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let permit = handshakes.acquire(from.ip());
+                let (permit, replaced) = handshakes.acquire(from.ip());
                 connections.spawn(serve(
                     stream,
                     from,
@@ -73,6 +73,7 @@ pub(crate) async fn listen(
                     Arc::clone(&deps),
                     Arc::clone(&limits),
                     permit,
+                    replaced,
                 ));
             }
             Err(error) => {
@@ -90,7 +91,8 @@ async fn serve(
     tls: Option<Arc<Tls>>,
     deps: Arc<EdgeDeps>,
     limits: Arc<ConnectionLimits>,
-    (permit, replaced): (ConnectionPermit, EvictionSignal),
+    permit: ConnectionPermit,
+    replaced: EvictionSignal,
 ) {
     let entering = async {
         let stream = tls::accept(tls.as_deref(), stream).await.map_err(|_| "GONE")?;

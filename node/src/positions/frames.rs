@@ -2,7 +2,6 @@
 //! what they contain.
 
 use domain::positions::validate::{check_usable, correct_future_times};
-use forwarding::router::scope::check_visible;
 use http_server::auth::Identity;
 use proto::Scope;
 use proto::WallMs;
@@ -10,6 +9,7 @@ use proto::code::Refusal;
 use proto::edge::{BadBody, Frame};
 use proto::record::Key;
 use proto::record::positions::cell::Ping;
+use proto::rpc::scope::check_visible;
 
 /// Appends the valid positions of a frame. Returns the number of the others.
 pub(crate) fn decode(frame: &Frame<'_>, now: WallMs, to: &mut Vec<Ping>) -> Result<u32, Refusal> {

@@ -20,7 +20,7 @@ use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::Key;
 use proto::record::positions::cell::{Candidate, Ping, PingCounts, StatusFilter};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::{Code, DriverId, Point, Scope};
 
 /// Maximum number of positions in a request.
@@ -107,10 +107,15 @@ pub(crate) fn check_search_limits(radius_m: u32, max: u16) -> Result<(), Problem
 }
 
 /// Restricts a search to the city that contains a point, because only its drivers serve the
-/// bookings there. Outside all cities, the need keeps its own.
-pub(crate) fn with_city_at(documents: &Documents, scope: Scope, center: Point, need: Need) -> Need {
+/// bookings there. Outside all cities, the requirements keep their city.
+pub(crate) fn with_city_at(
+    documents: &Documents,
+    scope: Scope,
+    center: Point,
+    requirements: Requirements,
+) -> Requirements {
     let city = documents.current().policy.load().cities().at(scope, center);
-    Need { city: city.unwrap_or(need.city), ..need }
+    Requirements { city: city.unwrap_or(requirements.city), ..requirements }
 }
 
 access!(nearby: GATEWAY | DISPATCHER, Filtered);
@@ -136,7 +141,9 @@ pub(crate) async fn nearby(
     check_search_limits(radius_m, max)?;
     app.documents.current().vehicles().check_known("vehicle_type", around.vehicle_type)?;
     let scope = call.scope();
-    let need = around.need()?.map(|need| with_city_at(&app.documents, scope, center, need));
+    let requirements = around
+        .requirements()?
+        .map(|requirements| with_city_at(&app.documents, scope, center, requirements));
     let seek = StatusFilter::free_only(around.free_only);
     let within_s = around.within_s.unwrap_or(0);
     if within_s > LOOKAHEAD_MAX_S {
@@ -144,8 +151,9 @@ pub(crate) async fn nearby(
     }
     let fresh_ms = None;
     let within_ms = within_s * 1_000;
-    let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope };
-    let mut nearby = app.router.nearby(wanted).await?;
+    let wanted =
+        NearbyQuery { center, radius_m, requirements, seek, max, fresh_ms, within_ms, scope };
+    let mut nearby = app.driver_search.nearby(wanted).await?;
     nearby.partial |= app.cluster_info.check_connected().is_err();
     Ok(Json(call.reader().view(|reader| view(reader, nearby))?).into_response())
 }

@@ -17,7 +17,7 @@ use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::pricing::fare::ONE_BP;
 use proto::record::pricing::surge::{SurgeRow, SurgeTable};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::{CityId, VehicleType};
 use proto::rpc::GetSurgeTables;
 use serde::Deserialize;
@@ -82,13 +82,13 @@ pub(crate) async fn hotspots(
     };
     let found = table.as_ref().map(|table| surge::hotspots(table, kind, is_near));
     let is_off = app.documents.current().is_off("surge");
-    let need = Need { city, ..Need::seat(kind) };
+    let requirements = Requirements { city, ..Requirements::seat(kind) };
     let mut hotspots = Vec::new();
     for surge::Hotspot { area, score_bp } in found.unwrap_or_default() {
         let Ok(cell) = CellIndex::try_from(area) else { continue };
         let at = center_of(cell);
-        let policy = book.for_subject(&book.subject(&need, at, 0, now));
-        let surge_bp = app.surge_tables.surge_bp(&policy, &need, at, is_off).await;
+        let policy = book.for_subject(&book.subject(&requirements, at, 0, now));
+        let surge_bp = app.surge_tables.surge_bp(&policy, &requirements, at, is_off).await;
         hotspots.push(Hotspot {
             h3_r7: format!("{area:x}"),
             at: at.into(),

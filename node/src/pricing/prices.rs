@@ -128,7 +128,7 @@ pub(crate) async fn cancellation_fee(
         return Err(Problem::bad_request("query", needed));
     };
     let cancel = TripStep::Cancel { reason: None };
-    if let Err(code) = trip::next(trip_state(status), &cancel) {
+    if let Err(code) = trip::next_state(trip_state(status), &cancel) {
         return Err(Problem::bad_request("status", code.meaning().trim()));
     }
     let by = match cancelled_by {

@@ -24,7 +24,7 @@ use http_server::response::{Json, Reply};
 use proto::code::{Code, Refusal};
 use proto::record::positions::cell::{Candidate, StatusFilter};
 use proto::record::pricing::fare::{ONE_BP, Quote};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::{CityId, Rider, VehicleType};
 use proto::rpc::GetRider;
 use proto::slot::frozen_hash;
@@ -84,11 +84,12 @@ pub(crate) async fn quote(
         is_scheduled: pickup_at.is_some(),
         boxes,
     };
-    let need = extras.add_to(ride::need(VehicleType::SEDAN, seats, &capabilities)?)?;
+    let requirements =
+        extras.add_to(ride::requirements(VehicleType::SEDAN, seats, &capabilities)?)?;
     let request = RideRequest {
         scope: call.scope(),
         tier: tier(&app, &call, rider).await?,
-        need,
+        requirements,
         pickup: from,
         stops,
         destination: Some(to),
@@ -135,7 +136,8 @@ fn route_line(app: &App, journey: &Journey) -> RouteLine {
 /// Returns the sum of the legs of a journey, in the traffic at the time of its pickup.
 pub(crate) fn estimate_drive(app: &App, book: &Rulebook, city: CityId, journey: &Journey) -> Drive {
     let eta = app.eta.at(city, journey.pickup_at);
-    let (mut from, mut sum) = (journey.pickup, Drive::default());
+    let mut from = journey.pickup;
+    let mut sum = Drive::default();
     for to in journey.waypoints() {
         let leg = eta.drive(book, from, to);
         sum.ms += leg.ms;
@@ -173,10 +175,10 @@ pub(crate) fn tier_of(record: Result<Rider, Refusal>) -> Result<u8, Refusal> {
 
 /// Returns the current surge multiplier of a ride, in basis points. The surge table may take a moment to read.
 pub(crate) async fn surge_bp(app: &App, ride: &Ride, option: &RideOption) -> u32 {
-    let RideOption { policy, need, has_surge, .. } = option;
+    let RideOption { policy, requirements, has_surge, .. } = option;
     let is_off =
         app.documents.current().is_off("surge") && !app.seeded_bugs.has(SeededBug::SurgeAfterOff);
-    app.surge_tables.surge_bp(policy, need, ride.journey.pickup, is_off || !has_surge).await
+    app.surge_tables.surge_bp(policy, requirements, ride.journey.pickup, is_off || !has_surge).await
 }
 
 /// A ride in one class, with its current price.
@@ -197,7 +199,8 @@ pub(crate) async fn price_options(
     let Journey { pickup, destination, pickup_at, .. } = ride.journey;
     let price = |option: RideOption| async move {
         let soonest = async {
-            let search = app.router.outlook(&option.policy, option.need, (pickup, destination));
+            let search =
+                app.driver_search.outlook(&option.policy, option.requirements, pickup, destination);
             if pickup_at.is_some() { None } else { timeout(search_timeout, search).await.ok() }
         };
         let (surge_bp, outlook) = tokio::join!(surge_bp(app, ride, &option), soonest);
@@ -217,7 +220,7 @@ pub(crate) fn quote_view(
 ) -> RideQuote {
     let range = option.price_range_minor(quote);
     RideQuote {
-        vehicle_type: option.need.kind,
+        vehicle_type: option.requirements.kind,
         seats: option.seats,
         fixed: range.is_none(),
         taximeter: fare::has_taximeter(quote),
@@ -235,18 +238,18 @@ pub(crate) fn quote_view(
 }
 
 /// Returns the cells of free cars around a point.
-async fn free_car_cells(app: &App, need: Need, center: Point) -> Vec<CellIndex> {
+async fn free_car_cells(app: &App, requirements: Requirements, center: Point) -> Vec<CellIndex> {
     let query = NearbyQuery {
         center,
         radius_m: CARS_RADIUS_M,
-        need: Some(need),
+        requirements: Some(requirements),
         seek: StatusFilter::FreeBlurred,
         max: CARS_MAX,
         fresh_ms: None,
         within_ms: 0,
-        scope: app.documents.current().policy.load().cities().scope(need.city),
+        scope: app.documents.current().policy.load().cities().scope(requirements.city),
     };
-    match timeout(CAR_SEARCH_TIMEOUT, app.router.nearby(query)).await {
+    match timeout(CAR_SEARCH_TIMEOUT, app.driver_search.nearby(query)).await {
         Ok(Ok(found)) => cells_of(&found.candidates),
         Ok(Err(_)) | Err(_) => Vec::new(),
     }
@@ -297,8 +300,9 @@ pub(crate) async fn cars(
 pub(crate) async fn cars_near(app: &App, city: CityId, center: Point) -> Vec<Car> {
     let minute = app.clock.wall().0 / 60_000;
     let kinds = app.documents.current().classes(city).into_iter().map(|class| class.name);
-    let search =
-        kinds.clone().map(|kind| free_car_cells(app, Need { city, ..Need::seat(kind) }, center));
+    let search = kinds
+        .clone()
+        .map(|kind| free_car_cells(app, Requirements { city, ..Requirements::seat(kind) }, center));
     let found = join_all(search).await;
     let mut cars: Vec<(u32, Car)> = Vec::new();
     for (vehicle_type, found) in kinds.zip(found) {

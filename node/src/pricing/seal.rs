@@ -44,7 +44,7 @@ mod tests {
     use domain::rides::terms::Journey;
     use membership::{ClusterKey, Purpose};
     use proto::record::VehicleType;
-    use proto::record::rides::booking::Need;
+    use proto::record::rides::booking::Requirements;
     use proto::{Point, RiderId, WallMs};
 
     fn at(lat: f64) -> Point {
@@ -54,7 +54,7 @@ mod tests {
     fn quote() -> SealedQuote {
         SealedQuote {
             rider: Some(RiderId::from_raw(7)),
-            need: Need::seat(VehicleType::SUV),
+            requirements: Requirements::seat(VehicleType::SUV),
             journey: Journey::direct(at(10.0), at(10.1)),
             discount_bp: 0,
             tariff: Policy::default().tariff,

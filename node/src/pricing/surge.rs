@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::record::CityId;
 use proto::record::pricing::surge::SurgeTable;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::rpc::GetSurgeTables;
 use proto::units::Clock;
 use proto::{MonoMs, Point};
@@ -95,7 +95,7 @@ impl SurgeTables {
             Arc::clone(all.entry(city).or_default())
         };
         let minute = self.clock.wall().0 / MINUTE_MS;
-        newest(&known, (minute, self.clock.mono()), || self.read(city, minute)).await
+        newest(&known, minute, self.clock.mono(), || self.read(city, minute)).await
     }
 
     /// Queries the leader of the city's partition for the newest table whose minute has begun.
@@ -123,7 +123,7 @@ impl SurgeTables {
     pub(crate) async fn surge_bp(
         &self,
         policy: &Policy,
-        need: &Need,
+        requirements: &Requirements,
         pickup: Point,
         is_off: bool,
     ) -> u32 {
@@ -131,10 +131,10 @@ impl SurgeTables {
         if limits.min_bp == limits.max_bp {
             return limits.min_bp;
         }
-        let table = self.newest(need.city).await;
+        let table = self.newest(requirements.city).await;
         let minute = self.clock.wall().0 / MINUTE_MS;
         let area = cell_of(pickup).parent(Resolution::Seven).map_or(0, u64::from);
-        surge::surge_bp(table.as_deref(), minute, need.kind, area, limits)
+        surge::surge_bp(table.as_deref(), minute, requirements.kind, area, limits)
     }
 }
 
@@ -142,7 +142,8 @@ impl SurgeTables {
 /// joins the read that is under way.
 async fn newest<R>(
     known: &Arc<watch::Sender<CachedSurge>>,
-    (minute, now): (u64, MonoMs),
+    minute: u64,
+    now: MonoMs,
     read: impl FnOnce() -> R,
 ) -> Option<Arc<SurgeTable>>
 where
@@ -202,7 +203,7 @@ mod tests {
                     if succeeds { Ok(vec![table]) } else { Err(Refusal::from(Code::Retry)) }
                 }
             };
-            let table = newest(&self.known, (minute, began), read).await;
+            let table = newest(&self.known, minute, began, read).await;
             (table.map(|table| table.minute), self.clock.mono().since(began))
         }
 

@@ -16,10 +16,11 @@ use super::sealed::{Message as _, TripQuery, TripResult, TripsRequest, TripsResp
 use super::{RegionService, SYSTEM_AUTHOR};
 use crate::documents::drill::LastDrill;
 use crate::documents::regions::{DrillRound, RegionTable};
-use actors::deps::{RandomSource as _, Vault as _};
+use actors::deps::Vault as _;
 use futures_util::future::join_all;
 use ledger::Ledger as _;
 use proto::code::Refusal;
+use proto::random::RandomSource as _;
 use proto::record::{CityId, Driver, Key};
 use proto::rpc::{DrillCounts, GetDrill, SettleTrip};
 use proto::{DriverId, RegionId, TripId, WallMs, codec};
@@ -49,9 +50,6 @@ const REQUEST_BYTES_MAX: usize = 128 << 10;
 /// The requests to another region at the same time.
 const CONCURRENT_REQUESTS_MAX: usize = 4;
 
-/// The region that gets trips, and whether their restorations are to load its log.
-type Target = (RegionId, bool);
-
 /// What the leader of group 0 must do.
 #[derive(Debug, PartialEq, Eq)]
 enum DrillAction {
@@ -71,9 +69,10 @@ fn next_action(table: &RegionTable, drill: &LastDrill, own: RegionId, now: WallM
     let hour = |at: WallMs| at.0 / HOUR_MS;
     let is_new = drill.round().is_none_or(|last| hour(last.began_at) != hour(now));
     let has_others = table.others(own).next().is_some();
-    match has_others && is_new && now.0 % HOUR_MS < START_WINDOW_MS {
-        true => DrillAction::Start,
-        false => DrillAction::Nothing,
+    if has_others && is_new && now.0 % HOUR_MS < START_WINDOW_MS {
+        DrillAction::Start
+    } else {
+        DrillAction::Nothing
     }
 }
 
@@ -218,7 +217,7 @@ impl RegionService {
             }
             let told = by_region
                 .into_iter()
-                .map(|(region, all)| self.send_trips(&table, (region, false), all));
+                .map(|(region, all)| self.send_trips(&table, region, false, all));
             join_all(told).await;
         }
     }
@@ -256,7 +255,7 @@ impl RegionService {
         }
         let told = by_region
             .into_iter()
-            .map(|(region, all)| self.send_trips(&table, (region, round.load), all));
+            .map(|(region, all)| self.send_trips(&table, region, round.load, all));
         counts.restored = join_all(told).await.into_iter().sum();
         let took_ms = self.clock.mono().since(began);
         counts.took_ms = u32::try_from(took_ms).unwrap_or(u32::MAX);
@@ -297,12 +296,22 @@ impl RegionService {
     /// Sends trips to another region, in several requests. Gives up once all requests at a time
     /// fail, because each may wait for half a minute. Returns the number of copies from which the
     /// region could restore a trip.
-    async fn send_trips(&self, table: &RegionTable, to: Target, all: Vec<TripQuery>) -> u32 {
+    /// With `load`, the restorations also put load on that region's log.
+    async fn send_trips(
+        &self,
+        table: &RegionTable,
+        region: RegionId,
+        load: bool,
+        all: Vec<TripQuery>,
+    ) -> u32 {
         let mut restored = 0;
         let mut failed = None;
         for some in batches(all).chunks(CONCURRENT_REQUESTS_MAX) {
             let told = match failed {
-                None => join_all(some.iter().map(|batch| self.send_batch(table, to, batch))).await,
+                None => {
+                    join_all(some.iter().map(|batch| self.send_batch(table, region, load, batch)))
+                        .await
+                }
                 Some(result) => vec![Err(result); some.len()],
             };
             failed = told.iter().copied().reduce(Result::or).and_then(Result::err);
@@ -324,10 +333,11 @@ impl RegionService {
     async fn send_batch(
         &self,
         table: &RegionTable,
-        to @ (region, _): Target,
+        region: RegionId,
+        load: bool,
         trips: &[TripQuery],
     ) -> Result<u32, &'static str> {
-        let fates = match self.request(table, to, trips, Failover::Sequential).await {
+        let fates = match self.request(table, region, load, trips, Failover::Sequential).await {
             Ok(fates) => fates,
             Err(error) => {
                 tracing::warn!(%region, %error, "failover drill request to remote region failed");
@@ -397,7 +407,7 @@ impl RegionService {
         let requests = regions.iter().copied().map(|region| async move {
             let response = timeout(
                 TRIP_STATUS_TIMEOUT,
-                self.request(table, (region, false), named, Failover::Hedged),
+                self.request(table, region, false, named, Failover::Hedged),
             );
             Some((region, response.await.ok()?.ok()?.pop()?))
         });
@@ -408,7 +418,8 @@ impl RegionService {
     async fn request(
         &self,
         table: &RegionTable,
-        (region, load): Target,
+        region: RegionId,
+        load: bool,
         trips: &[TripQuery],
         failover: Failover,
     ) -> Result<Vec<TripResult>, RegionCallError> {
@@ -422,9 +433,10 @@ impl RegionService {
         let response = self.neighbours.send(place, &sealed, failover).await?;
         let response =
             TripsResponse::open(&self.seal_keys, &response).ok_or(RegionCallError::KeyMismatch)?;
-        match response.number == number && response.results.len() == trips.len() {
-            true => Ok(response.results),
-            false => Err(RegionCallError::Malformed("it responds to another request".to_owned())),
+        if response.number == number && response.results.len() == trips.len() {
+            Ok(response.results)
+        } else {
+            Err(RegionCallError::Malformed("it responds to another request".to_owned()))
         }
     }
 }

@@ -3,7 +3,6 @@
 use crate::App;
 use crate::documents::regions::public;
 use crate::http::openapi;
-use actors::deps::Context;
 use api::{Regions, RegionsFile};
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, Request, State};
@@ -18,6 +17,7 @@ use http_server::response::{Json, Reply};
 use http_server::{Principal, access};
 use proto::Scope;
 use proto::envelope::Subject;
+use proto::rpc::Context;
 use serde::Deserialize;
 use std::ops::RangeInclusive;
 use utoipa::IntoParams;

@@ -9,7 +9,7 @@ use super::sealed::TripResult;
 use crate::documents::regions::{RegionTable, wrong_region};
 use actors::deps::Fencing;
 use domain::rides::booking;
-use domain::rides::fence::{self, Action, Elsewhere, Fence, StaleRide, Verdict};
+use domain::rides::fence::{self, Action, Fence, RemoteStatus, StaleRide, Verdict};
 use domain::seeded_bugs::SeededBug;
 use futures_util::future::BoxFuture;
 use proto::code::{Code, Refusal};
@@ -125,7 +125,8 @@ impl RegionService {
             }
             Verdict::Defer | Verdict::Cancel => Err(deferred()),
             Verdict::EndOffer => {
-                let (offer, fate) = (offer.ok_or_else(deferred)?, OfferEndCause::Expired);
+                let offer = offer.ok_or_else(deferred)?;
+                let fate = OfferEndCause::Expired;
                 self.submit(Command::OfferEnd { booking: booking.id, offer, fate }).await
             }
             Verdict::Redirect(region) => Err(redirect(region)),
@@ -186,11 +187,11 @@ impl RegionService {
         let BookingState::Assigned { trip, driver, .. } = booking.state else {
             return self.stale_booking(&table, booking);
         };
-        let city = booking.need.city;
+        let city = booking.requirements.city;
         self.own_fence(&table, city).filter(|fence| fence.covers_trip(trip))?;
         Some(StaleRide::Trip(match action {
             // No answer would let a stale trip get another driver.
-            Action::Dispatch | Action::Assign => Elsewhere::NoResponse,
+            Action::Dispatch | Action::Assign => RemoteStatus::NoResponse,
             Action::Read | Action::DriverStep | Action::Change => {
                 self.locate_trip(&table, city, driver, trip).await
             }
@@ -203,7 +204,7 @@ impl RegionService {
         table: &RegionTable,
         booking: &Booking,
     ) -> Option<StaleRide> {
-        let city = booking.need.city;
+        let city = booking.requirements.city;
         let is_served = table.other_serving_region(self.region, city).is_none();
         StaleRide::of_booking(booking, self.own_fence(table, city)?, is_served)
     }
@@ -215,13 +216,13 @@ impl RegionService {
         city: CityId,
         driver: DriverId,
         trip: TripId,
-    ) -> Elsewhere {
+    ) -> RemoteStatus {
         let mut regions = table.fallback_regions(self.region, city);
         regions.retain(|other| table.outranks(*other, self.region, city));
         let results = self.results_in(&regions, driver, trip).await;
         let found = results.iter().find_map(|(other, result)| match *result {
-            TripResult::Over { ended, region } => Some(Elsewhere::Over(ended, region)),
-            TripResult::UnderWay => Some(Elsewhere::UnderWay(*other)),
+            TripResult::Over { ended, region } => Some(RemoteStatus::Over(ended, region)),
+            TripResult::UnderWay => Some(RemoteStatus::UnderWay(*other)),
             TripResult::Restored
             | TripResult::Refused(_)
             | TripResult::Unreadable
@@ -229,7 +230,7 @@ impl RegionService {
         });
         let denials = results.iter().filter(|(_, result)| *result == TripResult::Unknown).count();
         let not_found =
-            if denials == regions.len() { Elsewhere::Unknown } else { Elsewhere::NoResponse };
+            if denials == regions.len() { RemoteStatus::Unknown } else { RemoteStatus::NoResponse };
         found.unwrap_or(not_found)
     }
 
@@ -248,14 +249,15 @@ impl RegionService {
         from: RegionId,
         request: &SettleTrip,
     ) -> Result<bool, Refusal> {
-        let (table, trip) = (self.store.table(), request.ended.trip);
+        let table = self.store.table();
+        let trip = request.ended.trip;
         let may_be_stale = table.newest_fence(from).is_some_and(|fence| fence.covers_trip(trip));
         if request.ended.state != TripState::Cancelled || !may_be_stale {
             return Ok(false);
         }
         let own = self.router.send(GetTrip { trip }, self.context()).await.result?;
         let read = GetBooking { booking: own.booking };
-        let city = self.router.send(read, self.context()).await.result?.need.city;
+        let city = self.router.send(read, self.context()).await.result?.requirements.city;
         Ok(matches!(own.state, TripState::InProgress | TripState::Paused)
             && table.outranks(self.region, from, city)
             && table.fence(from, city).is_some_and(|fence| fence.covers_trip(trip)))

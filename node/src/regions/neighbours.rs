@@ -4,7 +4,6 @@ use super::sealed::{CopiesRequest, CopiesResponse, Message as _};
 use crate::phone_backup::SealKeys;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::metrics::regions::{COPIES_PATH, REGIONS_PATH, TRIPS_PATH};
-use actors::deps::RandomSource as _;
 use api::{RegionPlace, Regions};
 use axum::http::{Method, Request, Response, StatusCode, header};
 use bytes::Bytes;
@@ -13,6 +12,7 @@ use forwarding::random::SeededRandom;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use proto::RegionId;
+use proto::random::RandomSource as _;
 use reqwest::{Certificate, Client, Url};
 use serde_json::Value;
 use std::sync::{Arc, OnceLock};
@@ -157,9 +157,10 @@ impl RegionClient {
         let response = self.request(place, REGIONS_PATH, None, Failover::Hedged).await?;
         let regions: Regions = serde_json::from_slice(&response)
             .map_err(|error| RegionCallError::Malformed(error.to_string()))?;
-        match regions.this == region.get() {
-            true => Ok(regions),
-            false => Err(RegionCallError::WrongRegion(regions.this)),
+        if regions.this == region.get() {
+            Ok(regions)
+        } else {
+            Err(RegionCallError::WrongRegion(regions.this))
         }
     }
 
@@ -247,7 +248,8 @@ impl RegionClient {
 }
 
 fn read_response(response: Response<Bytes>) -> Result<Bytes, RegionCallError> {
-    let (status, body) = (response.status(), response.into_body());
+    let status = response.status();
+    let body = response.into_body();
     if status == StatusCode::BAD_REQUEST {
         let body = if body.len() <= ERROR_BODY_BYTES_MAX { &body[..] } else { &[] };
         let problem: Value = serde_json::from_slice(body).unwrap_or_default();

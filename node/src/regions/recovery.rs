@@ -10,13 +10,13 @@ use super::transfers::{bookings, home_of};
 use crate::documents::TENANTS;
 use crate::documents::regions::RegionTable;
 use crate::phone_backup::SealKeys;
-use actors::deps::RandomSource as _;
 use api::{RegionPlace, Regions};
 use domain::policy::tenants::Tenants;
 use domain::rides::booking::{schedule, transfer};
 use domain::rides::fence::Fence;
 use forwarding::random::SeededRandom;
 use ledger::replicated::backup::Image;
+use proto::random::RandomSource as _;
 use proto::record::{Booking, BookingState, CityId, Key, Phone, Rider};
 use proto::units::Clock;
 use proto::{RegionId, Tenancy, WallMs, codec};
@@ -152,7 +152,7 @@ impl Recovery {
         let is_scheduled = booking.state == BookingState::Scheduled;
         let waits = is_scheduled || booking.state.is_searching();
         let pickup_at = booking.pickup_at()?;
-        if !waits || booking.need.city != self.city || pickup_at > *self.pickups.end() {
+        if !waits || booking.requirements.city != self.city || pickup_at > *self.pickups.end() {
             return None;
         }
         Some(if !is_scheduled || schedule::due(booking).is_none_or(|at| at < self.fence.0) {
@@ -184,9 +184,12 @@ impl Recovery {
         let transport = Arc::new(HttpTransport::new(authorities.to_vec()));
         let client = RegionClient::new(transport, Arc::clone(&rng), Arc::default());
         let place = RegionPlace { nodes: vec![node.to_owned()], ..RegionPlace::default() };
-        let (from, to) = (self.from, self.to);
+        let from = self.from;
+        let to = self.to;
         let send = async |bookings| {
-            let (number, at, copies) = (rng.random(), clock.wall(), Copies::Bookings(bookings));
+            let number = rng.random();
+            let at = clock.wall();
+            let copies = Copies::Bookings(bookings);
             let request = CopiesRequest { number, at, from, to, copies };
             let response = client.exchange(&place, &keys, &request).await;
             response.map_err(|error| RecoveryError::Send(error.to_string()))
@@ -262,7 +265,7 @@ mod tests {
             Recovery::new(&view(json!({ "1": 100 })), 1, None, WallMs(0)..=WallMs(500)).unwrap();
         let later = |due_at, pickup_at| {
             let mut booking = samples::booking(BookingState::Scheduled);
-            booking.need.city = CityId(1);
+            booking.requirements.city = CityId(1);
             booking.schedule =
                 Some(Schedule { pickup_at: WallMs(pickup_at), due_at: Some(WallMs(due_at)) });
             booking

@@ -3,7 +3,6 @@
 use super::RideId;
 use crate::App;
 use crate::documents::regions::wrong_region;
-use actors::deps::Context;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
@@ -13,14 +12,15 @@ use http_server::problem::Problem;
 use proto::code::{Code, Refusal};
 use proto::record::Reason;
 use proto::record::{Booking, CityId, Trip};
-use proto::rpc::{GetBooking, GetDriver};
+use proto::rpc::{Context, GetBooking, GetDriver};
 use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
 
 /// Serves a request, and names another region in three cases: that region made the request's
 /// booking, trip or payment, which is unknown here; the booking has moved there; or the request
 /// reads a stale copy of a trip that goes on there.
 pub(crate) async fn serve(State(app): State<App>, request: Request, next: Next) -> Response {
-    let (documents, router) = (&app.documents, &app.router);
+    let documents = &app.documents;
+    let router = &app.router;
     let table = documents.current().regions();
     if !table.is_set() {
         return next.run(request).await;

@@ -4,7 +4,7 @@
 use super::RegionService;
 use super::sealed::{Message as _, TripQuery, TripResult, TripsRequest, TripsResponse};
 use crate::telemetry::metrics::regions::TRIPS_PATH;
-use actors::deps::{Context, Vault as _};
+use actors::deps::Vault as _;
 use domain::machine::Machine;
 use domain::rides::trip::ended;
 use futures_util::future::join_all;
@@ -12,7 +12,7 @@ use proto::code::{Code, Refusal};
 use proto::record::Trip;
 use proto::record::command::Command;
 use proto::record::phone_backup::Backup;
-use proto::rpc::GetTrip;
+use proto::rpc::{Context, GetTrip};
 use proto::{MonoMs, codec};
 use std::time::Duration;
 use tokio::time::sleep;

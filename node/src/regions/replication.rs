@@ -9,7 +9,7 @@ use super::neighbours::RegionCallError;
 use super::sealed::{
     Copies, CopiesRequest, CopiesResponse, ExportedPerson, PEOPLE_PER_REQUEST_MAX,
 };
-use actors::deps::{RandomSource as _, Vault as _};
+use actors::deps::Vault as _;
 use domain::machine::{Machine, system};
 use domain::people::erasure::TOMBSTONE_TTL_MS;
 use futures_util::future::{join, join_all, pending};
@@ -17,6 +17,7 @@ use futures_util::{StreamExt as _, stream};
 use ledger::{Ledger as _, LiveRecords, Refused};
 use proto::code::Refusal;
 use proto::codec::{self, CodecError};
+use proto::random::RandomSource as _;
 use proto::record::Key;
 use proto::record::command::Command;
 use proto::record::logins::Person;
@@ -102,12 +103,13 @@ fn cursor_for(
     filter: u64,
     now: WallMs,
 ) -> Result<CopyCursor, ReplicationError> {
-    match known.cluster == cluster {
-        true if now.since(known.all_at) > TOMBSTONE_TTL_MS => {
-            Err(ReplicationError::DisconnectedTooLong)
-        }
-        true if known.filter == filter => Ok(known),
-        true | false => Ok(CopyCursor { cluster, filter, position: 0, all_at: now }),
+    let is_same_cluster = known.cluster == cluster;
+    if is_same_cluster && now.since(known.all_at) > TOMBSTONE_TTL_MS {
+        Err(ReplicationError::DisconnectedTooLong)
+    } else if is_same_cluster && known.filter == filter {
+        Ok(known)
+    } else {
+        Ok(CopyCursor { cluster, filter, position: 0, all_at: now })
     }
 }
 
@@ -177,12 +179,14 @@ impl RegionService {
     }
 
     pub(super) fn copies_request(&self, to: RegionId, copies: Copies) -> CopiesRequest {
-        let (number, at) = (self.rng.random(), self.clock.wall());
+        let number = self.rng.random();
+        let at = self.clock.wall();
         CopiesRequest { number, at, from: self.region, to, copies }
     }
 
     async fn fetch_documents(&self, from: RegionId) {
-        let (mut complete_at, mut last) = (self.clock.wall(), None);
+        let mut complete_at = self.clock.wall();
+        let mut last = None;
         loop {
             let began = self.clock.wall();
             let fault =
@@ -209,7 +213,8 @@ impl RegionService {
     }
 
     async fn send_people(&self, to: RegionId) {
-        let (mut known, mut last) = (BTreeMap::<GroupId, Progress>::new(), None);
+        let mut known = BTreeMap::<GroupId, Progress>::new();
+        let mut last = None;
         loop {
             // An empty request finds out which cluster the region is now.
             let greeted = self.exchange(to, Copies::People(Vec::new())).await;
@@ -249,7 +254,9 @@ impl RegionService {
             Some(cluster) => self.send_feed(to, cluster, &live, progress).await,
             None => Ok(()),
         };
-        let (cursor, stored, now) = (progress.cursor, progress.stored, self.clock.wall());
+        let cursor = progress.cursor;
+        let stored = progress.stored;
+        let now = self.clock.wall();
         let oldest = match sent {
             Err(ReplicationError::DisconnectedTooLong) => Some(cursor.all_at),
             Ok(()) | Err(_) => {
@@ -305,7 +312,9 @@ impl RegionService {
         live: &LiveRecords,
         after: u64,
     ) -> Result<Option<u64>, ReplicationError> {
-        let (mut people, mut bytes, mut last) = (Vec::new(), 0, None);
+        let mut people = Vec::new();
+        let mut bytes = 0;
+        let mut last = None;
         for (position, person) in changed_people(live, after).take(PEOPLE_PER_REQUEST_MAX) {
             let copy = Machine::read_copy(person, |key| live.get(key).map(<[u8]>::to_vec))?;
             let sent = copy.and_then(|copy| self.export_person(copy, to));

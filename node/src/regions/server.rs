@@ -7,14 +7,14 @@ use super::RegionService;
 use super::phones::SentCopies;
 use super::sealed::TripResult;
 use crate::documents::regions::wrong_region;
-use actors::deps::{Context, Vault as _};
+use actors::deps::Vault as _;
 use forwarding::router::Service;
 use futures_util::future::BoxFuture;
 use proto::TripId;
 use proto::code::{Code, Refusal};
 use proto::record::phone_backup::{Backup, BackupKey, BackupOrders, KEYS_MAX};
 use proto::record::{CityId, Driver};
-use proto::rpc::{BackUp, ExchangeCopies, GetDriver, GetTrip, RegionRequest, Rpc};
+use proto::rpc::{BackUp, Context, ExchangeCopies, GetDriver, GetTrip, RegionRequest, Rpc};
 use std::sync::Arc;
 
 /// Serves the requests that depend on other regions.

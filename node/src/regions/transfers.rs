@@ -113,10 +113,12 @@ impl RegionService {
     pub(crate) async fn transfer_bookings(self: Arc<Self>) {
         let mut delays: BTreeMap<RegionId, Delay> = BTreeMap::new();
         let mut scanned_at = self.clock.mono();
-        let (mut last_move, mut learned_at) = (WallMs(0), None);
+        let mut last_move = WallMs(0);
+        let mut learned_at = None;
         loop {
             sleep(SCAN_INTERVAL).await;
-            let (table, now) = (self.store.table(), self.clock.mono());
+            let table = self.store.table();
+            let now = self.clock.mono();
             if last_move != table.last_move() {
                 (last_move, learned_at) = (table.last_move(), Some(now));
             }
@@ -163,7 +165,7 @@ impl RegionService {
                     stale_searches.push(booking.id);
                     continue;
                 }
-                let serving = table.other_serving_region(self.region, booking.need.city);
+                let serving = table.other_serving_region(self.region, booking.requirements.city);
                 let serving = serving.filter(|_| transfer::can_leave(&booking));
                 let Some(to) = transfer::leaving_to(&booking).or(serving) else { continue };
                 let backlog = backlogs.entry(to).or_default();
@@ -188,7 +190,8 @@ impl RegionService {
     ) -> Result<(), ReplicationError> {
         // A booking that is leaving cannot be cancelled. So none begins to leave for a region that is down.
         self.exchange(to, Copies::Bookings(Vec::new())).await?;
-        let (mut refused, mut not_begun) = (0, None);
+        let mut refused = 0;
+        let mut not_begun = None;
         for some in backlog.bookings.chunks(BOOKINGS_PER_REQUEST_MAX) {
             let begun = join_all(some.iter().map(|it| self.begin_transfer(table, to, it))).await;
             let mut leaving = Vec::new();
@@ -226,7 +229,7 @@ impl RegionService {
         if transfer::leaving_to(booking).is_some() {
             return Ok(Some(booking.clone()));
         }
-        let epoch = table.epoch(booking.need.city);
+        let epoch = table.epoch(booking.requirements.city);
         let command = Command::BeginTransfer { booking: booking.id, to, epoch };
         let begun = self.router.submit::<Booking>(command, None, self.context()).await.result?;
         Ok(Some(begun).filter(|booking| transfer::leaving_to(booking) == Some(to)))
@@ -243,7 +246,7 @@ impl RegionService {
     async fn give_up(&self, to: RegionId, bookings: &[Booking]) {
         let table = self.store.table();
         for booking in bookings.iter().filter(|it| transfer::leaving_to(it).is_some()) {
-            if table.other_serving_region(self.region, booking.need.city) != Some(to) {
+            if table.other_serving_region(self.region, booking.requirements.city) != Some(to) {
                 tracing::warn!(
                     region = %to, booking = %booking.id,
                     "gave up the transfer of a booking; the other region may have it too"

@@ -50,7 +50,8 @@ pub(crate) async fn statement(
     QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
     let dates = DateRange::parse(wanted.from.as_deref(), wanted.to.as_deref())?;
-    let (cursor, max) = (page.cursor()?.map(WallMs), page.limit()?);
+    let cursor = page.cursor()?.map(WallMs);
+    let max = page.limit()?;
     let city = app.router.send(GetDriver { driver }, call.context()).await.value()?.city;
     let book = app.documents.current().policy.load_full();
     let zone = book.cities().time_zone(city);

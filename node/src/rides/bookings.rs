@@ -1,4 +1,4 @@
-//! Bookings: create, replace, read, cancel. [`super::desk`] changes them.
+//! Bookings: create, replace, read, cancel. Edits to a booking are in [`super::desk`].
 
 use crate::App;
 use crate::http::app_version::AppVersion;
@@ -10,7 +10,6 @@ use crate::people::{eligibility, parties};
 use crate::pricing::quotes;
 use crate::rides::views::{self, BookingOrOffer};
 use crate::rides::{fares, promises, validate};
-use actors::deps::Context;
 use api::{Booking, BookingCancellation, NewBooking, NewOffer};
 use axum::extract::{FromRequestParts, State};
 use axum::http::StatusCode;
@@ -25,13 +24,13 @@ use http_server::reader::DataKind;
 use http_server::response::Reply;
 use proto::code::Refusal;
 use proto::record::command::Idempotency;
-use proto::record::rides::booking::{BookingDraft, Promise};
+use proto::record::rides::booking::{BookingDraft, PreassignedDriver};
 use proto::record::{self, Key};
-use proto::rpc::{CancelBooking, CreateBooking, GetBooking, GetDriver, OfferTo};
+use proto::rpc::{CancelBooking, Context, CreateBooking, GetBooking, GetDriver, OfferTo};
 use proto::{BookingId, Code, RiderId};
 use std::slice;
 
-/// A booking request that load shedding lets in. A refusal comes before the body is parsed.
+/// A booking request that has passed load shedding, which runs before the body is parsed.
 pub(crate) struct AdmittedRequest(RequestContext);
 
 impl FromRequestParts<App> for AdmittedRequest {
@@ -45,7 +44,7 @@ impl AdmittedRequest {
     pub(crate) fn new(app: &App, call: RequestContext) -> Result<Self, Problem> {
         app.disk_reserve.check()?;
         if let Some(rider) = call.only_rider() {
-            app.router.admit_booking(rider, call.stored_key())?;
+            app.booking_admission.admit(rider, call.stored_key())?;
         }
         Ok(Self(call))
     }
@@ -54,15 +53,13 @@ impl AdmittedRequest {
 access!(create: RIDER | GATEWAY | DISPATCHER, Filtered, metered);
 /// Books a ride and starts the search for a driver.
 ///
-/// Without a valid quote, the response is `PRICE_CHANGED` while prices have surge, or if they have
-/// changed since the quote. It has a new `quote`. Show its price, and book with it under a new
+/// Without a valid quote, the response is `PRICE_CHANGED` during surge pricing, or if prices have changed since the quote. That error includes a new `quote`. Show its price, and book with it under a new
 /// `Idempotency-Key`.
 ///
-/// A booking with `pickup_at` is `SCHEDULED` until its search begins, ten minutes before by default. It has
-/// the tariff of that hour and no surge. A rider can have ten of them and fifty deliveries beside their current
+/// A booking with `pickup_at` is `SCHEDULED` until its search begins, by default ten minutes before the pickup. It has the tariff of the pickup's hour and no surge. A rider can have ten scheduled rides and fifty deliveries beside their current
 /// ride. Only a booking `by_staff` can add a second ride under way, or up to fifty rides for later.
 ///
-/// For a caller without a number, staff send `by_staff` and no `X-User-ID`. The ride is then paid in the car.
+/// For a caller without a phone number, staff send `by_staff` and no `X-User-ID`. The ride is then paid in the car.
 #[utoipa::path(
     post,
     path = "/v1/bookings",
@@ -79,10 +76,10 @@ pub(crate) async fn create(
 ) -> Reply {
     let is_anonymous = sent.value.by_staff && call.only_rider().is_none();
     let rider = if is_anonymous { street_rider(&app, &call, &sent.value)? } else { call.rider()? };
-    book(app, call, version, (rider, None), sent).await
+    book(app, call, version, rider, None, sent).await
 }
 
-/// Returns the street rider of a new booking's city.
+/// Returns the city's built-in rider, who stands in for anonymous passengers.
 fn street_rider(app: &App, call: &RequestContext, new: &NewBooking) -> Result<RiderId, Problem> {
     app.documents.ready()?;
     let scope = parties::registration_scope(app, call)?;
@@ -97,10 +94,9 @@ fn street_rider(app: &App, call: &RequestContext, new: &NewBooking) -> Result<Ri
 }
 
 access!(replace: DISPATCHER, Booking, metered);
-/// Gives a booking another time, other places or another class.
+/// Replaces a booking, to change its time, places or vehicle class.
 ///
-/// For staff, who do not send `X-User-ID`. One step cancels the booking without a fee, and books the body `by_staff`
-/// for the same rider. If that is refused, the old booking stays as it was. Otherwise it has `replaced_by`, and a second
+/// For staff, who do not send `X-User-ID`. One atomic step cancels the booking without a fee, and creates a `by_staff` booking from the request body for the same rider. If the new booking is refused, the old booking stays as it was. Otherwise it has `replaced_by`, and a second
 /// replacement gets `BOOKING_ENDED`. Tracking links and the rider's tip carry over, and the rider gets one SMS.
 ///
 /// A driver who is on the way becomes free. To keep them, or with the passenger aboard, use `PUT /v1/trips/{id}/stops`.
@@ -122,15 +118,16 @@ pub(crate) async fn replace(
 ) -> Reply {
     let rider = app.router.send(GetBooking { booking }, call.context()).await.value()?.rider;
     sent.value.by_staff = true;
-    book(app, call, version, (rider, Some(booking)), sent).await
+    book(app, call, version, rider, Some(booking), sent).await
 }
 
-/// Makes a booking for a rider, which may replace another one of theirs.
+/// Creates a booking for a rider. `replaces` is an earlier booking to cancel in the same step.
 async fn book(
     app: App,
     call: RequestContext,
     version: AppVersion,
-    (rider, replaces): (RiderId, Option<BookingId>),
+    rider: RiderId,
+    replaces: Option<BookingId>,
     mut sent: JsonBody<NewBooking>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
@@ -151,68 +148,75 @@ async fn book(
         .map_err(Refusal::clone)
         .and_then(|(plan, facts)| terms::decide(plan, facts));
 
-    let served = send(&app, &call, (rider, replaces), draft, idempotency).await;
+    let served = send(&app, &call, rider, replaces, draft, idempotency).await;
     let view = |reader, booking| Ok(views::with_time_zone(&app, views::booking(reader, booking)?));
     match (call.respond(StatusCode::CREATED, served, view), planned) {
-        (Err(problem), Ok((plan, facts))) => explain(&app, &call, problem, &plan, &facts).await,
+        (Err(problem), Ok((plan, facts))) => {
+            add_refusal_details(&app, &call, problem, &plan, &facts).await
+        }
         (reply, _) => reply,
     }
 }
 
-/// Looks up what [`terms::decide`] needs. `held` is the quote that came with the request.
+/// Looks up the inputs of [`terms::decide`]: the estimated drive, the surge, and any preassigned driver. `held` is the quote that came with the request.
 pub(crate) async fn look_up(
     app: &App,
     plan: &Plan,
     held: Option<SealedQuote>,
 ) -> Result<Facts, Refusal> {
     let Plan { request, ride, option, .. } = plan;
-    let promise = match request.driver.clone() {
+    let preassigned = match request.driver.clone() {
         Some(NamedDriver::CallSign(call_sign)) => {
-            let found = promises::find_driver(app, ride.scope, &call_sign, &option.need);
-            Some(Promise { driver: Box::pin(found).await?, call_sign: Some(call_sign) })
+            let found = promises::find_driver(app, ride.scope, &call_sign, &option.requirements);
+            Some(PreassignedDriver { driver: Box::pin(found).await?, call_sign: Some(call_sign) })
         }
-        Some(NamedDriver::Hailed { id, .. }) => Some(Promise { driver: id, call_sign: None }),
+        Some(NamedDriver::Hailed { id, .. }) => {
+            Some(PreassignedDriver { driver: id, call_sign: None })
+        }
         None => None,
     };
     let estimate = |_| quotes::estimate_drive(app, &ride.book, ride.city(), &ride.journey);
     let drive = ride.journey.destination.map(estimate);
     let surge_bp = quotes::surge_bp(app, ride, option).await;
-    let held = match app.seeded_bugs.has(SeededBug::QuoteIgnored) {
-        true => Some(SealedQuote::new(None, ride, option, &option.quote(drive, surge_bp))),
-        false => held,
+    let held = if app.seeded_bugs.has(SeededBug::QuoteIgnored) {
+        Some(SealedQuote::new(None, ride, option, &option.quote(drive, surge_bp)))
+    } else {
+        held
     };
-    Ok(Facts { drive, surge_bp, held, promise })
+    Ok(Facts { drive, surge_bp, held, preassigned })
 }
 
-/// Sends a booking to its rider's partition. A refusal of this node goes there too, because only the partition knows
-/// whether an earlier attempt with the same key has made the booking.
+/// Sends a booking to its rider's partition. If this node has rejected the draft, it sends the error code instead, because only the partition knows whether an earlier attempt with the same idempotency key has succeeded.
 pub(crate) async fn send(
     app: &App,
     call: &RequestContext,
-    (rider, replaces): (RiderId, Option<BookingId>),
+    rider: RiderId,
+    replaces: Option<BookingId>,
     draft: Result<BookingDraft, Refusal>,
     idempotency: Option<Idempotency>,
 ) -> Served<record::Booking> {
-    let own = draft.as_ref().err().cloned();
-    // A redirect goes as `RETRY`, which is not stored, because the city can come back to this region.
-    let is_redirect = own.as_ref().is_some_and(|own| own.code == Code::WrongRegion);
-    let draft = draft.map(Box::new).map_err(|own| if is_redirect { Code::Retry } else { own.code });
+    let local_refusal = draft.as_ref().err().cloned();
+    // `WRONG_REGION` must not be stored under the idempotency key, because the city can move back to this region. Send `RETRY`, which is never stored.
+    let is_redirect =
+        local_refusal.as_ref().is_some_and(|local_refusal| local_refusal.code == Code::WrongRegion);
+    let draft = draft
+        .map(Box::new)
+        .map_err(|local_refusal| if is_redirect { Code::Retry } else { local_refusal.code });
     let context = replaces.map_or(call.context(), |_| call.context().within_ms(CANCEL_TIMEOUT_MS));
     let request = CreateBooking { rider, draft, idempotency, replaces };
-    let mut served = app.router.book(request, context).await;
-    // The log stores only the code, so the details come from this node's refusal. Clients must learn of the other
-    // region even if the partition is down, or lacks the rider.
-    if let (Err(refusal), Some(own)) = (&mut served.result, own)
-        && (refusal.code == own.code
+    let mut served = app.booking_admission.book(request, context).await;
+    // If this node refused the draft, the partition only echoes the code, so put the details back. `WRONG_REGION` also overrides other refusals, so that the client is redirected even if the partition is down or does not know the rider.
+    if let (Err(refusal), Some(local_refusal)) = (&mut served.result, local_refusal)
+        && (refusal.code == local_refusal.code
             || is_redirect && matches!(refusal.code, Code::Retry | Code::RiderNotFound))
     {
-        *refusal = own;
+        *refusal = local_refusal;
     }
     served
 }
 
-/// Adds to the refusal of a booking what the client needs for its next attempt.
-async fn explain(
+/// Adds details to a refusal that help with the next attempt, such as a new quote or the amount that a wallet lacks.
+async fn add_refusal_details(
     app: &App,
     call: &RequestContext,
     problem: Problem,
@@ -230,8 +234,16 @@ async fn explain(
         let detail = "payment_method: this rider has no account";
         return Err(Refusal::new(Code::Forbidden, detail).into());
     }
-    let reserve = (request.rider, terms.quote.tariff.currency, terms.payment.reserve_minor);
-    wallets::with_shortfall(app, call, reserve, Err(problem)).await
+    let currency = terms.quote.tariff.currency;
+    wallets::with_shortfall(
+        app,
+        call,
+        request.rider,
+        currency,
+        terms.payment.reserve_minor,
+        Err(problem),
+    )
+    .await
 }
 
 access!(booking: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Booking);
@@ -254,14 +266,16 @@ pub(crate) async fn booking(
     Id(booking): Id<BookingId>,
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
-    let read = (Key::Booking(booking), GetBooking { booking });
-    let may = |booking: &record::Booking| {
+    let key = Key::Booking(booking);
+    let request = GetBooking { booking };
+    let check_access = |booking: &record::Booking| {
         let offered_to = views::open_offer(call.reader(), booking).map(|offer| offer.driver);
         call.reader()
             .relation(DataKind::Dispatch, booking.rider, offered_to.or(views::driver_of(booking)))
             .map(drop)
     };
-    let (mut served, old) = stale::find(&app, &call, freshness, read, may).await;
+    let (mut served, is_stale) =
+        stale::find(&app, &call, freshness, key, request, check_access).await;
     if served.result.as_ref().is_ok_and(|booking| booking.state.is_over()) {
         eligibility::check_not_banned(&app, &call).await?;
     }
@@ -270,13 +284,13 @@ pub(crate) async fn booking(
     }
     let mut offer = served.result.as_ref().ok().and_then(|it| views::open_offer(call.reader(), it));
     if let Some(offer) = &mut offer {
-        // Only the driver's leader has the time left.
+        // Only the leader of the driver's partition knows how long the offer remains open.
         let request = GetDriver { driver: offer.driver };
         let driver = app.router.send(request, call.context()).await.result.ok();
         let held = driver.as_ref().and_then(|driver| driver.job(offer.id));
         offer.ttl_ms = held.map_or(offer.ttl_ms, |held| held.offer.ttl_ms);
     }
-    stale::with_stale_header(&call, served, old, |reader, booking| {
+    stale::with_stale_header(&call, served, is_stale, |reader, booking| {
         let Some(offer) = offer else {
             let booking = views::with_time_zone(&app, views::booking(reader, booking)?);
             return Ok(BookingOrOffer::Booking(Box::new(booking)));
@@ -296,7 +310,7 @@ access!(cancel: RIDER | GATEWAY | DISPATCHER | SUPPORT, Booking);
 ///
 /// Without a driver, this is free of charge. After the reply, no driver is shown an offer for it.
 /// With a driver, it cancels the trip, as `POST /v1/trips/{id}/cancel` does. That may cost a fee:
-/// `GET /v1/policies/cancellation-fee?trip_id=` tells it before.
+/// `GET /v1/policies/cancellation-fee?trip_id=` returns the fee in advance.
 ///
 /// Staff use their own token and do not send `X-User-ID`. Then the rider gets no strike.
 #[utoipa::path(
@@ -323,7 +337,7 @@ pub(crate) async fn cancel(
     call.respond(StatusCode::OK, served, views::booking)
 }
 
-/// Timeout of an operator's offer, in milliseconds. It covers the claim, two commits, and the
+/// Timeout of an operator's offer, in milliseconds. It covers reserving the driver, two commits, and the
 /// messages between them.
 const OFFER_TIMEOUT_MS: u32 = 2_600;
 
@@ -353,7 +367,7 @@ pub(crate) async fn offer(
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
     let request = OfferTo { booking, driver: sent.value.driver_id, idempotency };
-    // Not even the platform offers one tenant's booking to another's driver.
+    // The driver must belong to the booking's tenant, even if the caller has access to all tenants.
     let scope = app.tenancy.scope_of(booking.slot());
     let context = Context { scope, ..call.context() }.within_ms(OFFER_TIMEOUT_MS);
     call.respond(StatusCode::CREATED, app.router.send(request, context).await, views::booking)

@@ -5,7 +5,7 @@
 
 use domain::geo::{BLUR_MAX_M, blur_position, distance_m};
 use http_server::reader::{DataKind, Reader};
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Trip, TripState};
 use proto::rpc::LastPosition;
 use proto::{Point, RiderId};
@@ -46,7 +46,7 @@ pub(crate) struct Approach {
 
 /// Returns true if the stops of other trips can come before those of this one.
 pub(crate) fn may_serve_others(trip: &Trip) -> bool {
-    trip.spec.company != Company::Alone || trip.after.is_some()
+    trip.spec.sharing != SharingMode::Private || trip.after.is_some()
 }
 
 impl Car {

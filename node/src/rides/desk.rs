@@ -21,7 +21,7 @@ use http_server::reader::DataKind;
 use http_server::response::{Json, Reply};
 use proto::record;
 use proto::record::command::Command;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::rpc::{GetBooking, GetTrip, SearchAgain};
 use proto::{BookingId, Code, TripId};
 
@@ -52,11 +52,17 @@ pub(crate) async fn change(
     let idempotency = call.idempotency(&sent);
     let changes = Box::new(validate::changes(sent.value, call.staff())?);
     let command = Command::ChangeBooking { booking, rider, changes };
-    let served = app.router.submit::<record::Booking>(command, idempotency, call.context()).await;
-    if served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BadRequest) {
-        // The log stores only the code. The same check of the same quote says which limit it was.
-        let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
-        desk::reprice_quote(booking.quote, agreed_minor, tip_minor)?;
+    let mut served =
+        app.router.submit::<record::Booking>(command, idempotency, call.context()).await;
+    // The log stores only the code, which is `BAD_REQUEST` below feature level 2. Repeat the check
+    // to tell the caller the allowed range.
+    if let Err(refusal) = &mut served.result
+        && matches!(refusal.code, Code::InvalidAgreedPrice | Code::InvalidTip | Code::BadRequest)
+        && let Ok(current) = app.router.send(GetBooking { booking }, call.context()).await.result
+        && let Err(with_range) = desk::reprice_quote(current.quote, agreed_minor, tip_minor)
+        && [with_range.code, Code::BadRequest].contains(&refusal.code)
+    {
+        refusal.detail = with_range.detail;
     }
     call.respond(StatusCode::OK, served, |reader, it| {
         Ok(views::with_time_zone(&app, views::booking(reader, it)?))
@@ -117,7 +123,7 @@ async fn allowed_extras(
     call: &RequestContext,
     trip: &record::Trip,
 ) -> Result<Vec<AllowedExtra>, Problem> {
-    if trip.spec.company != Company::Alone {
+    if trip.spec.sharing != SharingMode::Private {
         return Ok(Vec::new());
     }
     app.documents.ready()?;
@@ -144,16 +150,17 @@ pub(super) async fn check_amounts(
     let point = validate::optional_point("dropoff", end.dropoff)?;
     let limit = Limit::of_meter(&trip, End { at: app.clock.wall(), point, is_late: false });
     if fare::has_taximeter(&trip.quote) && !limit.allows(end.meter_minor) {
-        return Err(limit.refusal("meter_minor").into());
+        return Err(limit.refusal(Code::InvalidMeterReading, "meter_minor").into());
     }
     if end.extras.is_empty() {
         return Ok(());
     }
     let mut left = allowed_extras(app, call, &trip).await?;
     let names: Vec<&str> = left.iter().map(|extra| extra.name.as_str()).collect();
-    let unknown = match names.is_empty() {
-        true => "this trip has none".to_owned(),
-        false => format!("may name each of these once: {}", names.join(", ")),
+    let unknown = if names.is_empty() {
+        "this trip has none".to_owned()
+    } else {
+        format!("may name each of these once: {}", names.join(", "))
     };
     for extra in &end.extras {
         let place = left.iter().position(|allowed| allowed.name == extra.name);
@@ -161,7 +168,9 @@ pub(super) async fn check_amounts(
             left.swap_remove(place.ok_or_else(|| Problem::bad_request("extras", &unknown))?);
         let limit = Limit::new(trip.quote.tariff.currency, allowed.max_minor.into());
         if !limit.allows(Some(extra.amount_minor)) {
-            return Err(limit.refusal(&format!("extras: {}", allowed.name)).into());
+            return Err(limit
+                .refusal(Code::BadRequest, &format!("extras: {}", allowed.name))
+                .into());
         }
     }
     Ok(())

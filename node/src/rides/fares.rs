@@ -2,12 +2,11 @@
 
 use crate::App;
 use crate::http::stale;
-use actors::deps::Context;
 use api::Offer;
 use proto::TripId;
 use proto::record::pricing::fare::{Estimate, Quote};
 use proto::record::{Booking, Key, Place};
-use proto::rpc::{GetBills, GetBooking};
+use proto::rpc::{Context, GetBills, GetBooking};
 use std::collections::BTreeMap;
 
 /// How long an offer waits for another node, in milliseconds: half of the time that a push to a

@@ -9,7 +9,6 @@ use crate::http::openapi;
 use crate::rides::car::{Approach, Car, OtherStops, may_serve_others};
 use crate::rides::fares::OFFER_DETAILS_TIMEOUT_MS;
 use crate::rides::views;
-use actors::deps::Context;
 use api::{Itinerary, ItineraryStop, StopAction};
 use axum::extract::State;
 use axum::response::IntoResponse;
@@ -26,7 +25,7 @@ use proto::record::positions::cell::CarPosition;
 use proto::record::rides::itinerary::{Action, Stage, Stop};
 use proto::record::rides::trip::StopState;
 use proto::record::{BookingState, Driver, Job, Place, Trip};
-use proto::rpc::{GetBooking, GetDriver, GetTrip, LastPosition};
+use proto::rpc::{Context, GetBooking, GetDriver, GetTrip, LastPosition};
 use proto::{Code, DriverId, OfferId, Point, TripId};
 
 /// A driver with their trips.
@@ -71,7 +70,7 @@ impl DriverTrips {
     fn way_to(&self, app: &App, trip: TripId) -> Option<(OtherStops, Option<u32>)> {
         let mut stops = self.itinerary_with_offer(app, None).stops.into_iter().zip(0..);
         let (stop, before) = stops.find(|(stop, _)| stop.trip_id == Some(trip))?;
-        let aboard = self.trips.iter().filter(|it| it.progress().stage != Stage::Fetching);
+        let aboard = self.trips.iter().filter(|it| it.progress().stage != Stage::ToPickup);
         let visited = aboard.map(|it| it.pickup.point).collect();
         Some((OtherStops { before, visited }, stop.eta_sec))
     }
@@ -185,10 +184,8 @@ pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::O
     let read =
         DriverTrips::read(app, context.within_ms(OFFER_DETAILS_TIMEOUT_MS), offer.driver_id).await;
     let Some(trips) = read.ok().filter(|it| !it.trips.is_empty()) else { return };
-    let (with, without) = (
-        trips.itinerary_with_offer(app, Some(offer.offer_id)),
-        trips.itinerary_with_offer(app, None),
-    );
+    let with = trips.itinerary_with_offer(app, Some(offer.offer_id));
+    let without = trips.itinerary_with_offer(app, None);
     let ends = |itinerary: &Itinerary| itinerary.stops.last().map_or(Some(0), |last| last.eta_sec);
     offer.adds_sec =
         ends(&with).zip(ends(&without)).map(|(with, without)| with.saturating_sub(without));
@@ -235,10 +232,7 @@ pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approa
 }
 
 /// Returns the stops of a driver's other trips. `None` if they can't be read in time.
-pub(crate) async fn other_stops(
-    app: &App,
-    (driver, trip): (DriverId, TripId),
-) -> Option<OtherStops> {
+pub(crate) async fn other_stops(app: &App, driver: DriverId, trip: TripId) -> Option<OtherStops> {
     let context = app.router.internal_context(OFFER_DETAILS_TIMEOUT_MS);
     let trips = Box::pin(DriverTrips::read(app, context, driver)).await.ok()?;
     Some(trips.way_to(app, trip)?.0)

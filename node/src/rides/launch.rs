@@ -12,7 +12,6 @@ use crate::pricing::quotes::{CarsQuery, PricedOption, cars_near, price_options, 
 use crate::regions::RideId;
 use crate::rides::views;
 use crate::{App, people};
-use actors::deps::Context;
 use api::{City, Launch, LaunchFlags, RideType, TripToRate};
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
@@ -36,10 +35,10 @@ use proto::record::VehicleType;
 use proto::record::people::party::Party;
 use proto::record::people::party::is_banned;
 use proto::record::pricing::fare::ONE_BP;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::rider::LastTrip;
 use proto::record::{CityId, Place, Rider};
-use proto::rpc::{GetBooking, GetRider, RiderBookings};
+use proto::rpc::{Context, GetBooking, GetRider, RiderBookings};
 use proto::{Point, RiderId};
 use serde::Deserialize;
 use std::time::Duration;
@@ -258,7 +257,7 @@ async fn ride_types(
     let request = RideRequest {
         scope: book.cities().scope(city),
         tier,
-        need: Need::seat(VehicleType::SEDAN),
+        requirements: Requirements::seat(VehicleType::SEDAN),
         pickup: here,
         stops: Vec::new(),
         destination: None,
@@ -278,7 +277,7 @@ async fn ride_types(
 
 fn ride_type(PricedOption { option, quote, outlook }: &PricedOption) -> RideType {
     RideType {
-        vehicle_type: option.need.kind,
+        vehicle_type: option.requirements.kind,
         seats: option.seats,
         from_minor: quote.total_minor,
         surge: f64::from(quote.surge_bp) / f64::from(ONE_BP),

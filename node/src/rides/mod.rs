@@ -4,6 +4,7 @@
 //! that for a WebSocket or as server-sent events. `sessions` knows which drivers are connected to this node, so that
 //! their offers can be pushed here.
 
+pub(crate) mod admission;
 pub(crate) mod bookings;
 pub(crate) mod car;
 pub(crate) mod desk;

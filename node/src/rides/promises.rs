@@ -6,20 +6,19 @@ use crate::http::openapi;
 use crate::people::eligibility;
 use crate::pricing::quotes;
 use crate::rides::views::{destination, place};
-use actors::deps::Context;
+use crate::scan::unread;
 use api::{PromisedBooking, PromisedBookings};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::rides::booking::promise::why_unfit;
-use forwarding::router::scan::unread;
 use http_server::access;
 use http_server::extractors::{Id, RequestContext};
 use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::record::admin::list::{ListKind, ListRow};
 use proto::record::people::party::Party;
-use proto::record::rides::booking::Need;
-use proto::rpc::GetDriver;
+use proto::record::rides::booking::Requirements;
+use proto::rpc::{Context, GetDriver};
 use proto::{DriverId, Scope};
 
 /// Timeout of each read, in milliseconds.
@@ -49,7 +48,8 @@ pub(crate) async fn bookings(
     let record = app.router.send(GetDriver { driver }, call.context()).await.value()?;
     // A verification also ends when it expires, or when the driver changes their name or car.
     let is_verified = record.kyc.as_ref().is_some_and(|kyc| kyc.until > app.clock.wall());
-    let (city, is_shown) = (record.city, is_verified || !call.reader().is_driver(driver));
+    let city = record.city;
+    let is_shown = is_verified || !call.reader().is_driver(driver);
     eligibility::check_not_banned(&app, &call).await?;
     app.http.rate_limits.admit_scan(&call)?;
     let context = call.context().within_ms(READ_TIMEOUT_MS);
@@ -62,7 +62,7 @@ pub(crate) async fn bookings(
             pickup: place(row.pickup),
         })
     };
-    let rows = app.router.scan(context, ListKind::Promised(driver)).await?;
+    let rows = app.scan(context, ListKind::Promised(driver)).await?;
     let mut bookings: Vec<_> = rows.into_iter().filter(|_| is_shown).filter_map(promised).collect();
     bookings.sort_by_key(|booking| (booking.pickup_at_ms, booking.booking_id));
     bookings.truncate(ROWS_MAX);
@@ -77,14 +77,14 @@ pub(super) async fn find_driver(
     app: &App,
     scope: Scope,
     call_sign: &str,
-    need: &Need,
+    requirements: &Requirements,
 ) -> Result<DriverId, Refusal> {
     let refuse = |why: &str| Err(Refusal::bad_request("call_sign", why));
     let context = Context { scope, ..app.router.internal_context(READ_TIMEOUT_MS) };
-    let rows = app.router.scan(context, ListKind::CallSign(call_sign.to_owned())).await?;
+    let rows = app.scan(context, ListKind::CallSign(call_sign.to_owned())).await?;
     let in_city = |row: &ListRow| {
         let ListRow::Driver(row) = row else { return None };
-        (row.city == need.city).then_some(row.id)
+        (row.city == requirements.city).then_some(row.id)
     };
     let drivers: Vec<DriverId> = rows.iter().filter_map(in_city).collect();
     let driver = match drivers[..] {
@@ -96,7 +96,7 @@ pub(super) async fn find_driver(
         _ => return refuse("several drivers have this call sign; give each their own"),
     };
     let record = app.router.send(GetDriver { driver }, context).await.result.map_err(unread)?;
-    let Some(filter) = why_unfit(&record, need) else { return Ok(driver) };
+    let Some(filter) = why_unfit(&record, requirements) else { return Ok(driver) };
     let lacks = filter.as_str().to_lowercase().replace('_', " ");
     refuse(&format!("this car does not fit the ride ({lacks}); choose another car or class"))
 }

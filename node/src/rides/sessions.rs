@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 /// each with a few steps. A phone with this many unread messages has lost its connection, and gets
 /// the current state when it reconnects.
 pub const QUEUE_MAX: usize = 32;
-/// How many ended offers a socket remembers, so that it does not show one of them late.
+/// How many ended offers a socket remembers, so that it can drop an offer that arrives after its own `OfferEnded`.
 const ENDED_OFFERS_MAX: usize = 32;
 
 /// All sockets of this node.
@@ -38,15 +38,14 @@ struct SocketEntry {
 }
 
 /// A waiting message. `written` is notified when the message has been written. It is queued in a
-/// box, because even an empty channel has room for 32 values.
+/// box, because even an empty channel allocates room for 32 values.
 #[derive(Debug)]
 struct QueuedPush {
     push: Push,
     written: Option<oneshot::Sender<()>>,
 }
 
-/// The messages that wait for one phone. A call for the next message implies that the previous one
-/// was written.
+/// The messages that wait for one phone. Calling `recv` again confirms that the previous message was written to the socket.
 #[derive(Debug)]
 pub struct Queue {
     waiting: mpsc::Receiver<Box<QueuedPush>>,
@@ -56,16 +55,15 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Waits for the next message. Returns `None` when there will be no more. Skips an offer whose
-    /// end was already sent. The future may be dropped at its await.
+    /// Waits for the next message. Returns `None` when there will be no more. Skips an offer whose `OfferEnded` was already sent. This method is cancel-safe.
     pub async fn recv(&mut self) -> Option<Push> {
         if let Some(written) = self.writing.take() {
-            let _nobody_waits = written.send(());
+            let _receiver_dropped = written.send(());
         }
         loop {
             let QueuedPush { push, written } = *self.waiting.recv().await?;
             match &push {
-                // The end of this offer arrived first. Dropping `written` also notifies the sender.
+                // This offer's `OfferEnded` has overtaken it, so skip the offer. Dropping `written` also notifies the sender.
                 Push::Offer(offer) if self.ended_offers.contains(&offer.id) => continue,
                 Push::OfferEnded { offer, .. } => {
                     if self.ended_offers.len() == ENDED_OFFERS_MAX {
@@ -92,7 +90,7 @@ pub struct Connection {
 }
 
 impl SocketRegistry {
-    /// Creates a registry that reports its number of sockets to the node's pace.
+    /// Creates a registry that reports its number of sockets to [`Pace`], which decides how long the node batches work.
     pub fn new(pace: Pace) -> Self {
         Self { pace, ..Self::default() }
     }
@@ -106,7 +104,7 @@ impl SocketRegistry {
         self.pace.set_open_sockets(self.count());
         Connection { session, queue, registry: Arc::clone(self) }
     }
-    /// Returns the drivers and sessions of all open sockets, in the order of their numbers.
+    /// Returns the drivers and sessions of all open sockets, oldest first.
     pub fn sessions(&self) -> Vec<(DriverId, Session)> {
         self.open.lock().values().map(|open| (open.driver, open.session)).collect()
     }
@@ -114,11 +112,11 @@ impl SocketRegistry {
     pub fn count(&self) -> usize {
         self.open.lock().len()
     }
-    /// Ends the queues of all sockets, so that each is closed with a reason.
+    /// Closes every socket's queue. Each socket then sends its remaining messages, and closes with a reason.
     pub fn close(&self) {
         self.open.lock().clear();
     }
-    /// Returns how many messages found no socket or a full queue.
+    /// Returns how many messages were dropped because their socket was closed or its queue was full.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
@@ -148,11 +146,11 @@ impl Sockets for SocketRegistry {
     }
 
     fn push_and_flush(&self, session: Session, push: Push) -> BoxFuture<'static, bool> {
-        let (written, shown) = oneshot::channel();
+        let (written, flushed) = oneshot::channel();
         let queued = self.queue(session, QueuedPush { push, written: Some(written) });
-        // A socket that closes in the meantime also ends the wait, because it shows nothing more.
+        // A socket that closes in the meantime also ends the wait, because nothing more can be written to it.
         Box::pin(async move {
-            let _closed = shown.await;
+            let _closed = flushed.await;
             queued
         })
     }
@@ -177,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_push_to_a_closed_socket_or_a_full_queue_says_so() {
+    fn push_fails_for_a_stale_session_or_a_full_queue() {
         let registry = Arc::new(SocketRegistry::default());
         let connection = registry.open(DriverId::from_raw(7), NodeId(1), WallMs(5));
         let session = connection.session;
@@ -195,15 +193,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_message_is_shown_once_the_one_after_it_is_requested() {
+    async fn flush_completes_when_the_next_message_is_requested() {
         let registry = Arc::new(SocketRegistry::default());
         let mut connection = registry.open(DriverId::from_raw(7), NodeId(1), WallMs(5));
-        let mut shown = registry.push_and_flush(connection.session, push());
-        assert_eq!((&mut shown).now_or_never(), None, "it waits");
+        let mut flushed = registry.push_and_flush(connection.session, push());
+        assert_eq!((&mut flushed).now_or_never(), None, "it waits");
         assert_eq!(connection.queue.recv().await, Some(push()));
-        assert_eq!((&mut shown).now_or_never(), None, "it is being written");
+        assert_eq!((&mut flushed).now_or_never(), None, "it is being written");
         assert_eq!(connection.queue.recv().now_or_never(), None);
-        assert_eq!(shown.now_or_never(), Some(true));
+        assert_eq!(flushed.now_or_never(), Some(true));
 
         let unwritten = registry.push_and_flush(connection.session, push());
         let session = connection.session;
@@ -213,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_stops_ends_each_queue_after_what_waits_in_it() {
+    async fn close_still_delivers_queued_messages() {
         let registry = Arc::new(SocketRegistry::default());
         let mut connection = registry.open(DriverId::from_raw(7), NodeId(1), WallMs(5));
         assert!(registry.push(connection.session, push()));

@@ -67,7 +67,7 @@ fn trip_state_table() -> String {
     let mut table =
         format!("| from \\ step | {} |\n|{}\n", names.join(" | "), "---|".repeat(steps.len() + 1));
     for state in TripState::ALL {
-        let cell = |(_, step): &(&str, TripStep)| match trip::next(state, step) {
+        let cell = |(_, step): &(&str, TripStep)| match trip::next_state(state, step) {
             Ok(to) => format!("**{}**", state_name(to)),
             Err(code) => code.to_string(),
         };

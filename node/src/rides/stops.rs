@@ -4,7 +4,7 @@ use crate::App;
 use crate::http::openapi;
 use crate::input::place;
 use crate::pricing::quotes;
-use crate::rides::trips::{ForDriver, driver_or_staff_step, respond};
+use crate::rides::trips::{DriverFields, driver_or_staff_step, respond};
 use axum::extract::State;
 use domain::policy::rules::RuleInput;
 use domain::pricing::{measure, repricing};
@@ -51,7 +51,8 @@ pub(crate) async fn reroute(
     let party = if call.has_role(STAFF) { None } else { Some(call.party()?) };
     let idempotency = call.idempotency(&sent);
     let api::NewRoute { stops, destination, stops_version: version } = sent.value;
-    let (stops, destination) = (place::stops(stops)?, place::place("destination", destination)?);
+    let stops = place::stops(stops)?;
+    let destination = place::place("destination", destination)?;
     let before = app.router.send(GetTrip { trip }, call.context()).await.value()?;
     // The errors of the estimate would tell a stranger where the trip begins.
     check_party(&before, party)?;
@@ -59,14 +60,14 @@ pub(crate) async fn reroute(
     let ahead = Journey { stops: ahead, ..Journey::direct(before.pickup.point, destination.point) };
     let booking =
         app.router.send(GetBooking { booking: before.booking }, call.context()).await.value()?;
-    let quote = estimate(&app, (&booking, &before), ahead, party.is_none()).await?;
+    let quote = estimate(&app, &booking, &before, ahead, party.is_none()).await?;
     let step = TripStep::Reroute(Box::new(NewRoute { version, stops, destination, quote }));
     let Some(Party::Rider(rider)) = party else {
         return driver_or_staff_step(&app, &call, trip, step, None, idempotency).await;
     };
     let request = RiderStep { trip, rider, step, staff: call.staff(), idempotency };
     let served = app.router.send(request, call.context()).await;
-    respond(&app, &call, trip, served, ForDriver::default()).await
+    respond(&app, &call, trip, served, DriverFields::default()).await
 }
 
 /// Refuses a rider or driver who has no part in a trip.
@@ -84,7 +85,8 @@ fn check_party(trip: &Trip, party: Option<Party>) -> Result<(), Refusal> {
 /// never forgets the way that was driven.
 async fn estimate(
     app: &App,
-    (booking, trip): (&Booking, &Trip),
+    booking: &Booking,
+    trip: &Trip,
     ahead: Journey,
     by_dispatcher: bool,
 ) -> Result<Quote, Refusal> {
@@ -116,9 +118,9 @@ async fn estimate(
 
     let tariff_to = |destination| {
         let at = trip.pickup_at.unwrap_or(booking.created_at);
-        let subject = book.subject(&booking.need, direct.pickup, booking.tier, at);
+        let subject = book.subject(&booking.requirements, direct.pickup, booking.tier, at);
         let policy = book.for_subject(&RuleInput { destination, ..subject });
-        terms::tariff(&book, &policy, booking.need.city)
+        terms::tariff(&book, &policy, booking.requirements.city)
     };
     let direct_m = quotes::estimate_drive(app, &book, city, &direct).road_m;
     let is_direct = !has_stops && repricing::is_direct(distance_m, direct_m);

@@ -20,7 +20,6 @@ mod table;
 
 use crate::telemetry::metrics::Metrics;
 use actors::FEEDS_PER_REQUEST_MAX;
-use actors::deps::Context;
 use actors::eta::Estimator;
 use actors::locate::DriverLocator;
 use arc_swap::ArcSwap;
@@ -37,7 +36,7 @@ use ledger::Partitions;
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::record::{Booking, CityId};
-use proto::rpc::{Follow, Following, GetChanges, LastPosition, Mark, Push, Rpc};
+use proto::rpc::{Context, Follow, Following, GetChanges, LastPosition, Mark, Push, Rpc};
 use proto::{DriverId, GroupId, NodeId, Point};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -263,7 +262,8 @@ impl Streams {
         for turn in (0..TURNS_PER_SECOND).cycle() {
             every.tick().await;
             let Some(partitions) = self.deps.router.partitions() else { continue };
-            let (ledger, me) = (partitions.ledger(), self.deps.node);
+            let ledger = partitions.ledger();
+            let me = self.deps.node;
             let mut by_leader: BTreeMap<NodeId, Vec<(GroupId, u64)>> = BTreeMap::new();
             self.feeds.lock().begin_turn();
             for (&group, feed) in &self.feeds.lock().0 {
@@ -398,7 +398,9 @@ impl Streams {
     /// Gets the positions of drivers who are on their way, and sends them to the riders.
     async fn send_positions(&self, second: u64, estimates: &mut ArrivalEstimates) {
         let is_shedding = self.sheds_positions();
-        let (mut watchers, mut drivers, mut ways) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let mut watchers = Vec::new();
+        let mut drivers = BTreeSet::new();
+        let mut ways = BTreeSet::new();
         for (id, stream) in self.riders.table.lock().states() {
             let Some(driver) = stream.driver() else { continue };
             ways.extend(stream.driver_destination());

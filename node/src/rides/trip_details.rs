@@ -8,7 +8,7 @@ use crate::people::eligibility;
 use crate::regions::{RideId, redirect};
 use crate::rides::car::Approach;
 use crate::rides::itinerary::{self, DriverTrips};
-use crate::rides::validate::{ValidPositions, recorded};
+use crate::rides::validate::{ValidPositions, trail_upload};
 use crate::rides::views::{self, TripDetails, trip_status};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -70,7 +70,7 @@ async fn add_trail(
     sent: &api::TrailUpload,
 ) -> Reply {
     let driver = call.driver()?;
-    let ValidPositions { points, current } = recorded(sent, driver, app.clock.wall())?;
+    let ValidPositions { points, current } = trail_upload(sent, driver, app.clock.wall())?;
     let request = AddTrail { trip, driver, piece: TrailPiece::pack(&points) };
     let context = call.context().within_ms(TRAIL_TIMEOUT_MS);
     let served = app.router.send(request, context).await;
@@ -180,15 +180,16 @@ pub(crate) async fn trip(
     Id(trip): Id<TripId>,
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
-    let read = (Key::Trip(trip), GetTrip { trip });
+    let key = Key::Trip(trip);
+    let request = GetTrip { trip };
     let may = |trip: &Trip| {
         call.reader().relation(DataKind::Dispatch, trip.rider, Some(trip.driver)).map(drop)
     };
     // Only its owner adds the driver to an archived trip.
     let freshness = freshness.require_fresh_if(|| {
-        stale::read_local(&app, read.0).is_some_and(|trip| history::lacks_driver(&trip))
+        stale::read_local(&app, key).is_some_and(|trip| history::lacks_driver(&trip))
     });
-    let (served, old) = stale::find(&app, &call, freshness, read, may).await;
+    let (served, old) = stale::find(&app, &call, freshness, key, request, may).await;
     if served.result.as_ref().is_ok_and(|trip| trip.state.is_over()) {
         eligibility::check_not_banned(&app, &call).await?;
     }
@@ -256,7 +257,8 @@ async fn accepted_trip(
         )?);
     }
     let job = or_no_active_trip(driver.accepted().next())?;
-    let (Offer { id, booking, .. }, trip) = (job.offer.clone(), job.trip());
+    let Offer { id, booking, .. } = job.offer.clone();
+    let trip = job.trip();
     if let Some(trip) = trip {
         return Ok(trip);
     }
@@ -281,9 +283,10 @@ fn assigned_trip(
         return Ok(*trip);
     }
     let is_open = made == Some(OfferState::Pending);
-    Err(match is_open {
-        true => Refusal::new(Code::Retry, "the booking has not confirmed the driver yet"),
-        false => Code::NoActiveTrip.into(),
+    Err(if is_open {
+        Refusal::new(Code::Retry, "the booking has not confirmed the driver yet")
+    } else {
+        Code::NoActiveTrip.into()
     })
 }
 

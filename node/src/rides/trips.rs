@@ -30,18 +30,15 @@ use proto::rpc::DriverTrips;
 use proto::rpc::{Accept, Decline, DriverStep, GetDriver, GetTrip, OperatorStep, RiderStep};
 use proto::{Code, DriverId, OfferId, TripId};
 
-/// Timeout of an accept, in milliseconds: three commits in two partitions. With this much time, an
-/// overloaded node can respond to the first request, and does not get all the work again with a
-/// retry.
+/// Timeout for accepting an offer, in milliseconds. Accepting takes three commits in two partitions. The timeout is generous, so that an overloaded node can finish the first attempt instead of repeating the work for a retry.
 const ACCEPT_TIMEOUT_MS: u32 = 2_000;
 
 access!(accept: DRIVER | GATEWAY, Filtered);
 /// Accepts an offer.
 ///
-/// The reply comes when the booking has decided. It is the trip, or an error with the reason.
+/// The response is the new trip if this driver gets the booking, or else an error with the reason.
 ///
-/// A driver who has trips may get an offer too: for a next ride, a further shared ride or a further delivery. Its
-/// stops become part of their itinerary.
+/// A driver who has trips may get an offer too: for a next ride, a further shared ride or a further delivery. The new ride's stops are added to the driver's itinerary.
 #[utoipa::path(
     post,
     path = "/v1/trips/accept",
@@ -61,18 +58,18 @@ pub(crate) async fn accept(
     let context = call.context().within_ms(ACCEPT_TIMEOUT_MS);
     let request = Accept { driver, offer, idempotency };
     let served = app.router.send(request, context).await;
-    let for_driver = ForDriver::after_step(&app, &call, &served).await;
-    call.respond(StatusCode::CREATED, served, |reader, trip| for_driver.view(reader, trip))
+    let driver_fields = DriverFields::after_step(&app, &call, &served).await;
+    call.respond(StatusCode::CREATED, served, |reader, trip| driver_fields.view(reader, trip))
 }
 
-/// What only the response to a driver's own step has.
+/// The extra fields that a trip has in the response to its driver's own request.
 #[derive(Default)]
-pub(super) struct ForDriver {
+pub(super) struct DriverFields {
     itinerary: Option<api::Itinerary>,
     backup: Option<Box<api::BackupOrders>>,
 }
 
-impl ForDriver {
+impl DriverFields {
     async fn after_step(app: &App, call: &RequestContext, served: &Served<record::Trip>) -> Self {
         let trip = served.result.as_ref().ok();
         let (itinerary, backup) = tokio::join!(
@@ -151,8 +148,7 @@ driver_steps! {
     ///
     /// The car must have stayed within 500 m of the pickup from `arrive` until the trip's
     /// `wait_until_ms`: five minutes by default, and two for a shared ride. No other car is sent.
-    /// The rider pays the cancellation fee and gets a strike. If the pickup is a guessed pin, the fee
-    /// waits for the notice period, so that the rider can object.
+    /// The rider pays the cancellation fee and gets a strike. If the pickup's position was only a guess, the fee is charged after a notice period, so that the rider can object.
     ///
     /// `WAIT_LONGER` has the time left as `retry_after_ms`. Try again with a new
     /// `Idempotency-Key`. An operator need not wait, and sends no `X-Driver-ID`.
@@ -218,7 +214,7 @@ pub(crate) async fn start(
 access!(end: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Completes a trip, which sets its fare.
 ///
-/// The rider cannot book before that. If the driver's phone is dead, a dispatcher or an operator
+/// The rider cannot book again until the trip has ended. If the driver's phone is dead, a dispatcher or an operator
 /// can end the trip, with `X-Driver-ID`.
 ///
 /// A delivery needs its proof: `otp` or `reference`. After five wrong codes, or without the proof, only an operator
@@ -248,12 +244,12 @@ access!(report_cash: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Reports whether the rider has paid in cash.
 ///
 /// After a ride with the `payment_method` `CASH`, the driver collects the fare and reports it.
-/// After a private ride, they get no other one before that. If the rider did not pay, the driver's earnings are held,
+/// After a private ride, the driver gets no new ride until this report. If the rider did not pay, the driver's earnings are held,
 /// and the rider can't book before they have paid, by card or at the office
 /// (`POST /v1/payments/{id}/cash`). A dispatcher or an operator can report it too.
 ///
 /// With `terminal_slip`, the rider has paid at the firm's card terminal. The `payment_method` becomes `TERMINAL`, and
-/// the driver's earnings are held until staff have confirmed the slip. A slip of one of their last 50 rides is refused.
+/// the driver's earnings are held until staff have confirmed the slip. A slip number that was already used in the driver's last 50 rides is refused.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/cash",
@@ -280,8 +276,8 @@ pub(crate) async fn report_cash(
     driver_or_staff_step(&app, &call, trip, step, None, idempotency).await
 }
 
-/// Returns true if one of the driver's recent rides has this slip. Terminals number their slips each for itself, so
-/// other drivers' rides do not count. A failed read lets the report pass, because staff confirm each slip anyway.
+/// Returns true if one of the driver's recent rides has this slip (the number on a card terminal's receipt). Each card terminal has its own sequence of slip numbers, so
+/// other drivers' rides do not count. If a read fails, the slip counts as unused, because staff confirm each slip anyway.
 async fn is_slip_used(app: &App, call: &RequestContext, trip: TripId, slip: &str) -> bool {
     /// How many of the driver's last rides are compared.
     const RECENT_TRIPS: u16 = 50;
@@ -306,7 +302,7 @@ access!(cancel: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Trip);
 /// The driver, the rider or an operator can cancel. Operators use their own token and send neither
 /// `X-Driver-ID` nor `X-User-ID`.
 ///
-/// A rider who cancels late pays a fee, `cancellation_fee_minor`. To show it before, read
+/// A rider who cancels late pays a fee, `cancellation_fee_minor`. To show the fee in advance, read
 /// `GET /v1/policies/cancellation-fee`. There is no fee if the driver is over five minutes late for
 /// the pickup.
 ///
@@ -331,7 +327,7 @@ pub(crate) async fn cancel(
     let by = match (call.driver(), call.rider()) {
         (Ok(_), _) => Initiator::Driver,
         (_, Ok(_)) => Initiator::Rider,
-        // Other callers get the error that a party is missing.
+        // Only staff may cancel without naming a rider or driver.
         _ if call.has_role(STAFF) => Initiator::System,
         (Err(missing), _) => return Err(missing),
     };
@@ -351,7 +347,7 @@ pub(crate) async fn cancel(
     }
 }
 
-/// Takes a step of the driver, also for an operator who names no party.
+/// Applies a trip step as the driver, or as an operator if staff send it without `X-Driver-ID`.
 pub(super) async fn driver_or_staff_step(
     app: &App,
     call: &RequestContext,
@@ -374,8 +370,14 @@ async fn operator_step(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     let request = OperatorStep { trip, step, staff: call.staff(), idempotency };
-    respond(app, call, trip, app.router.send(request, call.context()).await, ForDriver::default())
-        .await
+    respond(
+        app,
+        call,
+        trip,
+        app.router.send(request, call.context()).await,
+        DriverFields::default(),
+    )
+    .await
 }
 
 async fn driver_step(
@@ -386,30 +388,30 @@ async fn driver_step(
     report: Option<StepReport>,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    // Staff are not in the car. On a node without keys, phones count as operators too, but have no token.
+    // Staff are not in the car, so ignore the time and position that they report. With authentication off, phones count as staff too; we recognize them by the missing token.
     let report = report.filter(|_| call.staff().is_none() || call.token().is_none());
     let request =
         DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency, report };
     let served = app.router.send(request, call.context()).await;
-    let for_driver = ForDriver::after_step(app, call, &served).await;
-    respond(app, call, trip, served, for_driver).await
+    let driver_fields = DriverFields::after_step(app, call, &served).await;
+    respond(app, call, trip, served, driver_fields).await
 }
 
-/// Returns the response to a step.
+/// Builds the HTTP response to a trip step, such as `arrive` or `end`.
 pub(super) async fn respond(
     app: &App,
     call: &RequestContext,
     trip: TripId,
     served: Served<record::Trip>,
-    for_driver: ForDriver,
+    driver_fields: DriverFields,
 ) -> Reply {
-    match call.respond(StatusCode::OK, served, |reader, trip| for_driver.view(reader, trip)) {
+    match call.respond(StatusCode::OK, served, |reader, trip| driver_fields.view(reader, trip)) {
         Err(problem) => Err(Box::pin(add_refusal_details(app, call, trip, problem)).await),
         shown => shown,
     }
 }
 
-/// Adds to the refusal of a step what the caller needs to go on. The log stores only its code.
+/// Adds details to a refused trip step, such as the time left to wait. The Raft state machine returns only the error code.
 async fn add_refusal_details(
     app: &App,
     call: &RequestContext,
@@ -421,14 +423,10 @@ async fn add_refusal_details(
     if refusal.code == Code::StopsChanged {
         problem.route =
             read().await.and_then(|trip| views::route(call.reader(), trip).ok()).map(Box::new);
-    } else if *refusal == Code::BadRequest.into()
-        && let Some(trip) = read().await
-    {
-        let why = match trip.handover {
-            Some(_) => "this delivery needs its proof: otp for CODE, or reference for REFERENCE",
-            None => "meter_minor is above ten times both the quote and the measured price",
-        };
-        why.clone_into(&mut refusal.detail);
+    } else if *refusal == Code::BadRequest.into() {
+        // Until all nodes are upgraded to feature level 2, both causes in this message are reported as `BadRequest`.
+        "a delivery needs its proof (otp or reference), or meter_minor is out of range"
+            .clone_into(&mut refusal.detail);
     } else if refusal.code == Code::CashNotDue {
         "staff record a later payment with POST /v1/payments/{id}/cash"
             .clone_into(&mut refusal.detail);

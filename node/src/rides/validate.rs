@@ -20,7 +20,7 @@ use proto::record::positions::cell::Ping;
 use proto::record::pricing::fare::Extra;
 use proto::record::rides::booking::PriceAuthor;
 use proto::record::rides::booking::{
-    BookingDetails, DESK_SCHEDULED_MAX, DeskDetails, Origin, Passenger,
+    BookingDetails, BookingOrigin, DESK_SCHEDULED_MAX, DeskDetails, Passenger,
 };
 use proto::record::rides::delivery::{Delivery, Proof, ProofRule};
 use proto::record::rides::trail::{PIECE_MAX, TrailPoint};
@@ -29,20 +29,20 @@ use proto::record::{Initiator, VehicleType};
 use proto::units::Point;
 use proto::{Code, DriverId, WallMs};
 
-/// Checks a place that may be unknown. 0,0 means unknown.
+/// Validates optional coordinates. The point (0, 0) counts as missing.
 pub(super) fn optional_point(field: &str, at: Option<LatLng>) -> Result<Option<Point>, Problem> {
     let point =
         at.map(|at| at.point().map_err(|_| Problem::coordinate_out_of_range(field))).transpose()?;
     Ok(point.filter(|point| point.to_e7() != (0, 0)))
 }
 
-/// Returns the code with which a trip is started.
+/// Returns the PIN that the driver has entered to start a trip, if any.
 pub(crate) fn pin(start: TripStart) -> Result<Option<Pin>, Problem> {
-    start.otp.map(code).transpose()
+    start.otp.map(parse_pin).transpose()
 }
 
-/// Reads four digits. Text that is no code is refused like a wrong code, but does not count as a try.
-fn code(otp: PinCode) -> Result<Pin, Problem> {
+/// Parses a four-digit PIN. Malformed text gets the same error as a wrong PIN, without using up an attempt.
+fn parse_pin(otp: PinCode) -> Result<Pin, Problem> {
     otp.check("otp").map_err(|_| Refusal::from(Code::InvalidOtp).into())
 }
 
@@ -76,7 +76,7 @@ fn odometer_m(km: f64) -> Result<u32, Problem> {
     Ok(metres)
 }
 
-/// Returns the reason of a cancellation. Fails if the body names another party than `by`.
+/// Returns the reason of a cancellation. Fails if the body names a party other than `by`.
 pub(crate) fn cancel_reason(
     cancellation: TripCancellation,
     by: Initiator,
@@ -91,15 +91,14 @@ pub(crate) fn cancel_reason(
     reason(cancellation.reason, by == Initiator::System)
 }
 
-/// Reads the reason of a cancellation. It is a remark, unless staff name one of the two reasons that end a series.
+/// Reads the reason of a cancellation. It is stored as free text, unless staff give one of the two reserved reasons that end a series of recurring rides.
 pub(crate) fn reason(given: Option<Line>, is_staff: bool) -> Result<Option<Reason>, Problem> {
     let text = given.unwrap_or_default().check("reason")?;
     let mut of_series = [Reason::SeriesEnded, Reason::RestOfSeries].into_iter();
     Ok(of_series.find(|it| is_staff && it.to_string() == text).or_else(|| Reason::remark(&text)))
 }
 
-/// If the newest position is older than this, in milliseconds, the phone was offline. The position
-/// then does not show where the vehicle is now.
+/// How old an uploaded position may be and still count as the vehicle's current position, in milliseconds.
 const LIVE_POSITION_AGE_MAX_MS: u64 = 60_000;
 
 /// The usable positions of an upload.
@@ -111,7 +110,7 @@ pub(crate) struct ValidPositions {
 }
 
 /// Checks each position of an upload. Fails if none is usable.
-pub(crate) fn recorded(
+pub(crate) fn trail_upload(
     upload: &TrailUpload,
     driver: DriverId,
     now: WallMs,
@@ -142,8 +141,7 @@ pub(crate) fn recorded(
     let mut newest =
         [*pings.last().ok_or_else(|| Problem::bad_request("locations", "is empty"))?];
     correct_future_times(now, &mut newest);
-    // If the phone's clock is behind, live positions have its time. With a corrected time, this one
-    // would seem newer than those that follow.
+    // If the phone's clock is slow, we have moved the timestamps forward above. Live pings keep the phone's time, so move the current position back again, or it would seem newer than the next pings.
     let as_live = |ping: Ping| Ping { at: WallMs(ping.at.0.saturating_sub(behind_ms)), ..ping };
     let current = newest
         .into_iter()
@@ -157,7 +155,7 @@ pub(crate) fn recorded(
     Ok(ValidPositions { points: pings.iter().map(recorded).collect(), current })
 }
 
-/// Checks a new booking. Its tier is not looked up yet. `code` makes the digits that a delivery may need.
+/// Checks a new booking. The caller fills in the rider's `tier`. `code` generates the PIN for a delivery that needs one.
 pub(crate) fn new_booking(
     new: api::NewBooking,
     rider: RiderId,
@@ -190,11 +188,11 @@ pub(crate) fn new_booking(
             .map(|staff| PriceAuthor { staff, at: call.reader().now() }),
     };
     let origin = if matches!(call.proof(), http_server::Proof::SmsWebhook(_)) {
-        Origin::Sms
+        BookingOrigin::Sms
     } else if new.by_staff || call_sign.is_some() || new.lead_ms.is_some() {
-        Origin::Desk
+        BookingOrigin::Desk
     } else {
-        Origin::App
+        BookingOrigin::App
     };
     let pickup = place("pickup", new.pickup)?;
     let is_plain = !new.share && new.stops.is_empty() && new.delivery.is_none();
@@ -220,7 +218,11 @@ pub(crate) fn new_booking(
             desk: (desk != DeskDetails::default()).then(|| Box::new(desk)),
             confirm_rides: new.confirm_rides.unwrap_or(1),
         },
-        need: extras.add_to(ride::need(VehicleType::SEDAN, new.seats, &new.capabilities)?)?,
+        requirements: extras.add_to(ride::requirements(
+            VehicleType::SEDAN,
+            new.seats,
+            &new.capabilities,
+        )?)?,
         class: new.vehicle_type,
         pickup_at: new.pickup_at,
         driver: call_sign.map(NamedDriver::CallSign),
@@ -229,7 +231,7 @@ pub(crate) fn new_booking(
     })
 }
 
-/// Checks new values for a booking, but not the limits of its amounts.
+/// Validates the text fields of an edit to a booking. The amounts pass through unchecked.
 pub(crate) fn changes(
     new: api::BookingChanges,
     staff: Option<String>,
@@ -275,7 +277,7 @@ fn delivery(new: api::NewDelivery, code: impl FnOnce() -> Pin) -> Result<Deliver
 pub(crate) fn end(mut end: TripEnd) -> Result<TripStep, Problem> {
     let proof = match (end.otp.take(), end.reference.take()) {
         (None, None) => return Ok(TripStep::End(trip_end_report(end)?)),
-        (Some(otp), None) => Proof::Code(code(otp)?),
+        (Some(otp), None) => Proof::Code(parse_pin(otp)?),
         (None, Some(reference)) => Proof::Reference(reference.check("reference")?),
         (Some(_), Some(_)) => {
             return Err(Problem::bad_request("reference", "send either otp or reference"));
@@ -284,7 +286,7 @@ pub(crate) fn end(mut end: TripEnd) -> Result<TripStep, Problem> {
     Ok(TripStep::HandOver(trip_end_report(end)?, proof))
 }
 
-/// Returns the step that reports what the driver has collected.
+/// Converts a driver's report of a cash or card terminal payment to a trip step.
 pub(crate) fn cash(report: api::TripCash) -> Result<TripStep, Problem> {
     match (report.terminal_slip.check("terminal_slip")?, report.paid) {
         (None, _) if report.tip_minor.is_some() => {
@@ -301,7 +303,7 @@ pub(crate) fn cash(report: api::TripCash) -> Result<TripStep, Problem> {
 fn payment_method(given: &str) -> Result<Method, Problem> {
     Method::ALL.into_iter().find(|known| known.name().eq_ignore_ascii_case(given)).ok_or_else(
         || {
-            // The detail does not repeat the text, because it may be a card number.
+            // Keep the client's input out of the error message, because it may be a card number.
             Problem::bad_request(
                 "payment_method",
                 format!("must be one of {}", Method::ALL.map(Method::name).join(", ")),
@@ -327,11 +329,11 @@ mod tests {
         };
         let locations = ages_ms.iter().map(location).collect();
         let upload = TrailUpload { locations, sent_at_ms: None };
-        super::recorded(&upload, DriverId::from_raw(1), NOW)
+        trail_upload(&upload, DriverId::from_raw(1), NOW)
     }
 
     #[test]
-    fn an_upload_from_the_past_does_not_say_where_the_car_is() {
+    fn an_old_upload_has_no_current_position() {
         let recorded = |ages_ms: &[u64]| recorded(ages_ms, 1.0).unwrap();
         assert_eq!(recorded(&[5_000, 1_000]).current.map(|ping| ping.at.0), Some(NOW.0 - 1_000));
         let old = recorded(&[700_000, 600_000]);
@@ -339,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn the_current_position_has_the_phones_time_also_if_that_is_minutes_behind() {
+    fn a_slow_phone_clock_is_corrected_in_the_trail_but_not_in_the_current_position() {
         let location = RecordedPosition {
             lat: 1.0,
             lng: 2.0,
@@ -350,13 +352,13 @@ mod tests {
         };
         let sent_at_ms = Some(NOW.0 - 300_000);
         let upload = TrailUpload { locations: vec![location], sent_at_ms };
-        let recorded = super::recorded(&upload, DriverId::from_raw(1), NOW).unwrap();
+        let recorded = trail_upload(&upload, DriverId::from_raw(1), NOW).unwrap();
         assert_eq!(recorded.points[0].recorded_at.0, NOW.0 - 1_000);
         assert_eq!(recorded.current.map(|ping| ping.at.0), Some(NOW.0 - 301_000));
     }
 
     #[test]
-    fn a_party_cannot_give_a_reason_of_the_cluster() {
+    fn reserved_cancellation_reasons_from_clients_become_free_text() {
         let given = |text: &str, is_staff| reason(Some(text.into()), is_staff).unwrap();
         for (_, name) in Reason::NAMED {
             assert_eq!(given(name, false), Reason::remark(name));
@@ -366,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payment_method_is_a_known_word() {
+    fn rejects_an_unknown_payment_method_without_echoing_it() {
         for (given, known) in [("cash", Method::Cash), ("Card", Method::Card)] {
             assert_eq!(payment_method(given).unwrap(), known);
         }
@@ -376,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_of_a_step_that_is_0_0_is_unknown() {
+    fn coordinates_0_0_mean_an_unknown_location() {
         let optional_point = |lat, lng| optional_point("location", Some(LatLng { lat, lng }));
         assert_eq!(optional_point(0.0, 0.0).unwrap(), None);
         assert!(optional_point(0.0, 1.0).unwrap().is_some() && optional_point(91.0, 0.0).is_err());

@@ -23,7 +23,7 @@ use crate::regions::redirect::check_booking_region;
 use proto::record::admin::list::BookingPhase;
 use proto::record::pricing::fare::ONE_BP;
 use proto::record::rides::booking::Passenger;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Booking, BookingState, CityId, Driver, Offer, OfferState, Phone, Place};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -76,8 +76,8 @@ pub(crate) fn offer(reader: Reader, offer: &Offer) -> Result<api::Offer, Refusal
         created_at_ms: offer.created_at.0,
         expires_in_ms: offer.ttl_ms.into(),
         shown_ms: offer.shown_ms,
-        share: offer.spec.company == Company::Riders,
-        boxes: (offer.spec.company == Company::Goods).then_some(offer.spec.load),
+        share: offer.spec.sharing == SharingMode::Riders,
+        boxes: (offer.spec.sharing == SharingMode::Goods).then_some(offer.spec.load),
         stops: Vec::new(),
         pickup_at_ms: None,
         adds_sec: None,
@@ -151,7 +151,7 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
     let delivery = booking
         .delivery
         .as_deref()
-        .map(|goods| trip::delivery(relation, goods, booking.need.seats));
+        .map(|goods| trip::delivery(relation, goods, booking.requirements.seats));
     let desk = booking.desk.as_deref().cloned().unwrap_or_default();
     Ok(api::Booking {
         passenger: desk.passenger.map(|Passenger { name, phone }| api::Passenger {
@@ -161,7 +161,7 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         note: desk.note,
         reference: desk.reference,
         by_staff: booking.origin.is_call() && relation != Relation::Driver,
-        call_sign: booking.promise.as_ref().and_then(|promise| promise.call_sign.clone()),
+        call_sign: booking.preassigned.as_ref().and_then(|driver| driver.call_sign.clone()),
         lead_ms: desk.lead_ms,
         price_author: (desk.price_author.filter(|_| reader.is_staff()))
             .map(|it| api::PriceAuthor { staff: it.staff, at_ms: it.at.0 }),
@@ -171,12 +171,12 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         rider_id: booking.rider,
         status,
         attempt: booking.attempt,
-        vehicle_type: booking.need.kind,
-        seats: booking.need.seats,
-        capabilities: names(booking.need.capabilities),
+        vehicle_type: booking.requirements.kind,
+        seats: booking.requirements.seats,
+        capabilities: names(booking.requirements.capabilities),
         driver_id,
         trip_id: booking.trip,
-        share: booking.need.company == Company::Riders,
+        share: booking.requirements.sharing == SharingMode::Riders,
         stops: booking.stops.iter().cloned().map(place).collect(),
         pickup_at_ms: booking.pickup_at().map(|at| at.0),
         time_zone: None,
@@ -192,7 +192,7 @@ pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, 
         estimated_duration_sec: booking.quote.estimate.map_or(0, |it| it.duration_s),
         currency: booking.quote.tariff.currency.to_string(),
         surge_multiplier: f64::from(booking.quote.surge_bp) / f64::from(ONE_BP),
-        city_id: booking.need.city.0,
+        city_id: booking.requirements.city.0,
         replaces: booking.replaces,
         replaced_by: booking.replaced_by,
         created_at_ms: booking.created_at.0,

@@ -47,6 +47,15 @@ pub(super) struct Emergency {
     _threads: PriorityThreads,
 }
 
+/// The dependencies of the service and of its HTTP listener.
+pub(super) struct EmergencyDeps<'a> {
+    pub(super) sos: SosDeps,
+    pub(super) firm: &'a Arc<NodeFirm>,
+    pub(super) net: Arc<dyn Net>,
+    pub(super) verifier: Option<Arc<Verifier>>,
+    pub(super) tls: Option<Arc<Tls>>,
+}
+
 /// The incidents on disk.
 struct StoredIncidents {
     journal: Journal,
@@ -59,12 +68,12 @@ impl Emergency {
     pub(super) async fn start(
         config: &Config,
         storage: &mut Storage,
-        (start, keys): (Incarnation, StorageKeys),
-        net: Arc<dyn Net>,
-        (verifier, tls): (Option<Arc<Verifier>>, Option<Arc<Tls>>),
+        start: Incarnation,
+        keys: StorageKeys,
         threads: &PriorityThreads,
-        (deps, firm): (SosDeps, &Arc<NodeFirm>),
+        deps: EmergencyDeps<'_>,
     ) -> Result<Self, StartError> {
+        let EmergencyDeps { sos: deps, firm, net, verifier, tls } = deps;
         let threads = threads.separate_pool("sos", THREADS).map_err(StartError::PriorityThreads)?;
         let StoredIncidents { journal, incidents } = open(config, storage, start, keys).await?;
         let monitor = deps.monitor.clone();
@@ -87,7 +96,8 @@ impl Emergency {
         let clients = ClientListener::new(bound, CONNECTIONS_MAX, tls);
         let of_sos = Arc::clone(&sos);
         let tiles = Tiles::new(config, &app.clock, move || of_sos.roads());
-        let (mut site, firm) = (Site::new(config), Arc::clone(firm));
+        let mut site = Site::new(config);
+        let firm = Arc::clone(firm);
         site.documents = Box::new(move || firm.documents.get().cloned());
         let page = site.routes(&["track"]).merge(tiles.routes());
         let serving = clients.serve(listener(app.clone(), page));

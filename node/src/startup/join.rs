@@ -22,7 +22,7 @@ use forwarding::peer::replicas::LedgerPeers;
 use forwarding::peer::service::{self, Services};
 use forwarding::random::SeededRandom;
 use forwarding::router::NodeRouter;
-use ledger::replicated::{LastAddresses, Origin, last_addresses};
+use ledger::replicated::{LastAddresses, NodeMetadata, last_addresses};
 use ledger::{DiskId, Pace, Replicated, Store, StoreError, TaskMonitor};
 use membership::{Address, Member, Membership};
 use proto::NodeId;
@@ -73,28 +73,28 @@ pub(super) async fn join(
 
 /// Reads what the disk knows about itself, and checks the flags against it. A blank disk first
 /// stores its id, which must be durable before another node sees it.
-async fn read_origin(
+async fn read_metadata(
     config: &Config,
     log: &mut dyn Store,
     disk: DiskId,
-) -> Result<(Origin, LastAddresses), StartError> {
+) -> Result<(NodeMetadata, LastAddresses), StartError> {
     let failed = |source: StoreError| StartError::Directory {
         dir: config.data_dir.join("log"),
         source: source.into(),
     };
-    let Some(origin) = Origin::load(log).map_err(failed)? else {
-        let origin = Origin { disk, stored: None, member: None };
-        origin.save(log).await.map_err(failed)?;
-        return Ok((origin, LastAddresses::new()));
+    let Some(metadata) = NodeMetadata::load(log).map_err(failed)? else {
+        let metadata = NodeMetadata { disk, stored: None, member: None };
+        metadata.save(log).await.map_err(failed)?;
+        return Ok((metadata, LastAddresses::new()));
     };
-    if let Some((stored, member)) = &origin.member {
+    if let Some((stored, member)) = &metadata.member {
         let given = config.qualified_name();
         if *stored != given {
             return Err(StartError::OtherCluster { stored: stored.clone(), given });
         }
         config.discovery().check_layout(member.initial.layout)?;
     }
-    Ok((origin, last_addresses(log).map_err(failed)?))
+    Ok((metadata, last_addresses(log).map_err(failed)?))
 }
 
 /// Joins on the urgent thread. `work` are the threads for calls between nodes.
@@ -106,11 +106,11 @@ async fn join_on_current_thread(
 ) -> Result<Joined, StartError> {
     let JoinDeps { net, clock, rng, mut stores, start, discovery, http, metrics, sos, monitor } =
         deps;
-    let (origin, last) = read_origin(&config, stores.log(), start.disk).await?;
+    let (metadata, last) = read_metadata(&config, stores.log(), start.disk).await?;
     let peers = bind(&*net, config.peer, "peers").await?;
     let bound = address(&*peers, config.peer);
-    let stored = origin.member.clone().map(|(_, member)| member);
-    discovery.set_origin(origin);
+    let stored = metadata.member.clone().map(|(_, member)| member);
+    discovery.set_metadata(metadata);
     let services = Services::probes_only(
         Arc::clone(&discovery) as Arc<dyn ServeProbes>,
         work.clone(),
@@ -149,6 +149,7 @@ async fn join_on_current_thread(
         split_version: config.splits.version(),
         unreachable: BTreeSet::new(),
         leads: BTreeMap::new(),
+        is_overloaded: false,
     };
     let cluster = config.qualified_name_with_id(member.cluster_id);
     let gossip =
@@ -172,7 +173,7 @@ async fn join_on_current_thread(
     );
     // Incidents are copied before the ledger is open.
     router.services().sos.attach(Arc::<Sos>::clone(&sos));
-    sos.attach_records(Arc::downgrade(&router) as std::sync::Weak<dyn actors::deps::Router>);
+    sos.attach_records(Arc::downgrade(&router) as std::sync::Weak<dyn proto::rpc::Router>);
     sos.attach_peers(&membership, Arc::clone(&pool));
     let addresses = Addresses::new(membership.watch(), last_seen);
     let following = Arc::clone(&addresses).follow(Arc::clone(&pool));
@@ -194,7 +195,9 @@ async fn join_on_current_thread(
     let following = contacts.follow_addresses(ledger.clone(), bound, last);
     tasks.spawn(monitor.must_run("lookups of names", following));
     if !config.seeded_bugs.has(SeededBug::RingTrustsGossip) {
-        let (membership, pool, ledger) = (membership.clone(), Arc::clone(&pool), ledger.clone());
+        let membership = membership.clone();
+        let pool = Arc::clone(&pool);
+        let ledger = ledger.clone();
         let timeout_ms = config.timers.response_timeout_ms();
         let checker = HealthChecker { membership, pool, ledger, timeout_ms };
         tasks.spawn(monitor.must_run("health checks", checker.run()));

@@ -43,7 +43,8 @@ pub(super) async fn store(dir: PathBuf, membership: Membership, ledger: Replicat
             live.iter().chain(missing).take(STORED_ADDRESSES_MAX).copied().collect();
         if last.len() < stored.len() || last.iter().any(|at| !stored.contains(at)) {
             let lines: Vec<String> = last.iter().map(ToString::to_string).collect();
-            let (draft, file) = (dir.join(TEMP_FILE), dir.join(LAST_MEMBERS_FILE));
+            let draft = dir.join(TEMP_FILE);
+            let file = dir.join(LAST_MEMBERS_FILE);
             let write =
                 move || fs::write(&draft, lines.join("\n")).and_then(|()| fs::rename(draft, file));
             match tokio::task::spawn_blocking(write).await.map_err(std::io::Error::other).flatten()

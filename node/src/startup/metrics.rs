@@ -56,7 +56,7 @@ fn set_disk_space(metrics: &Metrics, directory: &Path) {
 }
 
 /// Sets the numbers of open streams of riders and of drivers.
-pub(super) fn set_stream_counts(metrics: &Metrics, (riders, drivers): (usize, usize)) {
+pub(super) fn set_stream_counts(metrics: &Metrics, riders: usize, drivers: usize) {
     for (kind, count) in [("rider", riders), ("driver", drivers)] {
         metrics.streams.get_or_create(&KindLabels { kind }).set(gauge(count));
     }

@@ -259,7 +259,8 @@ async fn serve(
     let NodeDeps { net, clock, rng, .. } = &environment;
     let seeds =
         Discovery::new(config.discovery(), Arc::clone(net), Arc::clone(clock), Arc::clone(rng));
-    let (settings, clock) = (config.clone(), Arc::clone(clock));
+    let settings = config.clone();
+    let clock = Arc::clone(clock);
     let starting = async {
         match Box::pin(start::start(config, environment, hangups)).await {
             Err(error) if error.is_damage() => Err(StartError::Damaged {

@@ -9,11 +9,13 @@ use crate::events::{EventServer, Feed, Outbox};
 use crate::host::NodeHost;
 use crate::links::Links;
 use crate::matching::explanations::ExplanationStore;
+use crate::matching::search::DriverSearch;
 use crate::notifications::NotificationQueue;
 use crate::phone_backup::SealKeys;
 use crate::positions::splits::Balancer;
 use crate::pricing::seal::QuoteSeal;
 use crate::regions::{RegionServer, RegionService};
+use crate::rides::admission::BookingAdmission;
 use crate::rides::sessions::SocketRegistry;
 use crate::startup::threads::PriorityThreads;
 use crate::telemetry::metrics::Metrics;
@@ -23,14 +25,14 @@ use actors::{Runtime, RuntimeDeps};
 use connectors::notifications::Channels;
 use connectors::payments::Providers;
 use domain::payments::provider::Provider;
-use domain::quota::FairPool;
 use domain::seeded_bugs::SeededBug;
 use emergency::endpoints::SosApp;
 use forwarding::net::Listener;
 use forwarding::peer::discovery::Discovery;
 use forwarding::peer::pool::Pool;
 use forwarding::random::SeededRandom;
-use forwarding::router::NodeRouter;
+use forwarding::router::{NodeRouter, Service};
+use futures_util::future::BoxFuture;
 use http_server::auth::Verifier;
 use http_server::rate_limits::RateLimits;
 use http_server::server::ClientListener;
@@ -40,6 +42,9 @@ use http_server::tls::Tls;
 use ledger::{Partitions, Replicated, StorageKeys, TaskMonitor};
 use membership::seal::Purpose;
 use membership::{ClusterKey, KeyRing, Membership};
+use proto::code::Refusal;
+use proto::quota::FairPool;
+use proto::rpc::{ActorRequest, Context};
 use proto::units::Clock;
 use roads::Roads;
 use std::path::PathBuf;
@@ -58,6 +63,19 @@ pub(crate) const METRICS_CONNECTIONS_MAX: usize = 16;
 
 /// The share of the hash ring that a node takes. It is equal for all nodes.
 pub(crate) const RING_WEIGHT: u32 = 1;
+
+/// Lets the router pass requests to the actors. Neither crate knows the other.
+struct ActorService(Runtime);
+
+impl Service<ActorRequest> for ActorService {
+    fn serve(
+        &self,
+        request: ActorRequest,
+        context: Context,
+    ) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+        Box::pin(self.0.serve(request, context))
+    }
+}
 
 /// The parts of the node that the later steps share.
 pub(super) struct NodeParts {
@@ -128,7 +146,7 @@ impl NodeParts {
             region: self.config.region,
             partitions,
             membership: self.membership.clone(),
-            router: Arc::clone(&self.router) as Arc<dyn actors::deps::Router>,
+            router: Arc::clone(&self.router) as Arc<dyn proto::rpc::Router>,
             sockets: Arc::clone(&self.sockets) as Arc<dyn actors::deps::Sockets>,
             explanations: Arc::clone(&self.explanations) as Arc<dyn actors::deps::Explanations>,
             notifications: Arc::clone(&self.notifications) as Arc<dyn actors::deps::Notifications>,
@@ -138,12 +156,13 @@ impl NodeParts {
             stages: Arc::new(DispatchStages::new(Arc::clone(&self.metrics), self.traces.clone())),
             clock: Arc::clone(&self.clock),
             eta: Arc::clone(&self.eta),
-            rng: Arc::clone(&self.rng) as Arc<dyn actors::deps::RandomSource>,
+            rng: Arc::clone(&self.rng) as Arc<dyn proto::random::RandomSource>,
             policy: Arc::clone(&self.documents.current().policy),
             off: Arc::clone(&self.documents.current().disabled_features),
-            cell_replicas: match self.config.seeded_bugs.has(SeededBug::RingTrustsGossip) {
-                true => 1,
-                false => usize::from(self.config.cell_replicas),
+            cell_replicas: if self.config.seeded_bugs.has(SeededBug::RingTrustsGossip) {
+                1
+            } else {
+                usize::from(self.config.cell_replicas)
             },
             round_trip_max_ms: self.config.timers.response_timeout_ms(),
             control_runtime: self.threads.handle(),
@@ -177,8 +196,8 @@ impl NodeParts {
         let services = self.router.services();
         services.events.attach(Arc::new(EventServer::new(feed, clock, self.outbox.progresses())));
         services.regions.attach(Arc::new(RegionServer::new(Arc::clone(&self.regions))));
-        services.actors.attach(Arc::new(runtime.clone()));
-        let _ = self.runtime.set(runtime);
+        let _ = self.runtime.set(runtime.clone());
+        services.actors.attach(Arc::new(ActorService(runtime)));
     }
 
     /// Waits until every partition has a leader, but only for a limited time: the partitions with a
@@ -203,6 +222,18 @@ impl NodeParts {
             adaptive,
             pinned: self.config.splits.clone(),
         }
+    }
+
+    pub(super) fn booking_admission(&self) -> BookingAdmission {
+        BookingAdmission::new(
+            self.ledger.member().node,
+            Arc::clone(&self.router),
+            Arc::clone(&self.clock),
+        )
+    }
+
+    pub(super) fn driver_search(&self) -> DriverSearch {
+        DriverSearch { router: Arc::clone(&self.router), runtime: Arc::clone(&self.runtime) }
     }
 
     /// Returns the live map of this node.

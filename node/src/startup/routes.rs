@@ -68,7 +68,8 @@ pub(crate) fn endpoints(
     let emergencies = emergency::endpoints::routes().into_router().with_state(emergencies);
     let documents = app.documents.clone();
     site.documents = Box::new(move || Some(documents.clone()));
-    let (documents, sos) = (app.documents.clone(), Arc::clone(&app.sos));
+    let documents = app.documents.clone();
+    let sos = Arc::clone(&app.sos);
     site.fallbacks = Box::new(move || {
         let regions = documents.current().regions().urls_for_phones();
         [regions, sos.settings().listeners].concat()

@@ -20,7 +20,7 @@ use crate::regions::{RegionDeps, RegionService, RegionTransport};
 use crate::rides::sessions::SocketRegistry;
 use crate::rides::sessions::refresh::SessionRefresher;
 use crate::rides::streams::{self, Streams};
-use crate::startup::emergency::Emergency;
+use crate::startup::emergency::{Emergency, EmergencyDeps};
 pub(crate) use crate::startup::error::StartError;
 use crate::startup::join::Joined;
 use crate::startup::listeners::{address, bind};
@@ -68,9 +68,11 @@ pub(super) async fn start(
     let (reloadable, sos_settings) = Reloadable::open(&config, &clock, &rng, &metrics, sinks)?;
     let storage_keys = reloadable.storage_keys.clone();
     let (start, new_log) = next_incarnation(&config, &storage, &storage_keys, &rng).await?;
-    let link_keys = (Arc::clone(&reloadable.seal_keys), quote_keys(&config, &rng));
+    let seal_keys = Arc::clone(&reloadable.seal_keys);
+    let fallback = quote_keys(&config, &rng);
+    let links = Links::new(Arc::clone(&config), seal_keys, fallback, Arc::clone(&rng), &clock);
     let firm = Arc::new(NodeFirm {
-        links: Arc::new(Links::new(Arc::clone(&config), link_keys, Arc::clone(&rng), &clock)),
+        links: Arc::new(links),
         verifier: reloadable.verifier.clone(),
         documents: OnceLock::new(),
     });
@@ -85,18 +87,22 @@ pub(super) async fn start(
         seeded_bugs: config.seeded_bugs,
         monitor: monitor.clone(),
     };
-    let keys = (reloadable.verifier.clone(), reloadable.tls.clone());
-    let disk = (start, storage_keys.clone());
+    let emergency_deps = EmergencyDeps {
+        sos: sos_deps,
+        firm: &firm,
+        net: Arc::clone(&net),
+        verifier: reloadable.verifier.clone(),
+        tls: reloadable.tls.clone(),
+    };
     let emergency = Emergency::start(
         &config,
         &mut storage,
-        disk,
-        Arc::clone(&net),
-        keys,
+        start,
+        storage_keys.clone(),
         &threads,
-        (sos_deps, &firm),
-    );
-    let emergency = Box::pin(emergency).await?;
+        emergency_deps,
+    )
+    .await?;
     let common =
         CommonDeps { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir, firm };
     let files = LoadedFiles::open(&common.config, reloadable, &emergency.sos).await?;
@@ -231,8 +237,13 @@ fn assemble(
         Documents::new(ledger.clone(), config.policy.clone(), config.region, config.tenancy);
     let traces = config.collector.clone().map(|collector| {
         let off = Arc::clone(&documents.current().disabled_features);
-        let me = (ledger.member().node, config.cluster.as_str());
-        Traces::new(collector, me, off, metrics.spans_lost.clone())
+        Traces::new(
+            collector,
+            ledger.member().node,
+            config.cluster.as_str(),
+            off,
+            metrics.spans_lost.clone(),
+        )
     });
     let traces = traces.transpose().map_err(StartError::Collector)?;
     let off = Arc::clone(&documents.current().disabled_features);
@@ -454,7 +465,7 @@ impl NodeParts {
             clock: Arc::clone(&self.clock),
             is_connected: Box::new(move || cluster_info.check_connected().is_ok()),
             documents: self.documents.clone(),
-            router: Arc::clone(&self.router),
+            driver_search: self.driver_search(),
             pings: Arc::clone(&app.pings),
             metrics: Arc::clone(&self.metrics),
             http: Arc::clone(&app.http),
@@ -511,6 +522,8 @@ impl NodeParts {
             geocoder: self.config.map.geocoder.clone(),
             live: self.live_map(),
             quotes: self.quote_seal(),
+            booking_admission: self.booking_admission(),
+            driver_search: self.driver_search(),
             links: Arc::clone(&self.links),
             surge_tables: SurgeTables::new(Arc::clone(&self.router), Arc::clone(&self.clock)),
             router: Arc::clone(&self.router),
@@ -519,7 +532,7 @@ impl NodeParts {
             sockets: Arc::clone(&self.sockets),
             streams,
             clock: Arc::clone(&self.clock),
-            rng: Arc::clone(&self.rng) as Arc<dyn actors::deps::RandomSource>,
+            rng: Arc::clone(&self.rng) as Arc<dyn proto::random::RandomSource>,
             metrics: Arc::clone(&self.metrics),
             sos: Arc::clone(&self.emergencies.sos),
             regions: Arc::clone(&self.regions),
@@ -531,7 +544,8 @@ impl NodeParts {
             metrics_address: self.config.metrics,
             refresh_metrics: Box::new(move || {
                 metrics::refresh(&node_parts);
-                metrics::set_stream_counts(&node_parts.metrics, open.counts());
+                let (riders, drivers) = open.counts();
+                metrics::set_stream_counts(&node_parts.metrics, riders, drivers);
                 metrics::set_token_keys_age(&node_parts.metrics, keys.as_deref());
             }),
             tenancy: self.config.tenancy,
@@ -550,7 +564,8 @@ impl NodeParts {
             let serving = edge::listen(gateways, tls, Arc::new(self.edge_deps(&app)));
             tasks.spawn(self.monitor.must_run("listener for gateways", serving));
         }
-        let (emergencies, site) = (self.emergencies.clone(), Site::new(&self.config));
+        let emergencies = self.emergencies.clone();
+        let site = Site::new(&self.config);
         let serving =
             clients.serve(routes::endpoints(app, emergencies, site, &self.config.web_origins));
         tasks.spawn(self.monitor.must_run("listener for clients", serving));

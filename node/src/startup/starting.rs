@@ -44,11 +44,10 @@ fn readyz(discovery: &Discovery) -> (StatusCode, Json<Readiness>) {
 /// never sees the response.
 async fn refuse(request: Request, discovery: Arc<Discovery>) -> Problem {
     let _ignored = endpoints::body(request).await;
-    let detail = match discovery.join_problems().is_empty() {
-        true => "this node is starting; the request was not executed",
-        false => {
-            "this node waits for its cluster, and /readyz says why; the request was not executed"
-        }
+    let detail = if discovery.join_problems().is_empty() {
+        "this node is starting; the request was not executed"
+    } else {
+        "this node waits for its cluster, and /readyz says why; the request was not executed"
     };
     Refusal::new(Code::NotReady, detail).into()
 }

@@ -5,18 +5,18 @@ use super::{Storage, set_aside};
 use crate::config::Config;
 use crate::matching::explanations::{self, ExplanationStore};
 use crate::startup::error::StartError;
-use actors::deps::RandomSource;
 use domain::machine::Machine;
 use forwarding::peer::replicas::LedgerPeers;
 use forwarding::random::SeededRandom;
 use ledger::replicated::{Parts, Retention, Settings};
 use ledger::{
-    DiskId, Encrypted, LogStore, MemoryPages, MemoryStore, Pace, Pages, Replicated, SledPages,
+    DiskId, Encrypted, IndexStore, LogStore, MemoryIndex, MemoryStore, Pace, Replicated, SledIndex,
     StorageKeys, Store, StoreError,
 };
 use membership::Membership;
 use membership::generation::next_generation;
 use proto::machine::StateMachine;
+use proto::random::RandomSource;
 use proto::units::Clock;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -95,7 +95,7 @@ fn warn_if_readable_by_others(path: &Path) {
 /// The open stores of the ledger.
 #[expect(clippy::large_enum_variant, reason = "a node has one")]
 pub(super) enum Stores {
-    Disk { log: DiskStore, snapshots: DiskStore, pages: SledPages },
+    Disk { log: DiskStore, snapshots: DiskStore, index_store: SledIndex },
     Memory { log: MemoryStore, snapshots: MemoryStore, sync_takes: Duration, retention: Retention },
 }
 
@@ -125,13 +125,13 @@ pub(super) async fn open_stores(
             let open = |name| open_store(config.data_dir.join(name), disk, keys.clone());
             let log = async { if let Some(log) = new_log { Ok(log) } else { open("log").await } };
             let dir = config.data_dir.join("pages");
-            let pages = run_blocking(move || {
-                SledPages::open(&dir)
+            let index_store = run_blocking(move || {
+                SledIndex::open(&dir)
                     .map_err(|source| StartError::Directory { dir, source: source.into() })
             });
             // Each reads what it has written last, which takes most of a start.
-            let (log, snapshots, pages) = tokio::join!(log, open("snapshots"), pages);
-            Ok(Stores::Disk { log: log?, snapshots: snapshots?, pages: pages? })
+            let (log, snapshots, index_store) = tokio::join!(log, open("snapshots"), index_store);
+            Ok(Stores::Disk { log: log?, snapshots: snapshots?, index_store: index_store? })
         }
     }
 }
@@ -149,13 +149,13 @@ pub(super) fn open_explanations(
     clock: &Arc<dyn Clock>,
 ) -> Result<Arc<ExplanationStore>, StartError> {
     let dir = config.data_dir.join("stories");
-    let pages: Result<Box<dyn Pages>, StoreError> = match stores {
-        Stores::Disk { .. } => SledPages::open_with(&dir, explanations::CACHE_BYTES)
-            .map(|pages| Box::new(pages) as Box<dyn Pages>),
-        Stores::Memory { .. } => Ok(Box::new(MemoryPages::default())),
+    let index_store: Result<Box<dyn IndexStore>, StoreError> = match stores {
+        Stores::Disk { .. } => SledIndex::open_with(&dir, explanations::CACHE_BYTES)
+            .map(|index_store| Box::new(index_store) as Box<dyn IndexStore>),
+        Stores::Memory { .. } => Ok(Box::new(MemoryIndex::default())),
     };
-    pages
-        .and_then(|pages| ExplanationStore::open(pages, Arc::clone(clock)))
+    index_store
+        .and_then(|index_store| ExplanationStore::open(index_store, Arc::clone(clock)))
         .map_err(|source| StartError::Directory { dir, source: source.into() })
 }
 
@@ -176,7 +176,8 @@ pub(super) async fn open_ledger(
     settings.timers = config.timers;
     settings.seeded_bugs = config.ledger_bugs;
     let view = membership.watch();
-    let (seeded_bugs, tenancy) = (config.seeded_bugs, config.tenancy);
+    let seeded_bugs = config.seeded_bugs;
+    let tenancy = config.tenancy;
     let living =
         move || view.borrow().members().iter().map(|member| member.id).collect::<BTreeSet<_>>();
     let machine = move |_| -> Box<dyn StateMachine> {
@@ -186,13 +187,13 @@ pub(super) async fn open_ledger(
     let living = Arc::new(living);
     let new_machine = Arc::new(machine);
     Ok(match stores {
-        Stores::Disk { log, snapshots, pages } => {
+        Stores::Disk { log, snapshots, index_store } => {
             let simulated = None;
-            let pages = Arc::new(pages);
+            let index_store = Arc::new(index_store);
             let parts = Parts {
                 log,
                 snapshots,
-                pages,
+                index_store,
                 simulated,
                 clock,
                 peers,
@@ -204,11 +205,11 @@ pub(super) async fn open_ledger(
         Stores::Memory { log, snapshots, sync_takes, retention } => {
             settings.retention = retention;
             let simulated = Some(sync_takes);
-            let pages = Arc::new(MemoryPages::default());
+            let index_store = Arc::new(MemoryIndex::default());
             let parts = Parts {
                 log,
                 snapshots,
-                pages,
+                index_store,
                 simulated,
                 clock,
                 peers,

@@ -119,8 +119,8 @@ fn id(booking: BookingId, part: DispatchPart, began_us: u64) -> u64 {
 fn span_of(stage: Stage) -> Span {
     let Stage { booking, part, began_us, ended_us, outcome } = stage;
     let trace = booking.to_raw();
-    let times = (began_us, ended_us);
-    let mut span = span(trace, id(booking, part, began_us), name(part).to_owned(), times);
+    let mut span =
+        span(trace, id(booking, part, began_us), name(part).to_owned(), began_us, ended_us);
     if let Some(parent) = parent(part) {
         span.parent_span_id = id(booking, parent, began_us).to_be_bytes().into();
     }

@@ -56,7 +56,8 @@ impl Traces {
     /// Creates the queue. `lost` counts the spans that do not reach the collector.
     pub(crate) fn new(
         collector: Collector,
-        (node, cluster): (NodeId, &str),
+        node: NodeId,
+        cluster: &str,
         disabled_features: Arc<ArcSwap<BTreeSet<String>>>,
         lost: Counter,
     ) -> reqwest::Result<Arc<Self>> {
@@ -136,7 +137,7 @@ impl Traces {
 }
 
 /// Returns a span without a parent. Times are microseconds since 1970.
-pub(crate) fn span(trace: u128, id: u64, name: String, (began_us, ended_us): (u64, u64)) -> Span {
+pub(crate) fn span(trace: u128, id: u64, name: String, began_us: u64, ended_us: u64) -> Span {
     Span {
         trace_id: trace.to_be_bytes().into(),
         span_id: id.to_be_bytes().into(),
@@ -160,14 +161,14 @@ mod tests {
         let collector = Collector::new("http://127.0.0.1:1", 1.0).unwrap();
         let off = Arc::new(ArcSwap::from_pointee(BTreeSet::new()));
         let lost = Counter::default();
-        let node = (NodeId(1), "test");
-        let traces = Traces::new(collector, node, Arc::clone(&off), lost.clone()).unwrap();
+        let traces =
+            Traces::new(collector, NodeId(1), "test", Arc::clone(&off), lost.clone()).unwrap();
         assert!(traces.samples(u128::MAX));
         off.store(Arc::new(BTreeSet::from([KILL_SWITCH.to_owned()])));
         assert!(!traces.samples(0), "an operator has stopped them");
 
         for id in 1..=QUEUED_SPANS_MAX as u64 + 3 {
-            traces.send(span(1, id, "x".into(), (1, 2)));
+            traces.send(span(1, id, "x".into(), 1, 2));
         }
         assert_eq!(lost.get(), 3, "the queue is full");
         let sender = tokio::spawn(Arc::clone(&traces).run());

@@ -7,7 +7,7 @@ use crate::support::{
 use futures_util::future::join_all;
 use node::Config;
 use proto::code::Refusal;
-use proto::envelope::{Envelope, Reply, Route, Subject};
+use proto::envelope::{Envelope, ResponseEnvelope, Route, Subject};
 use proto::rpc::{GetRider, Rpc};
 use proto::{Code, NodeId, RiderId, codec};
 use serde_json::Value;
@@ -188,7 +188,7 @@ async fn a_relay_forwards_unread_and_nobody_forwards_a_third_time() {
     assert_eq!((reply.served_by, reply.hops), (NodeId(owner as u64), 2));
     assert!(reply.open().is_ok());
 
-    let refused = |reply: Reply| {
+    let refused = |reply: ResponseEnvelope| {
         let by = reply.served_by;
         let Refusal { code, owner, .. } = reply.open().expect_err("refused");
         (by, code, owner)

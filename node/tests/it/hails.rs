@@ -300,7 +300,9 @@ async fn the_top_speed_bounds_a_hail_and_the_measured_way_its_taximeter() {
     let far = place(north_of(SQUARE, 90_000.0));
     let lie = |minor: u32| json!({ "dropoff": far, "meter_minor": minor });
     let trip = firm.start().await;
-    firm.step(&trip, "end", lie(12_000)).await.refused(400, "meter_minor: must be 0 to 6420");
+    let too_high = firm.step(&trip, "end", lie(12_000)).await;
+    too_high.problem(400, "INVALID_METER_READING");
+    too_high.refused(400, "meter_minor: must be 0 to 6420");
     let ended = firm.step(&trip, "end", lie(2_300)).await.ok();
     assert_eq!(ended["trip_summary"]["review_reason"], "ABOVE_QUOTE", "{ended}");
     firm.step(&trip, "cash", json!({ "paid": true })).await.ok();

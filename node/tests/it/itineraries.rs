@@ -441,10 +441,10 @@ async fn a_delivery_ends_with_its_proof_or_goes_back_for_twice_the_quote() {
     assert_eq!(hidden, Value::Null);
     let wrong = if otp == "0000" { "0001" } else { "0000" };
     for (trip, body, result) in [
-        (0, json!({}), "400 BAD_REQUEST"),
+        (0, json!({}), "400 PROOF_REQUIRED"),
         (0, json!({ "otp": wrong }), "400 INVALID_OTP"),
         (0, json!({ "otp": otp }), "200 "),
-        (1, json!({ "otp": otp }), "400 BAD_REQUEST"),
+        (1, json!({ "otp": otp }), "400 PROOF_REQUIRED"),
         (1, json!({ "reference": "photo 7" }), "200 "),
     ] {
         assert_eq!(code(town.node.try_step(&dee, &trips[trip], "end", &body).await), result);

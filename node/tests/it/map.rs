@@ -122,7 +122,7 @@ async fn the_search_has_the_places_of_the_firm_first_and_only_those_of_the_city(
     assert_eq!(addresses(&node, None).await, ["Église Street 4"]);
     assert_eq!(search(&node, Some("eglise 9")).await.json["places"][0]["approximate"], true);
     let first = &search(&node, Some("eglise 4 Norbury")).await.json["places"][0];
-    assert_eq!((&first["approximate"], &first["unmatched"]), (&json!(true), &json!(["norbury"])));
+    assert_eq!((&first["approximate"], &first["unmatched"]), (&json!(true), &json!(["Norbury"])));
     assert_eq!(
         search(&node, Some(&"é".repeat(100))).await.expect(200).json,
         json!({ "places": [] })

@@ -1,7 +1,7 @@
 //! Tests of host names that move, with a name server that the test controls.
 
 use crate::support::{Disks, SLOW_ELECTIONS, TestNode, config, environment};
-use connectors::stream::BoxStream;
+use forwarding::net::BoxStream;
 use forwarding::net::{Listener, Net, Tcp};
 use futures_util::future::{BoxFuture, join_all};
 use membership::Address;

@@ -42,9 +42,9 @@ struct ProviderState {
     refuses: bool,
 }
 
-type Reply<'a, T> = BoxFuture<'a, Result<T, ProviderError>>;
+type ProviderFuture<'a, T> = BoxFuture<'a, Result<T, ProviderError>>;
 
-fn now<'a, T: Send + 'a>(result: Result<T, ProviderError>) -> Reply<'a, T> {
+fn now<'a, T: Send + 'a>(result: Result<T, ProviderError>) -> ProviderFuture<'a, T> {
     Box::pin(std::future::ready(result))
 }
 
@@ -89,17 +89,17 @@ impl FakeProvider {
 }
 
 impl Provider for FakeProvider {
-    fn create(&self, new: NewIntent) -> Reply<'_, Intent> {
+    fn create(&self, new: NewIntent) -> ProviderFuture<'_, Intent> {
         let mut accounts = self.0.lock();
         accounts.intents.push((new.minor, IntentState::Ready));
         accounts.payers.push(new.card.customer);
         let reference = (accounts.intents.len() - 1).to_string();
         now(Ok(Intent { reference, state: IntentState::Ready }))
     }
-    fn find(&self, _: NewIntent) -> Reply<'_, Option<Intent>> {
+    fn find(&self, _: NewIntent) -> ProviderFuture<'_, Option<Intent>> {
         now(Ok(None)) // These tests have one region, and restore no backup.
     }
-    fn set_card(&self, intent: IntentRef, card: Card) -> Reply<'_, Intent> {
+    fn set_card(&self, intent: IntentRef, card: Card) -> ProviderFuture<'_, Intent> {
         let number: usize = intent.intent.parse().unwrap();
         if self.0.lock().payers[number] != card.customer {
             return now(Err(ProviderError::Refused("a card of another customer".to_owned())));
@@ -107,20 +107,20 @@ impl Provider for FakeProvider {
         self.set(&intent, IntentState::Ready);
         now(self.intent(intent))
     }
-    fn confirm(&self, intent: IntentRef, payer: Payer) -> Reply<'_, Intent> {
+    fn confirm(&self, intent: IntentRef, payer: Payer) -> ProviderFuture<'_, Intent> {
         now(self.charge(intent, payer))
     }
-    fn look_up(&self, intent: IntentRef) -> Reply<'_, Intent> {
+    fn look_up(&self, intent: IntentRef) -> ProviderFuture<'_, Intent> {
         if std::mem::take(&mut self.0.lock().loses_look_up) {
             return now(Err(ProviderError::Lost("the response".to_owned())));
         }
         now(self.intent(intent))
     }
-    fn cancel(&self, intent: IntentRef) -> Reply<'_, Intent> {
+    fn cancel(&self, intent: IntentRef) -> ProviderFuture<'_, Intent> {
         self.set(&intent, IntentState::Cancelled);
         now(self.intent(intent))
     }
-    fn refund(&self, new: NewRefund) -> Reply<'_, RefundState> {
+    fn refund(&self, new: NewRefund) -> ProviderFuture<'_, RefundState> {
         let mut accounts = self.0.lock();
         if accounts.refuses {
             return now(Err(ProviderError::Refused("no refunds".to_owned())));
@@ -133,18 +133,18 @@ impl Provider for FakeProvider {
         _: IntentRef,
         _: PaymentId,
         number: u16,
-    ) -> Reply<'_, Option<RefundState>> {
+    ) -> ProviderFuture<'_, Option<RefundState>> {
         let is_known = self.0.lock().refunds.iter().any(|(known, _)| *known == number);
         now(Ok(is_known.then_some(RefundState::Refunded)))
     }
-    fn returned(&self, _: IntentRef) -> Reply<'_, Returned> {
+    fn returned(&self, _: IntentRef) -> ProviderFuture<'_, Returned> {
         let refunded_minor = self.0.lock().refunds.iter().map(|(_, minor)| minor).sum();
         now(Ok(Returned { refunded_minor, disputed_minor: 0 }))
     }
-    fn payment_of(&self, _: IntentRef) -> Reply<'_, Option<PaymentId>> {
+    fn payment_of(&self, _: IntentRef) -> ProviderFuture<'_, Option<PaymentId>> {
         now(Ok(None))
     }
-    fn start_setup(&self, _: RiderId, card: Option<Card>) -> Reply<'_, Setup> {
+    fn start_setup(&self, _: RiderId, card: Option<Card>) -> ProviderFuture<'_, Setup> {
         if self.0.lock().refuses {
             return now(Err(ProviderError::Refused("no cards".to_owned())));
         }
@@ -156,10 +156,15 @@ impl Provider for FakeProvider {
         let publishable_key = text("pk_test_1");
         now(Ok(Setup { reference: text("seti_1"), client_secret, publishable_key }))
     }
-    fn start_checkout(&self, _: RiderId, _: Option<Card>, _: String) -> Reply<'_, Checkout> {
+    fn start_checkout(
+        &self,
+        _: RiderId,
+        _: Option<Card>,
+        _: String,
+    ) -> ProviderFuture<'_, Checkout> {
         now(Err(ProviderError::Refused("this bank has no pages".to_owned())))
     }
-    fn finish_setup(&self, _: RiderId, setup: String) -> Reply<'_, Option<Card>> {
+    fn finish_setup(&self, _: RiderId, setup: String) -> ProviderFuture<'_, Option<Card>> {
         let text = |text: &str| text.to_owned();
         let customer = format!("cus_{}", self.0.lock().customers);
         now(Ok((setup == "seti_1").then(|| Card {
@@ -170,7 +175,7 @@ impl Provider for FakeProvider {
             last4: text("4242"),
         })))
     }
-    fn statement(&self, _: StatementQuery) -> Reply<'_, StatementPage> {
+    fn statement(&self, _: StatementQuery) -> ProviderFuture<'_, StatementPage> {
         now(Ok(StatementPage::default()))
     }
 }

@@ -10,7 +10,7 @@ use forwarding::peer::service::{self, Serve};
 use forwarding::random::SeededRandom;
 use futures_util::future::BoxFuture;
 use membership::{ClusterKey, Purpose};
-use proto::envelope::{Envelope, PAYLOAD_MAX, Reply, Route, Subject};
+use proto::envelope::{Envelope, PAYLOAD_MAX, ResponseEnvelope, Route, Subject};
 use proto::{Code, NodeId};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -30,12 +30,12 @@ const SECRET: &str = "sixteen bytes or more";
 struct Echo;
 
 impl Serve for Echo {
-    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply> {
+    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, ResponseEnvelope> {
         Box::pin(async move {
             if envelope.payload == "sleep" {
                 std::future::pending::<()>().await;
             }
-            Reply::seal(NodeId(2), envelope.hops, envelope.open().cloned())
+            ResponseEnvelope::seal(NodeId(2), envelope.hops, envelope.open().cloned())
         })
     }
 }
@@ -62,7 +62,7 @@ fn envelope(payload: impl Into<Bytes>, deadline_ms: u32) -> Envelope {
 
 async fn call(pool: &Arc<Pool>, at: SocketAddr, payload: &'static str) -> Result<Bytes, Code> {
     let reply = pool.call(NodeId(2), at, envelope(payload, 30_000)).await;
-    reply.and_then(Reply::open).map_err(|refusal| refusal.code)
+    reply.and_then(ResponseEnvelope::open).map_err(|refusal| refusal.code)
 }
 
 #[tokio::test]

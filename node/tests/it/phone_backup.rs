@@ -53,7 +53,7 @@ fn nothing() -> Value {
 }
 
 #[tokio::test]
-async fn another_region_takes_a_trip_back_only_from_the_unchanged_copy_of_its_driver() {
+async fn another_region_restores_a_trip_only_from_its_drivers_unmodified_backup() {
     let keys = Keys::default();
     let node = region(1, &keys).await;
     let ada = node.rider("ada").await;

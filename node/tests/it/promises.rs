@@ -75,9 +75,10 @@ async fn a_job_that_its_driver_declines_or_cancels_is_late_and_searches_at_once(
         node.go_online(&twelve, DOOR).await;
         node.book_with(&ada, &for_car("12")).await;
         let offer = text(&node.wait_for_offer(&twelve).await["offer_id"]);
-        let path = match cancels {
-            true => format!("/v1/trips/{}/cancel", node.accept(&twelve).await),
-            false => format!("/v1/offers/{offer}/decline"),
+        let path = if cancels {
+            format!("/v1/trips/{}/cancel", node.accept(&twelve).await)
+        } else {
+            format!("/v1/offers/{offer}/decline")
         };
         assert!(node.as_driver(&twelve).post(&path, &json!({})).await.status < 300);
         let waiting = node.complete("GET /v1/bookings?state=PENDING", &Value::Null).await;

@@ -46,7 +46,7 @@ async fn a_repeated_start_does_not_make_the_node_follow_a_ride_that_has_ended() 
 }
 
 #[tokio::test]
-async fn a_key_gets_its_first_response_after_that_has_moved_to_the_archive() {
+async fn an_idempotency_key_replays_its_response_from_the_archive() {
     let node = solo("--partitions 1").await;
     let ada = node.rider("ada").await;
     let book = async |lat| {
@@ -59,7 +59,7 @@ async fn a_key_gets_its_first_response_after_that_has_moved_to_the_archive() {
     let cancel = format!("/v1/bookings/{}/cancel", first["booking_id"].as_str().unwrap());
     node.as_rider(&ada).post(&cancel, &json!({})).await.expect(200);
 
-    // A party keeps only its last 64 responses, so it takes several to fill the table.
+    // Only the last 64 responses are kept for each caller, so it takes several callers to fill the table.
     let client = Client::over(&reqwest::Client::new(), node.address);
     let fill = async |n| {
         let other = node.rider(&format!("other {n}")).await;

@@ -105,9 +105,10 @@ async fn an_emergency_names_every_car_of_its_caller_and_the_likeliest_first() {
         phone.post("/v1/bookings", &now(true)).await.expect(403);
 
         // Only the hotel's phone names a trip.
-        let (id, named, trip, plates) = match account {
-            false => (1, "", &aboard.trip, "ada 2 / ada 1"),
-            true => (2, &*coming.trip, &coming.trip, "hotel 1 / hotel 2"),
+        let (id, named, trip, plates) = if account {
+            (2, &*coming.trip, &coming.trip, "hotel 1 / hotel 2")
+        } else {
+            (1, "", &aboard.trip, "ada 2 / ada 1")
         };
         let raised = merged(place(HERE), json!({ "caller": { "trip_id": named } }));
         let tap = json!({ "entries": [{ "n": 0, "at_ms": firm.now_ms(), "raised": raised }] });

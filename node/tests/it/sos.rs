@@ -285,7 +285,7 @@ async fn centre_contacts_and_support_are_informed_once_and_a_lost_message_is_rep
 }
 
 #[tokio::test]
-async fn a_caller_who_names_new_contacts_with_each_tap_has_ten_informed() {
+async fn sos_notifies_at_most_ten_contacts() {
     let desk = Arc::new(RecordingChannel::default());
     let environment = environment(&Disks::default(), 1);
     let channel = Some(Arc::clone(&desk) as Arc<dyn Channel>);
@@ -316,7 +316,7 @@ async fn a_caller_who_names_new_contacts_with_each_tap_has_ten_informed() {
     for tap in 2..9 {
         press("1", tap).await;
     }
-    // The node looks at all emergencies at once.
+    // The node handles all emergencies in one pass. So once a second caller's contacts are notified, the first caller's count is final.
     press("2", 0).await;
     until("another caller is not affected", async || informed("2") == 5).await;
     assert_eq!(informed("1"), 10);

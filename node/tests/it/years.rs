@@ -8,10 +8,10 @@
 use domain::machine::Machine;
 use futures_util::future::join_all;
 use ledger::replicated::bootstrap::{InitialSet, Layout};
-use ledger::replicated::{HistoryRetention, Origin, Parts, Retention, Settings};
+use ledger::replicated::{HistoryRetention, NodeMetadata, Parts, Retention, Settings};
 use ledger::{
-    BoxFuture, DiskId, Encrypted, Lane, Ledger, MemoryDisk, MemoryPages, Pages, Peers, Replicated,
-    SledPages, StorageKeys, Store, Unreachable,
+    BoxFuture, DiskId, Encrypted, IndexStore, Lane, Ledger, MemoryDisk, MemoryIndex, Peers,
+    Replicated, SledIndex, StorageKeys, Store, Unreachable,
 };
 use proto::cipher::Secret;
 use proto::record::BanReason;
@@ -71,7 +71,7 @@ struct Pair(RiderId, DriverId);
 impl SingleNodeLedger {
     async fn open<S: Store>(
         [mut log, snapshots]: [S; 2],
-        pages: Arc<dyn Pages>,
+        index_store: Arc<dyn IndexStore>,
         sweep_ms: u64,
     ) -> Self {
         let set = InitialSet {
@@ -79,14 +79,14 @@ impl SingleNodeLedger {
             layout: Layout { partitions: 1, replicas: 1, tenancy: proto::Tenancy::Single },
         };
         let member = set.member_record_for(DISK).map(|record| ("hansom".to_owned(), record));
-        Origin { disk: DISK, stored: None, member }.save(&mut log).await.unwrap();
+        NodeMetadata { disk: DISK, stored: None, member }.save(&mut log).await.unwrap();
         let system = forwarding::clock::SystemClock::new();
         let now = AtomicU64::new(system.wall().0 - DAY_MS);
         let clock = Arc::new(JumpingClock(system, now));
         let parts = Parts {
             log,
             snapshots,
-            pages,
+            index_store,
             simulated: Some(Duration::ZERO),
             clock: Arc::clone(&clock) as Arc<dyn Clock>,
             peers: Arc::new(NoPeers),
@@ -209,13 +209,13 @@ fn point(began: WallMs, ride: u64, second: u64) -> TrailPoint {
 
 /// The disks and the index of a node in memory.
 #[derive(Default)]
-struct InMemory([MemoryDisk; 2], Arc<MemoryPages>);
+struct InMemory([MemoryDisk; 2], Arc<MemoryIndex>);
 
 impl InMemory {
     async fn open(&self, sweep_ms: u64) -> SingleNodeLedger {
         SingleNodeLedger::open(
             self.0.each_ref().map(MemoryDisk::open),
-            Arc::clone(&self.1) as Arc<dyn Pages>,
+            Arc::clone(&self.1) as Arc<dyn IndexStore>,
             sweep_ms,
         )
         .await
@@ -367,9 +367,10 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     let keys = StorageKeys::default();
     let stores = ["log", "snapshots"]
         .map(|it| Encrypted::open_directory(&dir.join(it), DISK, &keys).unwrap());
-    let pages = Arc::new(SledPages::open(&dir.join("pages")).unwrap());
+    let index_store = Arc::new(SledIndex::open(&dir.join("pages")).unwrap());
     let solo =
-        SingleNodeLedger::open(stores, Arc::clone(&pages) as Arc<dyn Pages>, DAY_MS / 2).await;
+        SingleNodeLedger::open(stores, Arc::clone(&index_store) as Arc<dyn IndexStore>, DAY_MS / 2)
+            .await;
     let register = async |n| solo.register(&format!("Ada Example {n}")).await;
     let pairs = join_all((0..PAIRS).map(register)).await;
     for _ in 0..rides / PAIRS {
@@ -379,7 +380,7 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     solo.pass(2 * DAY_MS).await;
     solo.ledger.take_snapshot(GROUP).await.unwrap();
     let extents = solo.ledger.health().extents;
-    let index = pages.scan_back(b"", None, usize::MAX).unwrap();
+    let index = index_store.scan_back(b"", None, usize::MAX).unwrap();
     let index: usize = index.iter().map(|(key, value)| key.len() + value.len()).sum();
     let parts = [extents["ride"].bytes, extents["trail"].bytes, index as u64].map(|it| it / rides);
     solo.ledger.stop().await;

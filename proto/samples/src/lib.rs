@@ -19,8 +19,8 @@ use proto::record::people::vehicle::Capabilities;
 use proto::record::positions::cell::{Candidate, Demand};
 use proto::record::pricing::fare::Estimate;
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
-use proto::record::rides::booking::{BookingDetails, Need, Terms};
-use proto::record::rides::booking::{BookingDraft, Origin};
+use proto::record::rides::booking::{BookingDetails, Requirements, Terms};
+use proto::record::rides::booking::{BookingDraft, BookingOrigin};
 use proto::record::rides::driver::DailyTrips;
 use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::driver::Kyc;
@@ -138,7 +138,7 @@ pub fn details() -> BookingDetails {
     BookingDetails {
         pickup: place(""),
         destination: Some(place("")),
-        origin: Origin::App,
+        origin: BookingOrigin::App,
         stops: Vec::new(),
         delivery: None,
         desk: None,
@@ -148,14 +148,14 @@ pub fn details() -> BookingDetails {
 
 /// Returns the terms of one seat in a sedan, which is paid outside the cluster.
 pub fn terms() -> Terms {
-    let need = Need::seat(VehicleType::SEDAN);
+    let requirements = Requirements::seat(VehicleType::SEDAN);
     Terms {
-        need,
+        requirements,
         quote: quote(),
         tier: 0,
         payment: PaymentTerms::default(),
         external_method: None,
-        promise: None,
+        preassigned: None,
         schedule: None,
         variants: [].into(),
     }
@@ -432,8 +432,8 @@ pub fn payment() -> Payment {
         objected_at: None,
         settled_at: None,
         booking: booking_id(1),
-        city: terms().need.city,
-        class: terms().need.kind,
+        city: terms().requirements.city,
+        class: terms().requirements.kind,
         collection: Collection::Card,
     }
 }
@@ -461,7 +461,7 @@ pub fn demand(booking: BookingId, pickup: Point) -> Demand {
     Demand {
         booking,
         pickup,
-        need: Need::seat(VehicleType::SEDAN),
+        requirements: Requirements::seat(VehicleType::SEDAN),
         age_ms: 0,
         radius_m: 1_000,
         priority_ms: 0,

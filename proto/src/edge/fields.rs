@@ -77,9 +77,10 @@ impl<'a> Reader<'a> {
         Ok(Point::from_e7(i32::from_le_bytes(lat), i32::from_le_bytes(lng))?)
     }
     pub(super) fn zeros<const N: usize>(&mut self) -> Result<(), BadBody> {
-        match self.take::<N>()?.iter().all(|byte| *byte == 0) {
-            true => Ok(()),
-            false => Err(BadBody::Value("reserved")),
+        if self.take::<N>()?.iter().all(|byte| *byte == 0) {
+            Ok(())
+        } else {
+            Err(BadBody::Value("reserved"))
         }
     }
     /// Reads a flag byte. All bits except the lowest must be 0.

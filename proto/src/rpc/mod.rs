@@ -3,13 +3,16 @@
 //! trip or a refusal, and the compiler checks that the serving node returns nothing else.
 
 mod responses;
+mod router;
+pub mod scope;
 mod table;
 
 pub use responses::{
     Advice, AreaCount, AreaSet, AvailabilityReply, Challenge, ClaimResponse, CurrentRecords,
     DrillCounts, EventPage, FollowTarget, Followed, FollowedEvent, Following, Found, HoldResponse,
-    LastPosition, Mark, OfferNews, PaymentReply, Push, QueueHead, Session, SinkState, Statement,
+    LastPosition, Mark, OfferFailure, PaymentReply, Push, QueueHead, Session, SinkState, Statement,
 };
+pub use router::{Context, Router};
 
 pub use table::{Responder, Rpc};
 
@@ -39,7 +42,7 @@ use crate::record::positions::cell::{
 use crate::record::positions::pings::PingBatch;
 use crate::record::pricing::surge::SurgeTable;
 use crate::record::rides::booking::BookingDraft;
-use crate::record::rides::booking::Need;
+use crate::record::rides::booking::Requirements;
 use crate::record::rides::driver::DriverAvailability;
 use crate::record::rides::itinerary::Progress;
 use crate::record::rides::trail::TrailPiece;
@@ -55,7 +58,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 impl Request {
-    /// Returns the name for logs and metrics. A submitted command has its own name.
+    /// Returns the name for logs and metrics. For [`Submit`], that is the name of the command inside.
     pub fn name(&self) -> &'static str {
         if let Self::Actors(ActorRequest::Submit(submit)) = self {
             return submit.command.name();
@@ -64,15 +67,15 @@ impl Request {
     }
 }
 
-// A new request goes to the end of its service, because peers know a request by its position.
+// Append new requests to the end of their service, because the wire format identifies a request by its index.
 table::rpcs! {
 
-/// Requests to the ledger. It serves them before there are partitions, and under overload.
+/// Requests to the ledger, which is the Raft-replicated store. They are served even during bootstrap and under overload.
 Ledger(LedgerRequest) {
-    /// Carries a frame of one node's ledger to another's. Returns the other ledger's frame.
+    /// Carries a message, such as a Raft RPC, from one node's ledger to another's, and returns the response.
     Consensus {
         node: NodeId,
-        /// The frame, which only ledgers can read.
+        /// The encoded message, which is opaque to the router.
         frame: Bytes,
     } -> Bytes, |request| Route::Node(request.node);
     /// Does nothing. The time until the response shows whether a connection works.
@@ -81,11 +84,10 @@ Ledger(LedgerRequest) {
     } -> (), |request| Route::Node(request.node);
 }
 
-/// Requests to the actors.
+/// Requests to the actors: the tasks that manage bookings, drivers, trips and positions.
 Actors(ActorRequest) {
     // Commands.
-    /// Proposes a command as it is, and returns the entity that it has changed. This serves each
-    /// command that needs nothing from the leader, such as a new id, and starts no further work.
+    /// Proposes a command to Raft unchanged, and returns the updated record. A command has its own RPC instead if the leader must add something, such as a new id, or start follow-up work.
     Submit {
         command: Box<Command>,
         idempotency: Option<Idempotency>,
@@ -103,42 +105,40 @@ Actors(ActorRequest) {
     /// Searches the riders and drivers of the partitions that the node leads.
     FindPeople {
         node: NodeId,
-        /// Only records of this scope.
+        /// Whose records to include: one tenant's, or all.
         scope: Scope,
         /// A phone number, a number plate or a name.
         text: SearchText,
     } -> FoundPeople, |request| Route::Node(request.node);
-    /// Returns how a party can be reached now.
+    /// Returns the current contact details of a rider or driver, for a notification.
     GetReach {
         /// The rider or driver.
         party: Party,
     } -> RecipientDetails, |request| Route::Slot(request.party.slot());
     /// Lists live records of one partition.
     ListRecords {
-        /// Which records.
         query: ListQuery,
     } -> ListPage, |request| Route::Slot(request.query.slot);
-    /// Lists the most urgent jobs of one partition, for the dispatch desk.
+    /// Lists the most urgent bookings of one partition, for the dispatchers' screen.
     ListJobs {
         query: JobQuery,
     } -> JobPage, |request| Route::Slot(request.query.slot);
 
     // Rides: the driver's partition.
-    /// Claims a driver for a booking. If granted, the driver is reserved for a moment; nothing is
-    /// stored.
+    /// Asks to reserve a driver for a booking, before an offer is made. The reservation is brief, and is kept only in memory.
     Claim {
         driver: DriverId,
         booking: BookingId,
         /// The cost of this driver for the booking, in milliseconds; less is better.
         cost_ms: i64,
-        /// The booking's priority over others, in milliseconds.
+        /// The booking's head start when the costs of competing claims are compared, in milliseconds.
         priority_ms: i64,
-        /// Whether other bookings wait nearby, so that claims should be collected.
+        /// True if other bookings wait nearby. The driver's actor then collects competing claims before it grants one.
         contended: bool,
-        /// The version of the driver's record, if the booking would join or follow the jobs that it has.
+        /// Set if the booking would join the driver's current rides. It is the version of the driver's record on which that plan is based.
         joins: Option<u64>,
     } -> ClaimResponse, |request| Route::Slot(request.driver.slot());
-    /// Stores an offer at its driver and pushes it to their phone.
+    /// Stores an offer in the driver's record, and pushes the offer to the driver's phone.
     HoldDriver {
         /// The offer; names the driver.
         offer: Offer,
@@ -155,23 +155,22 @@ Actors(ActorRequest) {
         offer: OfferId,
         idempotency: Option<Idempotency>,
     } -> Driver, |request| Route::Slot(request.driver.slot());
-    /// Frees the driver from this offer only.
+    /// Releases a driver from one offer, or from the trip that came from it. The driver keeps any other rides.
     ReleaseDriver {
         driver: DriverId,
         offer: OfferId,
         /// The trip that came from the offer, and how it ended. `None` if there was no trip.
         ended: Option<Ended>,
-        /// Whether the driver has cancelled the trip, which counts as a strike.
+        /// Whether the driver has cancelled the trip, which is recorded against them as a strike.
         with_strike: bool,
     } -> (), |request| Route::Slot(request.driver.slot());
-    /// Reports how far one of the driver's trips has come. The report may be lost: that costs no
-        /// ride.
-        SetProgress {
-            driver: DriverId,
-            /// The offer that the trip came from.
-            offer: OfferId,
-            progress: Progress,
-        } -> (), |request| Route::Slot(request.driver.slot());
+    /// Reports a trip's progress to the leader of the driver's partition. Delivery is best effort, because no guarantee depends on it.
+    SetProgress {
+        driver: DriverId,
+        /// The offer that the trip came from.
+        offer: OfferId,
+        progress: Progress,
+    } -> (), |request| Route::Slot(request.driver.slot());
     /// Returns the past trips of a driver, newest first.
     DriverTrips {
         driver: DriverId,
@@ -185,7 +184,7 @@ Actors(ActorRequest) {
     /// Creates a booking and starts the search for a driver.
     CreateBooking {
         rider: RiderId,
-        /// The booking, or why the receiving node refuses it.
+        /// The booking to create, or the error if the node that the client called has rejected it. The leader needs the request even then, because it may be a retry of a successful one.
         draft: Result<Box<BookingDraft>, Code>,
         idempotency: Option<Idempotency>,
         /// A booking of this rider that is cancelled in the same log entry.
@@ -201,7 +200,7 @@ Actors(ActorRequest) {
         /// The rider who cancels. The booking must be theirs. `None` if an operator cancels.
         rider: Option<RiderId>,
         reason: Option<Reason>,
-        /// The member of staff who sends the request, if one does.
+        /// The member of staff who sends the request. `None` for other callers.
         staff: Option<String>,
         idempotency: Option<Idempotency>,
     } -> Booking, |request| Route::Slot(request.booking.slot());
@@ -216,7 +215,7 @@ Actors(ActorRequest) {
         driver: DriverId,
         idempotency: Option<Idempotency>,
     } -> Booking, |request| Route::Slot(request.booking.slot());
-    /// Asks the booking to assign the driver who accepted. A refusal is final and frees the driver.
+    /// Assigns a booking to the driver who accepted its offer, which creates the trip. A refusal is final and frees the driver.
     AssignBooking {
         booking: BookingId,
         /// The accepted offer.
@@ -225,15 +224,15 @@ Actors(ActorRequest) {
         driver: DriverId,
         /// The driver's details, for the rider.
         card: DriverCard,
-            /// The driver's trip that must end first.
-            after: Option<TripId>,
+        /// If the driver is still on another trip, the trip that must end before this one begins.
+        after: Option<TripId>,
     } -> Trip, |request| Route::Slot(request.booking.slot());
-    /// Reports to the booking that an offer ended at the driver.
+    /// Tells the booking's actor that a driver has declined an offer, or has let it expire.
     TellBooking {
         booking: BookingId,
         offer: OfferId,
         /// How the offer ended.
-        news: OfferNews,
+        reason: OfferFailure,
     } -> (), |request| Route::Slot(request.booking.slot());
     /// Reads a trip.
     GetTrip {
@@ -244,37 +243,36 @@ Actors(ActorRequest) {
         trip: TripId,
         driver: DriverId,
         step: TripStep,
-        /// The member of staff who sends the step, if one does.
+        /// The member of staff who sends the request. `None` for other callers.
         staff: Option<String>,
         idempotency: Option<Idempotency>,
         report: Option<StepReport>,
     } -> Trip, |request| Route::Slot(request.trip.slot());
-    /// Cancels a trip at the rider's request.
+    /// Cancels a trip or changes its route, at the rider's request.
     RiderStep {
         trip: TripId,
         rider: RiderId,
         step: TripStep,
-        /// The member of staff who sends the step, if one does.
+        /// The member of staff who sends the request. `None` for other callers.
         staff: Option<String>,
         idempotency: Option<Idempotency>,
     } -> Trip, |request| Route::Slot(request.trip.slot());
-    /// Changes the state of a trip at an operator's request, without a start code.
+    /// Changes the state of a trip at an operator's request. An operator can start a trip without the rider's PIN.
     OperatorStep {
         trip: TripId,
         step: TripStep,
-        /// The member of staff who sends the step, if one does.
+        /// The member of staff who sends the request. `None` for other callers.
         staff: Option<String>,
         idempotency: Option<Idempotency>,
     } -> Trip, |request| Route::Slot(request.trip.slot());
-    /// Adds points to a trip's trail. Returns the trip, once the points are durable.
+    /// Appends GPS points to a trip's recorded trail. Returns the trip once the points are durable.
     AddTrail {
         trip: TripId,
         /// The driver whose phone recorded the points.
         driver: DriverId,
-        /// The points.
         piece: TrailPiece,
     } -> Trip, |request| Route::Slot(request.trip.slot());
-    /// Returns a trip's trail, newest piece first.
+    /// Returns a trip's recorded GPS points in batches ("pieces"), newest first.
     ReadTrail {
         trip: TripId,
         /// Only return pieces that arrived before this time.
@@ -291,8 +289,7 @@ Actors(ActorRequest) {
         stars: u8,
         idempotency: Option<Idempotency>,
     } -> (), |request| Route::Slot(request.trip.slot());
-    /// Takes the answer of a rider to the question whether they are safe. If they are not,
-    /// begins an incident and returns it.
+    /// Delivers the rider's answer to a safety check. If they need help, opens an incident and returns its id.
     AnswerSafetyCheck {
         trip: TripId,
         /// The rider. The trip must be theirs.
@@ -314,43 +311,37 @@ Actors(ActorRequest) {
     /// phone misses nothing.
     RegisterSession {
         driver: DriverId,
-        /// The socket.
         session: Session,
     } -> Vec<Push>, |request| Route::Slot(request.driver.slot());
-    /// Registers all sockets of a node at once. The node repeats this, because sessions are lost
-    /// when the process that stores them stops. Returns the pending offers of these drivers.
+    /// Registers the calling node's driver sockets in one batch. The caller repeats this periodically, because the receiver keeps sessions only in memory. Returns the pending offers of these drivers.
     RefreshSessions {
         node: NodeId,
         /// The drivers and their sockets.
         sessions: Vec<(DriverId, Session)>,
     } -> Vec<(DriverId, Push)>, |request| Route::Node(request.node);
     /// Sends a message through a socket that the node holds. Returns false if the socket is closed.
-    /// The connection number alone could be another driver's, because a restarted node counts from
-    /// the beginning again.
+    /// All fields of `session` must match the socket's, because a restarted node reuses connection numbers.
     PushDown {
-        /// The socket.
         session: Session,
-        /// The message.
         push: Push,
     } -> bool, |request| Route::Node(request.session.node);
     /// Returns whether a socket is still open.
     HasSocket {
-        /// The socket.
         session: Session,
     } -> bool, |request| Route::Node(request.session.node);
-    /// Returns new events of bookings and drivers that clients of the calling node follow. The
-    /// responses are in the order of the queries. A response is `None` if this node can't give it.
+    /// Polls for new events of the bookings and drivers to which the calling node's clients subscribe. The
+    /// responses are in the order of the queries. A response is `None` if the receiver cannot answer that query.
     Follow {
         /// The node that leads the partitions.
         node: NodeId,
-        /// The questions, at most a few hundred.
+        /// The queries, at most a few hundred.
         follows: Vec<Following>,
     } -> Vec<Option<Followed>>, |request| Route::Node(request.node);
 
     // Positions.
-    /// Sends positions to a replica of their cells.
+    /// Sends drivers' positions to a node that stores the map cells in which they lie.
     Pings {
-        /// The owner or a node with copies, according to the sender's hash ring.
+        /// The cells' owner or another of their replicas, according to the sender's hash ring.
         node: NodeId,
         /// The positions, at most a few thousand.
         pings: PingBatch,
@@ -364,39 +355,38 @@ Actors(ActorRequest) {
         radius_m: u32,
         /// What the drivers must be able to do. `None` returns drivers regardless of vehicle and
         /// capabilities.
-        need: Option<Need>,
-        /// Which drivers are searched for.
+        requirements: Option<Requirements>,
+        /// The status that the drivers must have, such as free.
         seek: StatusFilter,
         /// Maximum number of drivers to return.
         max: u16,
         /// The maximum age of positions, in milliseconds.
         fresh_ms: u32,
         /// Drivers with a rider on board are returned too if their ride ends within this
-        /// straight-line distance, in metres; 0 for none.
+        /// straight-line distance, in metres. 0 turns this off.
         ending_m: u32,
-        /// The booking that searches. It receives a message when drivers become free.
+        /// The searching booking, which the cells register as waiting. It gets a [`Wake`] when a driver becomes free.
         post: Option<Demand>,
-        /// The ring keys of the cells to search, according to the sender's hash ring.
+        /// The cells to search, by their keys on the sender's hash ring.
         ring_keys: Vec<u64>,
-        /// True searches only the node's copies of these cells. False also searches all other cells
-        /// within the circle that the node owns.
+        /// True if the node is asked as a backup for the cells' owner, and searches only `ring_keys`. An owner also searches its other cells within the circle.
         copies: bool,
-        /// Whose drivers to search. Other tenants' drivers are not even listed as dropped.
+        /// The tenant whose drivers to search. Other tenants' drivers are hidden even from the list of rejected candidates.
         scope: Scope,
     } -> Found, |request| Route::Node(request.node);
-    /// Searches some of the node's cells for cars with room. Returns the best 16.
+    /// Searches some of the node's cells for cars that a shared ride or a delivery could join. Returns the best 16.
     SearchSharing {
         node: NodeId,
         query: SharingQuery,
         ring_keys: Vec<u64>,
     } -> Vec<Sharing>, |request| Route::Node(request.node);
-    /// Requests whose responses nobody waits for, in one message. The node serves them in their order.
+    /// A batch of fire-and-forget requests. The node serves them in order.
     OneWay {
         node: NodeId,
         /// Each is an encoded [`Request`].
         requests: Vec<Bytes>,
     } -> (), |request| Route::Node(request.node);
-    /// Removes a booking from the demand boards of the node.
+    /// Tells the node's cells that a booking no longer waits for a driver.
     Withdraw {
         node: NodeId,
         booking: BookingId,
@@ -407,35 +397,32 @@ Actors(ActorRequest) {
         /// Whether the booking found a driver.
         found: bool,
     } -> (), |request| Route::Node(request.node);
-    /// Reports a driver who became free near waiting bookings.
+    /// Tells waiting bookings that a driver nearby has become free.
     Wake {
         /// The node that leads the bookings' partitions.
         node: NodeId,
         /// The bookings, each with the driver as a candidate for it.
         woken: Vec<(BookingId, Candidate)>,
     } -> (), |request| Route::Node(request.node);
-    /// Sends the leader of driver partitions the cells in which drivers were seen. Returns the
-    /// drivers' availability. Drivers are missing in the response if the node has no replica of
-    /// their partition.
+    /// Tells the leader of the drivers' partitions in which cell each driver was seen, and returns their availability. The response omits a driver if the node has no replica of their partition.
     GetAvailability {
         node: NodeId,
-        /// The ring keys of cells, and what they know of their drivers.
+        /// For each driver, the cell's key on the hash ring, and what that cell last saw of the driver.
         seen: Vec<(u64, Sighting)>,
     } -> AvailabilityReply, |request| Route::Node(request.node);
-    /// Sends a driver's changed availability to their cell.
+    /// Sends a driver's changed availability to the owner of the map cell in which the driver is.
     UpdateAvailability {
         /// The ring key of the cell in which the driver was last seen.
         ring_key: u64,
         availability: DriverAvailability,
     } -> (), |request| Route::Cell(request.ring_key);
-    /// Removes drivers from cells after they were seen in cells of other ring keys.
+    /// Removes drivers from the cells that they have left.
     Moved {
         /// A replica of the former cells.
         node: NodeId,
-        /// The former ring key, the driver, and the phone time of the ping elsewhere. A newer
-        /// position in the cell is kept.
+        /// For each move: the old cell's ring key, the driver, and when the driver was seen in the new cell, by the phone's clock. If the old cell has a newer position, it keeps the driver.
         moved: Vec<(u64, DriverId, WallMs)>,
-        /// The ring key where a driver stays, and their ping elsewhere, whose fix was older or coarse.
+        /// Drivers who stay in their cell, because their position in another cell was older or inaccurate. Each pair is the ring key of the cell that keeps the driver, and the rejected sighting.
         stayed: Vec<(u64, Sighting)>,
     } -> (), |request| Route::Node(request.node);
     /// Does what [`UpdateAvailability`] does, at a node with a copy of the cell.
@@ -444,8 +431,7 @@ Actors(ActorRequest) {
         ring_key: u64,
         availability: DriverAvailability,
     } -> (), |request| Route::Node(request.node);
-    /// Returns the cells in which drivers were last seen, as ring keys, in the order of the
-    /// question.
+    /// Returns the ring key of the cell in which each driver was last seen, in the order of `drivers`.
     GetDriverCells {
         /// The node that leads the drivers' partitions.
         node: NodeId,
@@ -466,32 +452,28 @@ Actors(ActorRequest) {
         /// Whose drivers and riders to count.
         scope: Scope,
     } -> Vec<AreaCount>, |request| Route::Node(request.node);
-    /// Returns the load of the node's cells since the last request: r8 cells and their weight per
-    /// second. At most 8,192 are returned, the heaviest.
+    /// Returns the load per second on each of the node's H3 cells (resolution 8) since the last request. Only the 8,192 busiest cells are returned.
     Loads {
         node: NodeId,
     } -> Vec<(u64, u64)>, |request| Route::Node(request.node);
-    /// Returns what a member shows of its own cells, and its figures.
+    /// Returns the node's part of the live map, and its statistics.
     GetMapView {
-        /// The member.
         node: NodeId,
-        /// Only cars and bookings of this scope.
+        /// Whose cars and bookings to include: one tenant's, or all.
         scope: Scope,
-        /// What to show.
         query: MapQuery,
     } -> MapView, |request| Route::Node(request.node);
 
     // Matching.
-    /// Returns the next drivers in a queue zone for a booking with its pickup there.
+    /// Returns the drivers who are next in line for a booking. The pickup is in a queue zone, such as an airport, where drivers get offers in order of arrival.
     NextInQueue {
         zone: ZoneId,
         booking: BookingId,
         /// The booking's pickup.
         pickup: Point,
         /// What the booking requires of a vehicle.
-        need: Need,
-        /// Drivers who were offered the booking before; at most as many as a booking has
-        /// offers.
+        requirements: Requirements,
+        /// Drivers to skip, because they were already offered this booking. The limit on offers per booking bounds the list.
         passed_over: Vec<DriverId>,
         /// Maximum number of drivers to return.
         max: u16,
@@ -500,15 +482,14 @@ Actors(ActorRequest) {
     GetQueue {
         zone: ZoneId,
     } -> Queue, |request| Route::Slot(request.zone.slot());
-    /// Returns how the node searched for a booking's driver, one explanation per term that it has
-    /// stored.
+    /// Returns how the node searched for a booking's driver, with one explanation for each Raft term in which it recorded a search.
     Explain {
         node: NodeId,
         booking: BookingId,
     } -> Vec<Explanation>, |request| Route::Node(request.node);
 
     // Pricing.
-    /// Returns surge tables of a city, newest first.
+    /// Returns a city's surge tables (counts of riders and cars, one table per minute), newest first.
     GetSurgeTables {
         city: CityId,
         /// Only return tables of minutes before this one.
@@ -516,7 +497,7 @@ Actors(ActorRequest) {
         /// Maximum number of tables to return.
         max: u16,
     } -> Vec<SurgeTable>, |request| Route::Slot(request.city.slot());
-    /// Returns what a trip's cancellation by its rider would cost now, in minor units.
+    /// Returns the fee that the rider would pay for cancelling now, in minor units such as cents.
     GetCancellationFee {
         trip: TripId,
     } -> u64, |request| Route::Slot(request.trip.slot());
@@ -526,11 +507,10 @@ Actors(ActorRequest) {
     GetPayments {
         /// The slot of the rider.
         slot: Slot,
-        /// The payments, at most as many as a page has entries.
+        /// The payments, at most one page of them.
         payments: Vec<PaymentId>,
     } -> Vec<PaymentReply>, |request| Route::Slot(request.slot);
-    /// Charges the rider's card again after a failure. Responds after the provider, or after
-    /// 8 seconds.
+    /// Charges the rider's card again after a failure. Waits up to 8 seconds for the payment provider's result.
     PayAgain {
         payment: PaymentId,
         /// The rider. The payment must be theirs.
@@ -539,30 +519,30 @@ Actors(ActorRequest) {
         /// Where the bank's page sends the payer's browser afterwards.
         return_url: Option<String>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
-    /// Queries the provider for the state of a payment.
+    /// Queries the payment provider for the state of a payment.
     LookUpPayment {
         payment: PaymentId,
         /// Whether to read the refunds and disputes of a paid payment too. That takes two more
         /// requests to the provider.
         audit: bool,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
-    /// Cancels the payment intent and gives up the amount.
+    /// Cancels the payment intent, and writes off the amount.
     WriteOff {
         payment: PaymentId,
         idempotency: Option<Idempotency>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
-    /// Refunds a payment, or a part of it. Responds after the provider, or after 8 seconds.
+    /// Refunds a payment, or a part of it. Waits up to 8 seconds for the payment provider's result.
     RefundPayment {
         payment: PaymentId,
         /// The amount. `None` refunds all that is left.
         minor: Option<u64>,
         idempotency: Option<Idempotency>,
     } -> Refunds, |request| Route::Slot(request.payment.slot());
-    /// Returns the accounts of a partition.
+    /// Returns the balances of a partition's bookkeeping accounts.
     GetAccounts {
-        /// A slot of the partition.
+        /// Any hash slot of the partition, to route the request.
         slot: Slot,
-        /// Only records of this scope.
+        /// Whose records to include: one tenant's, or all.
         scope: Scope,
     } -> Accounts, |request| Route::Slot(request.slot);
     /// Returns what a rider paid or a driver earned on each day.
@@ -577,7 +557,7 @@ Actors(ActorRequest) {
     GetBills {
         /// The slot of the rider.
         slot: Slot,
-        /// The trips, at most as many as a page has entries.
+        /// The trips, at most one page of them.
         trips: Vec<TripId>,
     } -> Vec<(TripId, u64)>, |request| Route::Slot(request.slot);
     /// Returns the adjustments of a driver's balance, newest first.
@@ -593,12 +573,12 @@ Actors(ActorRequest) {
         driver: DriverId,
         /// Only return those from before this time.
         before: WallMs,
-        /// The most to return, of both together.
+        /// Maximum number of trips and adjustments together.
         max: u16,
     } -> Statement, |request| Route::Slot(request.driver.slot());
-    /// Returns rows of a partition's daybook, newest first.
+    /// Returns rows of a partition's daybook (its list of ended bookings and price corrections), newest first.
     ReadDaybook {
-        /// A slot of the partition.
+        /// Any hash slot of the partition, to route the request.
         slot: Slot,
         filter: daybook::Filter,
         /// Only return rows before this position.
@@ -610,25 +590,24 @@ Actors(ActorRequest) {
     } -> daybook::DaybookRows, |request| Route::Slot(request.slot);
 
     // Copies of trips on phones.
-    /// The actors' part of [`BackUp`], after the checks that concern other regions.
+    /// Compares the trip backups on a driver's phone with this region's trips. The handler of [`BackUp`] sends this after its cross-region checks.
     ExchangeCopies {
         phone: BackUp,
     } -> BackupOrders, |request| Route::Slot(request.phone.driver.slot());
-    /// Returns what the last exchange with a driver's phone said. `None` if the leader of
-    /// the driver's partition has seen none.
+    /// Returns the state of the backups on a driver's phone, as of its last [`BackUp`]. `None` if the current leader has received none.
     GetPhone {
         driver: DriverId,
     } -> Option<PhoneState>, |request| Route::Slot(request.driver.slot());
-    /// Returns the records of a trip that its driver's phone stores.
+    /// Returns a trip's records, to be backed up on the driver's phone.
     GetRideCopy {
         trip: TripId,
     } -> RideCopy, |request| Route::Slot(request.trip.slot());
-    /// Takes back a trip, or joins both versions. Returns the trip as it is now.
+    /// Restores a trip from a phone's copy, or merges the copy into the known trip. Returns the resulting trip.
     RestoreTrip {
-        /// The copy of the phone.
+        /// The backup from the driver's phone.
         copy: Box<RideCopy>,
     } -> Trip, |request| Route::Slot(request.copy.trip.id.slot());
-    /// Ends a trip that another region has ended. Returns the trip.
+    /// Marks a trip as ended in this region, because it has already ended in another. Returns the trip.
     SettleTrip {
         /// The trip, and how it ended.
         ended: Ended,
@@ -637,13 +616,13 @@ Actors(ActorRequest) {
     } -> Trip, |request| Route::Slot(request.ended.trip.slot());
 
     // Sign-in.
-    /// Reads the devices and the invitation of a person. They are empty if there are none.
+    /// Reads a person's signed-in devices and their invitation to sign in. Returns an empty record if nothing is stored.
     GetLogins {
         person: Person,
     } -> Logins, |request| Route::Slot(request.person.slot());
 
     // Travel times.
-    /// Reads what a city has learned. The table is empty if that is nothing.
+    /// Reads the travel times that were learned from a city's trips. The table may be empty.
     GetTravelTimes {
         id: TravelTimesId,
     } -> TravelTimes, |request| Route::Slot(request.id.city.slot());
@@ -659,12 +638,11 @@ Actors(ActorRequest) {
     } -> Vec<WalletEntry>, |request| Route::Slot(request.rider.slot());
 
     // Advice.
-    /// Pushes advice to a driver's phone. Returns false if they are not free, have not rested, or
-    /// have no socket.
+    /// Sends an idle driver advice on where to wait. Returns false if the driver is busy, became idle or was advised too recently, or has no socket.
     AdviseDriver {
         driver: DriverId,
         advice: Advice,
-        /// As in [`StatusFilter::Rested`].
+        /// The driver must have been idle, without any advice, since before this time.
         rested_before: WallMs,
     } -> bool, |request| Route::Slot(request.driver.slot());
 
@@ -673,7 +651,7 @@ Actors(ActorRequest) {
         payment: PaymentId,
         idempotency: Option<Idempotency>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
-    /// Cancels the payment intent, if there is one, and stores the office's decision about a waiting or failed payment.
+    /// Cancels the payment intent, if there is one, and stores the amount that staff have set for a payment that has failed or awaits review.
     SettleBill {
         payment: PaymentId,
         /// What the payer is to pay.
@@ -683,17 +661,15 @@ Actors(ActorRequest) {
     /// Reads a booking and its trip.
     GetRide {
         booking: BookingId,
-        /// If false, a leader that has the booking responds without a quorum. If it has been deposed, the records
-        /// may be old.
+        /// If false, a leader that has the booking skips the quorum check, so a deposed leader may return stale records.
         linearizable: bool,
     } -> (Booking, Option<Trip>), |request| Route::Slot(request.booking.slot());
 
-    /// Returns which records have changed in each partition, so that the calling node wakes their
-    /// streams. A response is `None` if this node has no replica.
+    /// Returns which records have changed in each partition, so that the calling node can wake the event streams that watch those records. A response is `None` if the receiver has no replica of that partition.
     GetChanges {
         /// The node that leads the partitions.
         node: NodeId,
-        /// The partitions, at most 32, and the log position up to which the caller knows each.
+        /// At most 32 partitions, each with the last log position that the caller has seen.
         after: Vec<(crate::GroupId, u64)>,
     } -> Vec<Option<RecentChanges>>, |request| Route::Node(request.node);
     /// Reports that the socket of a driver has closed. If this is lost, the session expires.
@@ -701,8 +677,7 @@ Actors(ActorRequest) {
         driver: DriverId,
         session: Session,
     } -> (), |request| Route::Slot(request.driver.slot());
-    /// Copies the last positions of drivers to a new replica of their cells. Unlike [`Pings`], it
-    /// is no sign that their phones are alive. Release 0.1.0 does not know it.
+    /// Copies the last positions of drivers to a new replica of their cells. Unlike [`Pings`], this does not count as a heartbeat from the phones. Release 0.1.0 lacks this RPC.
     CopyPositions {
         node: NodeId,
         pings: PingBatch,
@@ -713,36 +688,34 @@ Actors(ActorRequest) {
 
 /// Requests to the emergency service. It needs neither partitions nor actors.
 Sos(SosRequest) {
-    /// Stores entries of incidents. Returns how many were new, once they are on disk.
+    /// Replicates entries (single facts about emergency incidents) to a node. Returns how many were new, once they are on disk.
     StoreEntries {
         node: NodeId,
         /// The entries, at most 1,000.
         entries: SentEntries,
     } -> u32, |request| Route::Node(request.node);
-    /// Returns the incidents of a node that may differ from those of the sender, each with
-    /// the hash of its entries.
+    /// Anti-entropy: returns the receiver's incidents that may differ from the sender's, each with the hash of its entries.
     CompareIncidents {
         node: NodeId,
-        /// A hash for each last byte of incident ids.
+        /// A hash for each bucket of incidents. The last byte of an incident's id selects its bucket.
         hashes: Vec<u64>,
     } -> Vec<(IncidentId, u64)>, |request| Route::Node(request.node);
-    /// Returns entries of an incident that the sender lacks, some of them if there are
-    /// many.
+    /// Returns an incident's entries that the sender lacks. If many are missing, returns one batch.
     FetchEntries {
         node: NodeId,
         incident: IncidentId,
-        /// The numbers of the entries that the sender has, by source.
+        /// The sequence numbers that the sender already has, for each phone or node that wrote entries.
         known: BTreeMap<u64, RangeSet>,
     } -> SentEntries, |request| Route::Node(request.node);
 }
 
-/// Requests about the event log and its sinks.
+/// Requests about the event log and its sinks: the external systems, such as Kafka, that receive the events.
 Events(EventRequest) {
     /// Reads messages of a partition's event log, oldest first.
     ReadEvents {
-        /// A slot of the partition.
+        /// Any hash slot of the partition, to route the request.
         slot: Slot,
-        /// Only records of this scope.
+        /// Whose records to include: one tenant's, or all.
         scope: Scope,
         /// Only return messages after this position.
         after: Mark,
@@ -751,27 +724,26 @@ Events(EventRequest) {
         /// Maximum number of messages to return.
         max: u16,
     } -> EventPage, |request| Route::Slot(request.slot);
-    /// Returns how far a sink has received the events of a partition. `None` if there is no
+    /// Returns how far a partition's events have been delivered to a sink. `None` if there is no
     /// such sink.
     GetSink {
-        /// A slot of the partition.
+        /// Any hash slot of the partition, to route the request.
         slot: Slot,
         /// The name of the sink.
         sink: String,
     } -> Option<SinkState>, |request| Route::Slot(request.slot);
-    /// Lets a sink receive the events of a partition again from a time on. Returns false if
-    /// there is no such sink.
+    /// Replays a partition's events to a sink, starting at the time `at`. Returns false if there is no such sink.
     RewindSink {
-        /// A slot of the partition.
+        /// Any hash slot of the partition, to route the request.
         slot: Slot,
         /// The name of the sink.
         sink: String,
         at: WallMs,
     } -> bool, |request| Route::Slot(request.slot);
-    /// Forgets how far a sink has received the events of a partition. Returns false if
+    /// Deletes a sink's cursor, which marks how far a partition's events have been delivered. Returns false if
     /// there is no such sink.
     ForgetSink {
-        /// A slot of the partition.
+        /// Any hash slot of the partition, to route the request.
         slot: Slot,
         /// The name of the sink.
         sink: String,
@@ -780,20 +752,18 @@ Events(EventRequest) {
 
 /// Requests that depend on other regions.
 Regions(RegionRequest) {
-    /// Compares the copies on a driver's phone with the trips of this region, and takes
-    /// back those that only the phone has.
+    /// Compares the trip backups on a driver's phone with this region's trips, and restores the trips that only the phone has.
     BackUp {
         driver: DriverId,
         /// Name and version of the driver's app.
         app: String,
-        /// The keys of trips under way on the phone, at most
+        /// The keys under which the phone stores its backups of active trips, at most
         /// [`KEYS_MAX`](crate::record::phone_backup::KEYS_MAX).
         keys: Vec<BackupKey>,
-        /// All sealed values of the trips that the last response asked for. The list of a
-        /// trip is empty if the phone has none.
+        /// The encrypted backups that the previous response asked for, by trip. An empty list means that the phone has no backup of that trip.
         values: BTreeMap<TripId, Vec<(BackupKey, Vec<u8>)>>,
     } -> BackupOrders, |request| Route::Slot(request.driver.slot());
-    /// Returns what a node has counted in a drill. `None` if it has not finished its part.
+    /// Returns a node's results of a failover drill. `None` if the node has not finished.
     GetDrill {
         node: NodeId,
         /// When the drill began.

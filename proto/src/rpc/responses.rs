@@ -93,9 +93,9 @@ pub struct AvailabilityReply {
     pub heard: Vec<DriverAvailability>,
 }
 
-/// How an offer ended at the driver, as reported to the booking.
+/// Why a driver did not accept an offer, as reported to the booking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum OfferNews {
+pub enum OfferFailure {
     /// The driver declined.
     Declined,
     /// The offer's time ran out.

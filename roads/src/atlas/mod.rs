@@ -108,7 +108,8 @@ impl Atlas {
     /// Returns a tile. `zoom` is at most [`ZOOM_MAX`].
     pub(crate) fn tile<'a>(&self, features: &'a [Feature], zoom: u8, x: u32, y: u32) -> Tile<'a> {
         let count = f64::from(1 << zoom);
-        let (left, top) = (f64::from(x), f64::from(y));
+        let left = f64::from(x);
+        let top = f64::from(y);
         let middle = [(left + 0.5) / count, (top + 0.5) / count];
         let side_m = world_m(middle[1]) / count;
         let local = |point: &Point| {
@@ -156,10 +157,8 @@ fn clip_ring(mut ring: Vec<Coord>) -> Vec<Coord> {
     for side in 0..4 {
         let mut inside = Vec::new();
         for (&from, &to) in ring.iter().zip(ring.iter().cycle().skip(1)) {
-            let (a, b) = (
-                distances_outside(from, TILE_MARGIN)[side],
-                distances_outside(to, TILE_MARGIN)[side],
-            );
+            let a = distances_outside(from, TILE_MARGIN)[side];
+            let b = distances_outside(to, TILE_MARGIN)[side];
             if a <= 0.0 {
                 inside.push(from);
             }

@@ -19,7 +19,8 @@ const TERMINAL_RADIUS_M: f64 = 2_500.0;
 pub(super) fn locate(features: &mut [Feature], doors: &BTreeSet<Point>, network: &Network) {
     let index = Index::new(network, u32::MAX);
     let off_m = |at: &Point| index.snap(network, *at).map_or(u32::MAX, |snap| snap.off_m);
-    let (mut airports, mut terminals) = (Vec::new(), Vec::new());
+    let mut airports = Vec::new();
+    let mut terminals = Vec::new();
     for (number, Feature { kind, line, .. }) in features.iter_mut().enumerate() {
         let Some([a, b]) = bounding_box(&*line).filter(|_| kind.form() == Geometry::Point) else {
             continue;
@@ -50,7 +51,8 @@ pub(super) fn locate(features: &mut [Feature], doors: &BTreeSet<Point>, network:
             continue;
         };
         features[airport].line = vec![middle, entrance];
-        let (own, airport) = (&features[terminal], &features[airport]);
+        let own = &features[terminal];
+        let airport = &features[airport];
         features[terminal].aliases =
             merge_aliases(&own.name, [&*own.aliases, &*airport.name, &*airport.aliases]);
     }

@@ -64,7 +64,9 @@ pub(super) fn read(
     let mut ways = LatestVersions::new();
     source::read(path, format, bar, &mut |element| {
         let Element::Way { id, version, refs, tags } = element else { return };
-        let meant = features(&tags);
+        let mut meant = features(&tags);
+        // An open way is no place: one railway can have a thousand pieces with its name.
+        meant.retain(|it| it.kind != Kind::OtherPlace || refs.first() == refs.last());
         let is_used = !refs.is_empty() && (!meant.is_empty() || members.contains(&id));
         ways.add(id, version, is_used.then(|| (meant, refs.to_vec())));
     })?;
@@ -118,7 +120,8 @@ pub(super) fn read(
                 members.filter_map(|(id, _)| ways.get(id)).flat_map(|(_, refs)| pieces(refs));
             join_lines(lines.collect(), true)
         };
-        let (outer, inner) = (rings(false), rings(true));
+        let outer = rings(false);
+        let inner = rings(true);
         all.extend(meant.iter().flat_map(|meant| with_geometry(meant, &outer, &inner)));
     }
     for (meant, refs) in ways.values() {
@@ -136,12 +139,13 @@ pub(super) fn read(
 fn without_namesakes(features: Vec<Feature>) -> Vec<Feature> {
     let (others, mut kept): (Vec<_>, Vec<_>) =
         features.into_iter().partition(|it| it.kind == Kind::OtherPlace);
+    let fold = |name: &str| name.to_lowercase().replace([' ', '.', '-'], "");
     let mut points_by_name: BTreeMap<String, Line> = BTreeMap::new();
     for Feature { name, line, .. } in kept.iter().filter(|it| !it.name.is_empty()) {
-        points_by_name.entry(name.to_lowercase()).or_default().extend(line);
+        points_by_name.entry(fold(name)).or_default().extend(line);
     }
     for place in others {
-        let namesakes = points_by_name.entry(place.name.to_lowercase()).or_default();
+        let namesakes = points_by_name.entry(fold(&place.name)).or_default();
         if namesakes.iter().all(|at| metres(*at, place.line[0]) > NAMESAKE_RADIUS_M) {
             namesakes.extend(&place.line);
             kept.push(Feature { kind: Kind::Business, ..place });
@@ -168,12 +172,7 @@ pub(super) fn of_network(network: &Network) -> Vec<Feature> {
 /// whole outline, from which [`entrances::locate`] chooses.
 fn with_geometry(meant: &Feature, outer: &[Line], inner: &[Line]) -> Vec<Feature> {
     let is_ring = |line: &&Line| line.len() > 3 && line.first() == line.last();
-    let is_open = |line: &Line| line.first() != line.last();
     let lines: Vec<Line> = match meant.kind.form() {
-        // One railway can have a thousand pieces with its name.
-        Geometry::Point if meant.kind == Kind::OtherPlace && outer.iter().all(is_open) => {
-            Vec::new()
-        }
         Geometry::Point => Vec::from_iter((!outer.is_empty()).then(|| outer.concat())),
         Geometry::Line | Geometry::Street => {
             outer.iter().filter(|line| line.len() > 1).cloned().collect()

@@ -137,11 +137,11 @@ fn turn_cost(
     let about = grid.edge(from).twin == Some(to);
     let own = grid.street(to).destination_only || (junctions.gated)(junction);
     let gates = u32::from(own && !grid.street(from).destination_only && !about);
-    gates * GATE_PENALTY_MS + turn_ms(grid, (from, to), bias, light_ms, about)
+    gates * GATE_PENALTY_MS + turn_ms(grid, from, to, bias, light_ms, about)
 }
 
 /// Returns the duration of a turn in milliseconds. `bias` depends on the side on which cars drive.
-fn turn_ms(grid: &Grid, (from, to): (u32, u32), bias: f64, light_ms: u32, about: bool) -> u32 {
+fn turn_ms(grid: &Grid, from: u32, to: u32, bias: f64, light_ms: u32, about: bool) -> u32 {
     let junction = grid.edge(from).head;
     // Where no other street leads away, the street only bends.
     let bends = grid

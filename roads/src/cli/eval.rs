@@ -157,7 +157,10 @@ fn read_trips(
         bar.inc(1);
         let positions: Vec<(f64, f64)> = serde_json::from_str(polyline)
             .map_err(|source| TripsError::Polyline { row: row + 1, source })?;
-        let positions: Vec<Point> = positions.into_iter().filter_map(to_point).collect();
+        let positions: Vec<Point> = positions
+            .into_iter()
+            .filter_map(|(lng, lat)| Point::from_degrees(lat, lng).ok())
+            .collect();
         let real_ms = positions.len().saturating_sub(1) as u64 * u64::from(args.every_s) * 1_000;
         if positions.len() < 2 || real_ms < u64::from(args.at_least_s) * 1_000 {
             found.too_short += 1;
@@ -192,10 +195,6 @@ fn read_trips(
 #[expect(clippy::cast_precision_loss, reason = "no drive takes 2^52 ms")]
 fn seconds(ms: u64) -> f64 {
     ms as f64 / 1_000.0
-}
-
-fn to_point((lng, lat): (f64, f64)) -> Option<Point> {
-    Point::from_degrees(lat, lng).ok()
 }
 
 fn error_stats(name: &str, trips: &[Trip], estimate: Estimate, factor: f64) -> ErrorStats {

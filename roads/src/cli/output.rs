@@ -36,9 +36,10 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     }
     let mut shown = String::new();
     for c in text.chars() {
-        match is_terminal_control(c) {
-            true => shown += &format!("\\u{:04x}", u32::from(c)),
-            false => shown.push(c),
+        if is_terminal_control(c) {
+            shown += &format!("\\u{:04x}", u32::from(c))
+        } else {
+            shown.push(c)
         }
     }
     Cow::Owned(shown)

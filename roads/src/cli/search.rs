@@ -143,7 +143,8 @@ pub(crate) fn measure(
         let all: Vec<&KnownAddress<'_>> = known.iter().filter(|it| it.found.kind == kind).collect();
         sample.extend(all.sample(&mut rng, samples - sample.len()));
     }
-    let (near, order) = (roads.bounds().middle(), AddressOrder::default());
+    let near = roads.bounds().middle();
+    let order = AddressOrder::default();
     let mut times = Vec::new();
     let mut search = |text: &str| {
         let began = now_us();
@@ -288,7 +289,8 @@ fn add_typo(mut text: String, rng: &mut ChaCha8Rng) -> String {
     let is_pair = |at: &usize| text.as_bytes()[*at..=at + 1].iter().all(u8::is_ascii_alphabetic);
     let pairs: Vec<usize> = (0..text.len().saturating_sub(1)).filter(is_pair).collect();
     let Some(&at) = pairs.choose(rng) else { return text };
-    let (own, other) = (text.remove(at), char::from(rng.random_range(b'a'..=b'z')));
+    let own = text.remove(at);
+    let other = char::from(rng.random_range(b'a'..=b'z'));
     match rng.random_range(0..4) {
         0 => {}
         1 => text.insert_str(at, &format!("{other}{own}")),

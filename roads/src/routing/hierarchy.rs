@@ -211,11 +211,11 @@ impl Hierarchy {
         sources: &[(u32, u32)],
         targets: &[u32],
     ) -> Vec<u32> {
-        let arcs = match direction {
+        let (out, back) = match direction {
             Direction::Out => (&times.out, &times.back),
             Direction::Into => (&times.back, &times.out),
         };
-        self.with_scratch(|scratch| scratch.search::<false>(&self.cch, arcs, sources, targets))
+        self.with_scratch(|scratch| scratch.search::<false>(&self.cch, out, back, sources, targets))
     }
 
     /// Returns the shortest drive from any of `sources` to any of `targets`. Each is a state with a cost that
@@ -228,8 +228,7 @@ impl Hierarchy {
     ) -> Option<(u32, Vec<u32>)> {
         let goals: Vec<u32> = targets.iter().map(|(state, _)| *state).collect();
         self.with_scratch(|scratch| {
-            let found =
-                scratch.search::<true>(&self.cch, (&times.out, &times.back), sources, &goals);
+            let found = scratch.search::<true>(&self.cch, &times.out, &times.back, sources, &goals);
             let reached = found.into_iter().zip(targets).filter(|(ms, _)| *ms < INF_WEIGHT);
             let totals = reached.map(|(ms, (goal, rest_ms))| (ms.saturating_add(*rest_ms), *goal));
             let (ms, goal) = totals.min_by_key(|(ms, _)| *ms)?;
@@ -255,10 +254,12 @@ impl Hierarchy {
         let arcs_of = |first: &[u32], rank: u32| {
             first[rank as usize] as usize..first[rank as usize + 1] as usize
         };
-        let (low, high) = (from.min(to), from.max(to));
-        let (along, against) = match from < to {
-            true => (&metric.forward, &metric.backward),
-            false => (&metric.backward, &metric.forward),
+        let low = from.min(to);
+        let high = from.max(to);
+        let (along, against) = if from < to {
+            (&metric.forward, &metric.backward)
+        } else {
+            (&metric.backward, &metric.forward)
         };
         let ms_to_high = |rank| {
             let arcs = arcs_of(&cch.up_first_out, rank);
@@ -298,7 +299,8 @@ impl Scratch {
     fn search<const RECORDS_PATH: bool>(
         &mut self,
         cch: &Cch,
-        (out, back): (&UpwardArcs, &UpwardArcs),
+        out: &UpwardArcs,
+        back: &UpwardArcs,
         sources: &[(u32, u32)],
         targets: &[u32],
     ) -> Vec<u32> {

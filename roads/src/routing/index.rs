@@ -122,10 +122,14 @@ impl Index {
         let here = self.plane.project(car);
         let pieces = self.tree.nearest_neighbor_iter_with_distance_2(here);
         let near = pieces.take_while(|(_, square)| *square <= f32::from(radius_m).powi(2));
-        let (mut streets, mut on, mut off_m) = (Vec::new(), Vec::new(), None);
+        let mut streets = Vec::new();
+        let mut on = Vec::new();
+        let mut off_m = None;
         for (piece, square) in near {
-            let ((street, at), Line { from, to }) = (piece.data, piece.geom());
-            let (x, y) = (to[0] - from[0], to[1] - from[1]);
+            let (street, at) = piece.data;
+            let Line { from, to } = piece.geom();
+            let x = to[0] - from[0];
+            let y = to[1] - from[1];
             let cosine = x.mul_add(east, y * north) / x.hypot(y);
             let [forward, backward] = self.edges[street as usize];
             let is_along = forward.is_some() && cosine >= COURSE_COSINE_MIN

@@ -190,7 +190,7 @@ fn true_words_choose_the_place_and_others_are_reported() {
         }
     }
     let facts = ["Mill Road".to_owned(), "12".to_owned()];
-    assert_eq!(unmatched_words("mill ro 1, Wick", &facts), ["1", "wick"]);
+    assert_eq!(unmatched_words("mill ro 1, Wick", &facts), ["1", "Wick"]);
 }
 
 /// Returns a street with two halves. The southern one is nearer, and only it has the house 120.
@@ -299,6 +299,7 @@ fn finds_any_named_node_or_area_once_and_in_other_spellings() {
         "highway=bus_stop, name=Char Nal",
         "highway=traffic_signals, name=Char Nal",
         "highway=bus_stop, name=Kiln Marg",
+        "amenity=theatre, name=Regal, alt_name=J. J. Hospital",
         "amenity=hospital, name=J. J. Hospital",
         "amenity=hospital, name=Jade Hospital",
         "railway=station, name=恵比寿",

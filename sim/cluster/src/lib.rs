@@ -4,8 +4,8 @@
 //!
 //! * [`run`]: one simulation, from a seed to its outcome. [`search`]: many seeds, in child
 //!   processes, with their report.
-//! * [`run::bootstrap`]: runs without riders, whose faults hit the bootstrap of a cluster.
-//! * [`plan`]: the features and faults of one run, as values. [`injector`] causes the faults.
+//! * [`run::bootstrap`]: simulations that inject faults while a new cluster forms. They have no riders.
+//! * [`plan`]: the features and faults of one run, as plain data. [`injector`] causes the faults.
 //! * [`world`]: real nodes whose network, disks, time and randomness are simulated.
 //! * [`clients`]: riders, drivers and probes, which send requests to any node.
 //! * [`invariants`]: what must be true of a run, one function for each invariant.
@@ -15,6 +15,9 @@ compile_error!(
     "turmoil seeds tokio's own random choices only under --cfg tokio_unstable, and without that no \
      seed replays: .cargo/config.toml sets it, but an exported RUSTFLAGS overrides that file"
 );
+
+#[cfg(not(target_os = "linux"))]
+compile_error!("the simulation needs Linux: it replaces libc's getrandom, so that a seed replays");
 
 pub mod clients;
 pub mod injector;

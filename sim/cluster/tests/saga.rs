@@ -20,7 +20,7 @@ use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, Entity, OfferEndCause, Outcome, TripStep};
 use proto::record::rides::attempt::ATTEMPTS_MAX;
 use proto::record::rides::booking::OfferState;
-use proto::record::rides::itinerary::{Company, Insertion, JobSpec, Placement};
+use proto::record::rides::itinerary::{Insertion, JobSpec, Placement, SharingMode};
 use proto::record::rides::trip::{Ended, Ending};
 use proto::record::{
     Attempt, AttemptStatus, Booking, BookingState, Driver, Initiator, Key, Offer, Trip, TripState,
@@ -169,7 +169,7 @@ impl World {
                         let among = Placement::Among { insertion, version };
                         // A shared ride seldom waits for the end of another.
                         let joins =
-                            offer.spec.company == Company::Riders && self.rng.random_bool(0.9);
+                            offer.spec.sharing == SharingMode::Riders && self.rng.random_bool(0.9);
                         for placement in if joins {
                             [among; 3]
                         } else {
@@ -274,7 +274,7 @@ impl World {
                 open.iter().filter(|it| it.driver == trip.driver && !waits(it)).collect();
             if in_car.len() > 1 && !waits(trip) {
                 self.shared.insert(trip.id);
-                if trip.spec.company == Company::Alone {
+                if trip.spec.sharing == SharingMode::Private {
                     return Err(format!("S1: {} has company in {in_car:?}", trip.id));
                 }
             }
@@ -344,16 +344,19 @@ impl World {
 fn create(n: u64, shares: bool) -> Command {
     let mut terms = samples::terms();
     if shares && !n.is_multiple_of(BOOKINGS) {
-        (terms.need.company, terms.need.seats) =
-            (Company::Riders, 2 + u8::from(n.is_multiple_of(7)));
+        (terms.requirements.sharing, terms.requirements.seats) =
+            (SharingMode::Riders, 2 + u8::from(n.is_multiple_of(7)));
     }
     samples::create_booking(booking(n), rider(n % BOOKINGS), terms)
 }
 
 /// The offer of this booking to this driver in this attempt. It always has the same id.
 fn offer(booking: &Booking, driver: DriverId, attempt: u16) -> Offer {
-    let spec =
-        JobSpec { company: booking.need.company, load: booking.need.seats, ..JobSpec::default() };
+    let spec = JobSpec {
+        sharing: booking.requirements.sharing,
+        load: booking.requirements.seats,
+        ..JobSpec::default()
+    };
     let booking = booking.id;
     let name = format!("{booking} {driver} {attempt}");
     let number = proto::slot::frozen_hash(name.as_bytes());
@@ -417,8 +420,7 @@ fn no_order_of_messages_double_books_or_overfills_a_car() {
     }
     println!("{} changes, {} next rides, {} shared", all.changes, all.nexts, all.shared);
     assert_eq!(all.at_once, 3, "offers of one booking out at once");
-    // A saga in which nothing happens violates no invariant either, so these counts must be high
-    // enough.
+    // A run in which nothing happens would pass too, so check that enough has happened.
     assert!(all.trips > 100, "only {} trips in all", all.trips);
     assert!(all.changes > 20, "only {} changes in all", all.changes);
     assert!(all.shared > 20, "only {} shared rides in all", all.shared);

@@ -1,8 +1,8 @@
-//! The default dispatch policy for a city that runs faster than the clock.
+//! The default dispatch policy for a simulated city that runs faster than real time.
 //!
 //! The demo, chaos and the deterministic simulation compress time, so that a minute holds many
 //! rides. At a speed of 40, cars drive 40 times as fast, and a rider's 15 minutes are 22.5 s.
-//! Networks, disks and elections get no faster, so the times that depend on them have floors.
+//! Networks, disks and elections get no faster, so the durations that depend on them have lower bounds. *City time* is the simulated time, and *wall time* is what the nodes' clocks show.
 
 use crate::checker::liveness::{Limits, OFFER_WITHIN_MS};
 use crate::city::travel::{Routes, StraightLineModel};
@@ -11,27 +11,24 @@ use crate::rounding::{saturating_round, saturating_u32};
 use domain::policy::Policy;
 use serde_json::json;
 
-/// Additional lifetime of an offer in a fast city, in wall milliseconds. Without it, offers expire
-/// on a busy machine while their responses are under way.
+/// Extra lifetime of an offer when the simulation runs faster than real time, in wall-clock milliseconds. Without it, offers expire on a busy machine while their responses are under way.
 const OFFER_ROUND_TRIP_MS: u32 = 3_000;
-/// The shortest interval between searches for a better driver, in wall milliseconds. A search costs
-/// as much in a fast city as in a real one.
+/// The shortest interval between searches for a better driver, in wall-clock milliseconds. It has a floor because speeding up the simulation makes a search no cheaper.
 const REASSIGN_INTERVAL_MIN_MS: u32 = 750;
 /// The nodes' default for `--backups-per-minute`.
 const BACKUPS_PER_MINUTE: f64 = 6.0;
 
-/// The policy of a run. Both the nodes' flags and the checker's limits follow from it.
+/// The dispatch settings, scaled to a simulation's speed. The nodes' flags and the liveness checker's limits are both derived from them.
 #[derive(Debug, Clone)]
 pub struct ScaledPolicy {
-    /// All times are wall times.
+    /// All durations are in wall time.
     pub policy: Policy,
     speed: f64,
     routes: Routes,
 }
 
 impl ScaledPolicy {
-    /// Scales the default policy. `speed` is in city seconds for each wall second, and a speed of 1
-    /// changes no time. `routes` has the driving times in city time.
+    /// Scales the default policy. `speed` is in simulated seconds per wall-clock second, so 1 is real time. `routes` has the driving times in simulated time.
     pub fn new(speed: f64, routes: &Routes) -> Self {
         Self { policy: scale(speed, routes.assumption()), speed, routes: routes.clone() }
     }
@@ -46,8 +43,7 @@ impl ScaledPolicy {
         scaled
     }
 
-    /// Makes next rides and reassignments frequent, so that faults meet many of them. A next ride
-    /// needs no gain, and a better driver needs `reassign_gain_ms` of city time.
+    /// Lowers the time that dispatch must save to reassign a booking, to `reassign_gain_ms` of simulated time. Also lets dispatch choose a driver who is still ending a trip without any saving. Both cases then become frequent, and often coincide with faults.
     pub fn with_small_gains(mut self, reassign_gain_ms: u64) -> Self {
         self.policy.next_gain_ms = 0;
         self.policy.reassign_gain_ms = wall_ms(reassign_gain_ms, self.speed);
@@ -63,13 +59,13 @@ impl ScaledPolicy {
         let mut flags: Vec<String> =
             changed.map(|(name, value)| format!("--set=policy.{name}={value}")).collect();
         flags.sort_unstable();
-        // Trips are shorter by the speed, so phones may back them up more often.
+        // Trips end `speed` times as fast, so the rate limit for their backups on phones rises by the same factor.
         let backups = saturating_u32(BACKUPS_PER_MINUTE * self.speed).max(1);
         flags.push(format!("--backups-per-minute={backups}"));
         flags
     }
 
-    /// Returns what nodes with this policy promise a searching booking.
+    /// Returns the limits by which the liveness checker decides whether a booking got its offer in time.
     pub fn limits(&self) -> Limits {
         let Self { policy, speed, routes } = self;
         let city_ms = |wall_ms: u32| saturating_round(f64::from(wall_ms) * speed);
@@ -97,7 +93,7 @@ fn scale(speed: f64, roads: StraightLineModel) -> Policy {
     let faster = |rate: u32| saturating_u32(f64::from(rate) * speed).max(1);
     let round_trip_ms = if speed > 1.0 { OFFER_ROUND_TRIP_MS } else { 0 };
     let offers_per_minute = faster(default.offers_per_minute_max.into());
-    // There is no `..default`, so a new setting does not compile until someone decides about it.
+    // There is no `..default`, so a new setting does not compile until someone decides whether to scale it.
     Policy {
         rider_wait_ms: shorter(default.rider_wait_ms),
         booking_ttl_ms: shorter(default.booking_ttl_ms),
@@ -122,12 +118,12 @@ fn scale(speed: f64, roads: StraightLineModel) -> Policy {
         top_speed_kmh: faster(default.top_speed_kmh),
         offers_per_minute_max: offers_per_minute.try_into().unwrap_or(u16::MAX),
 
-        // These depend on networks and outside services.
+        // Not scaled, because these depend on networks and outside services.
         claim_reserve_ms: default.claim_reserve_ms,
         fresh_ms: default.fresh_ms,
         payment_grace_ms: default.payment_grace_ms,
 
-        // These are for people, who use the demo's pages in real time.
+        // Not scaled, because people use the demo's pages in real time.
         pushed_offer_ms: default.pushed_offer_ms,
         desk_ttl_ms: default.desk_ttl_ms,
         schedule_lead_ms: default.schedule_lead_ms,
@@ -137,7 +133,7 @@ fn scale(speed: f64, roads: StraightLineModel) -> Policy {
         advice_rest_ms: default.advice_rest_ms,
         tariff: default.tariff,
 
-        // These are no times, or belong to a rule that is off by default.
+        // Not scaled, because these are not durations, or belong to a rule that is off by default.
         search_drivers: default.search_drivers,
         max_offers_per_attempt: default.max_offers_per_attempt,
         age_weight_pct: default.age_weight_pct,
@@ -171,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_shrink_and_speeds_grow_with_the_city() {
+    fn a_faster_simulation_shortens_durations_and_raises_speeds() {
         let policy = ScaledPolicy::for_habits(&Habits::usual(30.0), &Routes::straight(4.5, 1.4));
         assert_eq!(
             policy.flags().join(" ").replace("--set=policy.", ""),

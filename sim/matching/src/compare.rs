@@ -87,13 +87,20 @@ pub struct Draw {
     pub draws: Draws,
 }
 
+/// The conditions of a comparison, and their name in the report.
+#[derive(Debug, Clone, Copy)]
+pub struct World<'a> {
+    pub name: &'a str,
+    pub realism: Realism,
+}
+
 /// Compares the policies on one fleet.
 pub fn table(
     city: &City,
     args: &Args,
     ours: &ShippedPolicy,
     cars: usize,
-    (world, realism): (&str, Realism),
+    world: World<'_>,
     clock: &dyn Clock,
     bar: &ProgressBar,
 ) -> Table {
@@ -104,19 +111,19 @@ pub fn table(
         let (requests, all) = city.every_nth(every, offset);
         let requests = args.extra_riders().add(requests, &city.network, seed);
         let stands = if every > 1 { all } else { city.fleet(cars, seed) };
-        Draw { requests, stands, draws: Draws { seed, realism } }
+        Draw { requests, stands, draws: Draws { seed, realism: world.realism } }
     };
     let checked: Vec<Draw> = (1..args.seeds + 1).map(draw).collect();
     let cars = checked.first().map_or(cars, |it| it.stands.len());
     let (roles, contenders): (Vec<Role>, Vec<Contender>) =
         contenders(args, ours).into_iter().unzip();
-    bar.set_message(format!("{cars} cars, {world}"));
+    bar.set_message(format!("{cars} cars, {}", world.name));
     let results = runs(&city.network, &contenders, &checked, terms, clock, bar);
     let by_role: BTreeMap<Role, &[Score]> =
         roles.iter().copied().zip(results.iter().map(Vec::as_slice)).collect();
     let rows = roles.iter().zip(&contenders).zip(&results);
     let rows = rows.map(|((role, it), runs)| row(*role, it, runs, &by_role)).collect();
-    Table { cars, world: world.to_owned(), rows }
+    Table { cars, world: world.name.to_owned(), rows }
 }
 
 /// Returns the contenders that run, in the order of their rows.
@@ -137,7 +144,11 @@ fn contenders(args: &Args, ours: &ShippedPolicy) -> Vec<(Role, Contender)> {
         all.push((Role::Ours, Contender::ours(ours)));
     }
     let variants = args.variants().unwrap_or_default(); // `run` has checked them
-    all.extend(variants.into_iter().map(|it| (Role::Variant, Contender::variant(it))));
+    all.extend(
+        variants
+            .into_iter()
+            .map(|(settings, policy)| (Role::Variant, Contender::variant(settings, policy))),
+    );
     all.extend(args.share_pct.iter().map(|pct| (Role::Sharing, Contender::sharing(ours, *pct))));
     all.extend(args.scheduled_pct.map(|pct| (Role::Scheduling, Contender::scheduling(ours, pct))));
     all.extend(args.desk_pct.map(|pct| (Role::Calling, Contender::calling(ours, pct))));
@@ -197,8 +208,7 @@ pub fn runs(
                     let which = job % draws.len();
                     let Some(contender) = contenders.get(who) else { return };
                     let Draw { requests, stands, draws } = &draws[which];
-                    let city = (roads, requests.as_slice(), stands.as_slice());
-                    let score = contender.run(city, terms, *draws, clock);
+                    let score = contender.run(roads, requests, stands, terms, *draws, clock);
                     scores.lock()[who][which] = score;
                     bar.inc(1);
                 }

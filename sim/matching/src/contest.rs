@@ -95,7 +95,7 @@ impl Contender {
     }
 
     /// Returns the shipped policy with other settings, which are given as text too.
-    pub fn variant((settings, ours): (&str, ShippedPolicy)) -> Self {
+    pub fn variant(settings: &str, ours: ShippedPolicy) -> Self {
         Self { name: format!("ours, {settings}"), ..Self::ours(&ours) }
     }
 
@@ -119,7 +119,9 @@ impl Contender {
     /// Runs the contender once.
     pub fn run(
         &self,
-        (roads, requests, stands): (&Matrix, &[Request], &[u32]),
+        roads: &Matrix,
+        requests: &[Request],
+        stands: &[u32],
         terms: SharedSettings,
         draws: Draws,
         clock: &dyn Clock,

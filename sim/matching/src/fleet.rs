@@ -173,7 +173,8 @@ impl<'a> Fleet<'a> {
     }
 
     /// Returns the junction of a stop.
-    pub fn junction(&self, (rider, action): Stop) -> u32 {
+    pub fn junction(&self, stop: Stop) -> u32 {
+        let (rider, action) = stop;
         self.requests[rider].place(action)
     }
 

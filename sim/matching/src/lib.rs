@@ -98,9 +98,10 @@ fn print<T: Serialize>(
     json: bool,
     markdown: impl FnOnce(&T) -> String,
 ) -> Result<(), CompareError> {
-    let text = match json {
-        true => serde_json::to_string_pretty(report).unwrap_or_default(),
-        false => markdown(report),
+    let text = if json {
+        serde_json::to_string_pretty(report).unwrap_or_default()
+    } else {
+        markdown(report)
     };
     roads::print(&format!("{text}\n")).map_err(CompareError::Output)
 }
@@ -134,8 +135,9 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), CompareError> {
     let running = bar(tables_n * compare::steps(args, &ours), "comparing");
     let mut tables: Vec<Table> = Vec::new();
     for cars in fleets {
-        for world in &worlds {
-            tables.push(compare::table(&city, args, &ours, cars, *world, clock, &running));
+        for &(name, realism) in &worlds {
+            let world = compare::World { name, realism };
+            tables.push(compare::table(&city, args, &ours, cars, world, clock, &running));
         }
     }
     running.finish_and_clear();

@@ -82,7 +82,8 @@ impl Draws {
         frozen_hash(&bytes)
     }
 
-    fn between(&self, what: u8, a: usize, b: u64, (least, most): (u64, u64)) -> u64 {
+    fn between(&self, what: u8, a: usize, b: u64, bounds: (u64, u64)) -> u64 {
+        let (least, most) = bounds;
         least + self.draw(what, a, b) % (most - least + 1)
     }
 

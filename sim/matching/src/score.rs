@@ -234,9 +234,10 @@ impl Difference {
     /// Compares the difference with 0. It is equal if the interval contains 0, or the mean is within `tie`. A single
     /// pair has no interval, so only its mean counts.
     pub fn sign(&self, tie: f64) -> Ordering {
-        match self.mean.abs() > self.half.unwrap_or(0.0).max(tie) {
-            true => self.mean.total_cmp(&0.0),
-            false => Ordering::Equal,
+        if self.mean.abs() > self.half.unwrap_or(0.0).max(tie) {
+            self.mean.total_cmp(&0.0)
+        } else {
+            Ordering::Equal
         }
     }
 

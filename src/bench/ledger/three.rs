@@ -4,9 +4,9 @@
 use super::{BenchError, LedgerArgs};
 use forwarding::clock::SystemClock;
 use ledger::replicated::bootstrap::{InitialSet, Layout};
-use ledger::replicated::{Origin, Parts, Settings};
+use ledger::replicated::{NodeMetadata, Parts, Settings};
 use ledger::{
-    BoxFuture, DiskId, Lane, Ledger, LogStore, MemoryPages, Peers, Receive, Replicated, Unreachable,
+    BoxFuture, DiskId, Lane, Ledger, LogStore, MemoryIndex, Peers, Receive, Replicated, Unreachable,
 };
 use proto::codec::CodecError;
 use proto::machine::{Applied, Level, StateMachine};
@@ -81,7 +81,7 @@ pub(super) async fn start(args: &LedgerArgs, dir: &Path) -> Result<Vec<Replicate
         };
         let mut log = open("log")?;
         let member = set.member_record_for(disk).map(|record| ("bench".to_owned(), record));
-        let saved = Origin { disk, stored: None, member }.save(&mut log).await;
+        let saved = NodeMetadata { disk, stored: None, member }.save(&mut log).await;
         saved.map_err(|error| BenchError::Ledger(error.to_string()))?;
         let sync_delay = Duration::from_millis(args.sync_delay_ms);
         let settings = Settings { sync_delay, seed: node.0, ..Settings::default() };
@@ -89,7 +89,7 @@ pub(super) async fn start(args: &LedgerArgs, dir: &Path) -> Result<Vec<Replicate
         let parts = Parts {
             log,
             snapshots: open("snapshots")?,
-            pages: Arc::new(MemoryPages::default()),
+            index_store: Arc::new(MemoryIndex::default()),
             simulated: None,
             clock: Arc::clone(&clock),
             peers: Arc::new(InProcessTransport { me: node, all: Arc::clone(&all) }),

@@ -6,7 +6,6 @@
 use super::repository::{Manifest, Repository};
 use super::{BackupError, BackupSelector, CONCURRENCY, progress};
 use crate::commands::ledger::StorageKeysFile;
-use actors::deps::RandomSource as _;
 use forwarding::clock::SystemClock;
 use forwarding::random::SeededRandom;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -19,6 +18,7 @@ use ledger::{
 };
 use node::print;
 use proto::codec;
+use proto::random::RandomSource as _;
 use proto::record::command::{Command, Proposal};
 use proto::record::{Key, Trip};
 use proto::units::Clock as _;
@@ -152,10 +152,17 @@ async fn write(
     let replaces = u64::from_str_radix(&newest.cluster_id, 16).map_err(|error| failed(&error))?;
     let at = SystemClock::new().wall();
     let recovery = Recovery { at, replaces: ClusterId(replaces), restored_at: Some(at) };
-    let ids = (disk, ClusterId(rng.random()));
-    let mut restore =
-        Restore::begin(open("snapshots")?, ids, recovery, &first, vec![payments_off()])?;
-    let (mut erased, mut trips) = (0, Vec::new());
+    let cluster_id = ClusterId(rng.random());
+    let mut restore = Restore::begin(
+        open("snapshots")?,
+        disk,
+        cluster_id,
+        recovery,
+        &first,
+        vec![payments_off()],
+    )?;
+    let mut erased = 0;
+    let mut trips = Vec::new();
     for group in 1..=restore.partitions() {
         let image = backup.read_image(group).await?;
         let erasures = match later {

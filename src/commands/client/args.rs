@@ -325,9 +325,10 @@ fn parse_node_address(text: &str) -> Result<String, String> {
     let proxy = text.strip_prefix(HTTPS_PREFIX);
     let address = proxy.or(text.strip_prefix("http://")).unwrap_or(text).trim_end_matches('/');
     let odd = |c: char| c.is_whitespace() || c.is_control() || "/?#@".contains(c);
-    match address.is_empty() || address.contains(odd) {
-        true => Err("must be http://host:port or https://host".to_owned()),
-        false => Ok(format!("{}{address}", if proxy.is_some() { HTTPS_PREFIX } else { "" })),
+    if address.is_empty() || address.contains(odd) {
+        Err("must be http://host:port or https://host".to_owned())
+    } else {
+        Ok(format!("{}{address}", if proxy.is_some() { HTTPS_PREFIX } else { "" }))
     }
 }
 

@@ -139,9 +139,10 @@ pub(super) async fn run(context: &CommandContext, args: RideArgs) -> Result<Stri
         let _unread = cancel_current(context, rider).await;
     }
     let (booking, trip) = end?;
-    let summary = match context.json {
-        true => json!({ "event": "ended", "status": booking.status }).to_string(),
-        false => summary(&booking, trip.as_ref()),
+    let summary = if context.json {
+        json!({ "event": "ended", "status": booking.status }).to_string()
+    } else {
+        summary(&booking, trip.as_ref())
     };
     if booking.status.is_served() {
         return Ok(summary);

@@ -94,9 +94,10 @@ pub(super) fn nearby(nearby: &Nearby, now: WallMs) -> String {
         let away = format!("{} m", soon.distance_m);
         [id, "on_trip".into(), away, degrees(soon.at), format!("there in {} s", soon.free_in_s)]
     });
-    let table = match nearby.drivers.is_empty() && nearby.expected.is_empty() {
-        true => "no driver found; each must be on duty and send positions".to_owned(),
-        false => list(["driver", "status", "away", "at", "seen"], rows.chain(expected)),
+    let table = if nearby.drivers.is_empty() && nearby.expected.is_empty() {
+        "no driver found; each must be on duty and send positions".to_owned()
+    } else {
+        list(["driver", "status", "away", "at", "seen"], rows.chain(expected))
     };
     let partial = if nearby.partial { "\nincomplete: a node did not respond in time" } else { "" };
     format!("{table}{partial}")

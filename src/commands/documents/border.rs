@@ -107,7 +107,8 @@ impl Border {
         let left_out_m2 =
             exact.drain(RINGS_MAX.min(exact.len())..).map(|it| area_m2(&it)).collect();
 
-        let (mut rings, mut tolerance_m) = (exact.clone(), 0.0);
+        let mut rings = exact.clone();
+        let mut tolerance_m = 0.0;
         while corners(&rings) > CORNERS_MAX {
             tolerance_m = f64::max(1.0, tolerance_m * TOLERANCE_STEP);
             // As a polygon, a ring keeps three corners at any tolerance.

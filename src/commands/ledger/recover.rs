@@ -3,7 +3,6 @@
 
 use super::{RecoveryArgs, new_machine, open};
 use crate::commands::partitions::names;
-use actors::deps::RandomSource as _;
 use domain::rides::recovery::{lacks_driver, repair_job};
 use forwarding::clock::SystemClock;
 use forwarding::random::SeededRandom;
@@ -12,6 +11,7 @@ use ledger::Store;
 use ledger::replicated::bootstrap::ClusterId;
 use ledger::replicated::recovery::{ChosenReplica, RecoveryPlan};
 use node::print;
+use proto::random::RandomSource as _;
 use proto::record::command::{Command, Proposal};
 use proto::record::{Driver, Key, Trip};
 use proto::units::Clock as _;

@@ -22,6 +22,12 @@ impl Contract {
         self.assert_refused(&extras, "TRIP_NOT_FOUND", |a| a).await;
 
         let (driver, rider, booking, trip) = self.trip(71, &[]).await;
+        for (field, code) in
+            [("agreed_minor", "INVALID_AGREED_PRICE"), ("tip_minor", "INVALID_TIP")]
+        {
+            let too_much = json!({ field: 1_000_000 });
+            self.assert_refused(&patch(&booking), code, |a| a.json(&too_much)).await;
+        }
         self.assert_refused(&patch(&booking), "UNAUTHORIZED", |a| {
             a.rider(&nobody.rider).json(&note)
         })

@@ -165,11 +165,10 @@ impl Contract {
         })
         .await;
         self.assert_refused(&give_up, "WAIT_LONGER", |a| a.driver(&driver)).await;
+        let end = format!("POST /v1/trips/{trip}/end");
+        self.assert_refused(&end, "PROOF_REQUIRED", |a| a.driver(&driver)).await;
         for code in ["INVALID_OTP"; 5].into_iter().chain(["OTP_TRIES_EXCEEDED"]) {
-            self.assert_refused(&format!("POST /v1/trips/{trip}/end"), code, |a| {
-                a.driver(&driver).json(&wrong)
-            })
-            .await;
+            self.assert_refused(&end, code, |a| a.driver(&driver).json(&wrong)).await;
         }
     }
 

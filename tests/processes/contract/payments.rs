@@ -135,6 +135,7 @@ impl Contract {
         let object = format!("POST /v1/payments/{payment}/objection");
         self.refuses_key_of(&unban, &object, |request| request).await;
         let settle = format!("POST /v1/payments/{payment}/settlement");
+        self.assert_refused(&settle, "SETTLEMENT_TOO_LARGE", |a| a.json(&amount(1_000_000))).await;
         self.assert_key_reuse_refused(&settle, amount(500), amount(400), |request| request).await;
         let setup = emulator.save_card(&self.cluster, &rider, "pm_card_visa").await;
         let saved = json!({ "setup": setup });

@@ -5,7 +5,7 @@ use super::PhoneBackups;
 use crate::deps::{BackupStatus, Restoration};
 use crate::driver::Message;
 use crate::trip::release_request;
-use domain::phone_backup::{OnPhone, RegionTrip, Step, decide};
+use domain::phone_backup::{PhoneReport, RegionTrip, Step, decide};
 use domain::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
 use proto::record::phone_backup::{Backup, BackupKey, BackupOrders, RideCopy, Version};
@@ -88,7 +88,7 @@ impl<'a> BackupExchange<'a> {
             known = RegionTrip::UnderWay(Version::default());
         }
         let sent = held.uploaded_keys();
-        let phone = OnPhone { keys: &held.keys, values: sent.as_deref() };
+        let phone = PhoneReport { keys: &held.keys, values: sent.as_deref() };
         let now = self.backups.env.clock.wall();
         match decide(trip, phone, &known, now) {
             Step::Nothing => return Ok(()),
@@ -115,7 +115,7 @@ impl<'a> BackupExchange<'a> {
         // The phone gets the result.
         let copy = self.read_ride_copy(trip).await?;
         let keys = held.under_way();
-        let phone = OnPhone { keys: &keys, values: Some(&[]) };
+        let phone = PhoneReport { keys: &keys, values: Some(&[]) };
         match decide(trip, phone, &self::read_known_trip(copy.as_ref()), now) {
             Step::Store { delete } | Step::Finish { delete } => self.replace_on_phone(copy, delete),
             Step::Nothing
@@ -182,7 +182,7 @@ impl<'a> BackupExchange<'a> {
             let mut offers = ride.booking.offers.iter().map(|(offer, _)| offer);
             let offer = offers.find(|offer| offer.id == ride.trip.offer);
             let offer = offer.cloned().ok_or_else(|| unreadable_copy_error(from))?;
-            self.readmit(driver, offer, (from.trip, ride.trip.after)).await?;
+            self.readmit(driver, offer, from.trip, ride.trip.after).await?;
         }
         let restored = self.backups.peers.request(RestoreTrip { copy: ride }).await?;
         let vault = &self.backups.vault;
@@ -205,10 +205,11 @@ impl<'a> BackupExchange<'a> {
         &mut self,
         copy: Box<Driver>,
         offer: Offer,
-        trip: (TripId, Option<TripId>),
+        trip: TripId,
+        after: Option<TripId>,
     ) -> Result<(), Refusal> {
         let offer = Box::new(offer);
-        let message = |reply| Message::Readmit { copy, offer, trip, reply };
+        let message = |reply| Message::Readmit { copy, offer, trip, after, reply };
         match self.backups.drivers.actors.call(self.driver, message).await {
             Ok(driver) => {
                 self.record = Some(driver);

@@ -2,9 +2,9 @@
 
 use crate::IN_FLIGHT_MAX;
 use crate::deps::BackupStatus;
-use domain::quota::{FairPool, Holder, Permit, Shares};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
+use proto::quota::{FairPool, Holder, Permit, Shares};
 use proto::record::people::party::Party;
 use proto::record::phone_backup::{BackupKey, BackupOrders, PhoneState};
 use proto::{DriverId, TripId};

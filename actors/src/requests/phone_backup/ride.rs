@@ -37,9 +37,10 @@ impl PhoneBackups {
         // While the trip is under way, all three records must be of the same moment.
         for _ in 0..READ_ATTEMPTS_MAX {
             let before = log_position()?;
-            let trip: Trip = store.applied_or(Key::Trip(id), Code::TripNotFound)?;
-            let booking = store.applied_or(Key::Booking(booking), Code::BookingNotFound)?;
-            let rider = store.applied_or(Key::Rider(rider), Code::RiderNotFound)?;
+            let trip: Trip = store.read_local_or_refuse(Key::Trip(id), Code::TripNotFound)?;
+            let booking =
+                store.read_local_or_refuse(Key::Booking(booking), Code::BookingNotFound)?;
+            let rider = store.read_local_or_refuse(Key::Rider(rider), Code::RiderNotFound)?;
             if trip.state.is_over() || log_position()? == before {
                 return Ok(for_phone(rider, booking, trip));
             }
@@ -57,7 +58,7 @@ impl PhoneBackups {
             Err(refusal) if refusal.code != Code::TripNotFound => return Err(refusal),
             Ok(_) | Err(_) => {}
         }
-        let rider: Option<Rider> = self.store.applied(Key::Rider(copy.rider.id));
+        let rider: Option<Rider> = self.store.read_local(Key::Rider(copy.rider.id));
         let before = rider.and_then(|rider| rider.active);
         let region = self.env.region;
         let trip = self.store.propose::<Trip>(None, Command::Restore { copy, region }).await?;

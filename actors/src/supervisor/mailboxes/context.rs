@@ -116,7 +116,8 @@ impl<A: Actor> Adapter<A> {
         panic: &(dyn Any + Send),
         is_reported: bool,
     ) -> ActorProcessingErr {
-        let (key, mailboxes) = (self.key, Arc::clone(&self.mailboxes));
+        let key = self.key;
+        let mailboxes = Arc::clone(&self.mailboxes);
         let restart = Box::new(move |error: &str| {
             if !is_reported {
                 mailboxes.report_failure(key, error);
@@ -147,8 +148,9 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
         &self,
         myself: ActorRef<Self::Msg>,
         envelope: Self::Msg,
-        (actor, ctx): &mut Self::State,
+        state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
+        let (actor, ctx) = state;
         let is_reported = matches!(envelope, Envelope::TaskPanicked(_));
         let handling = async {
             let message = match envelope {
@@ -170,8 +172,9 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
     async fn post_stop(
         &self,
         myself: ActorRef<Self::Msg>,
-        (actor, _): &mut Self::State,
+        state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
+        let (actor, _) = state;
         catch_unwind(AssertUnwindSafe(|| actor.stopped()))
             .map_err(|panic| self.failure(myself.get_id(), &*panic, false))
     }

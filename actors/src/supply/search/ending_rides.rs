@@ -24,7 +24,7 @@ impl Searcher {
         prefer: ReadPreference,
     ) -> (Vec<Prospect>, bool) {
         let policy = self.env.policy.load_full();
-        let NearbyQuery { center, radius_m, need, fresh_ms, scope, .. } = wanted;
+        let NearbyQuery { center, radius_m, requirements, fresh_ms, scope, .. } = wanted;
         // The drivers may still be outside the circle, by as far as they drive in that time.
         let ending_m = cost::drives_m(&policy, within_ms.into());
         let widened_m = radius_m.saturating_add(ending_m).min(SEARCH_RADIUS_MAX_M);
@@ -32,7 +32,7 @@ impl Searcher {
             node: self.env.node,
             center,
             radius_m: widened_m,
-            need,
+            requirements,
             seek: StatusFilter::Free,
             max: FREE_CARS_MAX,
             fresh_ms: fresh_ms.unwrap_or(policy.fresh_ms),
@@ -46,8 +46,12 @@ impl Searcher {
         let responses = self.query_owners(request, owners).await;
         let found = self
             .merge_responses(responses.into_iter().map(|(.., response)| response), FREE_CARS_MAX);
-        let mut soon =
-            self.ending_prospects(&policy, need.map(|need| need.city), found.ending, center);
+        let mut soon = self.ending_prospects(
+            &policy,
+            requirements.map(|requirements| requirements.city),
+            found.ending,
+            center,
+        );
         soon.retain(|it| it.free_in_ms <= within_ms.into() && it.candidate.distance_m <= radius_m);
         (soon, found.partial)
     }

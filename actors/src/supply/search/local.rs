@@ -33,8 +33,18 @@ impl Searcher {
     /// that searches this far. A far search also gets the cars of this node's other cells.
     fn search_local(&self, request: Search) -> Result<Found, Refusal> {
         let now = self.env.clock.mono();
-        let Search { center, radius_m, need, seek, max, fresh_ms, ending_m, post, copies, .. } =
-            request;
+        let Search {
+            center,
+            radius_m,
+            requirements,
+            seek,
+            max,
+            fresh_ms,
+            ending_m,
+            post,
+            copies,
+            ..
+        } = request;
         let scope = request.scope;
         // Only the widest search of a booking or a quote decides that a rider must wait, and tells why.
         let is_widest =
@@ -42,7 +52,7 @@ impl Searcher {
         let query = Query {
             center,
             radius_m,
-            need,
+            requirements,
             seek,
             fresh_ms,
             max,
@@ -70,15 +80,22 @@ impl Searcher {
             Some(_) | None => self.cells.table.get(ring_key),
         };
         let mut competition = Competition::default();
-        let circle = (center, circle_m.min(WIDEST_RADIUS_M));
-        if let Some(need) = need.filter(|_| post.is_some() || is_widest)
+        let board_radius_m = circle_m.min(WIDEST_RADIUS_M);
+        if let Some(requirements) = requirements.filter(|_| post.is_some() || is_widest)
             && let Some(nearest) = owned.first().copied().and_then(cell_of)
         {
-            competition.waiting =
-                nearest.waiting_near(scope, circle, need, post.map(|it| it.booking), now);
+            competition.waiting = nearest.waiting_near(
+                scope,
+                center,
+                board_radius_m,
+                requirements,
+                post.map(|it| it.booking),
+                now,
+            );
         }
-        let rivals =
-            need.filter(|_| is_widest).map(|need| Rivals::around(center, circle.1, need.kind));
+        let rivals = requirements
+            .filter(|_| is_widest)
+            .map(|requirements| Rivals::around(center, board_radius_m, requirements.kind));
         let far = (radius_m > circle_m).then(|| self.search_far(query, &ring_keys, now));
         let near = ring_keys.into_iter().filter_map(cell_of).map(|cell| {
             let hits = cell.search(&query, post, now);
@@ -106,7 +123,7 @@ impl Searcher {
             return cars.iter().take(BUSY_CARS_MAX).map(|it| it.car).collect();
         }
         let policy = self.env.policy.load();
-        let eta = self.env.eta.of(query.need.map(|need| need.city));
+        let eta = self.env.eta.of(query.requirements.map(|requirements| requirements.city));
         let at_stop = |BusyCar { car, stop, silent_ms }| {
             let Some(stop) = stop else { return Some(car) };
             let within_ms = u64::from(policy.rider_wait_ms) + silent_ms;

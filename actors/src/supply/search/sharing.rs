@@ -12,8 +12,8 @@ use domain::policy::Policy;
 use domain::positions::index::best_first;
 use futures_util::future::join_all;
 use proto::record::positions::cell::{Sharing, SharingQuery};
-use proto::record::rides::booking::Need;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::booking::Requirements;
+use proto::record::rides::itinerary::SharingMode;
 use proto::rpc::SearchSharing;
 use proto::{NodeId, Point};
 
@@ -34,14 +34,18 @@ impl Searcher {
     pub(crate) async fn cars_to_share(
         &self,
         policy: &Policy,
-        need: Need,
-        (pickup, dropoff): (Point, Option<Point>),
+        requirements: Requirements,
+        pickup: Point,
+        dropoff: Option<Point>,
         wait_max_ms: u64,
         purpose: SearchPurpose,
     ) -> Vec<Prospect> {
         let Env { clock, eta, off, .. } = &*self.env;
-        let is_off = need.company == Company::Riders && off.load().contains(SHARING_SWITCH);
-        let Some(dropoff) = dropoff.filter(|_| need.company != Company::Alone && !is_off) else {
+        let is_off =
+            requirements.sharing == SharingMode::Riders && off.load().contains(SHARING_SWITCH);
+        let Some(dropoff) =
+            dropoff.filter(|_| requirements.sharing != SharingMode::Private && !is_off)
+        else {
             return Vec::new();
         };
         let reach_m = cost::drives_m(policy, wait_max_ms);
@@ -50,8 +54,14 @@ impl Searcher {
             SearchPurpose::Booking => (ReadPreference::Owner, false, 0),
             SearchPurpose::Quote => (ReadPreference::Local, true, BLUR_MAX_M),
         };
-        let query =
-            SharingQuery { pickup, dropoff, radius_m, need, fresh_ms: policy.fresh_ms, blurred };
+        let query = SharingQuery {
+            pickup,
+            dropoff,
+            radius_m,
+            requirements,
+            fresh_ms: policy.fresh_ms,
+            blurred,
+        };
         let sources = self
             .topology
             .placement()
@@ -64,10 +74,9 @@ impl Searcher {
         }
         best_first(&mut cars);
         let limits = Limits::of(policy, wait_max_ms);
-        let eta = eta.of(need.city);
+        let eta = eta.of(requirements.city);
         let times = |places: &[Point], pairs: &[(usize, usize)]| eta.between(policy, places, pairs);
-        let fits =
-            insertion::cheapest_of_each(clock.wall(), (pickup, dropoff), &cars, limits, times);
+        let fits = insertion::cheapest_of_each(clock.wall(), pickup, dropoff, &cars, limits, times);
         cars.iter()
             .zip(fits)
             .filter_map(|(it, fit)| Some(Prospect::sharing(it.car, fit?).with_inaccuracy(policy)))

@@ -58,7 +58,8 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) async fn open(
         servers: &Servers,
-        (address, name): &(String, ServerName<'static>),
+        address: &str,
+        name: &ServerName<'static>,
     ) -> Result<Self, SinkError> {
         let stream = stream::dial(address).await.map_err(failed)?;
         let mut stream = BufReader::new(stream);
@@ -155,10 +156,7 @@ impl Connection {
 async fn read_line(stream: &mut BufReader<BoxStream>) -> io::Result<String> {
     let mut line = String::new();
     stream.take(LINE_MAX).read_line(&mut line).await?;
-    match line.ends_with('\n') {
-        true => Ok(line),
-        false => Err(io::ErrorKind::UnexpectedEof.into()),
-    }
+    if line.ends_with('\n') { Ok(line) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
 }
 
 /// Returns whether a stream has stored the message.

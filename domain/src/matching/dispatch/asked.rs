@@ -62,14 +62,14 @@ impl AskedDrivers {
         now: MonoMs,
         policy: &Policy,
         driver: DriverId,
-        fate: OfferEndCause,
+        cause: OfferEndCause,
     ) {
         let asked = self.0.entry(driver).or_default();
         let factor = 2_u64.saturating_pow(asked.offers.saturating_sub(1)).min(BACKOFF_MAX_FACTOR);
         asked.backoff_until =
             now.plus_ms(factor * SEARCH_BACKOFF_MS.max(policy.offer_shown_ms.into()));
         asked.is_pending = false;
-        asked.has_refused |= fate == OfferEndCause::Declined;
+        asked.has_refused |= cause == OfferEndCause::Declined;
     }
 
     pub(super) fn may_ask(&self, now: MonoMs, driver: DriverId) -> bool {
@@ -105,10 +105,10 @@ mod tests {
     fn the_backoff_doubles_up_to_two_minutes_and_a_refusal_is_final() {
         let (policy, driver) = (Policy::default(), DriverId::from_raw(1));
         let mut asked = AskedDrivers::default();
-        let mut backoff_s = |fate| {
+        let mut backoff_s = |cause| {
             asked.offer_started(driver);
             assert!(!asked.may_ask(MonoMs(u64::MAX), driver), "one offer at a time");
-            asked.offer_ended(MonoMs(0), &policy, driver, fate);
+            asked.offer_ended(MonoMs(0), &policy, driver, cause);
             (0..3_600).find(|s| asked.may_ask(MonoMs(s * 1_000), driver))
         };
         assert_eq!(backoff_s(OfferEndCause::NotHeld), Some(10));

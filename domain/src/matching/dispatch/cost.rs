@@ -11,7 +11,7 @@
 //! Holding a car back pays only if *new* riders will turn up *elsewhere*. Riders who already wait
 //! compete by their claims, so they never keep a car from each other.
 
-use super::{Origin, Prospect, WIDEST_RADIUS_M};
+use super::{DispatchOptions, Prospect, WIDEST_RADIUS_M};
 use crate::policy::Policy;
 use proto::record::matching::explain::Filter;
 use proto::record::positions::cell::Competition;
@@ -46,7 +46,7 @@ pub struct BookingFactors {
     pub age_ms: u32,
     /// Estimated length of the ride, in milliseconds.
     pub ride_ms: u64,
-    pub origin: Origin,
+    pub options: DispatchOptions,
     pub market: Market,
 }
 
@@ -54,7 +54,7 @@ impl BookingFactors {
     /// Returns true if the rider was promised a car, and still has none after the usual search time.
     /// The booking then searches its whole city.
     pub fn is_late(self) -> bool {
-        self.origin.late_after_ms.is_some_and(|after_ms| self.age_ms >= after_ms)
+        self.options.late_after_ms.is_some_and(|after_ms| self.age_ms >= after_ms)
     }
 }
 
@@ -133,7 +133,7 @@ pub fn priority_ms(policy: &Policy, factors: BookingFactors) -> i64 {
         |ms: u64, pct: u16| i64::try_from(ms.saturating_mul(pct.into()) / 100).unwrap_or(i64::MAX);
     percent_of(factors.age_ms.into(), policy.age_weight_pct)
         - percent_of(factors.ride_ms, policy.ride_weight_pct)
-        + i64::from(factors.origin.is_scheduled) * SCHEDULED_PRIORITY_MS
+        + i64::from(factors.options.is_scheduled) * SCHEDULED_PRIORITY_MS
 }
 
 /// Checks whether a booking may be offered to a driver.
@@ -143,14 +143,14 @@ pub fn priority_ms(policy: &Policy, factors: BookingFactors) -> i64 {
 pub fn fits(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> Result<(), Filter> {
     let may_follow = prospect.free_in_ms <= policy.next_within_ms.into()
         && !factors.market.lacks_cars()
-        && !factors.origin.is_replacement;
+        && !factors.options.is_replacement;
     if prospect.free_in_ms > 0 && !may_follow {
         return Err(Filter::Busy);
     }
     let market = if prospect.idle_ms >= SPARE_IDLE_MS { Market::Quiet } else { factors.market };
     let mut reach_ms = reach_ms(policy, BookingFactors { market, ..factors });
     // Callers and rides for later were promised a car, so the short reach does not apply to them.
-    let may_lapse = factors.origin.late_after_ms.is_none();
+    let may_lapse = factors.options.late_after_ms.is_none();
     if market == Market::Shortage && may_lapse && deadline_ms(policy, factors).is_some() {
         reach_ms = reach_ms.min(SHORTAGE_REACH_MS + prospect.idle_ms * SHORTAGE_REACH_GROWTH);
     }
@@ -175,9 +175,13 @@ pub fn reach_ms(policy: &Policy, factors: BookingFactors) -> u64 {
 /// for a newer booking would only make the drive longer.
 fn deadline_ms(policy: &Policy, factors: BookingFactors) -> Option<u64> {
     let has_new_riders = matches!(factors.market, Market::Busy | Market::Shortage);
-    let competes = has_new_riders && !factors.origin.is_scheduled;
+    let competes = has_new_riders && !factors.options.is_scheduled;
     let left_ms = remaining_wait_ms(policy, factors.age_ms).filter(|_| competes)?;
-    Some(if factors.origin.late_after_ms.is_some() { policy.rider_wait_ms.into() } else { left_ms })
+    Some(if factors.options.late_after_ms.is_some() {
+        policy.rider_wait_ms.into()
+    } else {
+        left_ms
+    })
 }
 
 /// Returns what is left of a rider's wait, in milliseconds. `None` once it is over: a booking that

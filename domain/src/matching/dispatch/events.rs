@@ -4,13 +4,13 @@ use super::AskedDrivers;
 use crate::geo;
 use crate::matching::insertion::BestInsertion;
 use crate::policy::Policy;
-use crate::rides::booking::promise::Promise;
+use crate::rides::booking::promise::Preassignment;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{Dropped, SearchedNode};
 use proto::record::positions::cell::{Candidate, Competition};
 use proto::record::rides::itinerary::{Insertion, Placement};
-use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferFailure};
 use proto::{BookingId, DriverId, MonoMs, OfferId, WallMs};
 
 /// A candidate with the values that the matcher computed.
@@ -110,7 +110,7 @@ pub struct Findings {
 
 /// The state of the booking's record when a dispatch begins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Start {
+pub struct InitialState {
     /// Age of the booking, in milliseconds.
     pub age_ms: u64,
     /// Estimated length of the ride, in milliseconds.
@@ -121,53 +121,53 @@ pub struct Start {
     pub asked: AskedDrivers,
     /// Offers that were pending when the last actor stopped.
     pub pending: Vec<Offer>,
-    pub origin: Origin,
+    pub options: DispatchOptions,
 }
 
 /// How a booking differs from a plain request for a ride now.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Origin {
-    /// It replaces a booking whose driver did not come. So it waits for no further driver on another ride.
+pub struct DispatchOptions {
+    /// The booking replaces one whose driver did not come, so it does not wait for a driver who is still on another ride.
     pub is_replacement: bool,
-    /// It was booked for later. So it has priority, and may take a far car in a shortage.
+    /// The ride was booked for later, so it has priority, and may take a far car in a shortage.
     pub is_scheduled: bool,
-    /// No board wakes it for its cars, because it may share one, or begins in a queue zone.
+    /// The booking may share a car, or begins in a queue zone. Demand boards do not announce such cars, so the booking must keep searching often.
     pub must_poll: bool,
     /// The age from which the booking searches its whole city, in milliseconds. `None` if it never does.
     pub late_after_ms: Option<u32>,
     /// The driver who is asked before all others.
-    pub promise: Option<Promise>,
+    pub promise: Option<Preassignment>,
 }
 
 /// An event for a dispatch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The result of a search.
-    Found(Findings),
+    SearchCompleted(Findings),
     /// The promised driver as a candidate. `None` if they cannot take an offer now.
-    Located(Option<RankedCandidate>),
+    DriverLocated(Option<RankedCandidate>),
     /// The node is overloaded. Search again a little later.
-    Deferred,
+    SearchDeferred,
     /// The response to a claim on a driver. `None` after a timeout.
-    Claimed(DriverId, Option<ClaimResponse>),
+    ClaimCompleted(DriverId, Option<ClaimResponse>),
     /// The driver is no longer free, as their record shows. No claim was sent. Contains the booking
     /// that they are busy with, if any.
-    Taken(DriverId, Option<BookingId>),
+    DriverBusy(DriverId, Option<BookingId>),
     /// The offer to a driver was recorded. `None` if it was refused.
-    Started(DriverId, Option<Offer>),
+    OfferRecorded(DriverId, Option<Offer>),
     /// The driver's response to a hold. `None` after a timeout.
-    Held(OfferId, Option<HoldResponse>),
+    HoldCompleted(OfferId, Option<HoldResponse>),
     /// The driver's actor reports the end of an offer.
-    News(OfferId, OfferNews),
+    OfferEnded(OfferId, OfferFailure),
     /// An operator offers the booking to a driver of their choice. The offer is recorded.
-    Chosen(Offer),
+    ManualOffer(Offer),
     /// A car became free nearby.
-    Woken(Prospect),
+    DriverFreed(Prospect),
     /// Cells have new owners, whose boards lack the booking's post.
     RingChanged,
-    /// The booking needs no driver any more. An offer won, or `None` if it was cancelled or has
+    /// The booking needs no driver any more. Contains the winning offer, or `None` if the booking was cancelled or has
     /// expired.
-    Settled(Option<OfferId>),
+    BookingResolved(Option<OfferId>),
     /// A timer fired.
     Tick,
 }
@@ -175,15 +175,15 @@ pub enum Event {
 /// An action for the actor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Search the cells within a radius, and post on their boards. Response: `Found` or
-    /// `Deferred`.
+    /// Search the cells within a radius, and post on their boards. Response: `SearchCompleted` or
+    /// `SearchDeferred`.
     Search {
         /// In metres. Boards beyond [`WIDEST_RADIUS_M`](super::WIDEST_RADIUS_M) get no post.
         radius_m: u32,
     },
-    /// Read the record and the position of the promised driver. Response: `Located`.
+    /// Read the record and the position of the promised driver. Response: `DriverLocated`.
     Locate(DriverId),
-    /// Claim a driver. Response: `Claimed` or `Taken`.
+    /// Claim a driver. Response: `ClaimCompleted` or `DriverBusy`.
     Claim {
         /// The driver and their cost.
         candidate: RankedCandidate,
@@ -192,13 +192,13 @@ pub enum Effect {
         /// True if other bookings wait nearby.
         contended: bool,
     },
-    /// Create and record an offer. Response: `Started`.
-    Start {
+    /// Create and record an offer. Response: `OfferRecorded`.
+    RecordOffer {
         /// The driver.
         candidate: RankedCandidate,
         attempt: u16,
     },
-    /// Hold the driver of a recorded offer. Response: `Held`.
+    /// Hold the driver of a recorded offer. Response: `HoldCompleted`.
     Hold(Box<Offer>),
     /// Record that an offer ended.
     EndOffer(OfferId, OfferEndCause),
@@ -210,7 +210,7 @@ pub enum Effect {
         /// The booking's own first choice.
         chosen: Option<DriverId>,
     },
-    /// Record that the search ended without a driver. Response: `Settled`.
+    /// Record that the search ended without a driver. Response: `BookingResolved`.
     Expire,
     /// Remove the posts from the boards, and stop.
     Finish,

@@ -1,18 +1,18 @@
 //! The first part of the search for a [promised](crate::rides::booking::promise) booking. It asks one driver, at any
 //! distance, and is on no demand board. So it looks every second whether that driver has become free.
 
-use super::{CHOSEN_PRIORITY_MS, Dispatch, Effect, Phase, RankedCandidate, SEARCH_BACKOFF_MS};
-use crate::rides::booking::promise::Promise;
+use super::{Dispatch, Effect, MANUAL_PRIORITY_MS, Phase, RankedCandidate, SEARCH_BACKOFF_MS};
+use crate::rides::booking::promise::Preassignment;
 use proto::{DriverId, MonoMs};
 
 impl Dispatch {
     /// Ends a promise that was refused or whose time is over. If no other driver may be asked, the search ends.
     pub(super) fn review_promise(&mut self, now: MonoMs) {
-        let Some(Promise { driver, until_ms }) = self.origin.promise else { return };
+        let Some(Preassignment { driver, until_ms }) = self.options.promise else { return };
         let is_refused = self.asked.has_refused(driver);
         match until_ms {
             Some(until_ms) if is_refused || self.age_ms(now) >= until_ms => {
-                (self.origin.promise, self.next_search_at) = (None, now);
+                (self.options.promise, self.next_search_at) = (None, now);
                 self.no_cars_since = Some(now);
             }
             None if is_refused => self.deadline = self.deadline.min(now),
@@ -45,7 +45,7 @@ impl Dispatch {
             self.in_flight.add_claim(candidate);
             out.push(Effect::Claim {
                 candidate,
-                priority_ms: CHOSEN_PRIORITY_MS,
+                priority_ms: MANUAL_PRIORITY_MS,
                 contended: false,
             });
         }

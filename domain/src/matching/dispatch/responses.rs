@@ -21,10 +21,10 @@ impl Dispatch {
         let Phase::Searching { radius_m } = self.phase else { return };
         self.phase = Phase::Idle;
         self.found_at = now;
-        self.rounds_lost = 0;
+        self.claims_lost = 0;
         self.was_deferred = false;
         self.contended = findings.competition.waiting > 0;
-        self.queued = findings.queued;
+        self.uses_queue = findings.queued;
         let is_free_in_reach =
             |it: &&Prospect| it.free_in_ms == 0 && it.eta_ms <= self.policy.pickup_cap_ms.into();
         let free_cars = findings.candidates.iter().filter(is_free_in_reach).count();
@@ -40,14 +40,15 @@ impl Dispatch {
         }
         let (ranked, unfit) = self.rank(now, &findings.candidates);
         let is_new = |it: &RankedCandidate| !it.is_next && self.asked.offers_to(it.driver) == 0;
-        self.exhausted = self.steps.is_widest() && !ranked.iter().any(is_new);
+        self.nearby_exhausted = self.steps.is_widest() && !ranked.iter().any(is_new);
         self.steps.set_candidate_count(findings.candidates.len());
-        let search = (self.steps.current().number, radius_m, self.age_ms(now));
-        self.trace.record_search(search, &mut findings, &ranked, unfit);
+        let attempt = self.steps.current().number;
+        let age_ms = self.age_ms(now);
+        self.trace.record_search(attempt, radius_m, age_ms, &mut findings, &ranked, unfit);
         self.candidates = ranked;
-        self.found_some = !self.candidates.is_empty();
+        self.found_candidates = !self.candidates.is_empty();
         // No board tells of a car that this search has found, or has missed.
-        let must_poll = self.found_some || findings.partial || !self.unresponsive.is_empty();
+        let must_poll = self.found_candidates || findings.partial || !self.unresponsive.is_empty();
         if self.candidates.is_empty() {
             self.unresponsive.clear();
         }
@@ -60,12 +61,12 @@ impl Dispatch {
             && self.steps.widen(now);
         if widens || self.needs_far_search() {
             self.candidates.clear();
-            self.found_some = false;
+            self.found_candidates = false;
             self.next_search_at = now;
             return;
         }
         // If there is no driver at any radius, wait for the boards or for the next search.
-        let in_vain = !self.found_some || self.steps.is_widest();
+        let in_vain = !self.found_candidates || self.steps.is_widest();
         self.failed_searches = self.failed_searches.saturating_add(u32::from(in_vain));
         self.next_search_at = match self.backoff_ms(now) {
             pause_ms if pause_ms > POLL_INTERVAL_MS && !must_poll => now.plus_ms(pause_ms),
@@ -88,7 +89,7 @@ impl Dispatch {
 
     /// Returns true if the booking would repeat an offer before it has looked for new drivers far away.
     fn needs_far_search(&self) -> bool {
-        self.exhausted
+        self.nearby_exhausted
             && self.far_search_age_ms.is_none()
             && self.candidates.first().is_some_and(|best| self.asked.offers_to(best.driver) > 0)
     }
@@ -107,7 +108,7 @@ impl Dispatch {
                 }
             }
         }
-        if !self.queued {
+        if !self.uses_queue {
             // Drivers who stand at one place cost the same. The longest waiting one comes first.
             fitting.sort_by_key(|(fit, idle_ms)| {
                 (self.asked.offers_to(fit.driver), fit.cost_ms, Reverse(*idle_ms), fit.driver)
@@ -131,8 +132,8 @@ impl Dispatch {
         let is_good = |it: &RankedCandidate| {
             !it.is_next && it.cost_ms <= near_ms && self.asked.offers_to(it.driver) == 0
         };
-        let free = self.candidates.iter().filter(|it| self.queued || is_good(it)).count();
-        let wanted = if self.queued { 1 } else { self.policy.search_drivers };
+        let free = self.candidates.iter().filter(|it| self.uses_queue || is_good(it)).count();
+        let wanted = if self.uses_queue { 1 } else { self.policy.search_drivers };
         free < usize::from(wanted)
     }
 
@@ -151,8 +152,9 @@ impl Dispatch {
     /// Decides once whether to call an idle car: at the first choice, or if the widest circle has none.
     pub(super) fn decide_advice(&mut self) -> Option<Effect> {
         let first = self.candidates.first();
-        let decides = (first.is_some() || self.exhausted) && std::mem::take(&mut self.may_advise);
-        (decides && !self.queued && advice::is_due(&self.policy, first.map(|it| it.eta_s)))
+        let decides =
+            (first.is_some() || self.nearby_exhausted) && std::mem::take(&mut self.may_advise);
+        (decides && !self.uses_queue && advice::is_due(&self.policy, first.map(|it| it.eta_s)))
             .then(|| Effect::Advise { chosen: first.map(|it| it.driver) })
     }
 
@@ -165,7 +167,7 @@ impl Dispatch {
         if self.unresponsive.contains(&driver) {
             return Err(Filter::Silent);
         }
-        if !self.queued {
+        if !self.uses_queue {
             cost::fits(&self.policy, prospect, self.booking_factors(now))?;
         }
         let arrival_ms = cost::arrival_ms(&self.policy, prospect);
@@ -194,27 +196,27 @@ impl Dispatch {
     ) {
         let Some(mut candidate) = self.in_flight.complete_claim(driver) else { return };
         candidate.is_away = response == Some(ClaimResponse::GrantedAway);
-        let fate = match response {
+        let outcome = match response {
             Some(ClaimResponse::Granted | ClaimResponse::GrantedAway) => CandidateOutcome::Granted,
             Some(ClaimResponse::Lost(to)) => CandidateOutcome::Lost(to),
             Some(ClaimResponse::Busy(with)) => CandidateOutcome::Busy(with),
             None => CandidateOutcome::Silent,
         };
-        self.trace.set_outcome(driver, fate);
-        if fate == CandidateOutcome::Granted {
+        self.trace.set_outcome(driver, outcome);
+        if outcome == CandidateOutcome::Granted {
             self.in_flight.start(&candidate);
-            out.push(Effect::Start { candidate, attempt: self.steps.current().number });
+            out.push(Effect::RecordOffer { candidate, attempt: self.steps.current().number });
             return;
         }
-        if fate == CandidateOutcome::Silent {
+        if outcome == CandidateOutcome::Silent {
             self.unresponsive.insert(driver);
         }
         // A driver who rests after many missed offers looks free in each search, and must not hide the far ones.
-        self.exhausted |= fate == CandidateOutcome::Busy(None)
+        self.nearby_exhausted |= outcome == CandidateOutcome::Busy(None)
             && self.candidates.is_empty()
             && self.steps.is_widest();
-        self.rounds_lost += 1;
-        if self.rounds_lost == self.rounds_max() {
+        self.claims_lost += 1;
+        if self.claims_lost == self.lost_claims_max() {
             self.candidates.clear();
             let pause_ms = u64::from(self.policy.claim_reserve_ms);
             self.next_search_at = self.next_search_time(now, pause_ms.min(SEARCH_BACKOFF_MS));
@@ -222,7 +224,7 @@ impl Dispatch {
     }
 
     /// Skips a driver. It is no lost round, because no driver was asked.
-    pub(super) fn on_taken(&mut self, driver: DriverId, with: Option<BookingId>) {
+    pub(super) fn on_driver_busy(&mut self, driver: DriverId, with: Option<BookingId>) {
         if self.in_flight.complete_claim(driver).is_some() {
             self.trace.set_outcome(driver, CandidateOutcome::Busy(with));
         }
@@ -238,7 +240,7 @@ impl Dispatch {
         if !self.in_flight.complete_recording(driver) {
             return;
         }
-        // A refusal means that the booking was settled. That event follows.
+        // A refusal means that the booking was resolved. That event follows.
         let Some(offer) = offer else {
             self.next_search_at = self.next_search_time(now, SEARCH_BACKOFF_MS);
             return;
@@ -250,7 +252,7 @@ impl Dispatch {
     }
 
     /// Sends the offer of an operator to its driver. The search goes on.
-    pub(super) fn on_chosen(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
+    pub(super) fn on_manual_offer(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
         self.on_offer_recorded(now, &offer);
         out.push(Effect::Hold(Box::new(offer)));
     }
@@ -286,7 +288,7 @@ impl Dispatch {
     }
 
     pub(super) fn on_driver_freed(&mut self, now: MonoMs, prospect: &Prospect) {
-        if self.queued {
+        if self.uses_queue {
             return; // the queue decides which driver is next
         }
         let Ok(ranked) = self.evaluate(now, prospect) else { return };
@@ -294,7 +296,7 @@ impl Dispatch {
         if self.candidates.iter().all(|known| known.driver != ranked.driver) {
             // The same car woke other bookings too.
             self.contended = true;
-            self.rounds_lost = 0;
+            self.claims_lost = 0;
             if self.candidates.is_empty() {
                 self.found_at = now;
             }

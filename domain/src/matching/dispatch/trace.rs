@@ -24,7 +24,9 @@ impl Trace {
     /// Adds a search: the drivers that can be offered the booking, and the ones that cannot.
     pub(super) fn record_search(
         &mut self,
-        (attempt, radius_m, age_ms): (u16, u32, u32),
+        attempt: u16,
+        radius_m: u32,
+        age_ms: u32,
         findings: &mut Findings,
         ranked: &[RankedCandidate],
         unfit: Vec<Dropped>,

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use proto::machine::{Level, StateMachine};
 use proto::record::command::Command;
 use proto::record::people::vehicle::Capabilities;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus};
 use proto::record::{CityId, Key, VehicleType};
 use proto::{BookingId, DriverId, MonoMs, Point, Slot, ZoneId, codec};
@@ -340,10 +340,11 @@ impl Three {
 
     fn pick(&self, now: u64, booking: u64, not: &[usize]) -> Pick {
         let kind = VehicleType::SEDAN;
-        let need = Need::seat(kind);
+        let requirements = Requirements::seat(kind);
         let not = not.iter().map(|n| driver(*n)).collect();
         let booking = BookingId::generate(Slot(1), WallMs(booking), booking);
-        let wanted = PickRequest { booking, need: &need, not: &not, read: &self.read };
+        let wanted =
+            PickRequest { booking, requirements: &requirements, not: &not, read: &self.read };
         self.watch.pick(MonoMs(now), &self.queue, &RULES, wanted)
     }
 
@@ -407,11 +408,13 @@ fn who_was_named_to_a_booking_is_named_to_no_other_for_a_moment() {
 #[test]
 fn the_oldest_waiting_booking_gets_the_next_driver_whichever_asks_first() {
     let mut three = Three::new();
-    let (need, not, read) = (Need::seat(VehicleType::SEDAN), BTreeSet::new(), BTreeSet::new());
+    let (requirements, not, read) =
+        (Requirements::seat(VehicleType::SEDAN), BTreeSet::new(), BTreeSet::new());
     let booking = BookingId::generate(Slot(9), WallMs(2), 2);
-    three
-        .watch
-        .note_waiting(MonoMs(0), PickRequest { booking, need: &need, not: &not, read: &read });
+    three.watch.note_waiting(
+        MonoMs(0),
+        PickRequest { booking, requirements: &requirements, not: &not, read: &read },
+    );
     (0..3).for_each(|n| three.reads(0, n, Some(DriverStatus::Free)));
     assert_eq!(three.pick(1, 1, &[]), Pick::Take(driver(0)), "it is older still");
     assert_eq!(three.pick(1, 3, &[]), Pick::Take(driver(2)), "the second sedan");

@@ -17,7 +17,7 @@
 use super::changes;
 use crate::positions::meets;
 use proto::record::matching::queue::{Queue, QueueStep};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::{Driver, DriverAvailability, DriverStatus};
 use proto::{BookingId, DriverId, MonoMs, Point, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,7 +97,7 @@ impl From<&Driver> for DriverRecord {
 /// A booking that waits for a driver of the queue.
 #[derive(Debug, Clone)]
 struct WaitingBooking {
-    need: Need,
+    requirements: Requirements,
     /// The drivers whom it does not ask.
     not: BTreeSet<DriverId>,
     until: MonoMs,
@@ -188,7 +188,7 @@ impl WaitingDriver {
 pub struct PickRequest<'a> {
     pub booking: BookingId,
     /// The booking's requirements.
-    pub need: &'a Need,
+    pub requirements: &'a Requirements,
     /// Drivers that must not be selected.
     pub not: &'a BTreeSet<DriverId>,
     /// Drivers whose records have been read for this request.
@@ -328,10 +328,12 @@ impl QueueTracker {
 
     /// Notes that a booking has got no driver from the queue, so that younger ones leave it the next.
     pub fn note_waiting(&mut self, now: MonoMs, wanted: PickRequest<'_>) {
-        let PickRequest { booking, need, not, .. } = wanted;
+        let PickRequest { booking, requirements, not, .. } = wanted;
         let until = now.plus_ms(WAITING_TTL_MS);
-        self.waiting
-            .insert(seniority(booking), WaitingBooking { need: *need, not: not.clone(), until });
+        self.waiting.insert(
+            seniority(booking),
+            WaitingBooking { requirements: *requirements, not: not.clone(), until },
+        );
         if self.waiting.len() > WAITING_BOOKINGS_MAX {
             self.waiting.retain(|_, it| now < it.until);
         }
@@ -343,7 +345,7 @@ impl QueueTracker {
     /// Returns the driver that gets an offer of the booking next: the first that can serve it, and that
     /// no older booking waits for.
     pub fn pick(&self, now: MonoMs, queue: &Queue, rules: &Rules, wanted: PickRequest<'_>) -> Pick {
-        let PickRequest { booking, need, not, read } = wanted;
+        let PickRequest { booking, requirements, not, read } = wanted;
         let older = self.waiting.range(..seniority(booking)).map(|(_, it)| it);
         let mut older: Vec<&WaitingBooking> = older.filter(|it| now < it.until).collect();
         for driver in queue.places.iter().map(|place| place.driver) {
@@ -352,26 +354,26 @@ impl QueueTracker {
             let for_another =
                 known.selected_for.is_some_and(|(other, until)| other != booking && now < until);
             // A vehicle does not change, so a record that has been read can rule the driver out.
-            let fits =
-                |need: &Need| known.record.as_ref().is_none_or(|it| meets(&it.availability, need));
+            let fits = |requirements: &Requirements| {
+                known.record.as_ref().is_none_or(|it| meets(&it.availability, requirements))
+            };
             if elsewhere || for_another {
                 continue;
             }
             let is_free = known.status.is_some_and(|(_, status)| status == DriverStatus::Free);
-            let wants = |it: &&WaitingBooking| fits(&it.need) && !it.not.contains(&driver);
+            let wants = |it: &&WaitingBooking| fits(&it.requirements) && !it.not.contains(&driver);
             if is_free && let Some(taker) = older.iter().position(wants) {
                 older.remove(taker);
                 continue;
             }
-            if not.contains(&driver) || !fits(need) {
+            if not.contains(&driver) || !fits(requirements) {
                 continue;
             }
             if let Some(since) = known.silent_since {
-                match now.since(since) < RECORD_TIMEOUT_MS {
-                    true if read.contains(&driver) => return Pick::Wait,
-                    true => return Pick::Read(driver),
-                    false => continue,
+                if now.since(since) >= RECORD_TIMEOUT_MS {
+                    continue;
                 }
+                return if read.contains(&driver) { Pick::Wait } else { Pick::Read(driver) };
             }
             match known.status {
                 // Another offer is pending.

@@ -14,7 +14,7 @@ use crate::matching::dispatch::{OFFER_GRACE_MS, Prospect, RankedCandidate};
 use crate::policy::Policy;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
-use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferFailure};
 use proto::{DriverId, MonoMs, OfferId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +33,7 @@ const OFFERS_IF_STALLED: u8 = 3;
 
 /// The state of the records when the search begins. Times are in milliseconds from now.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Start {
+pub struct InitialState {
     /// False if the driver [is never replaced](super::may_replace).
     pub may_replace: bool,
     /// Number of driver changes so far.
@@ -68,17 +68,17 @@ pub struct Sighting {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// Where the assigned driver is. `None` if the state of their earlier trip could not be read.
-    Located(Option<Sighting>),
+    DriverLocated(Option<Sighting>),
     /// The free drivers near the pickup.
-    Found(Vec<Prospect>),
+    SearchCompleted(Vec<Prospect>),
     /// The response to a claim on a driver. `None` after a timeout.
-    Claimed(DriverId, Option<ClaimResponse>),
+    ClaimCompleted(DriverId, Option<ClaimResponse>),
     /// The offer to a driver was recorded. `None` if it was refused.
-    Started(DriverId, Option<Offer>),
+    OfferRecorded(DriverId, Option<Offer>),
     /// The driver's response to a hold. `None` after a timeout.
-    Held(OfferId, Option<HoldResponse>),
+    HoldCompleted(OfferId, Option<HoldResponse>),
     /// The driver's actor reports the end of an offer.
-    News(OfferId, OfferNews),
+    OfferEnded(OfferId, OfferFailure),
     /// The booking keeps its driver, because they have arrived or the trip is over.
     Kept,
     /// A timer fired.
@@ -88,16 +88,16 @@ pub enum Event {
 /// An action for the actor.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Locate the assigned driver. Response: `Located`.
+    /// Locate the assigned driver. Response: `DriverLocated`.
     Locate,
-    /// Search for free drivers around the pickup. Response: `Found`.
+    /// Search for free drivers around the pickup. Response: `SearchCompleted`.
     Search { radius_m: u32 },
-    /// Claim a driver. Response: `Claimed`.
+    /// Claim a driver. Response: `ClaimCompleted`.
     Claim { candidate: RankedCandidate, priority_ms: i64 },
     /// Create an offer, and record it unless the booking has had `changes_max` drivers before.
-    /// Response: `Started`.
-    Start { candidate: RankedCandidate, attempt: u16, changes_max: u16 },
-    /// Hold the driver of a recorded offer. Response: `Held`.
+    /// Response: `OfferRecorded`.
+    RecordOffer { candidate: RankedCandidate, attempt: u16, changes_max: u16 },
+    /// Hold the driver of a recorded offer. Response: `HoldCompleted`.
     Hold(Box<Offer>),
     /// Record that an offer ended.
     EndOffer(OfferId, OfferEndCause),
@@ -183,7 +183,7 @@ pub struct ReassignSearch {
 impl ReassignSearch {
     /// Starts the search for a booking that has just got its driver, or from the state in its
     /// record.
-    pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
+    pub fn begin(now: MonoMs, policy: Policy, start: InitialState, out: &mut Vec<Effect>) -> Self {
         let due_at = now.plus_ms(start.due_in_ms);
         let rest_ms = policy.reassign_rest_ms.max(policy.reassign_every_ms);
         let mut search = Self {
@@ -224,16 +224,16 @@ impl ReassignSearch {
                 self.phase = Phase::Locating;
                 out.push(Effect::Locate);
             }
-            (Phase::Locating, Event::Located(seen)) => self.on_located(now, seen, out),
-            (Phase::Searching(left_ms), Event::Found(near)) => {
+            (Phase::Locating, Event::DriverLocated(seen)) => self.on_located(now, seen, out),
+            (Phase::Searching(left_ms), Event::SearchCompleted(near)) => {
                 self.on_found(now, left_ms, &near, out);
             }
-            (Phase::Claiming(candidate), Event::Claimed(driver, response))
+            (Phase::Claiming(candidate), Event::ClaimCompleted(driver, response))
                 if candidate.driver == driver =>
             {
                 self.on_claimed(now, candidate, response, out);
             }
-            (Phase::RecordingOffer(expected), Event::Started(driver, offer))
+            (Phase::RecordingOffer(expected), Event::OfferRecorded(driver, offer))
                 if expected == driver =>
             {
                 match offer {
@@ -247,7 +247,7 @@ impl ReassignSearch {
             }
             (
                 Phase::AwaitingResponse { driver, offer, ttl_ms, .. },
-                Event::Held(held, response),
+                Event::HoldCompleted(held, response),
             ) if held == offer => match response {
                 Some(HoldResponse::Held) => self.await_response(now, driver, offer, ttl_ms, out),
                 Some(HoldResponse::Busy | HoldResponse::Gone) => {
@@ -255,15 +255,15 @@ impl ReassignSearch {
                 }
                 None => self.end_offer(now, offer, OfferEndCause::Expired, out),
             },
-            (Phase::AwaitingResponse { driver, offer, .. }, Event::News(ended, news))
+            (Phase::AwaitingResponse { driver, offer, .. }, Event::OfferEnded(ended, reason))
                 if ended == offer =>
             {
-                let cause = match news {
-                    OfferNews::Declined => {
+                let cause = match reason {
+                    OfferFailure::Declined => {
                         self.passed_over.insert(driver);
                         OfferEndCause::Declined
                     }
-                    OfferNews::Expired => OfferEndCause::Expired,
+                    OfferFailure::Expired => OfferEndCause::Expired,
                 };
                 self.end_offer(now, offer, cause, out);
             }
@@ -362,7 +362,7 @@ impl ReassignSearch {
             }
         };
         self.phase = Phase::RecordingOffer(candidate.driver);
-        out.push(Effect::Start {
+        out.push(Effect::RecordOffer {
             candidate: RankedCandidate { is_away, ..candidate },
             attempt: self.attempt.saturating_add(1),
             changes_max: changes_max(&self.policy, self.has_stalled),

@@ -2,7 +2,7 @@ use super::*;
 use crate::matching::dispatch::cost::BookingFactors;
 use proto::record::command::OfferEndCause;
 use proto::record::{BookingState, OfferState};
-use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferFailure};
 use proto::{DriverId, MonoMs, OfferId, TripId, WallMs};
 use samples::{SLOT, booking_id};
 
@@ -48,7 +48,7 @@ fn a_driver_is_never_replaced_if_staff_chose_them_or_the_ride_is_shared_or_chang
     assert!(may(1, |_| {}));
     assert!(!may(0, |_| {}));
     assert!(!may(1, |offer| offer.rank = None));
-    assert!(!may(1, |offer| offer.spec.company = Company::Riders));
+    assert!(!may(1, |offer| offer.spec.sharing = SharingMode::Riders));
 }
 
 fn offer(driver: u64) -> Offer {
@@ -58,19 +58,19 @@ fn offer(driver: u64) -> Offer {
 }
 
 /// The driver has just accepted, and has promised to arrive in ten minutes.
-fn just_accepted() -> Start {
+fn just_accepted() -> InitialState {
     let window_ms = window_ms(&Policy::default(), 0);
-    Start {
+    InitialState {
         may_replace: true,
         window_ms,
         due_in_ms: 600_000,
         grace_ms: 300_000,
-        ..Start::default()
+        ..InitialState::default()
     }
 }
 
 const fn seen(drive_ms: Option<u64>) -> Event {
-    Event::Located(Some(Sighting { drive_ms, is_on_earlier_trip: false }))
+    Event::DriverLocated(Some(Sighting { drive_ms, is_on_earlier_trip: false }))
 }
 
 /// A search with the default policy, and its clock.
@@ -82,7 +82,7 @@ struct Run {
 }
 
 impl Run {
-    fn begin(start: Start) -> Self {
+    fn begin(start: InitialState) -> Self {
         let (now, mut effects) = (MonoMs(0), Vec::new());
         let search = ReassignSearch::begin(now, Policy::default(), start, &mut effects);
         Self { search, now, effects }
@@ -107,7 +107,7 @@ impl Run {
         assert_eq!(self.after(self.timer().since(self.now), Event::Tick), [Effect::Locate]);
         if let [Effect::Search { .. }] = self.after(0, seen)
             && let [Effect::Claim { priority_ms, .. }] =
-                self.after(0, Event::Found(vec![prospect(3, 10_000, 0)]))
+                self.after(0, Event::SearchCompleted(vec![prospect(3, 10_000, 0)]))
         {
             return Some(*priority_ms);
         }
@@ -127,9 +127,9 @@ impl Run {
     /// Grants the claim on driver 3, and records the offer. Returns the limit of changes for it.
     fn send_offer(&mut self) -> u16 {
         let id = DriverId::from_raw(3);
-        let started = self.after(0, Event::Claimed(id, Some(ClaimResponse::Granted)));
-        let [Effect::Start { changes_max, .. }] = *started else { panic!("{started:?}") };
-        let sent = self.after(0, Event::Started(id, Some(offer(3))));
+        let started = self.after(0, Event::ClaimCompleted(id, Some(ClaimResponse::Granted)));
+        let [Effect::RecordOffer { changes_max, .. }] = *started else { panic!("{started:?}") };
+        let sent = self.after(0, Event::OfferRecorded(id, Some(offer(3))));
         assert!(matches!(sent, [Effect::Hold(_), Effect::WakeAt(_)]), "{sent:?}");
         changes_max
     }
@@ -145,15 +145,15 @@ impl Run {
 
 #[test]
 fn it_waits_for_one_response_at_a_time_and_asks_nobody_twice_for_a_mere_gain() {
-    for (news, cause) in [
-        (OfferNews::Declined, OfferEndCause::Declined),
-        (OfferNews::Expired, OfferEndCause::Expired),
+    for (reason, cause) in [
+        (OfferFailure::Declined, OfferEndCause::Declined),
+        (OfferFailure::Expired, OfferEndCause::Expired),
     ] {
         let mut run = Run::with_offer();
         assert_eq!(run.now, MonoMs(30_000), "the first driver stays for a while");
         assert_eq!(run.after(5_000, Event::Tick), [], "only one offer at a time");
         let id = offer(3).id;
-        let ended = run.after(0, Event::News(id, news));
+        let ended = run.after(0, Event::OfferEnded(id, reason));
         assert_eq!(ended, [Effect::EndOffer(id, cause), Effect::WakeAt(MonoMs(40_000))]);
         assert_eq!(run.check(seen(Some(500_000))), None);
     }
@@ -163,7 +163,7 @@ fn it_waits_for_one_response_at_a_time_and_asks_nobody_twice_for_a_mere_gain() {
 fn an_offer_without_a_response_ends_and_frees_nobody() {
     for response in [None, Some(HoldResponse::Busy), Some(HoldResponse::Held)] {
         let mut run = Run::with_offer();
-        run.after(5, Event::Held(offer(3).id, response));
+        run.after(5, Event::HoldCompleted(offer(3).id, response));
         if response == Some(HoldResponse::Held) {
             run.after(17_000, Event::Tick);
         }
@@ -182,9 +182,14 @@ fn only_a_booking_that_keeps_its_driver_frees_who_was_asked() {
 
 #[test]
 fn what_was_out_when_the_last_actor_died_is_put_before_its_driver_again() {
-    let effects = Run::begin(Start { pending: Some(offer(3)), ..Start::default() }).effects;
+    let effects =
+        Run::begin(InitialState { pending: Some(offer(3)), ..InitialState::default() }).effects;
     assert!(matches!(effects[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{effects:?}");
-    assert_eq!(Run::begin(Start::default()).effects, [Effect::Finish], "no changes are left");
+    assert_eq!(
+        Run::begin(InitialState::default()).effects,
+        [Effect::Finish],
+        "no changes are left"
+    );
 }
 
 #[test]
@@ -198,7 +203,7 @@ fn a_driver_who_is_nearly_there_needs_no_check_until_they_are_due_but_one_unseen
 fn a_mere_gain_replaces_no_driver_after_two_minutes() {
     let first_check = |driven_ms| {
         let window_ms = window_ms(&Policy::default(), driven_ms);
-        Run::begin(Start { window_ms, ..just_accepted() }).timer().0
+        Run::begin(InitialState { window_ms, ..just_accepted() }).timer().0
     };
     // The first check comes after 30 s, and the other driver has 15 s to accept.
     assert_eq!([74_999, 75_000].map(first_check), [30_000, 600_000]);
@@ -206,7 +211,7 @@ fn a_mere_gain_replaces_no_driver_after_two_minutes() {
 
 #[test]
 fn a_stalled_driver_is_replaced_with_priority_although_the_booking_has_used_its_change() {
-    let mut run = Run::begin(Start { changes: 1, ..just_accepted() });
+    let mut run = Run::begin(InitialState { changes: 1, ..just_accepted() });
     assert_eq!(run.claims_after_s(&seen(Some(500_000))), Some(600 + 2 * 300));
     assert!(matches!(run.effects[..], [Effect::Claim { priority_ms: 1.., .. }]));
     assert_eq!(run.send_offer(), 2);
@@ -214,7 +219,7 @@ fn a_stalled_driver_is_replaced_with_priority_although_the_booking_has_used_its_
 
 #[test]
 fn after_an_outage_a_silent_driver_has_two_whole_graces() {
-    let mut run = Run::begin(Start { window_ms: 0, due_in_ms: 0, ..just_accepted() });
+    let mut run = Run::begin(InitialState { window_ms: 0, due_in_ms: 0, ..just_accepted() });
     assert_eq!(run.claims_after_s(&seen(None)), Some(2 * 300));
 }
 
@@ -231,7 +236,7 @@ fn the_only_other_driver_is_asked_three_times_if_the_assigned_one_has_stalled() 
     let mut offers = 0;
     while run.claims_after_s(&seen(None)).is_some() {
         run.send_offer();
-        run.after(15_000, Event::News(offer(3).id, OfferNews::Expired));
+        run.after(15_000, Event::OfferEnded(offer(3).id, OfferFailure::Expired));
         offers += 1;
     }
     assert_eq!(offers, 3);
@@ -241,9 +246,9 @@ fn the_only_other_driver_is_asked_three_times_if_the_assigned_one_has_stalled() 
 fn a_driver_who_passes_the_pickup_does_not_seem_stalled_on_the_way_back() {
     for (drive_ms, is_on_earlier_trip) in [(150_000, true), (43_000, false)] {
         let mut run =
-            Run::begin(Start { window_ms: 0, due_in_ms: 0, changes: 1, ..just_accepted() });
+            Run::begin(InitialState { window_ms: 0, due_in_ms: 0, changes: 1, ..just_accepted() });
         let passing = Sighting { drive_ms: Some(drive_ms), is_on_earlier_trip };
-        assert_eq!(run.check(Event::Located(Some(passing))), None);
+        assert_eq!(run.check(Event::DriverLocated(Some(passing))), None);
         for drive_s in (0..900).rev().step_by(30) {
             assert_eq!(run.check(seen(Some(drive_s * 1_000))), None);
         }

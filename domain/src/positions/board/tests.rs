@@ -2,7 +2,7 @@ use super::*;
 use crate::geo::{distance_m, eta_ms};
 use proptest::prelude::*;
 use proto::record::people::vehicle::Capabilities;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::{CityId, VehicleType};
 use proto::{DriverId, WallMs};
 
@@ -112,14 +112,18 @@ fn only_a_circle_that_covers_the_car_is_woken() {
 fn only_a_car_that_can_serve_the_need_wakes_it() {
     let mut board = Board::new();
     let plain = demand(1, 100, 0);
-    let need = |kind, capabilities, seats| Need { capabilities, seats, ..Need::seat(kind) };
+    let requirements = |kind, capabilities, seats| Requirements {
+        capabilities,
+        seats,
+        ..Requirements::seat(kind)
+    };
     board.post(plain, MonoMs(0));
-    let suv = need(VehicleType::SUV, Capabilities(0), 1);
-    board.post(Demand { need: suv, ..demand(2, 100, 0) }, MonoMs(0));
-    let child = need(VehicleType::SEDAN, CHILD_SEAT, 1);
-    board.post(Demand { need: child, ..demand(3, 100, 0) }, MonoMs(0));
-    let many = need(VehicleType::SEDAN, Capabilities(0), 5);
-    board.post(Demand { need: many, ..demand(4, 100, 0) }, MonoMs(0));
+    let suv = requirements(VehicleType::SUV, Capabilities(0), 1);
+    board.post(Demand { requirements: suv, ..demand(2, 100, 0) }, MonoMs(0));
+    let child = requirements(VehicleType::SEDAN, CHILD_SEAT, 1);
+    board.post(Demand { requirements: child, ..demand(3, 100, 0) }, MonoMs(0));
+    let many = requirements(VehicleType::SEDAN, Capabilities(0), 5);
+    board.post(Demand { requirements: many, ..demand(4, 100, 0) }, MonoMs(0));
     assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 0), [1]);
     let seated = DriverAvailability { capabilities: CHILD_SEAT, ..availability() };
     assert_eq!(woken(&board, &seated, WOKEN_BOOKINGS_MAX, 0), [1, 3]);
@@ -169,8 +173,15 @@ fn others_waiting_are_counted_without_oneself_and_without_the_dead() {
     board.post(demand(2, 100, 0), MonoMs(1_000));
     board.post(demand(3, 2_000, 0), MonoMs(1_000));
     let near = |radius_m, id, now| {
-        let need = demand(0, 0, 0).need;
-        board.waiting_near((east_m(0), radius_m), need, Some(booking(id)), WAITING_MAX, MonoMs(now))
+        let requirements = demand(0, 0, 0).requirements;
+        board.waiting_near(
+            east_m(0),
+            radius_m,
+            requirements,
+            Some(booking(id)),
+            WAITING_MAX,
+            MonoMs(now),
+        )
     };
     assert_eq!(near(1_000, 1, 1_000), 1);
     assert_eq!(near(1_000, 9, 1_000), 2);
@@ -230,7 +241,7 @@ proptest! {
             match op {
                 Op::Post { id, east, age_ms, radius_m, seats } => {
                     let mut demand = Demand { radius_m, ..demand(id, east, age_ms) };
-                    demand.need.seats = seats;
+                    demand.requirements.seats = seats;
                     board.post(demand, MonoMs(now));
                     list.retain(|(old, _)| old.booking != demand.booking);
                     list.push((demand, now));
@@ -250,7 +261,7 @@ proptest! {
                     let mut expected = Vec::new();
                     for (demand, _) in &list {
                         let metres = distance_m(demand.pickup, car().point);
-                        if metres <= demand.radius_m && demand.need.seats <= seats {
+                        if metres <= demand.radius_m && demand.requirements.seats <= seats {
                             let eta_ms = eta_ms(metres, 1_000, 100).cast_signed();
                             expected.push((eta_ms - demand.priority_ms, demand.booking.to_raw()));
                         }
@@ -266,12 +277,12 @@ proptest! {
                     let others = list.iter().filter(|(demand, _)| demand.booking != except);
                     let near = others
                         .filter(|(demand, _)| distance_m(demand.pickup, centre) <= radius_m);
-                    let need = Need::seat(VehicleType::SEDAN);
+                    let requirements = Requirements::seat(VehicleType::SEDAN);
                     let (rivals, rest): (Vec<_>, Vec<_>) = near
-                        .map(|(demand, _)| demand.need)
-                        .partition(|it| it.kind == need.kind && it.capabilities.0 == 0);
+                        .map(|(demand, _)| demand.requirements)
+                        .partition(|it| it.kind == requirements.kind && it.capabilities.0 == 0);
                     let counted =
-                        board.waiting_near((centre, radius_m), need, Some(except), 5, MonoMs(now));
+                        board.waiting_near(centre, radius_m, requirements, Some(except), 5, MonoMs(now));
                     prop_assert_eq!(counted as usize, (rivals.len() + rest.len().min(1)).min(5));
                 }
             }

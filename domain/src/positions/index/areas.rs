@@ -118,7 +118,7 @@ impl Supply {
         scope: Scope,
         now: MonoMs,
     ) -> impl Iterator<Item = (CellIndex, VehicleType)> {
-        let own = self.left.iter(now).filter(move |(driver, _)| scope.owns(driver.slot()));
+        let own = self.went_off_duty.iter(now).filter(move |(driver, _)| scope.owns(driver.slot()));
         own.map(|(_, left)| *left)
     }
 

@@ -181,7 +181,7 @@ impl Supply {
         let entry = &mut self.entries[slot as usize];
         let newer = entry.known.is_none_or(|known| version >= known.version.into());
         let Some(Bucket { area, .. }) = self.buckets.get(entry.bucket as usize) else {
-            return AvailabilityChange::Ignored; // a ghost
+            return AvailabilityChange::Ignored; // a tombstone
         };
         if !newer {
             return AvailabilityChange::Ignored;
@@ -206,9 +206,9 @@ impl Supply {
         }
         area.add_driver(known, entry.seen);
         if status != DriverStatus::Offline {
-            self.left.remove(&driver);
+            self.went_off_duty.remove(&driver);
         } else if before.is_some_and(|before| before.status != DriverStatus::Offline) {
-            self.left.put(driver, (area.cell, kind), now);
+            self.went_off_duty.put(driver, (area.cell, kind), now);
         }
         self.request_at[slot as usize] = request_at;
         let seconds = |at: WallMs| u32::try_from(at.0 / 1_000).unwrap_or(u32::MAX);

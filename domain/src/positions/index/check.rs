@@ -44,15 +44,23 @@ impl Supply {
         assert_eq!(housed, self.len, "drivers are counted");
         assert_eq!(&recount, areas, "the counts equal a recount");
         for entry in slot_of.values().map(|slot| &entries[*slot as usize]) {
-            let ghost = entry.bucket == NO_BUCKET;
-            assert!(!ghost || entry.known.is_none(), "{entry:?} is a ghost with an availability");
+            let tombstone = entry.bucket == NO_BUCKET;
+            assert!(
+                !tombstone || entry.known.is_none(),
+                "{entry:?} is a tombstone with an availability"
+            );
         }
         for slot in stops.keys().chain(self.itineraries.keys()) {
             let entry = &entries[*slot as usize];
             let taken = entry.known.is_some_and(|known| known.status == DriverStatus::Accepted);
             assert!(taken && entry.bucket != NO_BUCKET, "{entry:?} has no ride");
         }
-        let ghosts = slot_of.values().filter(|slot| entries[**slot as usize].bucket == NO_BUCKET);
-        assert_eq!(ghosts.count() + housed, slot_of.len(), "a driver is in a bucket or a ghost");
+        let tombstones =
+            slot_of.values().filter(|slot| entries[**slot as usize].bucket == NO_BUCKET);
+        assert_eq!(
+            tombstones.count() + housed,
+            slot_of.len(),
+            "a driver is in a bucket or a tombstone"
+        );
     }
 }

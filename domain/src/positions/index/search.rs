@@ -11,7 +11,7 @@ use h3o::CellIndex;
 use proto::record::VehicleType;
 use proto::record::matching::explain::{DROPPED_MAX, Dropped, Filter};
 use proto::record::positions::cell::{Candidate, Ending, StatusFilter};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::{DriverStatus, NextStop};
 use proto::{DriverId, MonoMs, Point, Scope, WallMs};
 
@@ -23,7 +23,7 @@ pub struct Query {
     /// Radius in metres, inclusive. Beyond 25 km, a driver close to the rim may be missed.
     pub radius_m: u32,
     /// The requirements of the booking. `None` finds all drivers.
-    pub need: Option<Need>,
+    pub requirements: Option<Requirements>,
     /// The wanted status.
     pub seek: StatusFilter,
     /// Drivers without a ping for longer than this are left out, in milliseconds.
@@ -120,7 +120,8 @@ impl Supply {
             .collect();
         order.sort_unstable();
         let mut found = Vec::<Candidate>::new();
-        let (mut busy, mut dropped) = (Vec::new(), Vec::new());
+        let mut busy = Vec::new();
+        let mut dropped = Vec::new();
         let mut ending: Vec<Ending> = Vec::new();
         let mut ending_within_m = radius_m;
         // Drivers farther than this are skipped. It is the radius, or the distance of the worst
@@ -213,7 +214,7 @@ fn keep_nearest_ending(ending: &mut Vec<Ending>) {
 
 impl Entry {
     /// Returns a driver with a rider aboard as a result of the search. `None` if the end of the
-    /// ride is too far, or the driver does not meet the need.
+    /// ride is too far, or the driver does not meet the requirements.
     fn ending_ride(
         &self,
         query: &Query,
@@ -228,7 +229,7 @@ impl Entry {
     }
 
     /// Returns a driver with a job, however long they have been silent: one in a tunnel is still on
-    /// duty. `None` if they are outside the circle, or do not meet the need.
+    /// duty. `None` if they are outside the circle, or do not meet the requirements.
     fn as_busy(
         &self,
         query: &Query,
@@ -285,13 +286,13 @@ impl Entry {
         // The caller sets it.
         let idle_since = WallMs(0);
         let mut spare = 0;
-        if let Some(need) = query.need {
+        if let Some(requirements) = query.requirements {
             let availability = known.expand(driver, kinds);
-            unmet_requirement(&availability, &need).map_or(Ok(()), Err)?;
-            spare = spare_capabilities(&availability, &need);
+            unmet_requirement(&availability, &requirements).map_or(Ok(()), Err)?;
+            spare = spare_capabilities(&availability, &requirements);
         }
         // A booking must reckon with the far side of a coarse fix.
-        let inaccuracy_m = query.need.map_or(0, |_| self.quality.inaccuracy_m());
+        let inaccuracy_m = query.requirements.map_or(0, |_| self.quality.inaccuracy_m());
         let distance_m = flat
             .distance_within(query.measured_point(point), query.radius_m)
             .map(|distance_m| distance_m + u32::from(inaccuracy_m))

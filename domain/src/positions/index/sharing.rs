@@ -10,7 +10,7 @@
 use super::{Entry, Query, SEARCH_LOAD, Supply};
 use crate::geo::{BLUR_MAX_M, FlatProjection, SEARCH_RADIUS_MAX_M, blur_position};
 use proto::record::positions::cell::{Sharing, SharingQuery, StatusFilter};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::itinerary::{Itinerary, Stop};
 use proto::{MonoMs, Point, Scope};
 use std::borrow::Cow;
@@ -27,17 +27,18 @@ pub fn best_first(cars: &mut Vec<Sharing>) {
 impl Supply {
     /// Returns the best cars with room for a booking, at most [`SHAREABLE_CARS_MAX`], the best first.
     pub fn sharing(&mut self, query: &SharingQuery, now: MonoMs) -> Vec<Sharing> {
-        let SharingQuery { pickup, dropoff, need, fresh_ms, .. } = *query;
+        let SharingQuery { pickup, dropoff, requirements, fresh_ms, .. } = *query;
         let radius_m = query.radius_m.min(SEARCH_RADIUS_MAX_M);
         let flat = FlatProjection::around(pickup);
         // The seats are those of the itinerary.
-        let seatless = Some(Need { seats: 0, ..need });
-        // The city of the need belongs to one tenant, and this search names no other driver.
-        let (seek, scope) = (StatusFilter::All, Scope::All);
+        let seatless = Some(Requirements { seats: 0, ..requirements });
+        // The required city belongs to one tenant, and this search names no other driver.
+        let seek = StatusFilter::All;
+        let scope = Scope::All;
         let near = Query {
             center: pickup,
             radius_m,
-            need: seatless,
+            requirements: seatless,
             seek,
             fresh_ms,
             max: 1,
@@ -55,13 +56,14 @@ impl Supply {
             bucket.load += SEARCH_LOAD;
             for slot in &bucket.slots {
                 let entry = &self.entries[*slot as usize];
-                if let Some(Itinerary { stops, company, room }) = self.itineraries.get(slot)
-                    && *company == need.company
-                    && *room >= need.seats
+                if let Some(Itinerary { stops, sharing, room }) = self.itineraries.get(slot)
+                    && *sharing == requirements.sharing
+                    && *room >= requirements.seats
                 {
-                    let (entry, stops) = match is_blurred {
-                        true => blur_itinerary(entry, stops),
-                        false => (*entry, Cow::from(stops)),
+                    let (entry, stops) = if is_blurred {
+                        blur_itinerary(entry, stops)
+                    } else {
+                        (*entry, Cow::from(stops))
                     };
                     if let Some(way_m) = way_m(&flat, entry.point, &stops, dropoff, radius_m)
                         && let Ok(car) = entry.candidate(&near, &self.kinds, &flat, now)
@@ -99,7 +101,8 @@ fn way_m(
     let mut from = flat.offset_m(car);
     let mut driven = 0.0;
     // The best sum so far with only the pickup inserted, and with both stops.
-    let (mut picked_up, mut best) = (f64::INFINITY, f64::INFINITY);
+    let mut picked_up = f64::INFINITY;
+    let mut best = f64::INFINITY;
     for to in stops.iter().map(|stop| flat.offset_m(stop.point)) {
         let leg = metres(from, to);
         let rejoins = metres(dropoff, to) - leg;

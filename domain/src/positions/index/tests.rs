@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use proto::record::matching::explain::{DROPPED_MAX, Filter};
 use proto::record::people::vehicle::Capabilities;
 use proto::record::positions::cell::{Candidate, StatusFilter};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
 use proto::record::{CityId, VehicleType};
 use rand::rngs::ChaCha8Rng;
@@ -89,7 +89,7 @@ fn query() -> Query {
     Query {
         center,
         radius_m,
-        need: None,
+        requirements: None,
         seek,
         fresh_ms,
         max,
@@ -103,7 +103,7 @@ fn ids(found: &[Candidate]) -> Vec<u64> {
     found.iter().map(|candidate| candidate.driver.to_raw()).collect()
 }
 
-const STAYED: PingOutcome = PingOutcome::Applied { moved: false, request: false };
+const STAYED: PingOutcome = PingOutcome::Applied { moved: false, needs_availability: false };
 
 #[test]
 fn a_ping_from_the_same_cell_moves_nothing_but_is_fresh() {
@@ -148,8 +148,12 @@ fn a_search_tells_whom_it_left_out_and_why() {
     }
     supply.ping(&heard(7, around(700, 0)), MonoMs(20_000));
     supply.ping(&heard(9, around(10, 0)), MonoMs(20_000));
-    let need = Need { capabilities: CHILD_SEAT, seats: 2, ..Need::seat(VehicleType::SEDAN) };
-    let query = Query { need: Some(need), radius_m: 650, ..query() };
+    let requirements = Requirements {
+        capabilities: CHILD_SEAT,
+        seats: 2,
+        ..Requirements::seat(VehicleType::SEDAN)
+    };
+    let query = Query { requirements: Some(requirements), radius_m: 650, ..query() };
     let Hits { candidates, mut dropped, .. } = supply.search_detailed(&query, MonoMs(20_000));
     assert_eq!(ids(&candidates), [8]);
     dropped.sort_by_key(|dropped| dropped.driver);
@@ -164,8 +168,9 @@ fn a_search_tells_whom_it_left_out_and_why() {
 #[test]
 fn a_search_tells_of_so_many_and_no_more() {
     let mut supply = free_at(&vec![around(10, 0); 3 * DROPPED_MAX]);
-    let need = Need::seat(VehicleType::BIKE);
-    let told = supply.search_detailed(&Query { need: Some(need), ..query() }, MonoMs(0));
+    let requirements = Requirements::seat(VehicleType::BIKE);
+    let told =
+        supply.search_detailed(&Query { requirements: Some(requirements), ..query() }, MonoMs(0));
     assert_eq!((told.candidates.len(), told.dropped.len()), (0, DROPPED_MAX));
 }
 
@@ -174,7 +179,7 @@ fn a_ping_across_the_border_of_a_cell_moves_the_driver_once() {
     let mut supply = free_at(&[around(0, 0)]);
     let before = supply.counts().bucket_writes;
     let outcome = supply.ping(&ping(1, around(3_000, 0), 2), MonoMs(1));
-    assert_eq!(outcome, PingOutcome::Applied { moved: true, request: false });
+    assert_eq!(outcome, PingOutcome::Applied { moved: true, needs_availability: false });
     assert_eq!(supply.counts().bucket_writes, before + 2, "out of one bucket, into another");
     assert_eq!(supply.len(), 1);
     supply.check_invariants();
@@ -186,7 +191,7 @@ fn the_newest_phone_time_wins_whatever_the_order() {
     supply.ping(&ping(1, around(50, 0), 9), MonoMs(1));
     for at_ms in [8, 9] {
         let late = ping(1, around(2_000, 0), at_ms);
-        assert_eq!(supply.ping(&late, MonoMs(2)), PingOutcome::Stale { heard: true });
+        assert_eq!(supply.ping(&late, MonoMs(2)), PingOutcome::Stale { refreshed: true });
     }
     let point = around(50, 0);
     let at = WallMs(9);
@@ -240,7 +245,7 @@ fn drivers_of_a_new_leader_are_queried_at_once() {
 fn a_driver_without_availability_is_never_nominated() {
     let mut supply = Supply::new(VERIFY_MS);
     let outcome = supply.ping(&ping(1, around(0, 0), 1), MonoMs(0));
-    assert_eq!(outcome, PingOutcome::Applied { moved: true, request: true });
+    assert_eq!(outcome, PingOutcome::Applied { moved: true, needs_availability: true });
     let all = Query { seek: StatusFilter::All, ..query() };
     assert!(supply.search(&all, MonoMs(0)).is_empty());
     supply.update_availability(&availability(1, DriverStatus::Offline, 1), MonoMs(0));
@@ -331,8 +336,8 @@ fn only_the_right_vehicle_with_all_it_needs_is_found() {
     );
     supply.update_availability(&DriverAvailability { seats: 2, ..base(4) }, MonoMs(0));
     let mut found = |kind, capabilities, seats| {
-        let need = Some(Need { capabilities, seats, ..Need::seat(kind) });
-        ids(&supply.search(&Query { need, ..query() }, MonoMs(0)))
+        let requirements = Some(Requirements { capabilities, seats, ..Requirements::seat(kind) });
+        ids(&supply.search(&Query { requirements, ..query() }, MonoMs(0)))
     };
     assert_eq!(found(VehicleType::SEDAN, Capabilities(0), 1), [1, 3, 4]);
     assert_eq!(found(VehicleType::SEDAN, Capabilities(0), 3), [1, 3]);
@@ -377,20 +382,27 @@ fn a_driver_seen_elsewhere_is_forgotten_and_a_late_ping_does_not_bring_them_back
     old.update_availability(&availability(1, DriverStatus::Free, 1), MonoMs(0));
     // Another ring key saw the driver at 3, while a ping of 2 is still under way.
     assert!(old.forget(driver(1), Some(WallMs(3))));
-    assert_eq!(old.ping(&ping(1, around(0, 0), 2), MonoMs(2)), PingOutcome::Stale { heard: false });
+    assert_eq!(
+        old.ping(&ping(1, around(0, 0), 2), MonoMs(2)),
+        PingOutcome::Stale { refreshed: false }
+    );
     assert_eq!((old.len(), old.fix(driver(1))), (0, None));
     assert!(!old.forget(driver(1), Some(WallMs(3))));
     old.check_invariants();
     // The driver returns. The old availability is dropped, and the new one is requested at once.
     let back = old.ping(&ping(1, around(0, 0), 4), MonoMs(3));
-    assert_eq!(back, PingOutcome::Applied { moved: true, request: true });
+    assert_eq!(back, PingOutcome::Applied { moved: true, needs_availability: true });
     let again = old.ping(&ping(1, around(0, 0), 5), MonoMs(4));
-    assert_eq!(again, PingOutcome::Applied { moved: false, request: false }, "not again so soon");
+    assert_eq!(
+        again,
+        PingOutcome::Applied { moved: false, needs_availability: false },
+        "not again so soon"
+    );
     // A late message about that old move changes nothing.
     assert!(!old.forget(driver(1), Some(WallMs(3))));
     assert_eq!(old.len(), 1);
     old.check_invariants();
-    // A ghost is swept like a driver, but it is not returned.
+    // A tombstone is swept like a driver, but it is not returned.
     old.forget(driver(1), None);
     assert!(old.expire(MonoMs(60_000), 10_000, 10).is_empty());
     assert!(old.entries.len() == 1 && old.vacant.len() == 1);
@@ -411,11 +423,11 @@ fn the_forgotten_come_back_only_with_a_ping_that_is_not_older() {
     );
     assert_eq!(
         supply.ping(&ping(1, around(0, 0), 1), MonoMs(1)),
-        PingOutcome::Stale { heard: false }
+        PingOutcome::Stale { refreshed: false }
     );
-    // The last ping, which made the ghost. The cell that it was in is merged into this ring key.
+    // The last ping, which made the tombstone. The cell that it was in is merged into this ring key.
     let back = supply.ping(&ping(1, around(0, 0), 2), MonoMs(1));
-    assert_eq!(back, PingOutcome::Applied { moved: true, request: true });
+    assert_eq!(back, PingOutcome::Applied { moved: true, needs_availability: true });
     assert_eq!(supply.len(), 1);
     supply.check_invariants();
 }
@@ -525,7 +537,10 @@ fn a_full_supply_takes_no_new_driver_and_serves_the_old() {
     let old = supply.ping(&ping(0, point, 2), MonoMs(DRIVERS_MAX as u64));
     assert!(matches!(old, PingOutcome::Applied { moved: false, .. }), "{old:?}");
     assert_eq!(supply.expire(MonoMs(10_002), 10_000, 2), [driver(1)]);
-    assert_eq!(supply.ping(&new, MonoMs(0)), PingOutcome::Applied { moved: true, request: true });
+    assert_eq!(
+        supply.ping(&new, MonoMs(0)),
+        PingOutcome::Applied { moved: true, needs_availability: true }
+    );
     assert_eq!((supply.len(), supply.counts().full), (DRIVERS_MAX, 1));
 }
 

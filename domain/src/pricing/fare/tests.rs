@@ -233,9 +233,15 @@ fn a_price_is_rounded_once_with_its_tax_but_never_to_zero() {
 fn beside_a_set_price_only_the_waiting_is_rounded() {
     let tariff = Tariff { round_to_minor: Some(100), ..tariff() };
     for (waiting_minor, total_minor) in [(0, 3_415), (49, 3_415), (150, 3_615)] {
-        let lines = Fare { waiting_minor, ..set_price(&tariff, 3_415, 0) };
-        assert_eq!(with_totals(&tariff, lines, 0).total_minor, total_minor);
+        let lines = Fare { waiting_minor, ..fare_from_total(&tariff, 3_415, 0) };
+        assert_eq!(with_totals(&tariff, lines, Some(3_415), 0).total_minor, total_minor);
     }
+    // A delivery of 34.50 is quoted 35.00, and costs twice that if it is returned.
+    let returned =
+        Fare { base_minor: 6_900, waiting_minor: 10, tax_included: true, ..Fare::default() };
+    assert_eq!(with_totals(&tariff, returned, Some(7_000), 0).total_minor, 7_000);
+    let with_stop = without_fixed_price(Tariff { fixed_minor: 3_440, ..tariff });
+    assert_eq!(fare(&with_stop, ONE_BP, 0, 0, 0).total_minor, 3_500);
     let dinars = Tariff { currency: "KWD".parse().unwrap(), round_to_minor: Some(25), ..tariff };
     assert_eq!(chargeable(dinars).round_to_minor, Some(50), "a card cannot be charged 25 fils");
 }

@@ -10,7 +10,7 @@ use proto::record::command::BookingChanges;
 use proto::record::events::event::EventKind;
 use proto::record::payments::Method;
 use proto::record::pricing::fare::Quote;
-use proto::record::rides::booking::{DeskDetails, Origin, Passenger, PriceAuthor};
+use proto::record::rides::booking::{BookingOrigin, DeskDetails, Passenger, PriceAuthor};
 use proto::record::rides::delivery::ProofRule;
 use proto::record::rides::trip::RiderCard;
 use proto::record::{Attempt, Booking, BookingState, Initiator, Rider};
@@ -74,9 +74,10 @@ pub fn redirection(before: Option<&Passenger>, booking: &Booking) -> Option<Even
 /// passenger's number, which may have been a wrong one, so another number revokes them.
 fn link_generation(booking: &Booking, new: Option<&Passenger>) -> u32 {
     let sent_to = booking.passenger().and_then(|passenger| passenger.phone.as_ref());
-    match sent_to.is_some() && sent_to != new.and_then(|it| it.phone.as_ref()) {
-        true => booking.link_generation.saturating_add(1),
-        false => booking.link_generation,
+    if sent_to.is_some() && sent_to != new.and_then(|it| it.phone.as_ref()) {
+        booking.link_generation.saturating_add(1)
+    } else {
+        booking.link_generation
     }
 }
 
@@ -114,14 +115,20 @@ pub fn reprice_quote(
     agreed_minor: Option<Option<u32>>,
     tip_minor: Option<Option<u32>>,
 ) -> Result<Quote, Refusal> {
-    let checked = |field, limit: Limit, new: Option<Option<u32>>, old| match new {
-        Some(new) if !limit.allows(new) => Err(limit.refusal(field)),
+    let checked = |code, field, limit: Limit, new: Option<Option<u32>>, old| match new {
+        Some(new) if !limit.allows(new) => Err(limit.refusal(code, field)),
         new => Ok(new.unwrap_or(old)),
     };
-    let agreed_minor =
-        checked("agreed_minor", Limit::of_agreed(&quote), agreed_minor, quote.agreed_minor)?;
+    let agreed_minor = checked(
+        Code::InvalidAgreedPrice,
+        "agreed_minor",
+        Limit::of_agreed(&quote),
+        agreed_minor,
+        quote.agreed_minor,
+    )?;
     let quote = fare::with_total(Quote { agreed_minor, ..quote });
-    let tip_minor = checked("tip_minor", Limit::of_tip(&quote), tip_minor, quote.tip_minor)?;
+    let tip_minor =
+        checked(Code::InvalidTip, "tip_minor", Limit::of_tip(&quote), tip_minor, quote.tip_minor)?;
     Ok(Quote { tip_minor: tip_minor.filter(|minor| *minor > 0), ..quote })
 }
 
@@ -162,10 +169,10 @@ pub fn search_again(
     (next.replacements, next.passed_over) = (0, Vec::new());
     // The payer no longer expects a ride that has expired.
     next.quote.is_accepted &= booking.state != BookingState::Expired;
-    next.promise = None; // The rider must not wait for the promised driver a second time.
+    next.preassigned = None; // The rider must not wait for the promised driver a second time.
     // A booking by SMS does not get the rights of the desk, because its sender may be forged.
-    if next.origin == Origin::App {
-        next.origin = Origin::Desk;
+    if next.origin == BookingOrigin::App {
+        next.origin = BookingOrigin::Desk;
     }
     Ok(next)
 }

@@ -1,28 +1,27 @@
-//! A booking that is promised to a driver. Only they get its offer, until they refuse it or the booking is late. Then
-//! it searches as any other. The promise is stored with the booking alone, so it does not reserve the driver.
+//! A booking can be preassigned to a driver, which the API calls a *promise*. Only that driver gets the offer, until they decline it or the booking is late. Then the usual search begins. The promise is stored only with the booking, so it does not reserve the driver.
 
 use crate::policy::Policy;
 use crate::positions::unmet_requirement;
 use proto::DriverId;
 use proto::record::matching::explain::Filter;
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::{Booking, Driver, OfferState};
 
 /// The driver whom a search asks before it looks for others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Promise {
+pub struct Preassignment {
     pub driver: DriverId,
     /// The booking's age at which others are asked too. With `None` they never are, and a refusal ends the booking.
     pub until_ms: Option<u32>,
 }
 
 /// Returns the promise with which a booking's search begins.
-pub fn of(usual: &Policy, booking: &Booking) -> Option<Promise> {
+pub fn of(usual: &Policy, booking: &Booking) -> Option<Preassignment> {
     let driver = booking.promised_driver()?;
     // A search that begins at or after the time of the pickup still gives the driver the usual time.
     let lead_ms = booking.pickup_at().map(|at| at.since(booking.opened_at)).filter(|ms| *ms > 0);
     let lead_ms = lead_ms.and_then(|ms| u32::try_from(ms).ok()).unwrap_or(u32::MAX);
-    Some(Promise {
+    Some(Preassignment {
         driver,
         until_ms: (!booking.is_hail()).then_some(lead_ms.min(usual.booking_ttl_ms)),
     })
@@ -42,6 +41,6 @@ pub fn holder(booking: &Booking) -> Option<DriverId> {
 }
 
 /// Returns why a driver could not serve a booking even with an empty car.
-pub fn why_unfit(driver: &Driver, need: &Need) -> Option<Filter> {
-    unmet_requirement(&driver.availability(), need)
+pub fn why_unfit(driver: &Driver, requirements: &Requirements) -> Option<Filter> {
+    unmet_requirement(&driver.availability(), requirements)
 }

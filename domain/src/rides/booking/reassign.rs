@@ -11,7 +11,7 @@
 
 use proto::record::events::event::EventKind;
 use proto::record::rides::booking::{Booking, BookingState, Offer, OfferState};
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Trip, TripState};
 use proto::{Code, DriverId, OfferId, TripId, WallMs};
 
@@ -42,7 +42,7 @@ pub fn reassign(
     }
     let on_the_way = trip.filter(|trip| trip.id == has && trip.state == TripState::Assigned);
     let since = on_the_way.and_then(|trip| trip.transitions.first()).map(|birth| birth.at);
-    let is_private = on_the_way.is_some_and(|trip| trip.spec.company == Company::Alone);
+    let is_private = on_the_way.is_some_and(|trip| trip.spec.sharing == SharingMode::Private);
     let rested = since.is_some_and(|since| at.since(since) >= limits.rest_ms.into());
     let has_pending = booking.offers.iter().any(|(_, state)| is_pending(*state));
     let already_offered = booking.offers.iter().any(|(known, _)| known.id == offer.id)

@@ -5,9 +5,9 @@
 //! offers.
 
 use super::{Decision, assign};
+use proto::record::Trip;
 use proto::record::events::event::EventKind;
 use proto::record::rides::booking::{Booking, OFFERS_MAX, OfferState};
-use proto::record::{Offer, Trip};
 use proto::{Code, TripId};
 
 /// Gives a booking to the driver of a restored trip. `copy` is the booking that came with it.
@@ -20,9 +20,9 @@ pub fn take_over(
 ) -> Result<Option<TripId>, Code> {
     add_offers(booking, copy, OfferState::Pending);
     match assign(booking, trip.offer, trip.driver, trip.id, events)? {
-        Decision::Created(_, former) => {
+        Decision::Assigned { former_trip, .. } => {
             (booking.method, booking.quote) = (copy.method, copy.quote);
-            Ok(former)
+            Ok(former_trip)
         }
         Decision::AlreadyAssigned(_) => Ok(None),
     }
@@ -39,7 +39,8 @@ fn add_offers(booking: &mut Booking, copy: &Booking, state: OfferState) {
     for (offer, _) in &copy.offers {
         booking.offers.retain(|(known, _)| known.id != offer.id);
         if booking.offers.len() >= OFFERS_MAX
-            && let Some(place) = booking.offers.iter().position(ended_without_trip)
+            && let Some(place) =
+                booking.offers.iter().position(|(_, state)| ended_without_trip(*state))
         {
             booking.offers.remove(place);
         }
@@ -48,7 +49,7 @@ fn add_offers(booking: &mut Booking, copy: &Booking, state: OfferState) {
     }
 }
 
-fn ended_without_trip((_, state): &(Offer, OfferState)) -> bool {
+fn ended_without_trip(state: OfferState) -> bool {
     match state {
         OfferState::Declined | OfferState::Expired | OfferState::Cancelled => true,
         OfferState::Pending | OfferState::Accepted | OfferState::Reassigned { .. } => false,

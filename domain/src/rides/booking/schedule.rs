@@ -190,10 +190,10 @@ pub fn policy_of(usual: &Policy, booking: &Booking) -> Policy {
 mod tests {
     use super::*;
     use proto::RegionId;
-    use proto::record::rides::booking::{Origin, Schedule};
+    use proto::record::rides::booking::{BookingOrigin, Schedule};
 
     /// Opens a booking for minute 60 at this minute. Returns for how many minutes it then searches.
-    fn search_min(origin: Origin, minute: u64, level: Level) -> Option<u32> {
+    fn search_min(origin: BookingOrigin, minute: u64, level: Level) -> Option<u32> {
         let at = |minute| WallMs(minute * 60_000);
         let schedule = Some(Schedule { pickup_at: at(60), due_at: Some(at(50)) });
         let sample = samples::booking(BookingState::Scheduled);
@@ -206,10 +206,15 @@ mod tests {
 
     #[test]
     fn a_call_searches_until_an_hour_after_its_pickup_time_however_late_it_opens() {
-        let searches = [50, 62, 67, 115, 200].map(|at| search_min(Origin::Desk, at, Level::KNOWN));
+        let searches =
+            [50, 62, 67, 115, 200].map(|at| search_min(BookingOrigin::Desk, at, Level::KNOWN));
         assert_eq!(searches, [70, 58, 53, 5, 0].map(Some));
-        assert_eq!(search_min(Origin::App, 67, Level::KNOWN), None);
-        assert_eq!(search_min(Origin::Desk, 67, Level::FIRST), None, "as 0.1.0 applies the entry");
+        assert_eq!(search_min(BookingOrigin::App, 67, Level::KNOWN), None);
+        assert_eq!(
+            search_min(BookingOrigin::Desk, 67, Level::FIRST),
+            None,
+            "as 0.1.0 applies the entry"
+        );
     }
 
     #[test]

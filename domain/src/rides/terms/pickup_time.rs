@@ -6,8 +6,8 @@ use jiff::{Timestamp, civil};
 use proto::WallMs;
 use proto::code::Refusal;
 use proto::record::people::vehicle::Capabilities;
-use proto::record::rides::booking::Need;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::booking::Requirements;
+use proto::record::rides::itinerary::SharingMode;
 
 /// How far in the past "now" may be, in milliseconds. Forms have whole minutes, and clocks differ.
 const PICKUP_IN_PAST_MAX_MS: u64 = 120_000;
@@ -17,13 +17,13 @@ const PICKUP_IN_PAST_MAX_MS: u64 = 120_000;
 pub(super) fn parse(
     text: &str,
     zone: &TimeZone,
-    need: &Need,
+    requirements: &Requirements,
     now: WallMs,
     is_staff: bool,
 ) -> Result<WallMs, Refusal> {
     let at = instant(text.trim(), zone).map_err(|why| Refusal::bad_request("pickup_at", why))?;
-    let is_hot =
-        need.company == Company::Goods && need.capabilities.0 & Capabilities::HOT_FOOD.0 != 0;
+    let is_hot = requirements.sharing == SharingMode::Goods
+        && requirements.capabilities.0 & Capabilities::HOT_FOOD.0 != 0;
     let (min_ms, max_ms) =
         if is_staff { (0, DESK_AHEAD_MAX_MS) } else { (AHEAD_MIN_MS, AHEAD_MAX_MS) };
     let first_ms =
@@ -86,10 +86,14 @@ mod tests {
     #[test]
     fn only_hot_food_may_be_booked_for_less_than_a_quarter_of_an_hour_ahead() {
         let now = WallMs(1_893_456_000_000); // the first moment of 2030
-        let ride = Need { capabilities: Capabilities::HOT_FOOD, ..Need::seat(VehicleType::SEDAN) };
-        let food = Need { company: Company::Goods, ..ride };
-        let read =
-            |text, need| parse(text, &TimeZone::UTC, need, now, false).map_err(|it| it.detail);
+        let ride = Requirements {
+            capabilities: Capabilities::HOT_FOOD,
+            ..Requirements::seat(VehicleType::SEDAN)
+        };
+        let food = Requirements { sharing: SharingMode::Goods, ..ride };
+        let read = |text, requirements| {
+            parse(text, &TimeZone::UTC, requirements, now, false).map_err(|it| it.detail)
+        };
         assert_eq!(read("2030-01-01T00:00", &food), Ok(now));
         assert_eq!(read("2030-01-01T00:15", &ride), Ok(now.plus_ms(AHEAD_MIN_MS)));
         let range =

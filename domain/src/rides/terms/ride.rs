@@ -9,8 +9,8 @@ use crate::pricing::fare;
 use crate::rides::booking::schedule::AHEAD_MIN_MS;
 use proto::code::{Code, Refusal};
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
-use proto::record::rides::booking::{Need, Variants};
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::booking::{Requirements, Variants};
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{CityId, VehicleType};
 use proto::{Point, RiderId, Scope, WallMs};
 use serde::{Deserialize, Serialize};
@@ -66,7 +66,7 @@ pub struct RideRequest<'a> {
     /// The rider's tier.
     pub tier: u8,
     /// Its city and class are not chosen yet.
-    pub need: Need,
+    pub requirements: Requirements,
     pub pickup: Point,
     pub stops: Vec<Point>,
     pub destination: Option<Point>,
@@ -84,7 +84,7 @@ pub struct Ride {
     /// The rulebook at that time.
     pub book: Arc<Rulebook>,
     pub scope: Scope,
-    need: Need,
+    requirements: Requirements,
     tier: u8,
     by_dispatcher: bool,
     classes: Vec<Class>,
@@ -100,27 +100,46 @@ impl Ride {
         settings: &impl Settings,
         now: WallMs,
     ) -> Result<Self, Refusal> {
-        let RideRequest { scope, tier, need, pickup, stops, destination, pickup_at, by_dispatcher } =
-            request;
+        let RideRequest {
+            scope,
+            tier,
+            requirements,
+            pickup,
+            stops,
+            destination,
+            pickup_at,
+            by_dispatcher,
+        } = request;
         let book = settings.rulebook();
         let mut journey = Journey { pickup, stops, destination, pickup_at: None };
         let city = serving_city(&book, scope, &journey, by_dispatcher)?;
         settings.check_open(city)?;
-        if need.company == Company::Riders && settings.is_sharing_off() {
+        if requirements.sharing == SharingMode::Riders && settings.is_sharing_off() {
             let detail = "shared rides are off now; book a private one";
             return Err(Refusal::new(Code::NotServed, detail));
         }
         if let Some(text) = pickup_at {
             let zone = book.cities().time_zone(city);
-            journey.pickup_at = Some(pickup_time::parse(text, &zone, &need, now, by_dispatcher)?);
+            journey.pickup_at =
+                Some(pickup_time::parse(text, &zone, &requirements, now, by_dispatcher)?);
         }
-        let (need, classes) = (Need { city, ..need }, settings.offered_classes(city));
-        Ok(Self { journey, requested_at: now, book, scope, need, tier, by_dispatcher, classes })
+        let requirements = Requirements { city, ..requirements };
+        let classes = settings.offered_classes(city);
+        Ok(Self {
+            journey,
+            requested_at: now,
+            book,
+            scope,
+            requirements,
+            tier,
+            by_dispatcher,
+            classes,
+        })
     }
 
     /// Returns the city whose drivers serve the ride.
     pub const fn city(&self) -> CityId {
-        self.need.city
+        self.requirements.city
     }
 
     /// Refuses a ride that is longer by road than its city allows.
@@ -144,10 +163,11 @@ impl Ride {
     pub(super) fn choose(&self, named: Option<VehicleType>) -> Result<RideOption, Refusal> {
         let allowed = self.classes.iter().filter(|class| named.is_none_or(|it| it == class.kind));
         let options = allowed.map(|class| self.option(*class));
-        match options.min_by_key(|it| (!it.has_room(), it.need.kind != VehicleType::SEDAN)) {
+        match options.min_by_key(|it| (!it.has_room(), it.requirements.kind != VehicleType::SEDAN))
+        {
             Some(option) if option.has_room() => Ok(option),
-            Some(RideOption { seats, need, .. }) => {
-                let limit = format!("must be at most {seats} in the class {}", need.kind);
+            Some(RideOption { seats, requirements, .. }) => {
+                let limit = format!("must be at most {seats} in the class {}", requirements.kind);
                 Err(Refusal::bad_request("seats", limit))
             }
             None => {
@@ -159,18 +179,19 @@ impl Ride {
     }
 
     fn option(&self, class: Class) -> RideOption {
-        let need = Need { kind: class.kind, ..self.need };
-        let policy = self.book.for_subject(&self.subject(&need));
-        let mut tariff = tariff(&self.book, &policy, need.city);
+        let requirements = Requirements { kind: class.kind, ..self.requirements };
+        let policy = self.book.for_subject(&self.subject(&requirements));
+        let mut tariff = tariff(&self.book, &policy, requirements.city);
         // The rule of a fixed price knows pickup and destination only, and a stop can be anywhere.
         let fixed_is_minimum = !self.journey.stops.is_empty();
-        tariff.taximeter &= need.company == Company::Alone;
+        tariff.taximeter &= requirements.sharing == SharingMode::Private;
         // Hot food may name any time, which must not be a way around surge.
         let is_later = self.journey.pickup_at.is_some_and(|at| {
-            need.company != Company::Goods || at.since(self.requested_at) >= AHEAD_MIN_MS
+            requirements.sharing != SharingMode::Goods
+                || at.since(self.requested_at) >= AHEAD_MIN_MS
         });
         RideOption {
-            need: Need { also: policy.also_vehicles, ..need },
+            requirements: Requirements { also: policy.also_vehicles, ..requirements },
             seats: class.seats.unwrap_or(policy.seats),
             has_surge: !is_later
                 && (tariff.fixed_minor == 0 || fixed_is_minimum)
@@ -182,15 +203,15 @@ impl Ride {
     }
 
     /// Returns what the rules of the policy and of flags test. A ride for later has the prices of its pickup time.
-    fn subject(&self, need: &Need) -> RuleInput {
+    fn subject(&self, requirements: &Requirements) -> RuleInput {
         let Journey { pickup, destination, pickup_at, .. } = self.journey;
         let at = pickup_at.unwrap_or(self.requested_at);
-        RuleInput { destination, ..self.book.subject(need, pickup, self.tier, at) }
+        RuleInput { destination, ..self.book.subject(requirements, pickup, self.tier, at) }
     }
 
     /// Returns the experiments that a rider's booking takes part in.
     pub(super) fn variants(&self, option: &RideOption, rider: RiderId) -> Variants {
-        self.book.flags().variants(&self.subject(&option.need), rider.to_raw())
+        self.book.flags().variants(&self.subject(&option.requirements), rider.to_raw())
     }
 
     pub(super) fn begins_outside(&self) -> bool {
@@ -199,7 +220,8 @@ impl Ride {
 
     /// Returns true if the ride begins and ends in the same zones as another journey.
     pub(super) fn has_zones_of(&self, other: &Journey) -> bool {
-        let (zones, own) = (self.book.queue_zones.seen_by(self.scope), &self.journey);
+        let zones = self.book.queue_zones.seen_by(self.scope);
+        let own = &self.journey;
         let ends = own.destination.zip(other.destination);
         zones.are_together(own.pickup, other.pickup)
             && ends.is_some_and(|(own, other)| zones.are_together(own, other))
@@ -209,7 +231,7 @@ impl Ride {
 /// A ride in one vehicle class.
 #[derive(Debug)]
 pub struct RideOption {
-    pub need: Need,
+    pub requirements: Requirements,
     /// The policy with the rules for this ride and class.
     pub policy: Arc<Policy>,
     /// The seats of the class: what apps show, and the most that a rider can book.
@@ -222,7 +244,7 @@ pub struct RideOption {
 
 impl RideOption {
     fn has_room(&self) -> bool {
-        self.need.company == Company::Goods || self.need.seats <= self.seats
+        self.requirements.sharing == SharingMode::Goods || self.requirements.seats <= self.seats
     }
 
     /// Returns the price of a drive. A ride without a destination has no drive, and is quoted the lowest fare.
@@ -234,7 +256,8 @@ impl RideOption {
         let direct = fare::quote(self.tariff, surge_bp, drive.road_m, drive.seconds());
         let quote = fare::with_total(Quote { fixed_is_minimum: self.fixed_is_minimum, ..direct });
         // No other rider can join one who takes all seats, as on a motorcycle.
-        if self.need.company != Company::Riders || self.need.seats >= self.seats {
+        if self.requirements.sharing != SharingMode::Riders || self.requirements.seats >= self.seats
+        {
             return quote;
         }
         fare::with_total(Quote { discount_bp: self.policy.share_discount_bp, ..quote })
@@ -243,7 +266,7 @@ impl RideOption {
     /// Returns the prices that a rider should expect, because distance and time will differ from the estimate. `None`
     /// if the price depends on neither.
     pub fn price_range_minor(&self, quote: &Quote) -> Option<RangeInclusive<u64>> {
-        let is_fixed = self.need.company != Company::Alone
+        let is_fixed = self.requirements.sharing != SharingMode::Private
             || quote.set_price_minor().is_some()
             || quote.tariff.per_distance_minor == 0 && quote.tariff.per_minute_minor == 0;
         let margin_minor = quote.total_minor * u64::from(self.policy.quote_range_pct) / 100;
@@ -264,7 +287,8 @@ pub fn serving_city(
     journey: &Journey,
     by_dispatcher: bool,
 ) -> Result<CityId, Refusal> {
-    let (cities, pickup) = (book.cities(), journey.pickup);
+    let cities = book.cities();
+    let pickup = journey.pickup;
     if let Some(city) = journey.destination.and_then(|to| cities.fetching(scope, pickup, to)) {
         let detail =
             "only staff can book or change a ride that begins outside the city; call the office";

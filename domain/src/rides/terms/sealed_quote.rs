@@ -3,7 +3,7 @@
 use super::ride::{Journey, Ride, RideOption};
 use crate::geo::distance_m;
 use proto::record::pricing::fare::{Quote, Tariff};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::{Point, RiderId, WallMs};
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ const MOVED_MAX_M: u32 = 200;
 pub struct SealedQuote {
     /// The rider who requested it. `None` if a gateway requested it for no rider in particular.
     pub rider: Option<RiderId>,
-    pub need: Need,
+    pub requirements: Requirements,
     pub journey: Journey,
     pub tariff: Tariff,
     pub surge_bp: u32,
@@ -29,8 +29,17 @@ impl SealedQuote {
     /// Returns what a client must hold to book at the prices of `quote`.
     pub fn new(rider: Option<RiderId>, ride: &Ride, option: &RideOption, quote: &Quote) -> Self {
         let Quote { tariff, surge_bp, discount_bp, .. } = *quote;
-        let (journey, until) = (ride.journey.clone(), ride.requested_at.plus_ms(QUOTE_TTL_MS));
-        Self { rider, need: option.need, journey, tariff, surge_bp, discount_bp, until }
+        let journey = ride.journey.clone();
+        let until = ride.requested_at.plus_ms(QUOTE_TTL_MS);
+        Self {
+            rider,
+            requirements: option.requirements,
+            journey,
+            tariff,
+            surge_bp,
+            discount_bp,
+            until,
+        }
     }
 
     /// Returns true if the quote holds for this booking. The types that may serve it too, and the
@@ -38,12 +47,12 @@ impl SealedQuote {
     pub(super) fn covers(
         &self,
         rider: RiderId,
-        need: &Need,
+        requirements: &Requirements,
         journey: &Journey,
         now: WallMs,
     ) -> bool {
-        let Need { city, kind, also: _, capabilities, seats, company: _ } = *need;
-        let quoted = &self.need;
+        let Requirements { city, kind, also: _, capabilities, seats, sharing: _ } = *requirements;
+        let quoted = &self.requirements;
         let destinations = self.journey.destination.zip(journey.destination);
         now < self.until
             && self.rider.is_none_or(|own| own == rider)
@@ -51,15 +60,15 @@ impl SealedQuote {
                 == (city, kind, capabilities, seats)
             && is_near(self.journey.pickup, journey.pickup)
             && destinations.is_some_and(|(quoted, booked)| is_near(quoted, booked))
-            && self.is_for(need, journey)
+            && self.is_for(requirements, journey)
     }
 
-    /// Returns true if the quote has the company, the stops and the time of a booking. If not, the rider has seen the
+    /// Returns true if the quote has the sharing mode, the stops and the time of a booking. If not, the rider has seen the
     /// price of something else.
-    pub(super) fn is_for(&self, need: &Need, journey: &Journey) -> bool {
+    pub(super) fn is_for(&self, requirements: &Requirements, journey: &Journey) -> bool {
         let Journey { stops, pickup_at, .. } = &self.journey;
-        (self.need.company, stops.len(), *pickup_at)
-            == (need.company, journey.stops.len(), journey.pickup_at)
+        (self.requirements.sharing, stops.len(), *pickup_at)
+            == (requirements.sharing, journey.stops.len(), journey.pickup_at)
             && stops.iter().zip(&journey.stops).all(|(quoted, booked)| is_near(*quoted, *booked))
     }
 }

@@ -35,7 +35,7 @@ fn accepting(methods: &[Method]) -> Policy {
     Policy { payment_methods: methods.into(), ..Policy::default() }
 }
 
-fn request(origin: Origin) -> BookingRequest {
+fn request(origin: BookingOrigin) -> BookingRequest {
     BookingRequest::new(samples::ada(), BookingDetails { origin, ..samples::details() })
 }
 
@@ -46,7 +46,7 @@ fn street_rider() -> RiderId {
 /// Five kilometres in ten minutes, which cost 12.31 without surge.
 fn facts(surge_bp: u32) -> Facts {
     let drive = Drive { ms: 600_000, road_m: 5_000, is_guess: false };
-    Facts { drive: Some(drive), surge_bp, held: None, promise: None }
+    Facts { drive: Some(drive), surge_bp, held: None, preassigned: None }
 }
 
 fn terms_of(request: BookingRequest, policy: &Policy, facts: &Facts) -> Result<Terms, Refusal> {
@@ -60,9 +60,9 @@ fn usual_terms(request: BookingRequest) -> Result<Terms, Refusal> {
 #[test]
 fn a_booking_without_a_class_gets_one_with_enough_seats() {
     let choose = |class, seats| {
-        let mut request = BookingRequest { class, ..request(Origin::App) };
-        request.need.seats = seats;
-        usual_terms(request).map(|terms| terms.need.kind).map_err(|refusal| refusal.detail)
+        let mut request = BookingRequest { class, ..request(BookingOrigin::App) };
+        request.requirements.seats = seats;
+        usual_terms(request).map(|terms| terms.requirements.kind).map_err(|refusal| refusal.detail)
     };
     assert_eq!([choose(None, 4), choose(None, 5)], [Ok(VehicleType::SEDAN), Ok(VehicleType::SUV)]);
     let too_many = "seats: must be at most 4 in the class SEDAN";
@@ -83,7 +83,7 @@ fn the_cluster_collects_only_by_the_methods_that_the_policy_lists() {
         (&[Card, Cash], Some(External), None),
         (&[Wallet], None, Some((Wallet, None))),
     ] {
-        let request = BookingRequest { method, ..request(Origin::App) };
+        let request = BookingRequest { method, ..request(BookingOrigin::App) };
         assert_eq!(
             choose_method(&accepting(listed), &request).ok(),
             chosen,
@@ -95,7 +95,7 @@ fn the_cluster_collects_only_by_the_methods_that_the_policy_lists() {
 #[test]
 fn a_ride_without_a_destination_has_no_estimate_and_is_not_paid_by_card() {
     let book = |method| {
-        let mut request = BookingRequest { method, ..request(Origin::Desk) };
+        let mut request = BookingRequest { method, ..request(BookingOrigin::Desk) };
         request.details.destination = None;
         terms_of(request, &accepting(&[Card, Cash]), &Facts { drive: None, ..facts(15_000) })
     };
@@ -108,10 +108,14 @@ fn a_ride_without_a_destination_has_no_estimate_and_is_not_paid_by_card() {
 #[test]
 fn only_a_rider_who_books_in_their_app_accepts_the_price() {
     let is_accepted = |request| usual_terms(request).unwrap().quote.is_accepted;
-    assert!(is_accepted(request(Origin::App)));
-    let in_their_name = BookingRequest { is_sent_by_staff: true, ..request(Origin::App) };
-    for other in [in_their_name, request(Origin::Desk), request(Origin::Sms), request(Origin::Hail)]
-    {
+    assert!(is_accepted(request(BookingOrigin::App)));
+    let in_their_name = BookingRequest { is_sent_by_staff: true, ..request(BookingOrigin::App) };
+    for other in [
+        in_their_name,
+        request(BookingOrigin::Desk),
+        request(BookingOrigin::Sms),
+        request(BookingOrigin::Hail),
+    ] {
         assert!(!is_accepted(other));
     }
 }
@@ -122,15 +126,18 @@ fn a_caller_who_pays_cash_has_no_cancellation_fee() {
         let request = BookingRequest { method: Some(method), ..request(origin) };
         usual_terms(request).unwrap().quote.tariff.cancel_fee_minor
     };
-    assert_eq!([(Origin::Desk, Cash), (Origin::Sms, Cash)].map(fee_minor), [0, 0]);
-    assert_eq!([(Origin::Desk, Card), (Origin::App, Cash)].map(fee_minor), [400, 400]);
+    assert_eq!([(BookingOrigin::Desk, Cash), (BookingOrigin::Sms, Cash)].map(fee_minor), [0, 0]);
+    assert_eq!(
+        [(BookingOrigin::Desk, Card), (BookingOrigin::App, Cash)].map(fee_minor),
+        [400, 400]
+    );
 }
 
 #[test]
 fn a_booking_never_costs_more_than_its_rider_was_shown() {
     let usual = Policy::default();
     let dearer = Policy { tariff: Tariff { base_minor: 999, ..usual.tariff }, ..usual.clone() };
-    let shown = plan(request(Origin::App), &usual, NOW).unwrap();
+    let shown = plan(request(BookingOrigin::App), &usual, NOW).unwrap();
     let valid =
         SealedQuote::new(None, &shown.ride, &shown.option, &shown.current_quote(&facts(12_000)));
     let expired = SealedQuote { until: NOW, ..valid.clone() };
@@ -148,7 +155,8 @@ fn a_booking_never_costs_more_than_its_rider_was_shown() {
         (None, &usual, 11_000, Err(Code::PriceChanged)),
     ] {
         let facts = Facts { held: held.cloned(), ..facts(surge_bp) };
-        let terms = terms_of(request(Origin::App), policy, &facts).map_err(|refusal| refusal.code);
+        let terms =
+            terms_of(request(BookingOrigin::App), policy, &facts).map_err(|refusal| refusal.code);
         assert_eq!(
             terms.map(|it| (it.quote.tariff.base_minor, it.quote.surge_bp)),
             result,
@@ -160,7 +168,7 @@ fn a_booking_never_costs_more_than_its_rider_was_shown() {
 #[test]
 fn an_agreed_price_ignores_surge_and_has_a_limit() {
     let agree = |minor| {
-        let request = BookingRequest { agreed_minor: Some(minor), ..request(Origin::Desk) };
+        let request = BookingRequest { agreed_minor: Some(minor), ..request(BookingOrigin::Desk) };
         terms_of(request, &Policy::default(), &facts(20_000))
     };
     assert_eq!(agree(900).unwrap().quote.total_minor, 900);
@@ -169,7 +177,7 @@ fn an_agreed_price_ignores_surge_and_has_a_limit() {
 
 #[test]
 fn a_wallet_sets_aside_the_highest_quoted_price_and_the_tip() {
-    let request = BookingRequest { tip_minor: Some(100), ..request(Origin::App) };
+    let request = BookingRequest { tip_minor: Some(100), ..request(BookingOrigin::App) };
     let policy = Policy { quote_range_pct: 10, ..accepting(&[Wallet]) };
     let terms = terms_of(request, &policy, &facts(ONE_BP)).unwrap();
     assert_eq!(terms.payment.reserve_minor, 1_231 + 123 + 100);
@@ -178,7 +186,7 @@ fn a_wallet_sets_aside_the_highest_quoted_price_and_the_tip() {
 #[test]
 fn a_ride_for_later_has_no_surge_and_opens_before_its_pickup() {
     for (lead_ms, opens_after_minutes) in [(None, 50), (Some(1_800_000), 30)] {
-        let mut later = request(Origin::Desk);
+        let mut later = request(BookingOrigin::Desk);
         later.pickup_at = Some("2030-01-01T01:00:00Z".into());
         later.details.desk = Some(Box::new(DeskDetails { lead_ms, ..DeskDetails::default() }));
         let plan = plan(later, &Policy::default(), NOW).unwrap();
@@ -208,7 +216,7 @@ fn a_quote_holds_for_its_rider_ride_and_time() {
     let at = |lat| Point::from_degrees(lat, 20.0).unwrap();
     let quote = SealedQuote {
         rider: Some(RiderId::from_raw(7)),
-        need: Need::seat(VehicleType::SUV),
+        requirements: Requirements::seat(VehicleType::SUV),
         journey: Journey::direct(at(10.0), at(10.1)),
         tariff: Policy::default().tariff,
         surge_bp: ONE_BP,
@@ -216,18 +224,18 @@ fn a_quote_holds_for_its_rider_ride_and_time() {
         until: WallMs(1_000),
     };
     let rider = RiderId::from_raw(7);
-    let need = quote.need;
-    let holds = |rider, need, from, to, now| {
-        quote.covers(rider, &need, &Journey::direct(from, to), WallMs(now))
+    let requirements = quote.requirements;
+    let holds = |rider, requirements, from, to, now| {
+        quote.covers(rider, &requirements, &Journey::direct(from, to), WallMs(now))
     };
-    assert!(holds(rider, need, at(10.0), at(10.1), 999));
-    assert!(holds(rider, need, at(10.0015), at(10.1), 0), "167 m away");
-    assert!(!holds(rider, need, at(10.002), at(10.1), 0), "222 m away");
-    assert!(!holds(rider, need, at(10.0), at(10.2), 0));
-    assert!(!holds(rider, need, at(10.0), at(10.1), 1_000));
-    assert!(!holds(RiderId::from_raw(8), need, at(10.0), at(10.1), 0));
-    assert!(!holds(rider, Need { seats: 2, ..need }, at(10.0), at(10.1), 0));
-    let also = Need { also: need.also.with(VehicleType::SEDAN), ..need };
+    assert!(holds(rider, requirements, at(10.0), at(10.1), 999));
+    assert!(holds(rider, requirements, at(10.0015), at(10.1), 0), "167 m away");
+    assert!(!holds(rider, requirements, at(10.002), at(10.1), 0), "222 m away");
+    assert!(!holds(rider, requirements, at(10.0), at(10.2), 0));
+    assert!(!holds(rider, requirements, at(10.0), at(10.1), 1_000));
+    assert!(!holds(RiderId::from_raw(8), requirements, at(10.0), at(10.1), 0));
+    assert!(!holds(rider, Requirements { seats: 2, ..requirements }, at(10.0), at(10.1), 0));
+    let also = Requirements { also: requirements.also.with(VehicleType::SEDAN), ..requirements };
     assert!(holds(rider, also, at(10.0), at(10.1), 0));
 }
 

@@ -2,10 +2,10 @@
 //! them. Both increase the route's version. So if the two race, one of them is refused, and neither acts
 //! on stops that they have not seen.
 
-use super::{StepInitiator, has_room, waiting};
+use super::{StepInitiator, has_spare_transitions, waiting};
 use crate::pricing::{measure, repricing};
 use proto::record::command::NewRoute;
-use proto::record::rides::itinerary::{Company, VIA_MAX};
+use proto::record::rides::itinerary::{SharingMode, VIA_MAX};
 use proto::record::rides::trip::StopState;
 use proto::record::{Initiator, Trip};
 use proto::{Code, WallMs};
@@ -26,9 +26,10 @@ pub(super) fn change(
     at: WallMs,
 ) -> Result<(), Code> {
     let count = trip.route.stops_in_state(StopState::Reached).count() + new.stops.len();
-    let is_used_up = trip.route.changes >= CHANGES_MAX || count > STOPS_MAX || !has_room(trip);
+    let is_used_up =
+        trip.route.changes >= CHANGES_MAX || count > STOPS_MAX || !has_spare_transitions(trip);
     let is_agreed = trip.quote.agreed_minor.is_some() && by != Initiator::System;
-    if trip.spec.company != Company::Alone || is_used_up || is_agreed {
+    if trip.spec.sharing != SharingMode::Private || is_used_up || is_agreed {
         return Err(Code::StopsFixed);
     }
     let progress_m = measure::progress_m(trip, at);
@@ -50,7 +51,7 @@ pub(super) fn reach(
     trip: &mut Trip,
     number: u8,
     version: Option<u8>,
-    mover: StepInitiator,
+    initiator: StepInitiator,
     was_offline: bool,
 ) -> Result<(), Code> {
     let index = usize::from(number).wrapping_sub(1);
@@ -60,7 +61,7 @@ pub(super) fn reach(
     };
     // The cluster has no position from that time. A stop earns no more than a pause, which needs none.
     if !was_offline {
-        waiting::check_place(trip, place, mover)?;
+        waiting::check_place(trip, place, initiator)?;
     }
     for (_, state) in &mut trip.route.stops[..index] {
         if *state == StopState::Ahead {

@@ -17,7 +17,7 @@ use super::StepInitiator;
 use crate::geo;
 use crate::pricing::meter;
 use proto::record::positions::is_coarse;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Initiator, Place, Trip, TripState};
 use proto::rpc::LastPosition;
 use proto::{Code, Point, WallMs};
@@ -65,37 +65,47 @@ pub fn ends_at(trip: &Trip) -> Option<WallMs> {
 /// position of the car.
 pub fn is_past_free_time(trip: &Trip, at: WallMs) -> bool {
     let free_ms = u64::from(trip.quote.tariff.wait_free_ms);
-    trip.spec.company == Company::Alone
+    trip.spec.sharing == SharingMode::Private
         && place(trip).is_some_and(|(_, since)| at.since(since) > free_ms)
 }
 
 /// Returns the wait that the rider pays for if the trip starts now, in milliseconds.
-pub(super) fn charged_ms(trip: &Trip, mover: StepInitiator, at: WallMs) -> Option<u32> {
+pub(super) fn charged_ms(trip: &Trip, initiator: StepInitiator, at: WallMs) -> Option<u32> {
     let (place, since) = place(trip).filter(|_| is_past_free_time(trip, at))?;
-    check_place(trip, place, mover).ok()?;
-    let waited_ms = u32::try_from(waited_ms(trip, place, since, mover, at)).unwrap_or(u32::MAX);
+    check_place(trip, place, initiator).ok()?;
+    let waited_ms = u32::try_from(waited_ms(trip, place, since, initiator, at)).unwrap_or(u32::MAX);
     let charged_ms = waited_ms.saturating_sub(trip.quote.tariff.wait_free_ms);
     Some(charged_ms.min(CHARGED_MAX_MS)).filter(|ms| *ms > 0)
 }
 
 /// Returns for how long the car has been at its place without a break, in milliseconds.
-fn waited_ms(trip: &Trip, place: &Place, since: WallMs, mover: StepInitiator, at: WallMs) -> u64 {
-    let away_at = mover.car.away_at.filter(|_| needs_position(trip, place));
+fn waited_ms(
+    trip: &Trip,
+    place: &Place,
+    since: WallMs,
+    initiator: StepInitiator,
+    at: WallMs,
+) -> u64 {
+    let away_at = initiator.car.away_at.filter(|_| needs_position(trip, place));
     at.since(since.max(away_at.unwrap_or_default()))
 }
 
 /// Checks that the driver has waited long enough.
-pub(super) fn check(trip: &Trip, mover: StepInitiator, at: WallMs) -> Result<(), Code> {
+pub(super) fn check(trip: &Trip, initiator: StepInitiator, at: WallMs) -> Result<(), Code> {
     let (place, since) = place(trip).ok_or(Code::WaitLonger)?;
-    let waited_ms = waited_ms(trip, place, since, mover, at);
-    check_place(trip, place, mover)?;
-    let has_waited = waited_ms >= trip.no_show_ms.into() || mover.by == Initiator::System;
+    let waited_ms = waited_ms(trip, place, since, initiator, at);
+    check_place(trip, place, initiator)?;
+    let has_waited = waited_ms >= trip.no_show_ms.into() || initiator.by == Initiator::System;
     if has_waited { Ok(()) } else { Err(Code::WaitLonger) }
 }
 
 /// Checks that the car of a driver who takes a step is at its place.
-pub(super) fn check_place(trip: &Trip, place: &Place, mover: StepInitiator) -> Result<(), Code> {
-    let is_believed = mover.by == Initiator::System || !needs_position(trip, place);
-    let is_there = mover.car.at.is_some_and(|car| meter::is_at(place.point, car));
+pub(super) fn check_place(
+    trip: &Trip,
+    place: &Place,
+    initiator: StepInitiator,
+) -> Result<(), Code> {
+    let is_believed = initiator.by == Initiator::System || !needs_position(trip, place);
+    let is_there = initiator.car.at.is_some_and(|car| meter::is_at(place.point, car));
     if is_believed || is_there { Ok(()) } else { Err(Code::NotAtPlace) }
 }

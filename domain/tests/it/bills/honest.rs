@@ -73,7 +73,7 @@ fn a_taximeter_counts_unless_its_reading_is_a_typing_error() {
     let booking = Booked { method: Method::Cash, ..booked(Rider, Taximeter, 4_665) };
     let mut world = World::driven(booking, 10_750);
     assert_eq!(world.trip().quote.total_minor, 1_116);
-    assert_eq!(world.step(Driver, TripStep::End(reading(24_000))), Err(Code::BadRequest));
+    assert_eq!(world.step(Driver, TripStep::End(reading(24_000))), Err(Code::InvalidMeterReading));
     assert_eq!(world.end_with(reading(2_400)), AtOnce(2_400));
     assert_eq!(world.earnings().1, [0; 0], "cash never waits");
 }

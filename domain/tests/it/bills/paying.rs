@@ -58,7 +58,7 @@ fn the_office_reduces_unpaid_cash_without_charging_a_card() {
     world.finish(Driver, TripStep::Cash { paid: false });
     assert_eq!(
         [2_997, 1_498].map(|minor| settle(&mut world, minor)),
-        [Err(Code::BadRequest), Ok(())]
+        [Err(Code::SettlementTooLarge), Ok(())]
     );
     assert_eq!((world.paid_after_three_days(), world.earnings()), (0, (0, vec![1_120])));
     world.apply(Command::PayAgain { payment: world.payment_id(), cancelled: None }).unwrap();

@@ -11,7 +11,7 @@ use proto::machine::StateMachine;
 use proto::record::command::{BookingChanges, Command, NewRoute, Outcome, StepReport, TripStep};
 use proto::record::payments::{Charge, Method, PaymentState, Signature, Wait};
 use proto::record::pricing::fare::{Bill, Extra, ONE_BP, Quote, Tariff};
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trail::{LivePosition, TrailPoint};
 use proto::record::rides::trip::Ending;
 use proto::record::wallet::WalletChange;
@@ -151,9 +151,10 @@ impl World {
     pub(super) fn apply(&mut self, command: Command) -> Outcome {
         self.now_ms += 1;
         let (at, is_position) = (WallMs(self.now_ms), matches!(command, Command::Sighted { .. }));
-        let applied = match is_position {
-            true => self.machine.apply(at, proto::machine::Level::KNOWN, &system(command)),
-            false => apply_checked(&mut self.machine, at, &system(command)),
+        let applied = if is_position {
+            self.machine.apply(at, proto::machine::Level::KNOWN, &system(command))
+        } else {
+            apply_checked(&mut self.machine, at, &system(command))
         };
         if !is_position {
             self.machine.check_invariants();
@@ -215,7 +216,7 @@ impl World {
             Price::Metered => {}
             Price::Surge => quote.surge_bp = 2 * ONE_BP,
             Price::Taximeter => quote.tariff.taximeter = true,
-            Price::Shared => (quote.discount_bp, offer.spec.company) = (2_500, Company::Riders),
+            Price::Shared => (quote.discount_bp, offer.spec.sharing) = (2_500, SharingMode::Riders),
             Price::Fixed(minor) => quote.tariff.fixed_minor = minor,
             Price::Agreed(minor) => quote.agreed_minor = Some(minor),
         }

@@ -1,7 +1,7 @@
 //! The phone, and the leader that responds to it.
 
 use super::Model;
-use domain::phone_backup::{OnPhone, RegionTrip, Step, decide, driver_copy, ride_copy};
+use domain::phone_backup::{PhoneReport, RegionTrip, Step, decide, driver_copy, ride_copy};
 use proto::record::command::{Command, Entity};
 use proto::record::phone_backup::{Backup, BackupKey, BackupOrders, Version};
 use proto::record::rides::trip::{Ended, Transition};
@@ -90,13 +90,13 @@ impl Model {
         let mut orders = BackupOrders::default();
         for trip in trips {
             let values = sent.get(&trip).map(Vec::as_slice);
-            let phone = OnPhone { keys: &keys, values };
+            let phone = PhoneReport { keys: &keys, values };
             let mut step = decide(trip, phone, &self.known(trip), self.now);
             if let Step::Restore { from } = &step {
                 if !self.restore(from)? {
                     return Ok(None);
                 }
-                let phone = OnPhone { keys: &keys, values: Some(&[]) };
+                let phone = PhoneReport { keys: &keys, values: Some(&[]) };
                 step = decide(trip, phone, &self.known(trip), self.now);
             }
             match step {

@@ -2,14 +2,14 @@
 
 use super::names::{driver, offer, offer_id, shorten};
 use domain::geo;
-use domain::matching::dispatch::{AskedDrivers, Origin};
-use domain::matching::dispatch::{Dispatch, Effect, Event, Findings, Prospect, Start, Step};
+use domain::matching::dispatch::{AskedDrivers, DispatchOptions};
+use domain::matching::dispatch::{Dispatch, Effect, Event, Findings, InitialState, Prospect, Step};
 use domain::policy::Policy;
 use proto::record::Offer;
 use proto::record::matching::explain::SearchRecord;
 use proto::record::positions::cell::{Candidate, Competition};
 use proto::record::rides::itinerary::Placement;
-use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferFailure};
 use proto::{DriverId, MonoMs, WallMs};
 use std::collections::VecDeque;
 
@@ -36,26 +36,29 @@ impl Stage {
                 let number = |place: usize, or| rest.get(place).map_or(or, |n| n.parse().unwrap());
                 let policy = Policy { max_offers_per_attempt: number(0, 1), ..Policy::default() };
                 let earlier = (1_000..).take(number(1, 0).into()).map(DriverId::from_raw);
-                let start = Start { asked: AskedDrivers::declined(earlier), ..Start::default() };
+                let start = InitialState {
+                    asked: AskedDrivers::declined(earlier),
+                    ..InitialState::default()
+                };
                 self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
             }
             ["begin-replacement"] | ["begin-polling"] => {
-                let origin = Origin {
+                let options = DispatchOptions {
                     is_replacement: words[1] == "begin-replacement",
                     must_poll: words[1] == "begin-polling",
-                    ..Origin::default()
+                    ..DispatchOptions::default()
                 };
-                let start = Start { origin, ..Start::default() };
+                let start = InitialState { options, ..InitialState::default() };
                 self.dispatch = Some(Dispatch::begin(now, Policy::default(), start, &mut out));
             }
             ["take-up", age_ms, id, to] => {
-                let start = Start {
+                let start = InitialState {
                     age_ms: age_ms.strip_suffix("ms").unwrap().parse().unwrap(),
                     ride_ms: 0,
                     attempt: 2,
                     asked: AskedDrivers::default(),
                     pending: vec![offer(id, "b1", to, 2)],
-                    origin: Origin::default(),
+                    options: DispatchOptions::default(),
                 };
                 self.dispatch = Some(Dispatch::begin(now, Policy::default(), start, &mut out));
             }
@@ -77,7 +80,7 @@ impl Stage {
             if let Effect::Claim { candidate, .. } = effect {
                 self.claiming.push_back(candidate.driver);
             }
-            if let Effect::Start { candidate, .. } = effect {
+            if let Effect::RecordOffer { candidate, .. } = effect {
                 self.starting.push_back(candidate.driver);
             }
         }
@@ -89,7 +92,7 @@ impl Stage {
             ["found", rest @ ..] => {
                 let value = |name| rest.iter().find_map(|word| word.strip_prefix(name));
                 let count = |name| value(name).map_or(0, |n: &str| n.parse().unwrap());
-                Event::Found(Findings {
+                Event::SearchCompleted(Findings {
                     candidates: rest.iter().filter_map(|word| candidate(word)).collect(),
                     busy: value("busy=").map(driver).into_iter().collect(),
                     competition: Competition {
@@ -103,33 +106,37 @@ impl Stage {
             }
             // Without a driver in the line, the response belongs to the oldest claim.
             ["claimed", response] => {
-                Event::Claimed(self.claiming.pop_front().unwrap(), claim_response(response))
+                Event::ClaimCompleted(self.claiming.pop_front().unwrap(), claim_response(response))
             }
             ["claimed", who, response] => {
                 self.claiming.retain(|claimed| *claimed != driver(who));
-                Event::Claimed(driver(who), claim_response(response))
+                Event::ClaimCompleted(driver(who), claim_response(response))
             }
             ["taken", who] => {
                 self.claiming.retain(|claimed| *claimed != driver(who));
-                Event::Taken(driver(who), None)
+                Event::DriverBusy(driver(who), None)
             }
-            ["started", "refused"] => Event::Started(self.starting.pop_front().unwrap(), None),
+            ["started", "refused"] => {
+                Event::OfferRecorded(self.starting.pop_front().unwrap(), None)
+            }
             ["started", id, to] => {
                 self.starting.retain(|started| *started != driver(to));
-                Event::Started(driver(to), Some(offer(id, "b1", to, 1)))
+                Event::OfferRecorded(driver(to), Some(offer(id, "b1", to, 1)))
             }
             // An operator has chosen this driver.
-            ["chosen", id, to] => Event::Chosen(Offer { rank: None, ..offer(id, "b1", to, 1) }),
-            ["held", id, "held"] => Event::Held(offer_id(id), Some(HoldResponse::Held)),
-            ["held", id, "busy"] => Event::Held(offer_id(id), Some(HoldResponse::Busy)),
-            ["held", id, "nothing"] => Event::Held(offer_id(id), None),
-            ["news", id, "declined"] => Event::News(offer_id(id), OfferNews::Declined),
-            ["news", id, "expired"] => Event::News(offer_id(id), OfferNews::Expired),
+            ["chosen", id, to] => {
+                Event::ManualOffer(Offer { rank: None, ..offer(id, "b1", to, 1) })
+            }
+            ["held", id, "held"] => Event::HoldCompleted(offer_id(id), Some(HoldResponse::Held)),
+            ["held", id, "busy"] => Event::HoldCompleted(offer_id(id), Some(HoldResponse::Busy)),
+            ["held", id, "nothing"] => Event::HoldCompleted(offer_id(id), None),
+            ["news", id, "declined"] => Event::OfferEnded(offer_id(id), OfferFailure::Declined),
+            ["news", id, "expired"] => Event::OfferEnded(offer_id(id), OfferFailure::Expired),
             ["ring-changed"] => Event::RingChanged,
-            ["woken", car] => Event::Woken(candidate(car).unwrap()),
-            ["settled"] => Event::Settled(None),
-            ["settled", "by", id] => Event::Settled(Some(offer_id(id))),
-            ["deferred"] => Event::Deferred,
+            ["woken", car] => Event::DriverFreed(candidate(car).unwrap()),
+            ["settled"] => Event::BookingResolved(None),
+            ["settled", "by", id] => Event::BookingResolved(Some(offer_id(id))),
+            ["deferred"] => Event::SearchDeferred,
             ["tick"] => Event::Tick,
             other => panic!("no event {other:?}"),
         }
@@ -193,7 +200,7 @@ fn say(effect: &Effect) -> String {
             candidate.eta_s,
             if *contended { " contended" } else { "" }
         ),
-        Effect::Start { candidate, attempt } => {
+        Effect::RecordOffer { candidate, attempt } => {
             format!(
                 "start an offer to {} rank {} attempt {attempt}{}",
                 candidate.driver,

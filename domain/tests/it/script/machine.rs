@@ -17,7 +17,7 @@ use proto::record::people::party::Party;
 use proto::record::pricing::fare::Bill;
 use proto::record::pricing::surge::{SurgeRow, SurgeTable};
 use proto::record::rides::booking::Terms;
-use proto::record::rides::itinerary::{Company, Insertion, JobSpec, Placement};
+use proto::record::rides::itinerary::{Insertion, JobSpec, Placement, SharingMode};
 use proto::record::rides::rider::OwedRating;
 use proto::record::rides::trail::LivePosition;
 use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
@@ -197,7 +197,7 @@ fn parse(
         // A shared ride with this many seats, planned for a version of the driver. Its pickup comes before one other stop.
         ["hold-shared", id, seats, version] => {
             let spec = JobSpec {
-                company: Company::Riders,
+                sharing: SharingMode::Riders,
                 load: seats.parse().unwrap(),
                 ..JobSpec::default()
             };
@@ -235,9 +235,10 @@ fn parse(
         ["ban", who, until] => {
             let until = WallMs(until.parse().unwrap());
             let ban = Some(Ban { until, reason: BanReason::Remark { text: "rude".into() } });
-            match who.starts_with('d') {
-                true => Command::BanDriver { driver: driver(who), ban },
-                false => Command::BanRider { rider: rider(who), ban },
+            if who.starts_with('d') {
+                Command::BanDriver { driver: driver(who), ban }
+            } else {
+                Command::BanRider { rider: rider(who), ban }
             }
         }
         ["phone", who, number] => {
@@ -324,10 +325,7 @@ fn new_driver(name: &str) -> Driver {
 }
 
 fn party(who: &str) -> Party {
-    match who.starts_with('d') {
-        true => Party::Driver(driver(who)),
-        false => Party::Rider(rider(who)),
-    }
+    if who.starts_with('d') { Party::Driver(driver(who)) } else { Party::Rider(rider(who)) }
 }
 
 fn private(text: &str) -> Private {
@@ -395,9 +393,10 @@ fn brief(entity: &Entity) -> String {
         Entity::Driver(driver) => {
             let say = |job: &Job| {
                 let after = job.after.map_or(String::new(), |after| format!(" after {after}"));
-                match job.is_offered() {
-                    true => format!("held {}{after}", job.offer.id),
-                    false => format!("taken {} trip {:?}{after}", job.offer.id, job.trip()),
+                if job.is_offered() {
+                    format!("held {}{after}", job.offer.id)
+                } else {
+                    format!("taken {} trip {:?}{after}", job.offer.id, job.trip())
                 }
             };
             let jobs = match &driver.jobs[..] {
@@ -458,9 +457,10 @@ fn brief(entity: &Entity) -> String {
             };
             let Meter { taken, repeated, late, doubted, .. } = trip.meter;
             let points = [taken, repeated, late, doubted];
-            let points = match points.iter().any(|n| *n > 0) {
-                true => format!(" points {points:?}"),
-                false => String::new(),
+            let points = if points.iter().any(|n| *n > 0) {
+                format!(" points {points:?}")
+            } else {
+                String::new()
             };
             let id = trip.id;
             let state = trip.state;

@@ -3,7 +3,7 @@
 
 use super::Content;
 use crate::contract::LiveRecords;
-use crate::replicated::Origin;
+use crate::replicated::NodeMetadata;
 use crate::replicated::bootstrap::{ClusterId, InitialSet, Layout, MemberRecord};
 use crate::replicated::cluster::documents::{self, Document, NewDocument};
 use crate::replicated::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster, Recovery};
@@ -73,16 +73,16 @@ impl Image {
     /// Assembles an image from all its chunks, in order.
     pub fn assemble(chunks: Vec<Vec<u8>>) -> Result<Self, RestoreError> {
         let mut chunks = chunks.into_iter().map(|bytes| codec::decode::<Content>(&bytes));
-        let Some(Content::Chunk(group, Some(header), pieces)) = chunks.next().transpose()? else {
+        let Some(Content::Chunk(group, Some(header), items)) = chunks.next().transpose()? else {
             return Err(damaged_error("the first chunk of a partition is missing"));
         };
         let mut assembly = SnapshotAssembler::new(*header)?;
-        assembly.add(pieces);
+        assembly.add(items);
         for chunk in chunks {
-            let Content::Chunk(_, None, pieces) = chunk? else {
+            let Content::Chunk(_, None, items) = chunk? else {
                 return Err(damaged_error("an object is in the wrong place"));
             };
-            assembly.add(pieces);
+            assembly.add(items);
         }
         let snapshot = assembly.finish()?;
         check_level(snapshot.level(), Level::KNOWN)?;
@@ -118,7 +118,8 @@ impl<S: Store> Restore<S> {
     /// and both ids random.
     pub fn begin(
         snapshots: S,
-        (disk, cluster_id): (DiskId, ClusterId),
+        disk: DiskId,
+        cluster_id: ClusterId,
         recovery: Recovery,
         first: &Image,
         documents: Vec<NewDocument>,
@@ -161,7 +162,7 @@ impl<S: Store> Restore<S> {
         let node = self.member.node;
         let index = snapshot.progress.index.max(1);
         let (log, meta) = StoredLog::of_snapshot(index, node);
-        for (key, value) in snapshot_files::snapshot_rows((group, 1), index, meta, snapshot) {
+        for (key, value) in snapshot_files::snapshot_rows(group, 1, index, meta, snapshot) {
             self.put(key, value)?;
         }
         let change = Change::Recover(node, self.disk, self.recovery);
@@ -205,7 +206,7 @@ impl<S: Store> Restore<S> {
         }
         self.snapshots.sync()?;
         let member = Some((name, self.member.clone()));
-        self.log.append(Origin { disk: self.disk, stored: None, member }.to_batch());
+        self.log.append(NodeMetadata { disk: self.disk, stored: None, member }.to_batch());
         log.write(self.log)?;
         log.sync()?;
         Ok(self.member)

@@ -78,9 +78,10 @@ impl NewDocument {
     /// Checks that the document is not larger than [`DOCUMENT_BYTES_MAX`].
     pub fn check_size(&self) -> Result<(), ChangeRejected> {
         let Self { name, by, why, body, .. } = self;
-        match name.len() + by.len() + why.len() + body.len() <= DOCUMENT_BYTES_MAX {
-            true => Ok(()),
-            false => Err(ChangeRejected::DocumentTooLarge),
+        if name.len() + by.len() + why.len() + body.len() <= DOCUMENT_BYTES_MAX {
+            Ok(())
+        } else {
+            Err(ChangeRejected::DocumentTooLarge)
         }
     }
 }

@@ -28,9 +28,6 @@ pub type ReplicaPlacement = BTreeMap<GroupId, Vec<NodeId>>;
 /// The nodes that can hold replicas, with their zones. A zone is empty if it is unknown.
 pub(super) type Zones<'a> = BTreeMap<NodeId, &'a str>;
 
-/// A group with its nodes.
-type Group<'a> = (GroupId, &'a [NodeId]);
-
 /// How many partitions each node holds, or leads.
 type Loads = BTreeMap<NodeId, usize>;
 
@@ -86,7 +83,13 @@ impl Planner<'_> {
     ///
     /// A node without a zone counts as a zone of its own. If all such nodes shared one zone, the first nodes that
     /// report theirs would each get a replica of every group.
-    fn cost(&self, node: NodeId, (group, nodes): Group<'_>, replaced: Option<NodeId>) -> Cost {
+    fn cost(
+        &self,
+        node: NodeId,
+        group: GroupId,
+        nodes: &[NodeId],
+        replaced: Option<NodeId>,
+    ) -> Cost {
         let zone = self.zones[&node];
         let others = || nodes.iter().copied().filter(|other| Some(*other) != replaced);
         Cost {
@@ -98,9 +101,14 @@ impl Planner<'_> {
     }
 
     /// Returns the cheapest node that is not in a group yet.
-    fn best(&self, (group, nodes): Group<'_>, replaced: Option<NodeId>) -> Option<(Cost, NodeId)> {
+    fn best(
+        &self,
+        group: GroupId,
+        nodes: &[NodeId],
+        replaced: Option<NodeId>,
+    ) -> Option<(Cost, NodeId)> {
         let outside = self.zones.keys().filter(|node| !nodes.contains(node));
-        outside.map(|node| (self.cost(*node, (group, nodes), replaced), *node)).min()
+        outside.map(|node| (self.cost(*node, group, nodes, replaced), *node)).min()
     }
 
     /// Updates the counts for a node that joins or leaves the `others` of a group.
@@ -127,13 +135,13 @@ impl Planner<'_> {
     /// Adds the nodes that a group lacks, and replaces those that share a zone without need.
     fn complete(&mut self, group: GroupId, nodes: &mut Vec<NodeId>, replicas: usize) {
         while nodes.len() < replicas
-            && let Some((_, node)) = self.best((group, nodes), None)
+            && let Some((_, node)) = self.best(group, nodes, None)
         {
             self.add(group, nodes, node);
         }
         while let Some((old, from)) =
-            nodes.iter().map(|it| (self.cost(*it, (group, nodes), Some(*it)), *it)).max()
-            && let Some((new, to)) = self.best((group, nodes), Some(from))
+            nodes.iter().map(|it| (self.cost(*it, group, nodes, Some(*it)), *it)).max()
+            && let Some((new, to)) = self.best(group, nodes, Some(from))
             && new.zone_mates < old.zone_mates
         {
             self.replace(group, nodes, from, to);
@@ -153,8 +161,8 @@ impl Planner<'_> {
         donors.into_iter().find_map(|(&from, _)| {
             let held = partitions(placement).filter(|(_, nodes)| nodes.contains(&from));
             let moves = held.filter_map(|(&group, nodes)| {
-                let old = self.cost(from, (group, nodes), Some(from));
-                let (new, to) = self.best((group, nodes), Some(from))?;
+                let old = self.cost(from, group, nodes, Some(from));
+                let (new, to) = self.best(group, nodes, Some(from))?;
                 let helps = new.zone_mates <= old.zone_mates && new.load + 1 < old.load;
                 helps.then(|| (kept[&group].contains(&from), new, group, to))
             });

@@ -38,15 +38,18 @@ fn the_level_rises_once_everybody_who_is_not_dead_knows_it_and_nobody_older_come
     let mut machine = machine_of(4);
     let mut tell = |change| tell(&mut machine, change);
     let know = |node, level| Change::Know(NodeId(node), Level(level));
-    let stand = |node, status| Change::Stand(NodeId(node), status);
+    let set_status = |node, status| Change::SetStatus(NodeId(node), status);
     for (node, level) in [(1, 3), (2, 2), (3, 2)] {
         let cluster = tell(know(node, level)).unwrap();
         assert_eq!((cluster.level, cluster.highest_common_level()), (Level::FIRST, None));
         assert_eq!(tell(Change::Raise(Level(2))), Err(ChangeRejected::NotEverybody));
     }
     // A draining node still applies commands; a dead one does not.
-    assert_eq!(tell(stand(4, NodeStatus::Draining)).unwrap().highest_common_level(), None);
-    assert_eq!(tell(stand(4, NodeStatus::Dead)).unwrap().highest_common_level(), Some(Level(2)));
+    assert_eq!(tell(set_status(4, NodeStatus::Draining)).unwrap().highest_common_level(), None);
+    assert_eq!(
+        tell(set_status(4, NodeStatus::Dead)).unwrap().highest_common_level(),
+        Some(Level(2))
+    );
     assert_eq!(tell(Change::Raise(Level(3))), Err(ChangeRejected::NotEverybody));
     let raised = tell(Change::Raise(Level(2))).unwrap();
     assert_eq!(raised.level, Level(2));
@@ -56,9 +59,9 @@ fn the_level_rises_once_everybody_who_is_not_dead_knows_it_and_nobody_older_come
     assert_eq!(tell(know(3, 1)), too_old);
     assert_eq!(tell(join(5, 1)), too_old);
     assert_eq!(tell(join(4, 1)), too_old);
-    assert_eq!(tell(stand(4, NodeStatus::Active)), too_old);
+    assert_eq!(tell(set_status(4, NodeStatus::Active)), too_old);
     tell(know(4, 2)).unwrap();
-    tell(stand(4, NodeStatus::Active)).unwrap();
+    tell(set_status(4, NodeStatus::Active)).unwrap();
     assert_eq!(tell(join(5, 2)).unwrap().nodes.len(), 5);
     assert_eq!(tell(know(9, 2)), Err(ChangeRejected::Unknown));
 }
@@ -68,7 +71,7 @@ fn a_node_that_reports_its_zone_keeps_its_status() {
     let mut machine = machine_of(5);
     let mut tell = |change| tell(&mut machine, change).unwrap().nodes[&NodeId(4)].status();
     for status in [NodeStatus::Draining, NodeStatus::Active, NodeStatus::Dead] {
-        tell(Change::Stand(NodeId(4), status));
+        tell(Change::SetStatus(NodeId(4), status));
         assert_eq!(tell(Change::SetZone(NodeId(4), "b".into())), status);
     }
 }
@@ -78,11 +81,11 @@ fn a_node_that_returns_gets_its_own_partitions_back() {
     let mut machine = machine_of(9);
     machine.cluster.rebalance();
     let before = machine.cluster.placement.clone();
-    let mut stand =
-        |status| tell(&mut machine, Change::Stand(NodeId(4), status)).unwrap().placement;
-    assert_ne!(stand(NodeStatus::Draining), before);
-    stand(NodeStatus::Dead);
-    assert_eq!(stand(NodeStatus::Active), before);
+    let mut set_status =
+        |status| tell(&mut machine, Change::SetStatus(NodeId(4), status)).unwrap().placement;
+    assert_ne!(set_status(NodeStatus::Draining), before);
+    set_status(NodeStatus::Dead);
+    assert_eq!(set_status(NodeStatus::Active), before);
 }
 
 #[test]
@@ -113,7 +116,8 @@ fn a_change_that_this_build_does_not_know_changes_nothing() {
 #[test]
 fn a_cluster_with_fewer_nodes_than_replicas_can_shrink_to_one() {
     let mut machine = machine_of(2);
-    let mut drain = |node| tell(&mut machine, Change::Stand(NodeId(node), NodeStatus::Draining));
+    let mut drain =
+        |node| tell(&mut machine, Change::SetStatus(NodeId(node), NodeStatus::Draining));
     assert!(drain(1).unwrap().placement.values().all(|nodes| *nodes == [NodeId(2)]));
     assert_eq!(drain(2), Err(ChangeRejected::TooFew));
 }
@@ -159,12 +163,12 @@ fn a_drain_shrinks_two_nodes_to_one_but_not_three_to_two() {
 fn a_disk_is_who_a_node_is_and_nobody_leaves_who_is_needed() {
     let mut machine = machine_of(3);
     let mut tell = |change| tell(&mut machine, change);
-    assert_eq!(tell(Change::Stand(NodeId(2), NodeStatus::Dead)), Err(ChangeRejected::TooFew));
+    assert_eq!(tell(Change::SetStatus(NodeId(2), NodeStatus::Dead)), Err(ChangeRejected::TooFew));
     assert_eq!(tell(join(4, 1)).unwrap().version, 2);
     assert_eq!(tell(join(4, 1)).unwrap().version, 2, "a repeated join changes nothing");
-    let after = tell(Change::Stand(NodeId(2), NodeStatus::Dead)).unwrap();
+    let after = tell(Change::SetStatus(NodeId(2), NodeStatus::Dead)).unwrap();
     assert!(after.placement.values().all(|nodes| !nodes.contains(&NodeId(2))));
-    assert_eq!(tell(Change::Stand(NodeId(9), NodeStatus::Dead)), Err(ChangeRejected::Unknown));
+    assert_eq!(tell(Change::SetStatus(NodeId(9), NodeStatus::Dead)), Err(ChangeRejected::Unknown));
     assert_eq!(
         tell(Change::Bootstrap(cluster(1))).unwrap().nodes.len(),
         4,

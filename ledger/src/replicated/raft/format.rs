@@ -339,11 +339,13 @@ impl Format for raft::TransferLeaderResponse<Types> {
     fn to_own(&self) -> Self::Own {
         self.as_ref().copied().map_err(|error| match error {
             raft::TransferLeaderError::VoteChanged { expected, actual } => {
-                let (expected, actual) = (expected.to_own(), actual.to_own());
+                let expected = expected.to_own();
+                let actual = actual.to_own();
                 HandOverRefusal::VoteChanged { expected, actual }
             }
             raft::TransferLeaderError::LogNotFlushed { expected, actual } => {
-                let (expected, actual) = (expected.to_own(), actual.to_own());
+                let expected = expected.to_own();
+                let actual = actual.to_own();
                 HandOverRefusal::LogNotFlushed { expected, actual }
             }
         })
@@ -351,11 +353,13 @@ impl Format for raft::TransferLeaderResponse<Types> {
     fn from_own(own: Self::Own) -> Self {
         own.map_err(|refusal| match refusal {
             HandOverRefusal::VoteChanged { expected, actual } => {
-                let (expected, actual) = (Format::from_own(expected), Format::from_own(actual));
+                let expected = Format::from_own(expected);
+                let actual = Format::from_own(actual);
                 raft::TransferLeaderError::VoteChanged { expected, actual }
             }
             HandOverRefusal::LogNotFlushed { expected, actual } => {
-                let (expected, actual) = (Format::from_own(expected), Format::from_own(actual));
+                let expected = Format::from_own(expected);
+                let actual = Format::from_own(actual);
                 raft::TransferLeaderError::LogNotFlushed { expected, actual }
             }
         })

@@ -3,7 +3,7 @@
 
 use crate::peers::{FRAME_BYTES_MAX, Lane, Peers};
 use crate::replicated::disk_monitor::DiskMonitor;
-use crate::replicated::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
+use crate::replicated::messages::{Body, Frame, Kind, LedgerResponse, Part, RaftRequest};
 use crate::replicated::raft::format::{self, Format};
 use crate::replicated::raft::types::{Entry, Snapshot, Types, Vote};
 use crate::replicated::rollback::{RollbackDetector, Stamp};
@@ -153,7 +153,9 @@ impl PeerSender {
                     .call(to, Lane::Consensus, FRAME_TIMEOUT, Body::RaftRequest(requests))
                     .await;
                 let responses = match reply {
-                    Ok(Reply::Responses(responses)) if responses.len() == waiting.len() => {
+                    Ok(LedgerResponse::Responses(responses))
+                        if responses.len() == waiting.len() =>
+                    {
                         responses
                     }
                     Ok(other) => vec![Err(format!("unexpected reply {other:?}")); waiting.len()],
@@ -179,7 +181,7 @@ impl PeerSender {
         lane: Lane,
         within: Duration,
         body: Body,
-    ) -> Result<Reply, String> {
+    ) -> Result<LedgerResponse, String> {
         if self.is_withdrawn(&body) {
             return Err("the disk of this node is stalled".to_owned());
         }
@@ -189,7 +191,7 @@ impl PeerSender {
         let response = tokio::time::timeout(within, self.peers.call(to, lane, frame)).await;
         let response = response.map_err(|_| format!("{to} did not reply in time"))?;
         let response = response.map_err(|error| error.to_string())?;
-        let (stamp, reply): (Stamp, Reply) =
+        let (stamp, reply): (Stamp, LedgerResponse) =
             codec::decode(&response).map_err(|error| format!("reply of {to}: {error}"))?;
         let is_current = self.rollback.check(to, stamp);
         is_current.then_some(reply).ok_or_else(|| "this disk has gone back in time".to_owned())
@@ -264,7 +266,7 @@ impl Client {
         let body = Body::Snapshot(self.group, part);
         let reply = self.sender.call(self.to, Lane::Snapshots, SNAPSHOT_PART_TIMEOUT, body).await;
         let response = match reply {
-            Ok(Reply::Snapshot(response)) => response,
+            Ok(LedgerResponse::Snapshot(response)) => response,
             Ok(other) => Err(format!("unexpected reply {other:?}")),
             Err(why) => Err(why),
         };
@@ -283,8 +285,8 @@ impl Client {
         let header = snapshot.snapshot.header();
         let archive = snapshot.snapshot.archive();
         self.send_part(Part::Begin { transfer, vote, meta, header }).await?;
-        for (number, pieces) in (0..).zip(snapshot.snapshot.chunks(SNAPSHOT_PART_BYTES)) {
-            let missing = self.send_part(Part::Pieces { transfer, number, pieces }).await?;
+        for (number, items) in (0..).zip(snapshot.snapshot.chunks(SNAPSHOT_PART_BYTES)) {
+            let missing = self.send_part(Part::Items { transfer, number, items }).await?;
             self.send_segments(transfer, archive, &missing).await?;
         }
         let response = self.send_part(Part::End { transfer }).await?;

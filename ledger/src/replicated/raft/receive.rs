@@ -127,19 +127,19 @@ impl IncomingSnapshots {
                 let saved = segments.save((group, id), segment, bytes.into()).await;
                 return saved.map(|()| Bytes::new()).map_err(|error| text(&error));
             }
-            Part::Pieces { transfer, number, pieces } => {
+            Part::Items { transfer, number, items } => {
                 let missing = replica
                     .store()
                     .segments()
                     .files
-                    .missing_segments(group, &segment_references(&pieces));
+                    .missing_segments(group, &segment_references(&items));
                 let mut arrivals = self.0.lock();
                 let known = arrivals.get_mut(&group).filter(|known| {
                     (known.from, known.transfer, known.next) == (from, transfer, number)
                 });
                 let known = known.ok_or("no such transfer")?;
                 known.next += 1;
-                known.assembly.add(pieces);
+                known.assembly.add(items);
                 return Ok(codec::encode(&missing).into());
             }
             Part::End { transfer } => {

@@ -10,7 +10,7 @@
 use crate::contract::{Cursor, LoggedEvent};
 use crate::packed_map::PackedMap;
 use crate::replicated::state::values::{
-    EventPosition, Piece, Segment, SegmentId, SegmentList, Track, digest,
+    EventPosition, Segment, SegmentId, SegmentList, SnapshotItem, Track, digest,
 };
 use proto::machine::Class;
 use proto::slot::frozen_hash;
@@ -23,20 +23,21 @@ use std::sync::Arc;
 /// The content of a segment that may not be on disk yet.
 #[derive(Debug)]
 pub(crate) enum SealedSegment {
-    /// A list of [`Piece`]s, encoded.
+    /// A list of [`SnapshotItem`]s, encoded.
     Events(Box<[u8]>),
     /// Records stay in their map, for lookups until the index has them.
     Records(Class, PackedMap),
 }
 
 impl SealedSegment {
-    /// Returns the segment as it is stored: a list of [`Piece`]s, encoded.
+    /// Returns the segment as it is stored: a list of [`SnapshotItem`]s, encoded.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         match self {
             Self::Events(bytes) => bytes.to_vec(),
             Self::Records(class, records) => {
-                let pieces = records.iter().map(|record| Piece::record(*class, record));
-                codec::encode(&pieces.collect::<Vec<_>>())
+                let items =
+                    records.iter().map(|(key, value)| SnapshotItem::record(*class, key, value));
+                codec::encode(&items.collect::<Vec<_>>())
             }
         }
     }
@@ -142,8 +143,8 @@ impl Archive {
     }
 
     /// Seals events that are no longer kept in memory, oldest first.
-    pub(crate) fn seal_events(&mut self, events: &[Piece]) {
-        if let Some(Piece::Event(index, n, at, _)) = events.last() {
+    pub(crate) fn seal_events(&mut self, events: &[SnapshotItem]) {
+        if let Some(SnapshotItem::Event(index, n, at, _)) = events.last() {
             self.last.1 += 1;
             let id = SegmentId { track: Track::Events, number: self.last.1 };
             let bytes = codec::encode(&events).as_slice().into();
@@ -313,29 +314,26 @@ fn partition_point(first: u64, last: u64, is_later: impl Fn(u64) -> bool) -> u64
     let mut to = last + 1;
     while from < to {
         let middle = from.midpoint(to);
-        match is_later(middle) {
-            true => to = middle,
-            false => from = middle + 1,
-        }
+        if is_later(middle) { to = middle } else { from = middle + 1 }
     }
     from
 }
 
 /// Decodes the content of a segment.
-pub(crate) fn decode_pieces(bytes: &[u8]) -> Result<Vec<Piece>, codec::CodecError> {
+pub(crate) fn decode_items(bytes: &[u8]) -> Result<Vec<SnapshotItem>, codec::CodecError> {
     codec::decode(bytes)
 }
 
 /// Decodes the events after a cursor from the content of a segment.
 pub(crate) fn events(bytes: &[u8], after: Cursor) -> Result<Vec<LoggedEvent>, codec::CodecError> {
-    let later = |piece| match piece {
-        Piece::Event(index, n, at, event) => {
+    let later = |item| match item {
+        SnapshotItem::Event(index, n, at, event) => {
             let cursor = Cursor { index, n };
             (cursor > after).then_some(LoggedEvent { cursor, at, event })
         }
-        Piece::Value(..) | Piece::Record(..) | Piece::Segment(..) => None,
+        SnapshotItem::Value(..) | SnapshotItem::Record(..) | SnapshotItem::Segment(..) => None,
     };
-    Ok(decode_pieces(bytes)?.into_iter().filter_map(later).collect())
+    Ok(decode_items(bytes)?.into_iter().filter_map(later).collect())
 }
 
 #[cfg(test)]
@@ -361,7 +359,7 @@ mod tests {
         let mut archive = Archive::default();
         assert_eq!(archive.events_after(Cursor::default()), None);
         for index in 1..=50 {
-            archive.seal_events(&[Piece::Event(index, 0, WallMs(index), Vec::new())]);
+            archive.seal_events(&[SnapshotItem::Event(index, 0, WallMs(index), Vec::new())]);
         }
         let next = |archive: &Archive, index| {
             let found = archive.events_after(Cursor { index, n: 0 });

@@ -19,8 +19,8 @@
 
 use super::archive;
 use crate::replicated::journal::{Journal, JournalFailed};
-use crate::replicated::state::values::{Piece, Segment, SegmentId, SegmentList, Track};
-use crate::store::{Batch, Pages, StoreError, StoreReader};
+use crate::replicated::state::values::{Segment, SegmentId, SegmentList, SnapshotItem, Track};
+use crate::store::{Batch, IndexStore, StoreError, StoreReader};
 use parking_lot::Mutex;
 use proto::machine::Class;
 use proto::{GroupId, codec};
@@ -53,7 +53,8 @@ fn group_prefix(kind: &[u8], group: GroupId) -> Vec<u8> {
     [kind, &group.0.to_be_bytes()].concat()
 }
 
-pub(crate) fn segment_key((group, id): SegmentAddress) -> Vec<u8> {
+pub(crate) fn segment_key(address: SegmentAddress) -> Vec<u8> {
+    let (group, id) = address;
     let track = match id.track {
         Track::Events => 0,
         Track::Records(class) => 1 + class as u8,
@@ -61,7 +62,8 @@ pub(crate) fn segment_key((group, id): SegmentAddress) -> Vec<u8> {
     [&group_prefix(SEGMENT_KEY_PREFIX, group)[..], &[track], &id.number.to_be_bytes()].concat()
 }
 
-fn indexed_key((group, id): SegmentAddress) -> Vec<u8> {
+fn indexed_key(address: SegmentAddress) -> Vec<u8> {
+    let (group, id) = address;
     [&group_prefix(INDEXED_KEY_PREFIX, group)[..], &id.number.to_be_bytes()].concat()
 }
 
@@ -96,20 +98,20 @@ pub(crate) fn read(
 
 /// Returns the keys of the records in a segment's bytes.
 fn keys(address: SegmentAddress, bytes: &[u8]) -> Result<Vec<Vec<u8>>, SegmentError> {
-    let pieces = archive::decode_pieces(bytes).map_err(|_| SegmentError::Damaged(address))?;
-    let key = |piece| if let Piece::Record(_, key, _) = piece { Some(key) } else { None };
-    Ok(pieces.into_iter().filter_map(key).collect())
+    let items = archive::decode_items(bytes).map_err(|_| SegmentError::Damaged(address))?;
+    let key = |item| if let SnapshotItem::Record(_, key, _) = item { Some(key) } else { None };
+    Ok(items.into_iter().filter_map(key).collect())
 }
 
 /// The segments of this node and their index. Its functions wait for the disk.
 pub(crate) struct SegmentFiles {
     reader: StoreReader,
-    pages: Arc<dyn Pages>,
+    index_store: Arc<dyn IndexStore>,
     on_disk: Mutex<BTreeMap<SegmentAddress, Segment>>,
     /// The segments that have failed a check, each with true if the index has its records.
     damaged: Mutex<BTreeMap<SegmentAddress, bool>>,
     /// The segments that were read last, newest first.
-    cached: Mutex<VecDeque<(SegmentAddress, Arc<Vec<Piece>>)>>,
+    cached: Mutex<VecDeque<(SegmentAddress, Arc<Vec<SnapshotItem>>)>>,
     has_index_failed: watch::Sender<bool>,
 }
 
@@ -118,15 +120,15 @@ impl SegmentFiles {
     /// they are missing. That is all of them if the index was lost.
     pub(crate) fn open(
         reader: StoreReader,
-        pages: Arc<dyn Pages>,
+        index_store: Arc<dyn IndexStore>,
         on_disk: BTreeMap<SegmentAddress, Segment>,
     ) -> Result<Self, SegmentError> {
         let (damaged, cached, has_index_failed) = Default::default();
         let on_disk = Mutex::new(on_disk);
-        let files = Self { reader, pages, on_disk, damaged, cached, has_index_failed };
+        let files = Self { reader, index_store, on_disk, damaged, cached, has_index_failed };
         let mut unindexed = Vec::new();
         for (&address, &segment) in &*files.on_disk.lock() {
-            let marker = || files.with_index(|pages| pages.get(&indexed_key(address)));
+            let marker = || files.with_index(|index| index.get(&indexed_key(address)));
             if address.1.track != Track::Events && marker()?.is_none() {
                 unindexed.push((address, segment));
             }
@@ -169,12 +171,12 @@ impl SegmentFiles {
     /// Uses the index, and gives it up if it fails.
     fn with_index<T>(
         &self,
-        call: impl FnOnce(&dyn Pages) -> Result<T, StoreError>,
+        call: impl FnOnce(&dyn IndexStore) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        call(&*self.pages).inspect_err(|error| {
+        call(&*self.index_store).inspect_err(|error| {
             if !matches!(error, StoreError::Closed) && !self.has_index_failed.send_replace(true) {
                 tracing::error!(%error, "archive index failed, discarding it");
-                self.pages.discard();
+                self.index_store.discard();
             }
         })
     }
@@ -188,7 +190,7 @@ impl SegmentFiles {
 
     /// Returns the segment that has the record of a key, by the index.
     fn find(&self, group: GroupId, key: &[u8]) -> Result<Option<SegmentId>, StoreError> {
-        let row = self.with_index(|pages| pages.get(&record_key(group, key)))?;
+        let row = self.with_index(|index| index.get(&record_key(group, key)))?;
         row.map(|row| codec::decode(&row).or_else(|_| self.wrong_row(key))).transpose()
     }
 
@@ -208,7 +210,7 @@ impl SegmentFiles {
             }
         }
         batch.put(indexed_key(address), Vec::new());
-        Ok(self.with_index(|pages| pages.write(batch))?)
+        Ok(self.with_index(|index| index.write(batch))?)
     }
 
     /// Deletes the records of a segment from the index, except those that a later segment has
@@ -223,7 +225,7 @@ impl SegmentFiles {
             }
         }
         batch.delete(indexed_key(address));
-        self.with_index(|pages| pages.write(batch))
+        self.with_index(|index| index.write(batch))
     }
 
     /// Checks a segment, and that the index finds each of its records.
@@ -266,7 +268,7 @@ impl SegmentFiles {
         Ok(found)
     }
 
-    /// Returns keys of records with their segments; see [`Pages::scan_back`].
+    /// Returns keys of records with their segments; see [`IndexStore::scan_back`].
     pub(crate) fn scan_back(
         &self,
         group: GroupId,
@@ -275,8 +277,9 @@ impl SegmentFiles {
         max: usize,
     ) -> Result<Vec<(Vec<u8>, SegmentId)>, SegmentError> {
         self.is_complete(group, |_| true)?;
-        let (prefix, before) = (record_key(group, prefix), before.map(|it| record_key(group, it)));
-        let rows = self.with_index(|pages| pages.scan_back(&prefix, before.as_deref(), max))?;
+        let prefix = record_key(group, prefix);
+        let before = before.map(|it| record_key(group, it));
+        let rows = self.with_index(|index| index.scan_back(&prefix, before.as_deref(), max))?;
         let begins = RECORD_KEY_PREFIX.len() + 2;
         let row = |(key, id): (Vec<u8>, Vec<u8>)| {
             Ok((key[begins..].to_vec(), codec::decode(&id).or_else(|_| self.wrong_row(&key))?))
@@ -292,21 +295,20 @@ impl SegmentFiles {
         key: &[u8],
     ) -> Result<Vec<u8>, SegmentError> {
         let cached = self.cached.lock().iter().find(|(at, _)| *at == address).cloned();
-        let pieces = match cached {
-            Some((_, pieces)) => pieces,
+        let items = match cached {
+            Some((_, items)) => items,
             None => {
-                let pieces = archive::decode_pieces(&self.read(address, segment)?);
-                let pieces = Arc::new(pieces.map_err(|_| SegmentError::Damaged(address))?);
+                let items = archive::decode_items(&self.read(address, segment)?);
+                let items = Arc::new(items.map_err(|_| SegmentError::Damaged(address))?);
                 let mut cached = self.cached.lock();
-                cached.push_front((address, Arc::clone(&pieces)));
+                cached.push_front((address, Arc::clone(&items)));
                 cached.truncate(CACHED_SEGMENTS_MAX);
-                pieces
+                items
             }
         };
-        let is_before =
-            |piece: &Piece| matches!(piece, Piece::Record(_, other, _) if **other < *key);
-        match pieces.get(pieces.partition_point(is_before)) {
-            Some(Piece::Record(_, found, value)) if found == key => Ok(value.clone()),
+        let is_before = |item: &SnapshotItem| matches!(item, SnapshotItem::Record(_, other, _) if **other < *key);
+        match items.get(items.partition_point(is_before)) {
+            Some(SnapshotItem::Record(_, found, value)) if found == key => Ok(value.clone()),
             Some(_) | None => Ok(self.wrong_row(key)?),
         }
     }
@@ -422,7 +424,7 @@ impl Segments {
     /// Returns the segment after which an interrupted scrub continues.
     async fn scrub_position(&self) -> Option<SegmentAddress> {
         let row =
-            self.on_journal(|files| Ok(files.with_index(|pages| pages.get(SCRUB_POSITION_KEY))?));
+            self.on_journal(|files| Ok(files.with_index(|index| index.get(SCRUB_POSITION_KEY))?));
         codec::decode(&row.await.ok()??).ok()?
     }
 
@@ -430,7 +432,7 @@ impl Segments {
     async fn save_scrub_position(&self, last: Option<SegmentAddress>) -> Result<(), SegmentError> {
         let mut batch = Batch::default();
         batch.put(SCRUB_POSITION_KEY.to_vec(), codec::encode(&last));
-        self.on_journal(|files| Ok(files.with_index(|pages| pages.write(batch))?)).await
+        self.on_journal(|files| Ok(files.with_index(|index| index.write(batch))?)).await
     }
 
     /// Checks all segments, slowly. It continues an interrupted pass, because otherwise a node that
@@ -483,13 +485,13 @@ impl Segments {
             loop {
                 let some = self
                     .files
-                    .with_index(|pages| pages.scan_back(&rows, None, DELETE_BATCH_ROWS))?;
+                    .with_index(|index| index.scan_back(&rows, None, DELETE_BATCH_ROWS))?;
                 let mut batch = Batch::default();
                 if some.is_empty() {
                     break;
                 }
                 some.into_iter().for_each(|(key, _)| batch.delete(key));
-                self.files.with_index(|pages| pages.write(batch))?;
+                self.files.with_index(|index| index.write(batch))?;
                 tokio::task::yield_now().await;
             }
         }
@@ -497,7 +499,7 @@ impl Segments {
     }
 
     pub(crate) fn close(&self) {
-        self.files.pages.close();
+        self.files.index_store.close();
     }
 }
 
@@ -506,7 +508,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::replicated::seeded_bugs::SeededBugs;
     use crate::replicated::state::archive::Archive;
-    use crate::store::{MemoryDisk, MemoryPages, Store};
+    use crate::store::{MemoryDisk, MemoryIndex, Store};
     use futures_util::FutureExt;
     use proto::WallMs;
 
@@ -514,14 +516,15 @@ pub(crate) mod tests {
 
     pub(crate) fn blank() -> Segments {
         let store = MemoryDisk::default().open();
-        let pages = Arc::new(MemoryPages::default());
-        let files = SegmentFiles::open(store.reader(), pages, BTreeMap::new()).unwrap();
+        let index_store = Arc::new(MemoryIndex::default());
+        let files = SegmentFiles::open(store.reader(), index_store, BTreeMap::new()).unwrap();
         Segments::new(Journal::on_task(store, Duration::ZERO, SeededBugs::default()), files)
     }
 
     /// Returns three segments with one record each.
     async fn filled() -> (Segments, Archive) {
-        let (segments, mut archive) = (blank(), Archive::default());
+        let segments = blank();
+        let mut archive = Archive::default();
         for (at, (key, value)) in (1..).zip([("a", "1"), ("b", "1"), ("a", "2")]) {
             archive.add_record(Class::Day, key.into(), value.into(), WallMs(at));
             archive.seal_if_full(1, (1, 0), WallMs(at));
@@ -579,7 +582,7 @@ pub(crate) mod tests {
         let (segments, archive) = filled().await;
         let mut lost = Batch::default();
         lost.delete(record_key(GROUP, b"b"));
-        segments.files.pages.write(lost).unwrap();
+        segments.files.index_store.write(lost).unwrap();
         for (id, segment) in archive.segments() {
             assert_eq!(segments.scrub((GROUP, *id), *segment).await.is_err(), id.number == 2);
         }

@@ -1,11 +1,11 @@
-//! A snapshot of a replica's state, copied in constant time. It is written or sent in pieces, and
+//! A snapshot of a replica's state, copied in constant time. It is written or sent in chunks, and
 //! assembled again only if none is missing.
 
 use crate::packed_map::PackedMap;
 use crate::replicated::state::archive::{Archive, Manifest};
 use crate::replicated::state::sweep::SweepState;
 use crate::replicated::state::timeline::Timeline;
-use crate::replicated::state::values::{EventPosition, Events, Piece, Position, digest};
+use crate::replicated::state::values::{EventPosition, Events, Position, SnapshotItem, digest};
 use proto::WallMs;
 use proto::codec::CodecError;
 use proto::machine::Level;
@@ -13,7 +13,7 @@ use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 
-/// The version of [`Header`] and [`Piece`].
+/// The version of [`Header`] and [`SnapshotItem`].
 const SNAPSHOT_VERSION: u16 = 5;
 
 /// How far a group has applied its log.
@@ -46,7 +46,7 @@ pub(crate) struct StateSnapshot {
     pub(in crate::replicated) progress: Progress,
 }
 
-/// The description of a snapshot, sent before its pieces.
+/// The description of a snapshot, sent before its items.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header {
     pub(crate) version: u16,
@@ -116,8 +116,8 @@ impl StateSnapshot {
         }
     }
 
-    /// Returns the pieces after a position, in order.
-    fn pieces(&self, after: &Position) -> impl Iterator<Item = Piece> {
+    /// Returns the items after a position, in order.
+    fn items(&self, after: &Position) -> impl Iterator<Item = SnapshotItem> {
         let from = match after {
             Position::Start => Some(Bound::Unbounded),
             Position::Segment(id) => Some(Bound::Excluded(*id)),
@@ -139,7 +139,7 @@ impl StateSnapshot {
                 (*after < Position::Record(class, Vec::new())).then_some(Bound::Unbounded)
             };
             let records = from.into_iter().flat_map(|from| records.iter_from(from));
-            records.map(move |record| Piece::record(class, record))
+            records.map(move |(key, value)| SnapshotItem::record(class, key, value))
         });
         let from = if let Position::Event(place) = after {
             Bound::Excluded(*place)
@@ -147,34 +147,34 @@ impl StateSnapshot {
             Bound::Unbounded
         };
         let events = entries_from(&self.events, Some(from));
-        (segments.map(|(id, segment)| Piece::Segment(*id, *segment)))
-            .chain(values.map(|(key, value)| Piece::Value(key.to_vec(), value.to_vec())))
+        (segments.map(|(id, segment)| SnapshotItem::Segment(*id, *segment)))
+            .chain(values.map(|(key, value)| SnapshotItem::Value(key.to_vec(), value.to_vec())))
             .chain(records)
-            .chain(events.map(Piece::event))
+            .chain(events.map(|(position, (at, event))| SnapshotItem::event(*position, *at, event)))
     }
 
     /// Returns everything except the content of segments, in chunks of about `bytes` encoded bytes.
     /// References to segments come first.
-    pub(crate) fn chunks(&self, bytes: usize) -> impl Iterator<Item = Vec<Piece>> {
+    pub(crate) fn chunks(&self, bytes: usize) -> impl Iterator<Item = Vec<SnapshotItem>> {
         self.chunks_after(&Position::Start, bytes)
     }
 
-    /// Like [`Self::chunks`], for the pieces after a position.
+    /// Like [`Self::chunks`], for the items after a position.
     pub(crate) fn chunks_after(
         &self,
         after: &Position,
         bytes: usize,
-    ) -> impl Iterator<Item = Vec<Piece>> {
-        let mut pieces = self.pieces(after).peekable();
+    ) -> impl Iterator<Item = Vec<SnapshotItem>> {
+        let mut items = self.items(after).peekable();
         std::iter::from_fn(move || {
-            pieces.peek()?;
+            items.peek()?;
             let mut chunk = Vec::new();
             let mut size = 0;
             while size < bytes
-                && let Some(piece) = pieces.next()
+                && let Some(item) = items.next()
             {
-                size += piece.size();
-                chunk.push(piece);
+                size += item.size();
+                chunk.push(item);
             }
             Some(chunk)
         })
@@ -189,7 +189,7 @@ fn entries_from<K: Ord, V>(
     from.into_iter().flat_map(|from| map.range::<K, _>((from, Bound::Unbounded)))
 }
 
-/// A snapshot that is being received or read, piece by piece.
+/// A snapshot that is being received or read, item by item.
 pub(crate) struct SnapshotAssembler {
     header: Header,
     snapshot: StateSnapshot,
@@ -212,18 +212,22 @@ impl SnapshotAssembler {
         &self.snapshot.archive
     }
 
-    pub(crate) fn add(&mut self, chunk: Vec<Piece>) {
-        for piece in chunk {
-            match piece {
-                Piece::Value(key, value) => {
+    pub(crate) fn add(&mut self, chunk: Vec<SnapshotItem>) {
+        for item in chunk {
+            match item {
+                SnapshotItem::Value(key, value) => {
                     self.digest = self.digest.wrapping_add(digest(&key, &value));
                     self.snapshot.values.set(&key, Some(&value));
                 }
-                Piece::Event(index, n, at, event) => {
+                SnapshotItem::Event(index, n, at, event) => {
                     self.snapshot.events.insert_mut((index, n), (at, event));
                 }
-                Piece::Record(class, key, value) => self.snapshot.archive.put(class, &key, &value),
-                Piece::Segment(id, segment) => self.snapshot.archive.add_reference(id, segment),
+                SnapshotItem::Record(class, key, value) => {
+                    self.snapshot.archive.put(class, &key, &value)
+                }
+                SnapshotItem::Segment(id, segment) => {
+                    self.snapshot.archive.add_reference(id, segment)
+                }
             }
         }
     }

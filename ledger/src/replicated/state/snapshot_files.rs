@@ -6,11 +6,11 @@
 //! | key | value |
 //! |---|---|
 //! | `m` group u16, number u64 | [`Manifest`] |
-//! | `p` group u16, number u64, chunk u32 | pieces of the snapshot |
+//! | `p` group u16, number u64, chunk u32 | items of the snapshot |
 
 use crate::replicated::journal::{Journal, JournalFailed};
 use crate::replicated::state::snapshot::{Header, SnapshotAssembler, SnapshotError, StateSnapshot};
-use crate::replicated::state::values::{Piece, SegmentList, segment_references};
+use crate::replicated::state::values::{SegmentList, SnapshotItem, segment_references};
 use crate::store::{Batch, Pair, Store, StoreError};
 use parking_lot::Mutex;
 use proto::codec::CodecError;
@@ -160,17 +160,17 @@ fn read<S: Store>(
     let snapshot = |error| UnreadableError::StateSnapshot(group, error);
     let mut assembly = SnapshotAssembler::new(manifest.header.clone()).map_err(snapshot)?;
     for chunk in 0..manifest.chunks {
-        assembly.add(read_pieces(store, group, number, chunk)?);
+        assembly.add(read_items(store, group, number, chunk)?);
     }
     assembly.finish().map_err(snapshot)
 }
 
-fn read_pieces<S: Store>(
+fn read_items<S: Store>(
     store: &S,
     group: GroupId,
     number: u64,
     chunk: u32,
-) -> Result<Vec<Piece>, UnreadableError> {
+) -> Result<Vec<SnapshotItem>, UnreadableError> {
     let bytes = store.get(&chunk_key(group, number, chunk))?;
     let missing =
         || UnreadableError::StateSnapshot(group, SnapshotError::Torn("a chunk is missing"));
@@ -184,8 +184,8 @@ fn segments<S: Store>(store: &S, group: GroupId, number: u64, manifest: &Manifes
         if segments.size() >= manifest.header.segments {
             break;
         }
-        let pieces = read_pieces(store, group, number, chunk).unwrap_or_default();
-        segment_references(&pieces)
+        let items = read_items(store, group, number, chunk).unwrap_or_default();
+        segment_references(&items)
             .iter()
             .for_each(|(id, segment)| segments.insert_mut(*id, *segment));
     }
@@ -195,20 +195,21 @@ fn segments<S: Store>(store: &S, group: GroupId, number: u64, manifest: &Manifes
 /// Returns the rows of a snapshot, in the order in which they must become durable: its chunks, and last
 /// its manifest.
 pub(crate) fn snapshot_rows(
-    (group, number): (GroupId, u64),
+    group: GroupId,
+    number: u64,
     index: u64,
     meta: Vec<u8>,
     snapshot: &StateSnapshot,
 ) -> impl Iterator<Item = Pair> {
-    let mut pieces = snapshot.chunks(CHUNK_BYTES);
+    let mut items = snapshot.chunks(CHUNK_BYTES);
     let mut manifest = Some(Manifest { meta, index, header: snapshot.header(), chunks: 0 });
     std::iter::from_fn(move || {
-        let Some(pieces) = pieces.next() else {
+        let Some(items) = items.next() else {
             return Some((key(MANIFEST_PREFIX, group, number), codec::encode(&manifest.take()?)));
         };
         let chunks = &mut manifest.as_mut()?.chunks;
         *chunks += 1;
-        Some((chunk_key(group, number, *chunks - 1), codec::encode(&pieces)))
+        Some((chunk_key(group, number, *chunks - 1), codec::encode(&items)))
     })
 }
 
@@ -233,7 +234,7 @@ impl Snapshots {
             .and_then(|all| all.last())
             .map_or(1, |last| last.number + 1);
         let mut written = 0;
-        for (key, value) in snapshot_rows((group, number), index, meta, snapshot) {
+        for (key, value) in snapshot_rows(group, number, index, meta, snapshot) {
             self.journal.put(key, value).await?;
             written += 1;
         }

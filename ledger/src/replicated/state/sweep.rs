@@ -67,7 +67,8 @@ impl SweepState {
         &mut self,
         archive: &mut Archive,
         keep: HistoryRetention,
-        [now, at]: [WallMs; 2],
+        now: WallMs,
+        at: WallMs,
         upto: EventPosition,
         retention: Retention,
     ) {

@@ -1,4 +1,4 @@
-//! The values of a replica, its references to segments, and the pieces in which both are stored and
+//! The values of a replica, its references to segments, and the items in which both are stored and
 //! sent.
 
 use proto::WallMs;
@@ -68,9 +68,9 @@ impl Segment {
 /// References to segments. Copied in constant time.
 pub(crate) type SegmentList = RedBlackTreeMapSync<SegmentId, Segment>;
 
-/// A part of a snapshot.
+/// The unit in which state is stored and sent. Snapshot chunks and archive segments are lists of these items.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Piece {
+pub(crate) enum SnapshotItem {
     /// A key and its value.
     Value(#[serde(with = "whole")] Vec<u8>, #[serde(with = "whole")] Vec<u8>),
     /// A position in the event log, the time of the command, and the event.
@@ -81,7 +81,7 @@ pub(crate) enum Piece {
     Segment(SegmentId, Segment),
 }
 
-/// The place of a [`Piece`] in a snapshot, in the order in which the pieces are written.
+/// The place of a [`SnapshotItem`] in a snapshot, in the order in which the items are written.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Position {
     #[default]
@@ -105,16 +105,16 @@ mod whole {
     }
 }
 
-impl Piece {
-    pub(crate) fn event((place, logged): (&EventPosition, &(WallMs, Vec<u8>))) -> Self {
-        Self::Event(place.0, place.1, logged.0, logged.1.clone())
+impl SnapshotItem {
+    pub(crate) fn event(position: EventPosition, at: WallMs, event: &[u8]) -> Self {
+        Self::Event(position.0, position.1, at, event.to_vec())
     }
 
-    pub(crate) fn record(class: Class, (key, value): (&[u8], &[u8])) -> Self {
+    pub(crate) fn record(class: Class, key: &[u8], value: &[u8]) -> Self {
         Self::Record(class, key.to_vec(), value.to_vec())
     }
 
-    /// Returns the place of this piece in its snapshot.
+    /// Returns the place of this item in its snapshot.
     pub(crate) fn position(&self) -> Position {
         match self {
             Self::Segment(id, _) => Position::Segment(*id),
@@ -133,13 +133,13 @@ impl Piece {
     }
 }
 
-/// Returns the references to segments among some pieces.
-pub(crate) fn segment_references(pieces: &[Piece]) -> SegmentList {
-    let segment = |piece: &Piece| match piece {
-        Piece::Segment(id, segment) => Some((*id, *segment)),
-        Piece::Value(..) | Piece::Event(..) | Piece::Record(..) => None,
+/// Returns the references to segments among some items.
+pub(crate) fn segment_references(items: &[SnapshotItem]) -> SegmentList {
+    let segment = |item: &SnapshotItem| match item {
+        SnapshotItem::Segment(id, segment) => Some((*id, *segment)),
+        SnapshotItem::Value(..) | SnapshotItem::Event(..) | SnapshotItem::Record(..) => None,
     };
-    pieces.iter().filter_map(segment).collect()
+    items.iter().filter_map(segment).collect()
 }
 
 /// Returns what a value adds to its group's digest.

@@ -2,7 +2,7 @@
 
 use crate::peers::Lane;
 use crate::replicated::Replicated;
-use crate::replicated::messages::{Body, Reply};
+use crate::replicated::messages::{Body, LedgerResponse};
 use crate::replicated::settings::RETRY_DELAY;
 use proto::time::CLOCK_SKEW_TOLERANCE_MS;
 use proto::units::{Agreement, Reading};
@@ -28,7 +28,8 @@ impl Replicated {
         let mut logged = (false, false);
         loop {
             self.compare_once(clock).await;
-            let (ahead_ms, is_in_doubt) = (self.clock_ahead_ms(), self.is_time_in_doubt());
+            let ahead_ms = self.clock_ahead_ms();
+            let is_in_doubt = self.is_time_in_doubt();
             let state = (is_in_doubt, ahead_ms.unsigned_abs() > CLOCK_SKEW_TOLERANCE_MS);
             let clock_ahead_s = ahead_ms / 1_000;
             match state {
@@ -73,7 +74,7 @@ impl Replicated {
     async fn request_clock_reading(&self, node: NodeId) -> Option<(MonoMs, Reading)> {
         let sent_at = self.0.clock.mono();
         let reply = self.0.sender.call(node, Lane::Consensus, REPLY_TIMEOUT, Body::GetTime).await;
-        let Ok(Reply::Time(reading)) = reply else { return None };
+        let Ok(LedgerResponse::Time(reading)) = reply else { return None };
         let took_ms = self.0.clock.mono().since(sent_at);
         // A process that was paused reads replies that are too late.
         let is_late = Duration::from_millis(took_ms) > REPLY_TIMEOUT;

@@ -16,7 +16,7 @@ use crate::peers::Lane;
 use crate::replicated::Replicated;
 use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::{CLUSTER_GROUP, Change, Cluster};
-use crate::replicated::messages::{Body, Reply};
+use crate::replicated::messages::{Body, LedgerResponse};
 use crate::replicated::settings::{
     LedgerFailure, PROPOSE_TIMEOUT, RETRY_DELAY, TooOld, check_level,
 };
@@ -91,7 +91,7 @@ impl Replicated {
     /// Reports this build's level once. Returns the cluster if group 0 has stored the level.
     async fn report_level(&self, knows: Level) -> Result<Option<Cluster>, LedgerFailure> {
         let me = self.0.me();
-        let leader = match self.change(Change::Know(me, knows)).await {
+        let leader = match self.propose_change(Change::Know(me, knows)).await {
             Ok(response) => return self.handle_level_reply(response, knows),
             Err(Refused::NotLeader { hint }) => hint,
             Err(Refused::Overloaded | Refused::TooLarge | Refused::Unknown) => None,
@@ -102,7 +102,7 @@ impl Replicated {
         for node in targets {
             let body = Body::Change(Change::Know(me, knows));
             let reply = self.0.sender.call(node, Lane::Consensus, PROPOSE_TIMEOUT, body).await;
-            if let Ok(Reply::Changed(response)) = reply
+            if let Ok(LedgerResponse::Changed(response)) = reply
                 && let Some(cluster) = self.handle_level_reply(response, knows)?
             {
                 return Ok(Some(cluster));

@@ -3,10 +3,10 @@
 
 use crate::contract::Ledger;
 use crate::peers::Lane;
-use crate::replicated::messages::{Body, Reply};
+use crate::replicated::messages::{Body, LedgerResponse};
 use crate::replicated::state::segment_files::SegmentAddress;
 use crate::replicated::state::values::Segment;
-use crate::replicated::{Replicated, origin};
+use crate::replicated::{Replicated, node_metadata};
 use futures_util::future::join3;
 use proto::NodeId;
 use std::time::Duration;
@@ -46,7 +46,8 @@ impl Replicated {
         for node in members.into_iter().flatten().chain(Ledger::replicas(self, group)) {
             if unasked.remove(&node)
                 && let body = Body::GetSegment(address, segment)
-                && let Ok(Reply::Segment(bytes)) = self.request(node, Lane::Snapshots, body).await
+                && let Ok(LedgerResponse::Segment(bytes)) =
+                    self.request(node, Lane::Snapshots, body).await
                 && self.0.deps.segments.save(address, segment, bytes.into()).await.is_ok()
             {
                 tracing::warn!(%group, segment = %id, from = %node, "repaired corrupt archive segment from another replica");
@@ -65,7 +66,8 @@ impl Replicated {
             };
             let witnessed = self.0.sender.rollback.peer_sync_counts(is_listed);
             if witnessed != stored {
-                let _reported = origin::save_peer_sync_counts(&self.0.journal, &witnessed).await;
+                let _reported =
+                    node_metadata::save_peer_sync_counts(&self.0.journal, &witnessed).await;
                 stored = witnessed;
             }
         }

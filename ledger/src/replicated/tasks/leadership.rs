@@ -1,7 +1,7 @@
 //! Publishes which groups this node leads. A broken ledger leads none.
 
 use crate::contract::Leadership;
-use crate::replicated::origin::ROLLED_BACK_KEY;
+use crate::replicated::node_metadata::ROLLED_BACK_KEY;
 use crate::replicated::settings::{RETRY_DELAY, RolledBack, check_level};
 use crate::replicated::shared::LocalReplica;
 use crate::replicated::{LedgerFailure, Replicated};
@@ -46,7 +46,8 @@ impl Replicated {
                         }
                     }
                     if self.0.broken.borrow().is_some() {
-                        return; // a ledger that has failed publishes nothing, so this would repeat for ever
+                        // A ledger that has failed publishes nothing, so this would repeat for ever.
+                        return;
                     }
                     if here.replica.role() == role {
                         self.record_takeover(group, &here.old_leader);

@@ -557,7 +557,7 @@ impl Replicated {
     }
 
     pub(in crate::replicated) async fn request_change(&self, change: Change) {
-        match self.change(change.clone()).await {
+        match self.propose_change(change.clone()).await {
             Ok(Err(objection)) => {
                 tracing::debug!(?change, error = %objection, "cluster metadata change rejected")
             }

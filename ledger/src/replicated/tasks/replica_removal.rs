@@ -10,7 +10,7 @@ use crate::contract::Refused;
 use crate::peers::Lane;
 use crate::replicated::Replicated;
 use crate::replicated::cluster::CLUSTER_GROUP;
-use crate::replicated::messages::{Body, Reply};
+use crate::replicated::messages::{Body, LedgerResponse};
 use crate::replicated::shared::LocalReplica;
 use proto::{GroupId, MonoMs, NodeId};
 use std::sync::Arc;
@@ -86,7 +86,7 @@ impl Replicated {
             }
             let body = Body::IsMember(group);
             let said = self.0.sender.call(node, Lane::Consensus, REPLY_TIMEOUT, body).await;
-            if let Ok(Reply::IsMember(counted)) = said {
+            if let Ok(LedgerResponse::IsMember(counted)) = said {
                 return !counted;
             }
         }

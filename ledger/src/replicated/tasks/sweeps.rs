@@ -2,7 +2,7 @@
 //! rules. Also drops the images of finished backups.
 
 use crate::contract::Ledger;
-use crate::replicated::state::Upkeep;
+use crate::replicated::state::SystemOp;
 use crate::replicated::state::sweep::Sweep;
 use crate::replicated::{HistoryRetention, Replicated};
 use bytes::Bytes;
@@ -26,7 +26,7 @@ impl Replicated {
             for group in led {
                 if let Some(sweep) = self.due_sweep(group) {
                     let _retried_soon =
-                        self.append(group, Bytes::new(), Some(Upkeep::Sweep(sweep))).await;
+                        self.append(group, Bytes::new(), Some(SystemOp::Sweep(sweep))).await;
                 }
             }
         }

@@ -45,7 +45,11 @@ await scenario({ sms: true }, async (stage) => {
     await desk.signIn();
 
     for (const [n, [country, forms]] of Object.entries(COUNTRIES).entries()) {
-        await stage.document('city.1', (city) => ({ ...city, country }));
+        await stage.document('city.1', (city) => ({
+            ...city,
+            country,
+            distance_unit: country === 'PT' ? 'km' : 'mi',
+        }));
         for (const page of [driver, rider]) await page.reload();
         await driveTo(stage, driver, dee, hotel);
 

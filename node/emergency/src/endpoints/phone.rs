@@ -1,13 +1,11 @@
 //! What phones need and send in an emergency.
 
 use super::{IncidentPath, SosApp, body};
-use crate::{Origin, Sender, SosCaller};
+use crate::{EntryOrigin, Sender, SosCaller};
 use api::{SosReceipt, SosSettings, SosUpload};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use connectors::limiter::Limiter;
-use domain::quota::{FairPool, Holder};
 use forwarding::net::connections::ClientAddress;
 use governor::Quota;
 use http_server::Principal;
@@ -17,6 +15,8 @@ use http_server::proxies::client_address;
 use http_server::response::{Json, Reply};
 use proto::Scope;
 use proto::code::{Code, Refusal};
+use proto::limiter::Limiter;
+use proto::quota::{FairPool, Holder};
 use proto::units::Clock;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -92,8 +92,8 @@ pub(crate) async fn raise(
     request: Request,
 ) -> Reply {
     let principal = request.extensions().get::<Principal>();
-    let (caller, token) =
-        (principal.and_then(|it| proven_caller(&app, it)), principal.map(Principal::holder));
+    let caller = principal.and_then(|it| proven_caller(&app, it));
+    let token = principal.map(Principal::holder);
     let address = client_address(request.extensions(), request.headers(), &app.proxies);
     let holder = token.unwrap_or_else(|| address.holder());
     // A trusted gateway that names nobody sends the requests of many phones.
@@ -103,7 +103,8 @@ pub(crate) async fn raise(
     let body = body(request).await;
     let permit = app.rate_limits.in_flight.try_acquire(holder);
     let _permit = permit.ok_or_else(|| Refusal::new(Code::Overloaded, RATE_LIMITED_MESSAGE))?;
-    let sender = Sender { caller, origin: Origin::Request { address: address.holder(), token } };
+    let sender =
+        Sender { caller, origin: EntryOrigin::Request { address: address.holder(), token } };
     let (is_new, receipt) = app.sos.upload(incident, &body, sender).await?;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     Ok((status, Json(receipt)).into_response())

@@ -12,12 +12,12 @@
 //! * Strangers could fill the disk, which ends the node. What has no room is dropped, and the phone
 //!   still gets a response. There is room for a further tap when there is none for other entries.
 
-use super::{Origin, PERIODIC_SOURCES, Sender, SosCaller, Table};
-use domain::quota::{Holder, Shares};
+use super::{EntryOrigin, PERIODIC_SOURCES, Sender, SosCaller, Table};
 use domain::seeded_bugs::{SeededBug, SeededBugs};
 use domain::sos::incident::{self, State, retention};
 use proto::Tenant;
 use proto::code::{Code, Refusal};
+use proto::quota::{Holder, Shares};
 use proto::record::sos::incident::{Entry, EntryKind, Incident, PHONE, RangeSet, UNVERIFIED};
 
 /// Maximum number of open incidents of one rider or driver that count as verified. It limits the
@@ -167,9 +167,10 @@ fn has_room(incident: &Incident, quota: &Quota, entry: &Entry) -> bool {
     }
     let is_position = matches!(entry.kind, EntryKind::Position(_));
     let more = if is_tap { EXTRA_TAPS } else { 0 };
-    let has_place = match is_position {
-        true => incident.positions < quota.positions,
-        false => count_other_entries(incident) < quota.others + more,
+    let has_place = if is_position {
+        incident.positions < quota.positions
+    } else {
+        count_other_entries(incident) < quota.others + more
     };
     let beside = [n.checked_sub(1), n.checked_add(1)];
     let fills = beside.into_iter().flatten().any(|n| known.contains(n));
@@ -192,7 +193,7 @@ pub(super) fn admit(
     sender: &Sender,
     seeded_bugs: SeededBugs,
 ) -> Result<Option<Holder>, Refusal> {
-    let Origin::Request { address, token } = sender.origin else { return Ok(None) };
+    let EntryOrigin::Request { address, token } = sender.origin else { return Ok(None) };
     let tokens_count = !seeded_bugs.has(SeededBug::SosOneLimit);
     if tokens_count && sender.caller.is_some_and(|caller| is_below_open_limit(table, caller)) {
         return Ok(None);
@@ -370,7 +371,7 @@ mod tests {
         let mut table = Table::new(of_ada.collect(), MonoMs(0));
         let from = |address: u32, party: Option<Party>| Sender {
             caller: party.map(SosCaller::Person),
-            origin: Origin::Request {
+            origin: EntryOrigin::Request {
                 address: Holder::stranger(&address.to_be_bytes()),
                 token: party.map(Holder::person),
             },
@@ -383,7 +384,7 @@ mod tests {
 
         let is_admitted = |sender| admit(&table, &sender, SeededBugs::default()).is_ok();
         assert!(is_admitted(from(0, Some(Party::Rider(RiderId::from_raw(2))))));
-        assert!(is_admitted(Sender { caller: None, origin: Origin::Cluster(Box::default()) }));
+        assert!(is_admitted(Sender { caller: None, origin: EntryOrigin::Cluster(Box::default()) }));
     }
 
     #[test]
@@ -394,7 +395,7 @@ mod tests {
                 Some(Holder::person(Party::Rider(RiderId::of_name_in(scope, &n.to_string()))));
             Sender {
                 caller: None,
-                origin: Origin::Request { address: Holder::stranger(b"gateway"), token },
+                origin: EntryOrigin::Request { address: Holder::stranger(b"gateway"), token },
             }
         };
         let mut table = table_with(0, &Incident::default());

@@ -7,8 +7,8 @@
 //!
 //! A token protects only its holder's share of the connections, so there is always one to evict.
 
-use domain::quota::{FairPool, Holder, Permit, Shares};
 use parking_lot::Mutex;
+use proto::quota::{FairPool, Holder, Permit, Shares};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;

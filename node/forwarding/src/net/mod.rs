@@ -3,18 +3,24 @@
 
 pub mod connections;
 
-use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
 use membership::Address;
 use std::any::Any;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::{fmt, io};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream};
 
 /// Maximum number of connections that the operating system keeps until they are accepted. After a
 /// node was killed, all its phones connect to the other nodes within a second. Connections beyond
 /// this limit are delayed by seconds. Linux lowers it to `net.core.somaxconn`, 4,096 by default.
 const BACKLOG: u32 = 65_535;
+
+/// A byte stream in both directions: TCP, TLS, or simulated.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send + Any {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for T {}
+
+pub type BoxStream = Box<dyn Stream>;
 
 /// Opens streams and listeners.
 pub trait Net: Send + Sync + fmt::Debug + 'static {

@@ -1,10 +1,10 @@
 //! The tarpc service for calls between nodes.
 
-use proto::envelope::{Envelope, Reply};
+use proto::envelope::{Envelope, ResponseEnvelope};
 
 /// The service that nodes offer each other.
 #[tarpc::service]
 pub(crate) trait Peer {
     /// Serves or forwards a request.
-    async fn call(envelope: Envelope) -> Reply;
+    async fn call(envelope: Envelope) -> ResponseEnvelope;
 }

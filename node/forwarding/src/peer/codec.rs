@@ -114,7 +114,7 @@ impl Deserializer<Response<PeerResponse>> for PeerCodec {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::envelope::{PAYLOAD_MAX, Reply, Route, Subject};
+    use proto::envelope::{PAYLOAD_MAX, ResponseEnvelope, Route, Subject};
     use proto::{Code, NodeId};
 
     fn envelope(bytes: usize) -> Envelope {
@@ -143,7 +143,8 @@ mod tests {
     fn the_largest_payload_fits_in_a_frame_both_ways() {
         let up = ClientFrame::Request { id: u64::MAX, envelope: envelope(PAYLOAD_MAX) };
         assert!(plain::encode(&up).len() <= FRAME_MAX);
-        let reply = Reply::seal(NodeId(u64::MAX), 2, Ok(Bytes::from(vec![7; PAYLOAD_MAX])));
+        let reply =
+            ResponseEnvelope::seal(NodeId(u64::MAX), 2, Ok(Bytes::from(vec![7; PAYLOAD_MAX])));
         let down = Response { request_id: u64::MAX, message: Ok(PeerResponse::Call(reply)) };
         let frame = Pin::new(&mut PeerCodec).serialize(&down).expect("encodes");
         assert!(frame.len() <= FRAME_MAX);
@@ -182,7 +183,7 @@ mod tests {
         let call = ClientFrame::Request { id: 9, envelope: envelope(3) };
         let up = named([("Call", call), ("Cancel", ClientFrame::Cancel { id: 9 })]);
         check_as("node/frame_up.hex", up, plain::encode, plain::decode);
-        let reply = Reply::seal(NodeId(2), 1, Ok(Bytes::from_static(b"reply")));
+        let reply = ResponseEnvelope::seal(NodeId(2), 1, Ok(Bytes::from_static(b"reply")));
         let down = Response { request_id: 9, message: Ok(PeerResponse::Call(reply)) };
         check_as("node/frame_down.hex", named([("Reply", down)]), plain::encode, plain::decode);
     }

@@ -22,7 +22,7 @@ use crate::peer::probe::{self, Probe, ProbeResponse, ServeProbes};
 use crate::random::SeededRandom;
 use futures_util::future::{BoxFuture, join_all};
 use ledger::replicated::bootstrap::{ClusterId, EmptyNode, Objection, SeedStatus};
-use ledger::replicated::{Join, Origin, Redundancy};
+use ledger::replicated::{Join, NodeMetadata, Redundancy};
 use ledger::{DiskId, Replicated};
 use membership::Address;
 use parking_lot::Mutex;
@@ -60,7 +60,7 @@ pub struct Discovery {
 #[derive(Default)]
 struct State {
     /// As it is durable on the disk. Set before the port for peers is opened.
-    origin: Option<Origin>,
+    metadata: Option<NodeMetadata>,
     /// When that port was opened.
     listens_since: MonoMs,
     /// The members that this node has met while it was empty, or before it set its files aside.
@@ -119,9 +119,9 @@ impl Discovery {
     }
 
     /// Sets what is on the disk. Must be called just before probes are served.
-    pub fn set_origin(&self, origin: Origin) {
+    pub fn set_metadata(&self, metadata: NodeMetadata) {
         let mut state = self.state.lock();
-        state.origin = Some(origin);
+        state.metadata = Some(metadata);
         state.listens_since = self.clock.mono();
     }
 
@@ -177,8 +177,8 @@ impl Discovery {
 
     fn status(&self) -> SeedStatus {
         let state = self.state.lock();
-        let origin = state.origin.as_ref();
-        if let Some((_, member)) = origin.and_then(|origin| origin.member.as_ref()) {
+        let metadata = state.metadata.as_ref();
+        if let Some((_, member)) = metadata.and_then(|metadata| metadata.member.as_ref()) {
             let initial = member.initial.clone();
             return SeedStatus::Member { cluster_id: member.cluster_id, initial };
         }
@@ -190,10 +190,10 @@ impl Discovery {
             None => None,
         };
         SeedStatus::Empty(EmptyNode {
-            disk: origin.map_or(DiskId(0), |origin| origin.disk),
+            disk: metadata.map_or(DiskId(0), |metadata| metadata.disk),
             seeds: self.seeds(),
             layout: self.settings.layout(),
-            stored: origin.and_then(|origin| origin.stored.clone()),
+            stored: metadata.and_then(|metadata| metadata.stored.clone()),
             objection,
         })
     }

@@ -10,10 +10,10 @@
 
 use super::encryption::EncryptedStream;
 use super::handshake::{self, HandshakeError, Identity, Priority};
+use crate::net::BoxStream;
 use crate::net::Net;
 use crate::random::SeededRandom;
 use bytes::Bytes;
-use connectors::stream::BoxStream;
 use futures_util::{SinkExt, Stream, StreamExt, stream};
 use membership::Transport;
 use proto::NodeId;
@@ -126,7 +126,7 @@ impl Connector {
     ) -> Result<(), HandshakeError> {
         let mut stream = timeout(ROUND_TRIP_TIMEOUT, self.net.connect(to)).await??;
         let hello =
-            handshake::dial(&mut stream, &self.me, (NodeId::NONE, Priority::Gossip), &self.rng);
+            handshake::dial(&mut stream, &self.me, NodeId::NONE, Priority::Gossip, &self.rng);
         let session = timeout(ROUND_TRIP_TIMEOUT, hello).await??;
         let key = session.key.clone();
         let requests = stream::poll_fn(|cx| requests.poll_recv(cx));

@@ -123,7 +123,8 @@ impl From<snow::Error> for HandshakeError {
 pub async fn dial<S>(
     stream: &mut S,
     me: &Identity,
-    (expected, priority): (NodeId, Priority),
+    expected: NodeId,
+    priority: Priority,
     rng: &SeededRandom,
 ) -> Result<Session, HandshakeError>
 where
@@ -313,7 +314,7 @@ pub(super) mod tests {
         let a = SeededRandom::from_seed(1);
         let b = SeededRandom::from_seed(2);
         let dialled = async {
-            let result = dial(&mut near, &dialler, (NodeId(expected), Priority::Normal), &a).await;
+            let result = dial(&mut near, &dialler, NodeId(expected), Priority::Normal, &a).await;
             drop(near);
             result
         };
@@ -351,7 +352,7 @@ pub(super) mod tests {
                 }
             }
         };
-        let dialled = dial(&mut near, &dialler, (NodeId(2), Priority::Normal), &a);
+        let dialled = dial(&mut near, &dialler, NodeId(2), Priority::Normal, &a);
         let (dialled, accepted, ()) =
             tokio::join!(dialled, respond(&mut far, |_| Some(&listener), &b), relay);
         assert!(dialled.is_ok() && accepted.is_ok());
@@ -399,7 +400,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn another_node_than_the_expected_one_is_not_talked_to() {
+    async fn rejects_peer_with_unexpected_id() {
         let (dialled, accepted) = run_handshake(identity("c", 1, 7), 3, identity("c", 2, 7)).await;
         assert!(
             matches!(dialled, Err(HandshakeError::Rejected(HandshakeRefusal::Node))),

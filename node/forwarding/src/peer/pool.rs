@@ -18,7 +18,7 @@ use crate::random::SeededRandom;
 use link::{Connector, Link, keep_connected, unreachable};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
-use proto::envelope::{Envelope, Reply, Subject, decode_response};
+use proto::envelope::{Envelope, ResponseEnvelope, Subject, decode_response};
 use proto::rpc::{HealthCheck, Rpc};
 use proto::units::Clock;
 use proto::{NodeId, codec};
@@ -71,7 +71,7 @@ impl Pool {
         to: NodeId,
         at: SocketAddr,
         envelope: Envelope,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<ResponseEnvelope, Refusal> {
         self.call_on(Lane::Calls, to, at, envelope).await
     }
 
@@ -82,7 +82,7 @@ impl Pool {
         to: NodeId,
         at: SocketAddr,
         envelope: Envelope,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<ResponseEnvelope, Refusal> {
         let within = Duration::from_millis(envelope.deadline_ms.into());
         let link = self.link(LinkKey { node: to, at, lane });
         let called = tokio::time::timeout(within, link.call(&self.dialler, to, envelope)).await;

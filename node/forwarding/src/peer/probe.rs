@@ -3,9 +3,9 @@
 
 use super::encryption::EncryptedStream;
 use super::handshake::{self, HandshakeError, Identity};
+use crate::net::BoxStream;
 use crate::net::Net;
 use crate::random::SeededRandom;
-use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
 use ledger::replicated::bootstrap::{ClusterId, MemberRecord, SeedStatus};
 use ledger::replicated::{ChangeRejected, Join, Redundancy};
@@ -52,7 +52,7 @@ pub async fn send(
 ) -> Result<ProbeResponse, HandshakeError> {
     let mut stream = net.connect(to).await?;
     let session =
-        handshake::dial(&mut stream, me, (NodeId::NONE, handshake::Priority::Urgent), rng).await?;
+        handshake::dial(&mut stream, me, NodeId::NONE, handshake::Priority::Urgent, rng).await?;
     let mut stream = EncryptedStream::new(stream, session);
     handshake::send(&mut stream, probe).await?;
     Ok(handshake::receive(&mut stream, u16::MAX).await?)

@@ -4,17 +4,17 @@
 use super::pool::IN_FLIGHT_MAX;
 use super::probe::{self, ServeProbes};
 use super::{codec, gossip, handshake};
+use crate::net::BoxStream;
 use crate::net::connections::{ConnectionPermit, Connections, EvictionSignal, HANDSHAKES_MAX};
 use crate::net::{self, Listener};
 use crate::peer::calls::Peer;
 use crate::peer::encryption::{EncryptedStream, Session};
 use crate::peer::handshake::{HandshakeError, HandshakeRefusal, Identity, Priority};
 use crate::random::SeededRandom;
-use connectors::stream::BoxStream;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use proto::NodeId;
-use proto::envelope::{Envelope, Reply};
+use proto::envelope::{Envelope, ResponseEnvelope};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -45,7 +45,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// has disconnected. Work that must not be interrupted needs its own task.
 pub trait Serve: Send + Sync + 'static {
     /// Serves, forwards or refuses a request.
-    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply>;
+    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, ResponseEnvelope>;
 }
 
 /// What the port for peers serves: probes from the start, and calls and gossip once the node is a
@@ -163,7 +163,7 @@ struct AcceptedConnection {
 struct Handler(Arc<dyn Serve>);
 
 impl Peer for Handler {
-    async fn call(self, _: Context, envelope: Envelope) -> Reply {
+    async fn call(self, _: Context, envelope: Envelope) -> ResponseEnvelope {
         self.0.serve(envelope).await
     }
 }
@@ -187,13 +187,13 @@ pub async fn listen(
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let permit = handshakes.acquire(from.ip());
+                let (permit, replaced) = handshakes.acquire(from.ip());
                 let services = Arc::clone(&services);
                 let rng = Arc::clone(&rng);
                 let permits = Arc::clone(&permits);
                 let refused = Arc::clone(&refused);
                 connections.spawn(async move {
-                    match admit(stream, &services, &rng, permit, &permits).await {
+                    match admit(stream, &services, &rng, permit, replaced, &permits).await {
                         Ok(Some((admitted, _permit))) => services.serve(admitted, from).await,
                         Ok(None) => {}
                         Err(error) => {
@@ -234,7 +234,8 @@ async fn admit(
     mut stream: BoxStream,
     services: &Services,
     rng: &SeededRandom,
-    (_permit, replaced): (ConnectionPermit, EvictionSignal),
+    _permit: ConnectionPermit,
+    replaced: EvictionSignal,
     permits: &Arc<Semaphore>,
 ) -> Result<Option<(AcceptedConnection, OwnedSemaphorePermit)>, String> {
     let hello = handshake::respond(&mut stream, |dialler| services.identity_for(dialler), rng);

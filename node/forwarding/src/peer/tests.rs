@@ -20,7 +20,7 @@ use ledger::{FRAME_BYTES_MAX, Peers, Receive};
 use membership::{ClusterKey, KeyRing, Member, Membership, Purpose, View};
 use pipe_net::{ManualClock, PipeNet};
 use prometheus_client::registry::Registry;
-use proto::envelope::{Envelope, Reply, Route, Subject};
+use proto::envelope::{Envelope, ResponseEnvelope, Route, Subject};
 use proto::rpc::{Consensus, Rpc};
 use proto::units::Clock;
 use proto::{Code, NodeId, codec};
@@ -88,7 +88,7 @@ impl DiallingNode {
         let envelope =
             Envelope::seal(Route::Node(TWO), Subject::Anonymous, 1, 60_000, payload).unwrap();
         let reply = self.pool.call_on(lane, TWO, at(TWO), envelope).await;
-        reply.and_then(Reply::open).map_err(|refusal| refusal.code)
+        reply.and_then(ResponseEnvelope::open).map_err(|refusal| refusal.code)
     }
     /// Starts a node that routes, but has no partitions or actors yet. It also knows node 3.
     async fn router(&self, node: NodeId) -> (Arc<NodeRouter>, Arc<ForwardingMetrics>) {
@@ -125,12 +125,12 @@ fn watch(view: View) -> (watch::Sender<Arc<View>>, watch::Receiver<Arc<View>>) {
 struct Echo;
 
 impl Serve for Echo {
-    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply> {
+    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, ResponseEnvelope> {
         Box::pin(async move {
             if envelope.payload == "sleep" {
                 std::future::pending::<()>().await;
             }
-            Reply::seal(TWO, envelope.hops, envelope.open().cloned())
+            ResponseEnvelope::seal(TWO, envelope.hops, envelope.open().cloned())
         })
     }
 }
@@ -174,7 +174,7 @@ async fn each_lane_is_a_connection_of_its_own() {
 struct SlowService;
 
 impl Serve for SlowService {
-    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply> {
+    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, ResponseEnvelope> {
         Box::pin(async move {
             sleep(Duration::from_secs(1)).await;
             Echo.serve(envelope).await
@@ -212,12 +212,12 @@ async fn a_rotation_breaks_no_call_and_a_removed_key_ends_its_connections() {
 struct BusyService;
 
 impl Serve for BusyService {
-    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply> {
+    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, ResponseEnvelope> {
         Box::pin(async move {
             if envelope.payload == "sleep" {
                 std::future::pending::<()>().await;
             }
-            Reply::seal(TWO, envelope.hops, Ok(codec::encode(&()).into()))
+            ResponseEnvelope::seal(TWO, envelope.hops, Ok(codec::encode(&()).into()))
         })
     }
 }

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_owner_at_every_hop_has_one_decision() {
+    fn serves_forwards_or_refuses_depending_on_owner_and_hop_count() {
         let at: SocketAddr = "127.0.0.1:7102".parse().expect("an address");
         let alive = Owner::Other { id: NodeId(2), at: Some(at) };
         let dead = Owner::Other { id: NodeId(2), at: None };

@@ -3,7 +3,7 @@
 
 use super::NodeRouter;
 use proto::code::{Code, Refusal};
-use proto::envelope::{Envelope, HOPS_MAX, Reply};
+use proto::envelope::{Envelope, HOPS_MAX, ResponseEnvelope};
 use proto::{MonoMs, NodeId};
 use std::net::SocketAddr;
 
@@ -19,7 +19,7 @@ impl NodeRouter {
         to: NodeId,
         at: SocketAddr,
         envelope: Envelope,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<ResponseEnvelope, Refusal> {
         let deadline = self.clock.mono().plus_ms(envelope.deadline_ms.into());
         let is_broken = self.membership.view().broken_links().contains(self.me, to);
         if is_broken && let Some(reply) = self.send_via_relay(to, &envelope, deadline).await {
@@ -39,7 +39,7 @@ impl NodeRouter {
         to: NodeId,
         envelope: &Envelope,
         deadline: MonoMs,
-    ) -> Option<Reply> {
+    ) -> Option<ResponseEnvelope> {
         let view = self.membership.view();
         let relays = view.members().iter().filter(|member| {
             let reaches = |end| member.id != end && !view.broken_links().contains(member.id, end);
@@ -63,7 +63,7 @@ impl NodeRouter {
 }
 
 /// Returns true if the relay can't reach the owner either.
-fn is_unreachable(reply: &Reply, to: NodeId) -> bool {
+fn is_unreachable(reply: &ResponseEnvelope, to: NodeId) -> bool {
     let refusal = reply.result.as_ref().err();
     refusal.is_some_and(|refusal| refusal.code == Code::Retry && refusal.owner == Some(to))
 }

@@ -1,62 +1,50 @@
 //! Finds the owner of a request. The request is served here, forwarded to the owner, or refused
-//! with a hint.
+//! with the id of the likely owner.
 //!
-//! Any node accepts any request. The owner of durable state is the leader of its slot's partition.
-//! The owner of a cell follows from the hash ring. The owner of a socket is the node that holds it.
+//! Any node accepts any request. The owner of a stored record is the Raft leader of its partition. The owner of a map cell follows from the hash ring. The owner of a socket is the node that holds it.
 //! A request is forwarded at most twice. A node that only relays it reads the envelope's header and
 //! not the payload.
 
-mod bookings;
 mod decide;
 mod detour;
 mod frames;
-pub mod scan;
-pub mod scope;
 mod service_slot;
 mod services;
 
 pub use decide::{Decision, Owner, decide};
-pub use services::{Actors, Service, Services};
+pub use services::{Service, Services};
 
 use crate::metrics::{ForwardingMetrics, HopsLabels, OutcomeLabels, RequestLabels, outcome};
 use crate::peer::pool::Pool;
 use crate::peer::service::Serve;
-use actors::deps::{Context, Router};
-use actors::{NearbyQuery, NearbyResult};
-use bookings::OverloadedNodes;
-use connectors::limiter::Limiter;
-use domain::matching::dispatch::Outlook;
-use domain::policy::Policy;
 use futures_util::future::BoxFuture;
 use governor::Quota;
 use ledger::Partitions;
 use membership::Membership;
-use parking_lot::Mutex;
-use proto::Point;
 use proto::code::{Code, Refusal};
-use proto::envelope::{Envelope, HOPS_MAX, Reply, Route, Subject, VERSION, decode_response};
+use proto::envelope::{
+    Envelope, HOPS_MAX, ResponseEnvelope, Route, Subject, VERSION, decode_response,
+};
+use proto::limiter::Limiter;
 use proto::record::command::{Command, Entity, Idempotency};
-use proto::record::rides::booking::Need;
-use proto::rpc::{Request, Rpc, Submit};
+use proto::rpc::{Context, Request, Router, Rpc, Submit, scope};
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, Scope, codec};
 use std::num::NonZeroU32;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// The longest time that a request may wait for its response, in milliseconds, whatever its sender
-/// requests.
+/// The upper limit on the timeout that a sender can set for a request, in milliseconds.
 pub(crate) const DEADLINE_MAX_MS: u32 = 10_000;
-/// The time for the response to a forward, in milliseconds. The next node waits this much less, so
+/// The time reserved for a response to travel back one hop, in milliseconds. The next node waits this much less, so
 /// that its refusal arrives before the sender gives up.
 const HOP_MARGIN_MS: u32 = 1;
 /// The pause before a request is sent again to an owner that was starting or stopping, in milliseconds.
 const RETRY_INTERVAL_MS: u32 = 50;
-/// Maximum number of failed requests of peers a second that get a line in the log.
+/// Rate limit for logging forwarded requests that failed.
 const FAILURE_LOGS_PER_SECOND: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
 
-/// The router of a node. It refuses all requests with NOT_READY until it knows the partitions, and
-/// requests that this node owns until the actors have started.
+/// The router of a node. During startup, it responds with `NOT_READY` if a request needs the partitions before they are known, or a local service before it has started.
 #[derive(Debug)]
 pub struct NodeRouter {
     me: NodeId,
@@ -66,15 +54,13 @@ pub struct NodeRouter {
     metrics: Arc<ForwardingMetrics>,
     partitions: OnceLock<Partitions>,
     services: Services,
-    overloaded: Mutex<OverloadedNodes>,
-    /// Limits the lines about failed requests of peers.
+
     failure_log_limiter: Limiter<()>,
 }
 
 /// A response, the node that gave it, and the number of forwards.
 #[derive(Debug)]
 pub struct Served<T> {
-    /// The response or the refusal.
     pub result: Result<T, Refusal>,
     /// The node that served or refused the request.
     pub by: NodeId,
@@ -91,7 +77,7 @@ pub struct Refused {
 }
 
 impl<T> Served<T> {
-    /// Returns the response. A refusal keeps its origin, for the headers of an error.
+    /// Returns the response. The error includes the refusing node and the hop count, for the HTTP headers.
     pub fn value(self) -> Result<T, Refused> {
         let Self { result, by, hops } = self;
         result.map_err(|refusal| Refused { refusal, by, hops })
@@ -122,7 +108,6 @@ impl NodeRouter {
             metrics,
             partitions: OnceLock::new(),
             services: Services::new(me),
-            overloaded: Mutex::default(),
         })
     }
     /// Sets the partitions. Only the first call has an effect.
@@ -142,21 +127,6 @@ impl NodeRouter {
     pub fn is_serving(&self) -> bool {
         self.partitions.get().is_some() && self.services.actors.get().is_ok()
     }
-    /// Returns the drivers near a place, from all owners of its cells.
-    pub async fn nearby(&self, wanted: NearbyQuery) -> Result<NearbyResult, Refusal> {
-        Ok(self.services.actors.get()?.nearby(wanted).await)
-    }
-
-    /// Returns how soon a booking of this ride would have a car.
-    pub async fn outlook(
-        &self,
-        policy: &Policy,
-        need: Need,
-        ride: (Point, Option<Point>),
-    ) -> Outlook {
-        let Ok(actors) = self.services.actors.get() else { return Outlook::NoCar };
-        actors.outlook(policy, need, ride).await
-    }
 
     /// Sends a request to its owner. Returns the typed response, the node that gave it, and the
     /// number of forwards.
@@ -164,7 +134,7 @@ impl NodeRouter {
         self.respond(request.wrap(), context).await.and_then(|bytes| decode_response(&bytes))
     }
 
-    /// Submits a command to the partition of its subject. Returns the record that it has changed.
+    /// Submits a command to the partition of the record that it targets. Returns the updated record.
     pub async fn submit<T: TryFrom<Entity, Error = Refusal>>(
         &self,
         command: Command,
@@ -175,7 +145,7 @@ impl NodeRouter {
         self.send(request, context).await.and_then(T::try_from)
     }
 
-    /// Returns the context of a request that no client causes.
+    /// Returns the context of a request that the node sends on its own behalf.
     pub fn internal_context(&self, deadline_ms: u32) -> Context {
         Context {
             trace: self.pool.new_trace(),
@@ -203,7 +173,7 @@ impl NodeRouter {
         }
     }
 
-    /// Nearly every handler awaits this future. It is boxed so that rustc checks and compiles it once.
+    /// Boxes the future of `serve_or_forward`. Nearly every handler awaits that future, and the box lets rustc check and compile it only once.
     fn respond(&self, request: Request, context: Context) -> BoxFuture<'_, Served<Vec<u8>>> {
         Box::pin(self.serve_or_forward(request, context))
     }
@@ -232,11 +202,11 @@ impl NodeRouter {
                 Ok(envelope) => self.forward(to, at, envelope).await,
                 Err(refusal) => return here(Err(refusal)),
             };
-            // Soon that owner serves, or another node is the owner. A request for one node has its own fallback.
+            // If the owner is starting or stopping, retry: it will soon be ready, or be replaced. Callers that address a specific node handle that case themselves.
             let may_retry = is_from_unready_peer(&reply) && !matches!(route, Route::Node(_));
             let left_ms = self.remaining_ms(deadline).saturating_sub(RETRY_INTERVAL_MS);
             if !may_retry || left_ms < RETRY_INTERVAL_MS {
-                let Reply { served_by: by, hops, .. } = reply;
+                let ResponseEnvelope { served_by: by, hops, .. } = reply;
                 return Served { result: reply.open().map(|bytes| bytes.to_vec()), by, hops };
             }
             tokio::time::sleep(Duration::from_millis(RETRY_INTERVAL_MS.into())).await;
@@ -249,17 +219,17 @@ impl NodeRouter {
     }
 
     /// Serves, forwards or refuses a request of a peer.
-    async fn relay(&self, envelope: Envelope) -> Reply {
+    async fn relay(&self, envelope: Envelope) -> ResponseEnvelope {
         let arrived = self.clock.mono();
         let hops = envelope.hops;
         if let Err(refusal) = check_header(&envelope) {
             self.count_refusal(&refusal);
-            return Reply::seal(self.me, hops, Err(refusal));
+            return ResponseEnvelope::seal(self.me, hops, Err(refusal));
         }
         match decide(hops, self.owner(envelope.route)) {
             Decision::Local => {
                 let result = self.decode_and_serve(&envelope).await;
-                Reply::seal(self.me, hops, result.map(Into::into))
+                ResponseEnvelope::seal(self.me, hops, result.map(Into::into))
             }
             Decision::Forward { to, at } => {
                 let spent = self.clock.mono().since(arrived);
@@ -269,7 +239,7 @@ impl NodeRouter {
             }
             Decision::Refuse(refusal) => {
                 self.count_refusal(&refusal);
-                Reply::seal(self.me, hops, Err(refusal))
+                ResponseEnvelope::seal(self.me, hops, Err(refusal))
             }
         }
     }
@@ -286,16 +256,21 @@ impl NodeRouter {
         self.serve_locally(request, context, envelope.hops).await
     }
 
-    async fn forward(&self, to: NodeId, at: std::net::SocketAddr, envelope: Envelope) -> Reply {
+    async fn forward(
+        &self,
+        to: NodeId,
+        at: std::net::SocketAddr,
+        envelope: Envelope,
+    ) -> ResponseEnvelope {
         let hops = envelope.hops + 1;
         let route = envelope.route;
         let reply = self.call(to, at, Envelope { hops, ..envelope }).await;
-        let reply = reply.unwrap_or_else(|refusal| Reply::seal(self.me, hops - 1, Err(refusal)));
-        // If the receiver forwarded the request again, the next one goes directly to the node that
-        // responded.
+        let reply =
+            reply.unwrap_or_else(|refusal| ResponseEnvelope::seal(self.me, hops - 1, Err(refusal)));
+        // If the receiver forwarded the request again, our leader hint was stale. Remember the node that responded.
         if let (Route::Slot(slot), Some(partitions)) = (route, self.partitions.get()) {
             match &reply.result {
-                // An overloaded leader still leads.
+                // An overloaded leader is still the leader, so keep the hint.
                 Err(refusal) if refusal.code == Code::Overloaded => {}
                 Err(refusal) if refusal.code.retryable() => {
                     partitions.update_leader_hint(slot, None)
@@ -311,7 +286,7 @@ impl NodeRouter {
         reply
     }
 
-    /// Serves a request here, until its deadline at most.
+    /// Serves a request on this node, and gives up at the request's deadline.
     async fn serve_locally(
         &self,
         request: Request,
@@ -319,7 +294,7 @@ impl NodeRouter {
         hops: u8,
     ) -> Result<Vec<u8>, Refusal> {
         let request_name = request.name();
-        // These are always sent directly, and would hide how often requests are forwarded.
+        // Ledger and emergency requests always go straight to their node, so counting their hops would hide how often requests are forwarded.
         let is_direct = matches!(request, Request::Ledger(_) | Request::Sos(_));
         let result = with_deadline(context, self.services.serve(request, context)).await;
         let labels = RequestLabels { request: request_name, outcome: outcome(&result) };
@@ -330,14 +305,15 @@ impl NodeRouter {
         result
     }
 
-    fn count_refusal(&self, refusal: &Refusal) {
+    /// Counts a request that was refused here, without being sent to its owner.
+    pub fn count_refusal(&self, refusal: &Refusal) {
         let labels = OutcomeLabels { outcome: refusal.code.as_str() };
         self.metrics.refusals.get_or_create(&labels).inc();
     }
 }
 
 /// Returns true if a peer has refused a request because it is starting or stopping.
-fn is_from_unready_peer(reply: &Reply) -> bool {
+fn is_from_unready_peer(reply: &ResponseEnvelope) -> bool {
     matches!(reply.result, Err(Refusal { code: Code::NotReady, owner: Some(_), .. }))
 }
 
@@ -353,7 +329,7 @@ async fn with_deadline(
     })
 }
 
-/// Checks what a relay needs of an envelope. The owner checks the payload.
+/// Checks an envelope's version and hop count. The owner checks the payload.
 fn check_header(envelope: &Envelope) -> Result<(), Refusal> {
     if envelope.version != VERSION || envelope.hops > HOPS_MAX {
         let version = envelope.version;
@@ -378,7 +354,7 @@ impl Router for NodeRouter {
 }
 
 impl Serve for NodeRouter {
-    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply> {
+    fn serve(&self, envelope: Envelope) -> BoxFuture<'_, ResponseEnvelope> {
         tracing::debug!(
             trace_id = format_args!("{:032x}", envelope.trace),
             "received peer request"
@@ -387,7 +363,7 @@ impl Serve for NodeRouter {
         Box::pin(async move {
             let was_serving = self.is_serving();
             let mut reply = self.relay(envelope).await;
-            // The sender may pass the refusal on to its client, to whom "this node" would be the sender.
+            // Put our node id in the error message. The peer may relay the message to a client, who would take "this node" to mean the peer.
             if let Err(refusal @ Refusal { code: Code::NotReady, .. }) = &mut reply.result
                 && reply.served_by == self.me
                 && !(was_serving && self.is_serving())
@@ -395,7 +371,7 @@ impl Serve for NodeRouter {
                 let detail = format!("the owner {} is starting or stopping", self.me);
                 *refusal = Refusal { owner: Some(self.me), ..Refusal::new(Code::NotReady, detail) };
             }
-            // What nodes send on their own fails by the thousand in a takeover, and no client has its id.
+            // Log only clients' requests. Internal requests fail by the thousand during a failover, and no client will ask about their trace ids.
             if let Err(Refusal { code, .. }) = reply.result
                 && matches!(code, Code::NotOwner | Code::Retry | Code::NotReady | Code::BadPeer)
                 && !matches!(subject, Subject::Node(_))

@@ -3,62 +3,18 @@
 
 use super::frames::LedgerFrames;
 use super::service_slot::ServiceSlot;
-use actors::deps::Context;
-use actors::{NearbyQuery, NearbyResult, Runtime};
-use domain::matching::dispatch::Outlook;
-use domain::policy::Policy;
 use futures_util::future::BoxFuture;
 use proto::NodeId;
-use proto::Point;
 use proto::code::Refusal;
-use proto::record::rides::booking::Need;
 use proto::rpc::{
-    ActorRequest, EventRequest, LedgerRequest, RegionRequest, Request, Rpc, SosRequest,
+    ActorRequest, Context, EventRequest, LedgerRequest, RegionRequest, Request, Rpc, SosRequest,
 };
 
 /// A part of the node that serves the requests `R`. A returned future may be dropped at any await,
-/// when the caller has disconnected. Work that must not be interrupted continues without it.
+/// when the caller has disconnected. Work that must finish therefore runs outside that future.
 pub trait Service<R>: Send + Sync + 'static {
     /// Serves a request that this node owns, and returns the encoded response.
     fn serve(&self, request: R, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>>;
-}
-
-/// The actors of this node.
-pub trait Actors: Service<ActorRequest> {
-    /// Searches for drivers within a circle, at all owners of its cells.
-    fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult>;
-    /// See [`Runtime::outlook`].
-    fn outlook<'a>(
-        &'a self,
-        policy: &'a Policy,
-        need: Need,
-        ride: (Point, Option<Point>),
-    ) -> BoxFuture<'a, Outlook>;
-}
-
-impl Service<ActorRequest> for Runtime {
-    fn serve(
-        &self,
-        request: ActorRequest,
-        context: Context,
-    ) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
-        Box::pin(Self::serve(self, request, context))
-    }
-}
-
-impl Actors for Runtime {
-    fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult> {
-        Box::pin(self.searcher().nearby(wanted))
-    }
-
-    fn outlook<'a>(
-        &'a self,
-        policy: &'a Policy,
-        need: Need,
-        ride: (Point, Option<Point>),
-    ) -> BoxFuture<'a, Outlook> {
-        Box::pin(self.matcher().outlook(policy, need, ride))
-    }
 }
 
 /// All services. Each is attached as soon as it has started: the ledger and the emergency service
@@ -66,7 +22,7 @@ impl Actors for Runtime {
 #[derive(Debug)]
 pub struct Services {
     pub ledger: LedgerFrames,
-    pub actors: ServiceSlot<dyn Actors>,
+    pub actors: ServiceSlot<dyn Service<ActorRequest>>,
     pub sos: ServiceSlot<dyn Service<SosRequest>>,
     pub events: ServiceSlot<dyn Service<EventRequest>>,
     pub regions: ServiceSlot<dyn Service<RegionRequest>>,

@@ -24,14 +24,12 @@ impl FromStr for ClaimPath {
     type Err = BadClaim;
 
     fn from_str(text: &str) -> Result<Self, BadClaim> {
-        let names: Vec<String> = match text.contains('/') {
-            true => vec![text.to_owned()],
-            false => text.split('.').map(str::to_owned).collect(),
+        let names: Vec<String> = if text.contains('/') {
+            vec![text.to_owned()]
+        } else {
+            text.split('.').map(str::to_owned).collect()
         };
-        match names.iter().any(String::is_empty) {
-            true => Err(BadClaim),
-            false => Ok(Self(names)),
-        }
+        if names.iter().any(String::is_empty) { Err(BadClaim) } else { Ok(Self(names)) }
     }
 }
 
@@ -153,9 +151,10 @@ impl TokenRules {
             };
             return self.auth_role_default.ok_or_else(missing);
         };
-        match roles.all(|other| other == role) {
-            true => Ok(role),
-            false => Err(TokenError::ManyRoles(self.auth_role_claim.to_string())),
+        if roles.all(|other| other == role) {
+            Ok(role)
+        } else {
+            Err(TokenError::ManyRoles(self.auth_role_claim.to_string()))
         }
     }
 }

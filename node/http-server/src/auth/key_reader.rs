@@ -3,7 +3,7 @@
 
 use super::Verifier;
 use super::key_schedule::KeySchedule;
-use super::key_set::{self, Key, KeySetError, Origin};
+use super::key_set::{self, Key, KeyOrigin, KeySetError};
 use connectors::http_client;
 use parking_lot::Mutex;
 use proto::{MonoMs, WallMs};
@@ -162,14 +162,16 @@ impl KeyReader {
     /// Returns the usable ones of these keys; `None` if they are those in use.
     fn usable_if_changed(&self, keys: &[Value]) -> Result<Option<Vec<Key>>, KeySetError> {
         let is_new = keys != self.keys;
-        is_new.then(|| key_set::usable_keys(keys, Origin::Url, self.from.url.as_str())).transpose()
+        is_new
+            .then(|| key_set::usable_keys(keys, KeyOrigin::Url, self.from.url.as_str()))
+            .transpose()
     }
 
     /// Uses these keys from now on.
     fn install(&mut self, stored: StoredKeys, usable: Option<Vec<Key>>) {
         if let Some(usable) = usable {
             tracing::info!(url = %self.from.url, keys = usable.len(), "loaded token keys");
-            self.verifier.replace(Origin::Url, usable);
+            self.verifier.replace(KeyOrigin::Url, usable);
             self.keys = stored.keys;
         }
         self.from.read_at_ms.store(stored.read_at_ms, Ordering::Relaxed);

@@ -44,7 +44,7 @@ pub enum KeySetError {
 
 /// Where a key comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(super) enum KeyOrigin {
     /// A file on this machine, which may contain secrets.
     File,
     /// A URL, which anyone may read.
@@ -54,7 +54,7 @@ pub(super) enum Origin {
 /// A key that verifies tokens.
 pub(super) struct Key {
     pub(super) kid: String,
-    pub(super) origin: Origin,
+    pub(super) origin: KeyOrigin,
     pub(super) algorithm: Algorithm,
     pub(super) key: DecodingKey,
     /// The same key for signing, if it is a shared secret.
@@ -84,7 +84,7 @@ pub(super) fn parse(bytes: &[u8], from: &str) -> Result<Vec<Value>, KeySetError>
 /// Returns the usable keys. If there is none, returns what is wrong with the first one.
 pub(super) fn usable_keys(
     values: &[Value],
-    origin: Origin,
+    origin: KeyOrigin,
     from: &str,
 ) -> Result<Vec<Key>, KeySetError> {
     let mut keys: Vec<Key> = Vec::new();
@@ -107,18 +107,19 @@ pub(super) fn usable_keys(
             }
         }
     }
-    match keys.is_empty() {
-        true => Err(skipped.unwrap_or_else(|| KeySetError::Key {
+    if keys.is_empty() {
+        Err(skipped.unwrap_or_else(|| KeySetError::Key {
             from: from.to_owned(),
             kid: String::new(),
             why: "the set is empty".into(),
-        })),
-        false => Ok(keys),
+        }))
+    } else {
+        Ok(keys)
     }
 }
 
 /// Parses one key, if it can verify tokens.
-fn read_key(value: &Value, origin: Origin) -> Result<Key, String> {
+fn read_key(value: &Value, origin: KeyOrigin) -> Result<Key, String> {
     let jwk: Jwk = serde_json::from_value(value.clone()).map_err(|error| error.to_string())?;
     let Some(kid) = jwk.common.key_id.clone() else {
         return Err("has no `kid`".to_owned());
@@ -130,7 +131,7 @@ fn read_key(value: &Value, origin: Origin) -> Result<Key, String> {
         return Err("is for encryption".to_owned());
     }
     let algorithm = algorithm(&jwk)?;
-    if algorithm == Algorithm::HS256 && origin == Origin::Url {
+    if algorithm == Algorithm::HS256 && origin == KeyOrigin::Url {
         return Err("is a shared secret, and everyone who reads the URL could sign".to_owned());
     }
     let numbers =
@@ -172,9 +173,10 @@ fn algorithm(jwk: &Jwk) -> Result<Algorithm, &'static str> {
     match (&jwk.algorithm, jwk.common.key_algorithm) {
         // 32 bytes have 43 characters in base64url.
         (AlgorithmParameters::OctetKey(key), Some(KeyAlgorithm::HS256) | None) => {
-            match key.value.len() >= 43 {
-                true => Ok(Algorithm::HS256),
-                false => Err("a shared secret needs 32 bytes or more"),
+            if key.value.len() >= 43 {
+                Ok(Algorithm::HS256)
+            } else {
+                Err("a shared secret needs 32 bytes or more")
             }
         }
         (AlgorithmParameters::OctetKeyPair(_), Some(KeyAlgorithm::EdDSA) | None) => {

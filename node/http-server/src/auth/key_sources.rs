@@ -41,9 +41,10 @@ impl FromStr for KeySources {
     fn from_str(text: &str) -> Result<Self, KeySourcesError> {
         let mut sources = Self { file: None, url: None };
         for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
-            let taken = match item.contains("://") {
-                true => sources.url.replace(url(item)?).is_some(),
-                false => sources.file.replace(item.into()).is_some(),
+            let taken = if item.contains("://") {
+                sources.url.replace(url(item)?).is_some()
+            } else {
+                sources.file.replace(item.into()).is_some()
             };
             if taken {
                 return Err(KeySourcesError::Duplicate);

@@ -50,7 +50,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use domain::policy::tenants::Tenants;
 use jsonwebtoken::{Algorithm, Validation};
 use key_reader::KeyUrl;
-use key_set::{Key, Origin};
+use key_set::{Key, KeyOrigin};
 use parking_lot::{Mutex, RwLock};
 use proto::record::logins::{Generation, Grant};
 use proto::record::people::party::Party;
@@ -399,7 +399,7 @@ impl Verifier {
     /// Reads the file. The rest of [`Self::reload`] happens once the result is called.
     pub fn prepare_reload(&self) -> Result<impl FnOnce() + use<'_>, KeySetError> {
         let read = |path: &PathBuf| {
-            key_set::usable_keys(&read_keys(path)?, Origin::File, &path.display().to_string())
+            key_set::usable_keys(&read_keys(path)?, KeyOrigin::File, &path.display().to_string())
         };
         let keys = self.file.as_ref().map(read).transpose()?;
         Ok(move || {
@@ -407,13 +407,13 @@ impl Verifier {
                 url.read_now(self.clock.mono());
             }
             if let Some(keys) = keys {
-                self.replace(Origin::File, keys);
+                self.replace(KeyOrigin::File, keys);
             }
         })
     }
 
     /// Replaces the keys of one origin.
-    fn replace(&self, origin: Origin, new: Vec<Key>) {
+    fn replace(&self, origin: KeyOrigin, new: Vec<Key>) {
         let mut keys = self.keys.write();
         keys.retain(|key| key.origin != origin);
         keys.extend(new);

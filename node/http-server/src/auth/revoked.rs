@@ -7,8 +7,8 @@
 use super::staff::Staff;
 use super::{CLOCK_SKEW_LEEWAY_MS, GATEWAY_HOURS_MAX, TokenError, Verifier};
 use arc_swap::{ArcSwap, ArcSwapOption};
-use domain::quota::{Holder, Shares};
 use proto::code::{Code, Refusal};
+use proto::quota::{Holder, Shares};
 use proto::record::logins::{Digest, Generation, Grant, Person};
 use proto::record::people::party::Party;
 use proto::{Scope, WallMs};
@@ -70,7 +70,8 @@ impl Revoked {
         Revocation(generation, until, quota): Revocation,
         now: WallMs,
     ) -> Result<Self, Refusal> {
-        let (known, key) = (self.union(Self::default(), now), holder.to_string());
+        let known = self.union(Self::default(), now);
+        let key = holder.to_string();
         let quota = match known.0.get(&key) {
             Some(Revocation(.., first)) => *first,
             None => known.check_room(quota).map(|()| quota)?,

@@ -56,13 +56,15 @@ async fn serve_until_idle(
     client: Box<ClientStream>,
     endpoints: Router,
 ) -> hyper::Result<Option<Box<ClientStream>>> {
-    let (permit, progress) = (Arc::clone(&client.permit), Arc::clone(&client.progress));
+    let permit = Arc::clone(&client.permit);
+    let progress = Arc::clone(&client.progress);
     let endpoints = TowerToHyperService::new(endpoints);
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(Arc::clone(&permit));
         let is_get = request.method() == Method::GET;
         let request = track_request(request, &progress);
-        let (progress, is_crowded) = (Arc::clone(&progress), permit.is_listener_crowded());
+        let progress = Arc::clone(&progress);
+        let is_crowded = permit.is_listener_crowded();
         endpoints.call(request).map_ok(move |response| {
             let mut response = security_headers::add_defaults(response);
             let kind = response.headers().get(CONTENT_TYPE);
@@ -197,8 +199,8 @@ impl<B: HttpBody> Drop for TrackedBody<B> {
 mod tests {
     use super::*;
     use axum::routing::{get, post};
-    use domain::quota::Holder;
     use forwarding::net::connections::Connections;
+    use proto::quota::Holder;
     use std::net::Ipv4Addr;
     use std::sync::Weak;
     use std::time::Duration;

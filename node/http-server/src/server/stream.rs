@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use bytes::{Buf as _, Bytes};
-use connectors::stream::BoxStream;
+use forwarding::net::BoxStream;
 use forwarding::net::connections::{ConnectionPermit, EvictionSignal};
 use parking_lot::Mutex;
 use std::future::poll_fn;

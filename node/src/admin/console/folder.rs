@@ -6,11 +6,13 @@ use std::path::Path;
 /// Returns the sorted paths of the files, relative to the folder. Tests in `dev`, hidden files and
 /// symbolic links are left out.
 pub(crate) fn paths(console: &Path) -> io::Result<Vec<String>> {
-    let (mut found, mut folders) = (Vec::new(), vec![String::new()]);
+    let mut found = Vec::new();
+    let mut folders = vec![String::new()];
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(console.join(&folder))? {
             let entry = entry?;
-            let (name, kind) = (entry.file_name().display().to_string(), entry.file_type()?);
+            let name = entry.file_name().display().to_string();
+            let kind = entry.file_type()?;
             if name == "dev" || name.starts_with('.') {
                 continue;
             }

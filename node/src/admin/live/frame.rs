@@ -1,7 +1,7 @@
 //! Converts the picture of a box to the JSON types of the live map.
 
 use super::merge::Cars;
-use api::{BoxPoint, LiveBookings, LiveCars, LiveCell, LiveCells};
+use api::{BoxPoint, LiveBookings, LiveCars, LiveCell, LiveCellPart, LiveCells};
 use domain::admin::map::outline;
 use h3o::{CellIndex, Resolution};
 use membership::View;
@@ -90,17 +90,26 @@ pub(super) fn cells(
         cells.filter_map(|it| CellIndex::try_from(it.cell).ok()).collect()
     };
     let cells = touching.map_or_else(busiest, <[CellIndex]>::to_vec);
-    let cell = |cell: CellIndex| {
-        let sum = sums.get(&u64::from(cell));
+    let part = |cell: CellIndex| {
         let center = cell.center_child(Resolution::Eight);
         let owner = center.and_then(|center| view.cell_owner(view.ring_key(center)));
+        let corners = outline(cell).into_iter().map(|corner| grid_position(within, corner));
+        LiveCellPart {
+            outline: corners.collect(),
+            owner: owner.filter(|owner| !silent.contains(owner)),
+        }
+    };
+    let cell = |cell: CellIndex| {
+        let sum = sums.get(&u64::from(cell));
+        let LiveCellPart { outline, owner } = part(cell);
+        let is_part = |child: &CellIndex| {
+            cell.resolution() == Resolution::Seven && view.ring_key(*child) == u64::from(*child)
+        };
         LiveCell {
             h3: cell.to_string(),
-            outline: outline(cell)
-                .into_iter()
-                .map(|corner| grid_position(within, corner))
-                .collect(),
-            owner: owner.filter(|owner| !silent.contains(owner)),
+            outline,
+            owner,
+            parts: cell.children(Resolution::Eight).take_while(is_part).map(part).collect(),
             free: sum.map_or(0, |sum| sum.free),
             waiting: sum.map_or(0, |sum| sum.waiting),
             recent: sum.map_or(0, |sum| sum.recent),

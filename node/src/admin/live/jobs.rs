@@ -10,7 +10,7 @@ use domain::rides::booking::{pending, promise};
 use proto::WallMs;
 use proto::record::admin::desk::{DeskJob, JobPage};
 use proto::record::payments::PaymentState;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{BookingState, Trip, TripState};
 
 /// Maximum number of jobs in an event.
@@ -75,7 +75,7 @@ pub(crate) fn job(late_at: Option<WallMs>, job: DeskJob) -> LiveJob {
         late_at_ms: late_at.map(|at| at.0),
         created_at_ms: booking.created_at.0,
         pickup_at_ms: booking.pickup_at().map(|at| at.0),
-        city_id: booking.need.city.0,
+        city_id: booking.requirements.city.0,
         rider_id: booking.rider,
         rider_name,
         passenger_name: passenger.map(|passenger| passenger.name.clone()),
@@ -83,12 +83,12 @@ pub(crate) fn job(late_at: Option<WallMs>, job: DeskJob) -> LiveJob {
         sms_failed: booking.sms_failed,
         reference: booking.reference().map(str::to_owned),
         stops: booking.stops.len(),
-        vehicle_type: booking.need.kind,
-        share: booking.need.company == Company::Riders,
+        vehicle_type: booking.requirements.kind,
+        share: booking.requirements.sharing == SharingMode::Riders,
         delivery: booking.delivery.is_some(),
         hail: booking.is_hail(),
         offers: pending(&booking).count(),
-        call_sign: booking.promise.as_ref().and_then(|promise| promise.call_sign.clone()),
+        call_sign: booking.preassigned.as_ref().and_then(|driver| driver.call_sign.clone()),
         promise_ended: promise::is_refused(&booking),
         price_minor: billed.map_or(expected, |(_, total_minor)| total_minor),
         currency: booking.quote.tariff.currency.to_string(),

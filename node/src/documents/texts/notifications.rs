@@ -647,7 +647,8 @@ impl Texts {
             let key = format!("{PREFIX}{}.{end}", message.name());
             let built_in = |language: &str| built_in(language, message).map(|parts| parts[place]);
             let found = wanted.iter().find_map(|wanted| self.entry(wanted, &key, built_in));
-            let (language, template) = found.unwrap_or((BUILT_IN_LANGUAGE, "")); // each text is built in
+            // Each text is built in.
+            let (language, template) = found.unwrap_or((BUILT_IN_LANGUAGE, ""));
             (language.to_owned(), fill_placeholders(template, values))
         });
         NotificationText { language: text.0, title: title.1, text: text.1 }

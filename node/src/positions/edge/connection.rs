@@ -4,7 +4,7 @@ use super::EdgeDeps;
 use crate::positions::edge::frames::FrameHandler;
 use crate::positions::edge::limits::{ConnectionLimits, EdgePermit};
 use crate::positions::frames::refusal;
-use connectors::stream::BoxStream;
+use forwarding::net::BoxStream;
 use http_server::auth::Identity;
 use http_server::{Principal, gate};
 use proto::code::Refusal;
@@ -227,9 +227,10 @@ impl Connection {
 }
 
 fn welcome(node: NodeId, identity: Identity) -> Welcome {
-    let pings_max = match identity.acts_for_others() {
-        true => u32::try_from(edge::PINGS_MAX).unwrap_or(u32::MAX),
-        false => http_server::PINGS_MAX,
+    let pings_max = if identity.acts_for_others() {
+        u32::try_from(edge::PINGS_MAX).unwrap_or(u32::MAX)
+    } else {
+        http_server::PINGS_MAX
     };
     Welcome { node, pings_max, pending_max: FRAMES_IN_FLIGHT_MAX }
 }

@@ -13,7 +13,7 @@ use prometheus_client::metrics::counter::Counter;
 use proto::code::Refusal;
 use proto::edge::{BadBody, Found, FoundDriver, Frame, Kind, Near, Pinged, Refused};
 use proto::record::positions::cell::{Candidate, Ping, PingCounts, StatusFilter};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::{Code, WallMs};
 use std::sync::Arc;
 use std::time::Duration;
@@ -142,14 +142,25 @@ impl FrameHandler {
     async fn search_nearby(&mut self, number: u32, near: Near) -> Result<(), Refusal> {
         let Near { center, radius_m, max, free_only, kind, seats, capabilities, fresh_ms } = near;
         nearby::check_search_limits(radius_m, max).map_err(|problem| problem.refusal)?;
-        let need = kind.map(|kind| Need { capabilities, seats, ..Need::seat(kind) });
+        let requirements =
+            kind.map(|kind| Requirements { capabilities, seats, ..Requirements::seat(kind) });
         let scope = self.caller.scope();
-        let need = need.map(|need| nearby::with_city_at(&self.deps.documents, scope, center, need));
+        let requirements = requirements.map(|requirements| {
+            nearby::with_city_at(&self.deps.documents, scope, center, requirements)
+        });
         let fresh_ms = (fresh_ms > 0).then_some(fresh_ms);
         let seek = StatusFilter::free_only(free_only);
-        let wanted =
-            NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms: 0, scope };
-        let searched = timeout(SEARCH_TIMEOUT, self.deps.router.nearby(wanted)).await;
+        let wanted = NearbyQuery {
+            center,
+            radius_m,
+            requirements,
+            seek,
+            max,
+            fresh_ms,
+            within_ms: 0,
+            scope,
+        };
+        let searched = timeout(SEARCH_TIMEOUT, self.deps.driver_search.nearby(wanted)).await;
         let late = || Refusal::new(Code::Retry, "the search took too long");
         let NearbyResult { candidates, partial, .. } = searched.map_err(|_| late())??;
         let partial = partial || !(self.deps.is_connected)();

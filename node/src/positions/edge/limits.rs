@@ -1,9 +1,9 @@
 //! The limits on connections to the port for gateways.
 
-use domain::quota::{FairPool, Holder, Permit, Shares};
 use http_server::auth::Identity;
 use prometheus_client::metrics::gauge::Gauge;
 use proto::code::{Code, Refusal};
+use proto::quota::{FairPool, Holder, Permit, Shares};
 
 /// Maximum number of connections. These are gateways, each with thousands of phones. With 256 KiB
 /// for reading and as much for decoded pings, all of them use 160 MiB.

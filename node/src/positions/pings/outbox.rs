@@ -1,7 +1,6 @@
 //! The queue of pings to one peer: the newest one of each driver, for a limited number of drivers.
 
 use crate::telemetry::metrics::Metrics;
-use actors::deps::Context;
 use domain::positions::quality;
 use forwarding::router::NodeRouter;
 use membership::Membership;
@@ -9,7 +8,7 @@ use parking_lot::Mutex;
 use proto::envelope::Subject;
 use proto::record::positions::cell::{Ping, PingResult, PingResults};
 use proto::record::positions::pings::PingBatch;
-use proto::rpc::Pings;
+use proto::rpc::{Context, Pings};
 use proto::units::Clock;
 use proto::{DriverId, NodeId, Scope};
 use rustc_hash::FxHashMap;
@@ -224,9 +223,10 @@ impl Outbox {
                 Vec::new()
             }
         };
-        match results.is_empty() {
-            true => self.failures.fetch_add(1, Ordering::Relaxed),
-            false => self.failures.swap(0, Ordering::Relaxed),
+        if results.is_empty() {
+            self.failures.fetch_add(1, Ordering::Relaxed)
+        } else {
+            self.failures.swap(0, Ordering::Relaxed)
         };
         let results = results.into_iter().chain(std::iter::repeat(PingResult::Lost));
         self.settle(batch.into_iter().zip(results).collect());
@@ -275,11 +275,12 @@ impl PingQueue {
         let batch: Vec<QueuedPing> =
             self.queue.drain(..self.queue.len().min(PINGS_PER_CALL_MAX)).collect();
         self.dequeued += batch.len();
-        match self.queue.is_empty() {
-            true => self.index_by_driver.clear(),
-            false => batch.iter().for_each(|waiter| {
+        if self.queue.is_empty() {
+            self.index_by_driver.clear()
+        } else {
+            batch.iter().for_each(|waiter| {
                 self.index_by_driver.remove(&waiter.ping.driver);
-            }),
+            })
         }
         (!batch.is_empty()).then_some(batch)
     }

@@ -154,7 +154,7 @@ impl BookingStream {
     pub(super) fn driver_destination(&self) -> Option<(DriverId, Point, CityId)> {
         let (booking, trip) = self.current.as_ref()?;
         let trip = trip.as_ref()?;
-        Some((trip.driver, trip.heading()?, booking.need.city))
+        Some((trip.driver, trip.heading()?, booking.requirements.city))
     }
 
     /// Returns how often the car is located while the node sheds positions, in seconds. A rider who
@@ -226,12 +226,14 @@ impl StreamState for BookingStream {
         let ends = |update: &RiderUpdate| {
             matches!(update, RiderUpdate::End { .. } | RiderUpdate::Replaced { .. })
         };
-        let next = match updates.iter().any(ends) {
-            true => Next::End,
+        let next = if updates.iter().any(ends) {
+            Next::End
+        } else if begins && more {
             // A client that returns after a while must first read past the events of other
             // bookings.
-            false if begins && more => Next::PollNow,
-            false => Next::Wait,
+            Next::PollNow
+        } else {
+            Next::Wait
         };
         (updates, next)
     }

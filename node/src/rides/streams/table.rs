@@ -1,9 +1,9 @@
 //! The table of open streams: the client of each, its next queries, and the messages that wait
 //! for its reader.
 
-use domain::quota::{FairPool, Holder, Permit, Shares};
 use proto::Slot;
 use proto::machine::Topic;
+use proto::quota::{FairPool, Holder, Permit, Shares};
 use proto::record::people::party::Party;
 use proto::rpc::{Followed, Following};
 use std::collections::{BTreeMap, BTreeSet};
@@ -121,9 +121,10 @@ impl<S: StreamState> Table<S> {
             }
             self.streams.remove(&living[0]);
         }
-        let holder = match state.is_guest() {
-            true => Holder::stranger(&client_key.to_be_bytes()),
-            false => Holder::person(client),
+        let holder = if state.is_guest() {
+            Holder::stranger(&client_key.to_be_bytes())
+        } else {
+            Holder::person(client)
         };
         let permit = self.permits.try_acquire(holder).or_else(|| {
             self.sweep();
@@ -235,7 +236,8 @@ impl<S: StreamState> Table<S> {
         response: Followed,
     ) -> bool {
         let Some(open) = self.streams.get_mut(&id) else { return false };
-        let (has_records, upto) = (response.now.is_some(), Some(response.upto));
+        let has_records = response.now.is_some();
+        let upto = Some(response.upto);
         let (updates, mut next) = open.state.apply_events(query, response);
         if has_records {
             self.active.insert(id, None);

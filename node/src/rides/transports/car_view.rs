@@ -10,7 +10,7 @@ use crate::rides::streams::Records;
 use api::CarApproach;
 use http_server::reader::Reader;
 use proto::MonoMs;
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::{Trip, TripState};
 use proto::rpc::LastPosition;
 
@@ -30,10 +30,11 @@ pub(crate) struct CarView {
 }
 
 impl CarView {
-    pub(crate) fn of((_, trip): &Records) -> Self {
+    pub(crate) fn of(records: &Records) -> Self {
+        let (_, trip) = records;
         let is_shared = |trip: &&Trip| {
             may_serve_others(trip)
-                && (trip.state == TripState::Assigned || trip.spec.company != Company::Alone)
+                && (trip.state == TripState::Assigned || trip.spec.sharing != SharingMode::Private)
         };
         Self { shared: trip.as_ref().filter(is_shared).cloned().map(Box::new), ..Self::default() }
     }
@@ -46,7 +47,8 @@ impl CarView {
         car: Car,
         wants_approach: bool,
     ) -> (Option<CarApproach>, Option<LastPosition>) {
-        let (now, may_hide) = (app.clock.mono(), car.may_be_hidden_from(reader));
+        let now = app.clock.mono();
+        let may_hide = car.may_be_hidden_from(reader);
         let ttl_ms = if may_hide { VISIBILITY_TTL_MS } else { ESTIMATE_TTL_MS };
         if let Some(trip) = &self.shared
             && (may_hide || wants_approach)

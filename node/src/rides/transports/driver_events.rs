@@ -24,7 +24,8 @@ const fn offer_end_reason(why: OfferEnding) -> OfferEndReason {
 /// adds what needs other records: the ride of an offer, and the stops of an itinerary.
 pub(crate) fn message(
     reader: Reader,
-    (own, node): (RegionId, NodeId),
+    own: RegionId,
+    node: NodeId,
     driver_id: DriverId,
     update: DriverUpdate,
     ping_interval_ms: u32,

@@ -38,12 +38,13 @@ use proto::rpc::{GetBooking, Mark};
 use proto::{BookingId, RegionId, WallMs};
 use serde::Deserialize;
 use std::convert::Infallible;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use utoipa::IntoParams;
 
 /// How long riders wait before they reconnect, in milliseconds. It is random, because a node can
 /// have thousands of them.
-const RIDER_RECONNECT_DELAY_MS: (u64, u64) = (250, 1_000);
+const RIDER_RECONNECT_DELAY_MS: RangeInclusive<u64> = 250..=1_000;
 
 /// The position after which a stream continues, and what it sends.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -157,7 +158,8 @@ pub(crate) async fn follow(
     })?;
     let come_back = random_duration(RIDER_RECONNECT_DELAY_MS, app.rng.random());
     let hello = Event::default().comment("following").retry(come_back);
-    let (reader, car) = (call.reader(), CarView::default());
+    let reader = call.reader();
+    let car = CarView::default();
     let follower = Box::new(Follower { app: app.clone(), reader, own, audience, car });
     let events = stream::unfold((news, follower), |(mut news, mut follower)| async move {
         let update = news.recv().await?;
@@ -183,7 +185,8 @@ impl Follower {
     /// Returns the events for an update. `None` if the payment can't be read. That ends the stream,
     /// and the next one tries again.
     async fn events_for(&mut self, update: RiderUpdate) -> Option<Vec<Event>> {
-        let (app, own) = (&self.app, self.own);
+        let app = &self.app;
+        let own = self.own;
         let reader = self.reader.at(app.clock.wall());
         let wants_state = self.audience == Audience::State;
         let event = |name: &str, mark: Mark| {

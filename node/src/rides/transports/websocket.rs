@@ -20,7 +20,6 @@ use crate::rides::sessions::Connection;
 use crate::rides::streams::{DriverEvent, DriverStreamHandle, DriverUpdate};
 use crate::rides::transports::driver_events::message;
 use crate::rides::transports::sse::{CursorQuery, LastEventIdHeader};
-use actors::deps::Context;
 use api::{AppMessage, DriverMessage};
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
@@ -43,7 +42,7 @@ use proto::code::{Code, Refusal};
 use proto::edge::Refused;
 use proto::record::CityId;
 use proto::record::rides::itinerary::Placement;
-use proto::rpc::{EndSession, RegisterSession};
+use proto::rpc::{Context, EndSession, RegisterSession};
 use proto::{DriverId, MonoMs, WallMs};
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
@@ -359,11 +358,12 @@ impl OpenSocket {
         update: DriverUpdate,
     ) -> Result<(), CloseReason> {
         let reader = Reader::new(Identity::Driver(self.driver), self.app.clock.wall());
-        let from = (self.app.documents.current().region(), self.app.node);
+        let region = self.app.documents.current().region();
         let Self { app, context, driver, .. } = self;
         let has_trips = matches!(&update.event, DriverEvent::Offer(offer) if offer.placement != Placement::Only);
         let ping_ms = app.streams.ping_interval_ms();
-        let Ok(mut message) = reader.view(|reader| message(reader, from, *driver, update, ping_ms))
+        let Ok(mut message) =
+            reader.view(|reader| message(reader, region, self.app.node, *driver, update, ping_ms))
         else {
             return Ok(());
         };

@@ -69,7 +69,7 @@ pub(super) fn redact_booking(reader: Relation, mut booking: Booking, now: WallMs
         return booking;
     }
     // The driver finds passenger, note and phone numbers in the trip, for as long as they need them.
-    (booking.desk, booking.promise) = (None, None);
+    (booking.desk, booking.preassigned) = (None, None);
     booking.delivery.iter_mut().for_each(|delivery| delivery.phone = None);
     if booking.state.is_over() && are_places_hidden(booking.updated_at, now) {
         booking.pickup = approximate_place(&booking.pickup);

@@ -17,7 +17,7 @@ use proto::code::{Code, Refusal};
 use proto::record::payments::{Collection, Payment, PaymentState};
 use proto::record::pricing::fare::{Bill, ReviewReason};
 use proto::record::rides::delivery::{Delivery, ProofRule};
-use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::{DriverCard, PastTrip, StopState, Transition};
 use proto::record::{Booking, Phone, Place, Trip, TripState};
@@ -197,11 +197,12 @@ pub(crate) fn trip_with(
         fixed_minor: trip.quote.set_price_minor(),
         tip_minor: trip.quote.tip_minor,
         trip_id: trip.id,
-        share: trip.spec.company == Company::Riders,
+        share: trip.spec.sharing == SharingMode::Riders,
         next_ride: trip.after.is_some(),
         street_rider: trip.rider.is_street(),
         stops_before: details.approach.stops_before(),
-        dropoff_by_ms: (trip.spec.company != Company::Alone).then_some(trip.spec.dropoff_by.0),
+        dropoff_by_ms: (trip.spec.sharing != SharingMode::Private)
+            .then_some(trip.spec.dropoff_by.0),
         stops,
         stops_version,
         pickup_at_ms: trip.pickup_at.map(|at| at.0),
@@ -268,7 +269,7 @@ pub(crate) fn extras(trip: &Trip) -> Vec<api::Extra> {
 
 fn rates(trip: &Trip) -> Option<Box<api::Rates>> {
     let tariff = &trip.quote.tariff;
-    (trip.spec.company == Company::Alone && !trip.state.is_over()).then(|| {
+    (trip.spec.sharing == SharingMode::Private && !trip.state.is_over()).then(|| {
         Box::new(api::Rates {
             base_minor: tariff.base_minor,
             per_distance_minor: tariff.per_distance_minor,
@@ -276,9 +277,10 @@ fn rates(trip: &Trip) -> Option<Box<api::Rates>> {
             per_minute_minor: tariff.per_minute_minor,
             per_paused_minute_minor: tariff.per_paused_minute_minor,
             surge_bp: trip.quote.surge_bp,
-            minimum_minor: match trip.quote.fixed_is_minimum {
-                true => domain::pricing::fare::without_fixed_price(*tariff).minimum_minor,
-                false => tariff.minimum_minor,
+            minimum_minor: if trip.quote.fixed_is_minimum {
+                domain::pricing::fare::without_fixed_price(*tariff).minimum_minor
+            } else {
+                tariff.minimum_minor
             },
             waited_ms: trip.waited_ms,
             added_tax_bp: if tariff.tax_included { 0 } else { tariff.tax_bp },
@@ -309,7 +311,8 @@ fn summary(relation: Relation, trip: &Trip) -> Option<api::TripSummary> {
     else {
         return None;
     };
-    let (review, quote) = (visible_review(relation, trip), trip.quote.baseline());
+    let review = visible_review(relation, trip);
+    let quote = trip.quote.baseline();
     let seconds = u32::try_from(moving_ms / 1_000).ok().filter(|seconds| *seconds > 0);
     Some(api::TripSummary {
         distance_km: km(distance_m),
@@ -351,7 +354,8 @@ pub(crate) fn receipt(
     cities: &Cities,
 ) -> Result<api::Receipt, Refusal> {
     let (relation, trip) = visible_trip(reader, DataKind::Accounts, trip)?;
-    let (for_rider, city) = (relation == Relation::Rider, booking.need.city);
+    let for_rider = relation == Relation::Rider;
+    let city = booking.requirements.city;
     let last_step = trip.transitions.last().filter(|_| trip.state.is_over());
     let ended_at_ms = last_step.ok_or(Code::TripNotOver)?.taken_at().0;
     let platform = trip.bill.map(|bill| match bill {
@@ -359,7 +363,8 @@ pub(crate) fn receipt(
         Bill::Cancellation { .. } | Bill::NoShow { .. } => 0,
     });
     let find = |id| payments.iter().find(|reply| reply.payment.id == id);
-    let (ride, tip) = (find(PaymentId::of(trip.id)), find(PaymentId::of_tip(trip.id)));
+    let ride = find(PaymentId::of(trip.id));
+    let tip = find(PaymentId::of_tip(trip.id));
     let refunds = ride.and_then(|it| it.refunds).filter(|_| relation != Relation::Driver);
     let reduced = ride.map(|it| &it.payment).filter(|it| it.total_minor < it.billed_minor);
     let billed_minor = trip.bill.map_or(0, |bill| bill.total_minor());

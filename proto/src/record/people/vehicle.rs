@@ -182,9 +182,9 @@ impl Capabilities {
     pub const HOT_FOOD: Self = Self(1 << 6);
     /// The driver takes shared rides.
     pub const SHARED: Self = Self(1 << 7);
-    /// Returns true if these capabilities include all of `need`.
-    pub const fn cover(self, need: Self) -> bool {
-        self.0 & need.0 == need.0
+    /// Returns true if these capabilities include all of `required`.
+    pub const fn cover(self, required: Self) -> bool {
+        self.0 & required.0 == required.0
     }
 }
 

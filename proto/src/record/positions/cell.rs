@@ -3,7 +3,7 @@
 
 use super::is_coarse;
 use crate::ids::{BookingId, DriverId};
-use crate::record::rides::booking::Need;
+use crate::record::rides::booking::Requirements;
 use crate::record::rides::driver::DriverStatus;
 use crate::record::rides::itinerary::Stop;
 use crate::units::{Point, WallMs};
@@ -175,7 +175,7 @@ pub struct Demand {
     /// Where the rider waits.
     pub pickup: Point,
     /// What the booking requires.
-    pub need: Need,
+    pub requirements: Requirements,
     /// How long the booking has waited, in milliseconds.
     pub age_ms: u32,
     /// Drivers who become free within this distance are reported to the booking, in metres.
@@ -296,7 +296,7 @@ pub struct SharingQuery {
     /// The longest way of a car to the pickup, along its stops, in straight metres.
     pub radius_m: u32,
     /// The requirements of the booking.
-    pub need: Need,
+    pub requirements: Requirements,
     /// Drivers without a ping for longer than this are left out, in milliseconds.
     pub fresh_ms: u32,
     /// True for a result that strangers see. The search then uses and returns blurred positions and stops.

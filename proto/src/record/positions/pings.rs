@@ -108,9 +108,10 @@ impl PingBatch {
     /// Creates a batch from bytes, if they are a whole number of pings. [`iter`](Self::iter) checks
     /// each ping.
     pub fn new(bytes: Bytes) -> Result<Self, BadLength> {
-        match bytes.len().is_multiple_of(PING_BYTES) {
-            true => Ok(Self(bytes)),
-            false => Err(BadLength(bytes.len())),
+        if bytes.len().is_multiple_of(PING_BYTES) {
+            Ok(Self(bytes))
+        } else {
+            Err(BadLength(bytes.len()))
         }
     }
     /// Encodes these pings.

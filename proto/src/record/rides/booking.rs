@@ -1,7 +1,7 @@
 //! A booking and the offers made for it.
 
 use super::delivery::Delivery;
-use super::itinerary::{Company, JobSpec, Placement};
+use super::itinerary::{JobSpec, Placement, SharingMode};
 use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::{Card, Method, PaymentTerms};
 use crate::record::people::vehicle::{Capabilities, VehicleTypes};
@@ -24,7 +24,7 @@ pub type Variants = BTreeMap<String, String>;
 
 /// What a booking requires of a vehicle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Need {
+pub struct Requirements {
     /// The city. Only its own drivers serve it.
     pub city: CityId,
     /// The requested vehicle type, whose price the rider pays.
@@ -33,24 +33,24 @@ pub struct Need {
     pub also: VehicleTypes,
     /// The required capabilities.
     pub capabilities: Capabilities,
-    /// Seats needed, 1 or more. For [`Company::Goods`], these are boxes.
+    /// Seats needed, 1 or more. For [`SharingMode::Goods`], these are boxes.
     pub seats: u8,
     /// What may be in the car at the same time.
-    pub company: Company,
+    pub sharing: SharingMode,
 }
 
-impl Need {
-    /// Returns the need for one seat in a vehicle of this type, in city 1.
+impl Requirements {
+    /// Returns the requirements for one seat in a vehicle of this type, in city 1.
     pub fn seat(kind: VehicleType) -> Self {
         let also = VehicleTypes::default();
         let capabilities = Capabilities::default();
-        Self { city: CityId(1), kind, also, capabilities, seats: 1, company: Company::Alone }
+        Self { city: CityId(1), kind, also, capabilities, seats: 1, sharing: SharingMode::Private }
     }
 }
 
 /// How a booking reached the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Origin {
+pub enum BookingOrigin {
     /// Through the rider's app, or from a gateway or staff in the rider's name.
     App,
     /// A dispatcher took it.
@@ -61,7 +61,7 @@ pub enum Origin {
     Hail,
 }
 
-impl Origin {
+impl BookingOrigin {
     /// Returns true if the rider has called or written to the firm, and so follows the ride without an app.
     pub const fn is_call(self) -> bool {
         matches!(self, Self::Desk | Self::Sms)
@@ -70,7 +70,7 @@ impl Origin {
 
 /// The driver who gets the offer of a booking before any other driver.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Promise {
+pub struct PreassignedDriver {
     pub driver: DriverId,
     /// The call sign by which staff named the driver. A hail has none.
     pub call_sign: Option<String>,
@@ -79,7 +79,7 @@ pub struct Promise {
 /// What a rider asks for, as the node that received it has validated it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BookingDetails {
-    pub origin: Origin,
+    pub origin: BookingOrigin,
     pub pickup: Place,
     /// `None` if the passenger will tell the driver.
     pub destination: Option<Place>,
@@ -137,7 +137,7 @@ pub struct Schedule {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Terms {
     /// What the booking requires of a vehicle.
-    pub need: Need,
+    pub requirements: Requirements,
     /// The price.
     pub quote: Quote,
     /// The rider's tier.
@@ -149,7 +149,7 @@ pub struct Terms {
     /// The times of a booking for later.
     pub schedule: Option<Schedule>,
     pub variants: Variants,
-    pub promise: Option<Promise>,
+    pub preassigned: Option<PreassignedDriver>,
 }
 
 /// All that the rider's partition needs to create a booking.
@@ -293,11 +293,11 @@ pub enum TransferState {
 pub struct Booking {
     pub id: BookingId,
     pub rider: RiderId,
-    pub origin: Origin,
+    pub origin: BookingOrigin,
     pub pickup: Place,
     /// `None` if the passenger will tell the driver.
     pub destination: Option<Place>,
-    pub need: Need,
+    pub requirements: Requirements,
     pub method: Method,
     /// The method that the client named, where the policy leaves all fares to [`Method::External`]. The driver sees
     /// it, and no rule reads it.
@@ -344,7 +344,7 @@ pub struct Booking {
     pub opened_at: WallMs,
     pub desk: Option<Box<DeskDetails>>,
     /// It stays after the driver has declined.
-    pub promise: Option<Promise>,
+    pub preassigned: Option<PreassignedDriver>,
     /// How often its tracking links were revoked. A replacement inherits the count.
     pub link_generation: u32,
     /// What the rider's wallet sets aside for it; 0 if it is paid otherwise.
@@ -367,15 +367,23 @@ impl Booking {
         at: WallMs,
     ) -> Self {
         let BookingDetails { origin, pickup, destination, stops, delivery, desk, .. } = details;
-        let Terms { need, quote, tier, payment, external_method, schedule, variants, promise } =
-            terms;
+        let Terms {
+            requirements,
+            quote,
+            tier,
+            payment,
+            external_method,
+            schedule,
+            variants,
+            preassigned,
+        } = terms;
         Self {
             id,
             rider,
             origin,
             pickup,
             destination,
-            need,
+            requirements,
             external_method,
             method: payment.method,
             tier,
@@ -397,7 +405,7 @@ impl Booking {
             schedule,
             opened_at: at,
             desk,
-            promise,
+            preassigned,
             link_generation: 0,
             variants,
             reserve_minor: payment.reserve_minor,
@@ -418,17 +426,17 @@ impl Booking {
 
     /// Returns true if a dispatcher took the booking.
     pub fn is_by_dispatcher(&self) -> bool {
-        self.origin == Origin::Desk
+        self.origin == BookingOrigin::Desk
     }
 
     /// Returns the driver to whom the booking was promised, even if they have declined it since.
     pub fn promised_driver(&self) -> Option<DriverId> {
-        self.promise.as_ref().map(|promise| promise.driver)
+        self.preassigned.as_ref().map(|preassigned| preassigned.driver)
     }
 
     /// Returns true if a driver made the booking, for a passenger who hailed their car.
     pub fn is_hail(&self) -> bool {
-        self.origin == Origin::Hail
+        self.origin == BookingOrigin::Hail
     }
 
     /// Returns who travels, if that is not the rider.

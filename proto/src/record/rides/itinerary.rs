@@ -1,7 +1,7 @@
 //! The stops that a car has ahead, and the places where those of a new booking go among them.
 //!
 //! A private ride, a next ride, a shared ride and a parcel all add a pickup and a drop-off to a driver's
-//! itinerary. They differ in their [`Company`], and in the [`Placement`] of the two stops.
+//! itinerary. They differ in their [`SharingMode`], and in the [`Placement`] of the two stops.
 
 use crate::record::people::vehicle::Vehicle;
 use crate::units::{Point, WallMs};
@@ -21,10 +21,10 @@ pub const VIA_MAX: usize = 3;
 
 /// What may be in the car together with a booking.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Company {
+pub enum SharingMode {
     /// Nothing: it is a private ride.
     #[default]
-    Alone,
+    Private,
     /// Other riders who share the car.
     Riders,
     /// Other deliveries.
@@ -32,11 +32,11 @@ pub enum Company {
 }
 
 impl Vehicle {
-    /// Returns the boxes for goods, and the seats for other companies.
-    pub const fn capacity(&self, company: Company) -> u8 {
-        match company {
-            Company::Alone | Company::Riders => self.seats,
-            Company::Goods => self.boxes,
+    /// Returns the capacity in boxes for goods, and in seats otherwise.
+    pub const fn capacity(&self, sharing: SharingMode) -> u8 {
+        match sharing {
+            SharingMode::Private | SharingMode::Riders => self.seats,
+            SharingMode::Goods => self.boxes,
         }
     }
 }
@@ -44,8 +44,8 @@ impl Vehicle {
 /// What a booking takes of a car, and when it must be served.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobSpec {
-    pub company: Company,
-    /// Seats, or boxes for [`Company::Goods`].
+    pub sharing: SharingMode,
+    /// Seats, or boxes for [`SharingMode::Goods`].
     pub load: u8,
     /// The [deadline](Stop::by) of the pickup.
     pub pickup_by: WallMs,
@@ -62,7 +62,7 @@ pub enum Placement {
     Only,
     /// Behind the driver's one trip, which must end first.
     Next,
-    /// Among the stops of jobs with the same company.
+    /// Among the stops of jobs with the same sharing mode.
     Among {
         insertion: Insertion,
         /// The version of the driver's record that the insertion was computed for.
@@ -75,7 +75,7 @@ pub enum Placement {
 pub enum Stage {
     /// The pickup is ahead.
     #[default]
-    Fetching,
+    ToPickup,
     /// The rider or the goods are on board.
     Driving,
     /// The rider or the goods are on board, and the trip is paused.
@@ -121,8 +121,8 @@ pub struct Stop {
 pub struct Itinerary {
     /// The remaining stops in their order, at most [`STOPS_MAX`].
     pub stops: Vec<Stop>,
-    /// The company of all its jobs.
-    pub company: Company,
+    /// The sharing mode of all its jobs.
+    pub sharing: SharingMode,
     /// Seats or boxes that no job takes. A job takes them from its offer to its end, so no order of the
     /// stops can overfill the car.
     pub room: u8,

@@ -1,7 +1,7 @@
 //! A trip, from assignment to its end.
 
 use super::delivery::Handover;
-use super::itinerary::{Company, JobSpec, Progress, Stage};
+use super::itinerary::{JobSpec, Progress, SharingMode, Stage};
 use super::trail::Meter;
 use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::Collection;
@@ -292,7 +292,7 @@ impl Trip {
     pub fn heading(&self) -> Option<Point> {
         let Progress { stage, via, dropoff, .. } = self.progress();
         match stage {
-            Stage::Fetching => Some(self.pickup.point),
+            Stage::ToPickup => Some(self.pickup.point),
             Stage::Driving | Stage::Paused => via.or(dropoff),
             Stage::Over => None,
         }
@@ -321,7 +321,7 @@ impl Trip {
 
     /// Returns true for a private ride to its first destination, which follows no other trip.
     pub fn is_plain(&self) -> bool {
-        self.spec.company == Company::Alone
+        self.spec.sharing == SharingMode::Private
             && self.after.is_none()
             && self.route == Route::default()
     }
@@ -331,7 +331,7 @@ impl Trip {
         Progress {
             sequence: self.transitions.last().map_or(0, |last| last.sequence),
             stage: match self.state {
-                TripState::Assigned | TripState::Arrived => Stage::Fetching,
+                TripState::Assigned | TripState::Arrived => Stage::ToPickup,
                 TripState::InProgress => Stage::Driving,
                 TripState::Paused => Stage::Paused,
                 TripState::Completed | TripState::Cancelled => Stage::Over,

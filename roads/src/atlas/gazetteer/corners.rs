@@ -48,7 +48,8 @@ pub(super) fn join(first: &[Match<'_>], second: &[Match<'_>], near: Point) -> Ve
                 |it: &&Match<'_>| it.is_whole_street() && it.entry.street_id == Some(*street);
             let Some(other) = second.iter().find(is_it) else { continue };
             let name = format!("{} & {}", one.entry.found.name, other.entry.found.name);
-            let (a, b) = (one.rank, other.rank);
+            let a = one.rank;
+            let b = other.rank;
             corners.push(Corner {
                 order: (
                     a.cost + b.cost,

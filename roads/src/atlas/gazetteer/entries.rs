@@ -28,6 +28,8 @@ pub(super) struct Entry {
     address: (String, String),
     /// The words of its name, then those of each alias.
     pub(super) names: Vec<Vec<String>>,
+    /// How many of the first `names` are spellings of its own name.
+    pub(super) spelling_count: usize,
     /// The other words of its address.
     pub(super) address_words: Vec<String>,
     pub(super) area: Area,
@@ -51,6 +53,7 @@ fn add_new<T: PartialEq>(all: &mut Vec<T>, more: impl IntoIterator<Item = T>) {
 impl Entry {
     pub(super) fn new(found: Found, aliases: &str) -> Self {
         let mut names = spellings(words(&found.name));
+        let spelling_count = names.len();
         add_new(
             &mut names,
             aliases.split(';').map(words).filter(|it| !it.is_empty()).flat_map(spellings),
@@ -59,6 +62,7 @@ impl Entry {
         Self {
             found,
             address: Default::default(),
+            spelling_count,
             names,
             address_words: further,
             area: Area::default(),

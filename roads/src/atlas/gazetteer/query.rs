@@ -106,7 +106,8 @@ pub(super) fn is_postcode(word: &str) -> bool {
 
 /// Returns how far the number of a house, or its range of numbers, is from a wanted one.
 fn gap(house: &House, wanted: &str) -> Option<u32> {
-    let (wanted, first): (u32, u32) = (wanted.parse().ok()?, house.words[0].parse().ok()?);
+    let wanted: u32 = wanted.parse().ok()?;
+    let first: u32 = house.words[0].parse().ok()?;
     let last = house.number.split_once('-').and_then(|it| it.1.parse().ok()).unwrap_or(first);
     let apart = wanted.abs_diff(wanted.clamp(first.min(last), first.max(last)));
     Some(apart.saturating_add(wanted.abs_diff(first) % 2 * OPPOSITE_SIDE_PENALTY))
@@ -205,7 +206,8 @@ impl<'a> Query<'a> {
             .fold(address, WordMatches::or);
         for (nth, (name, own)) in entry.names.iter().zip(fits).enumerate() {
             let is_incomplete = (own.all().count_ones() as usize) < name.len();
-            let (rest, distinct) = (self.typed.all() & !own.all(), own.all() & !address.all());
+            let rest = self.typed.all() & !own.all();
+            let distinct = own.all() & !address.all();
             // `mill road ashford` does not mean the Ashford Bakery in that street.
             if own.all() == 0 || (is_incomplete && rest != 0 && distinct & !self.numbers == 0) {
                 continue;
@@ -243,7 +245,8 @@ impl<'a> Query<'a> {
                         .named
                         .iter()
                         .any(|(words, it)| words & rest != 0 && area.town == Some(*it)),
-                    is_longer: is_incomplete || (nth > 0 && kind != FoundKind::Street),
+                    is_longer: is_incomplete
+                        || (nth >= entry.spelling_count && kind != FoundKind::Street),
                     is_alias: nth > 0 && kind == FoundKind::Street,
                     lacks_number: number.gap.is_some(),
                     has_longer_number: number.gap.is_none()

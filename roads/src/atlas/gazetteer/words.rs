@@ -40,6 +40,7 @@ const fn is_han(sign: char) -> bool {
 
 /// Returns folded words as they were typed in `text`, such as خلف for `khlf`.
 pub(super) fn as_typed(text: &str, folded: &[String]) -> Vec<String> {
+    let text: String = text.chars().take(TEXT_CHARS_MAX).collect();
     let is_separator = |sign: char| {
         sign.is_whitespace()
             || sign.is_numeric()
@@ -47,7 +48,13 @@ pub(super) fn as_typed(text: &str, folded: &[String]) -> Vec<String> {
             || sign.is_ascii_punctuation() && sign != '\''
     };
     let original = |word: &String| {
-        text.split(is_separator).find(|part| words(part).contains(word)).unwrap_or(word).to_owned()
+        let find = |fits: &dyn Fn(&String) -> bool| {
+            text.split(is_separator).find(|part| words(part).iter().any(fits))
+        };
+        // The search may have joined two typed words.
+        let part = find(&|own| own == word)
+            .or_else(|| find(&|own| word.starts_with(own.as_str())).filter(|it| !it.is_ascii()));
+        part.unwrap_or(word).to_owned()
     };
     let mut typed: Vec<String> = folded.iter().map(original).collect();
     // One typed word can fold to several.
@@ -178,9 +185,10 @@ impl<'a> QueryText<'a> {
             whole: assign(&|word, at| word == typed(at))
                 | assign(&|word, at| self.is_synonym(word, at)),
             prefix: assign(&|word, at| word.starts_with(typed(at)) && !is_number(typed(at))),
-            mistyped: match self.with_typos {
-                true => assign(&|word, at| is_typo(word, typed(at))),
-                false => 0,
+            mistyped: if self.with_typos {
+                assign(&|word, at| is_typo(word, typed(at)))
+            } else {
+                0
             },
         }
     }

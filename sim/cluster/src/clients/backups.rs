@@ -14,7 +14,7 @@ use ledger::replicated::backup::{Image, Restore};
 use ledger::replicated::bootstrap::ClusterId;
 use ledger::replicated::{Parts, Recovery, Settings};
 use ledger::{
-    BoxFuture, DiskId, Lane, Ledger, MemoryDisk, MemoryPages, Peers, Replicated, StorageKeys,
+    BoxFuture, DiskId, Lane, Ledger, MemoryDisk, MemoryIndex, Peers, Replicated, StorageKeys,
     Unreachable,
 };
 use proto::NodeId;
@@ -64,7 +64,7 @@ async fn pull(
 ) -> Option<BTreeSet<String>> {
     let node = phone.node();
     let begun =
-        phone.try_at(node, REQUEST_TIMEOUT, ("POST", "/v1/cluster/backups", "cut", None)).await;
+        phone.try_at(node, REQUEST_TIMEOUT, "POST", "/v1/cluster/backups", "cut", None).await;
     let mut links = serde_json::from_value::<BackupBegun>(begun.ok()?).ok()?.objects;
     let mut names = BTreeSet::new();
     while !links.is_empty() {
@@ -73,7 +73,7 @@ async fn pull(
         let read = async |BackupLink { name, handle }| {
             let path = format!("/v1/cluster/backups/object?handle={handle}");
             let read =
-                city.phone(&name).try_at(node, REQUEST_TIMEOUT, ("GET", &path, "get", None)).await;
+                city.phone(&name).try_at(node, REQUEST_TIMEOUT, "GET", &path, "get", None).await;
             Some((name, serde_json::from_value::<BackupObject>(read.ok()?).ok()?))
         };
         let wanted = some.into_iter().filter(|link| !stored.contains_key(&link.name));
@@ -108,8 +108,14 @@ async fn restore(objects: &BackupObjects) -> Result<Replicated, Box<dyn Error>> 
     let (log, snapshots) = (MemoryDisk::default(), MemoryDisk::default());
     let at = TrueClock.wall();
     let recovery = Recovery { at, replaces: ClusterId(1), restored_at: Some(at) };
-    let ids = (DiskId(1), ClusterId(2));
-    let mut restore = Restore::begin(snapshots.open(), ids, recovery, &image(0)?, Vec::new())?;
+    let mut restore = Restore::begin(
+        snapshots.open(),
+        DiskId(1),
+        ClusterId(2),
+        recovery,
+        &image(0)?,
+        Vec::new(),
+    )?;
     let partitions = restore.partitions();
     for group in 1..=partitions {
         restore.add_image(&image(group)?, Vec::new())?;
@@ -119,7 +125,7 @@ async fn restore(objects: &BackupObjects) -> Result<Replicated, Box<dyn Error>> 
     let parts = Parts {
         log: log.open(),
         snapshots: snapshots.open(),
-        pages: Arc::new(MemoryPages::default()),
+        index_store: Arc::new(MemoryIndex::default()),
         simulated: Some(Duration::ZERO),
         clock: Arc::new(TrueClock),
         peers: Arc::new(NoPeers),

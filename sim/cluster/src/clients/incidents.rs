@@ -140,7 +140,7 @@ async fn call(city: Rc<City>, number: usize, bits: u64) {
     let plan = CallerPlan::random(number, |n| rng.one_of(0..n));
     let incident = IncidentId::from_raw(u128::from(bits) << 64 | u128::from(rng.bits()));
     let at = Point::from_degrees(CITY_CENTRE.0, CITY_CENTRE.1).expect("a place");
-    let mut caller = Caller::new(incident, (listeners, number), (at, None), plan, mono());
+    let mut caller = Caller::new(incident, listeners, number, at, None, plan, mono());
     let mut responses = FuturesUnordered::new();
     while !is_late(&city) {
         if city.is_closing() && city.emergencies.agent.borrow().is_idle() {

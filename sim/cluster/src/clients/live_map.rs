@@ -82,7 +82,7 @@ async fn watch(city: &City, phone: &mut Phone, me: DriverId, node: usize) -> io:
         let path = format!("/v1/drivers/{me}/location");
         let to = phone.node();
         // A lost position is no bug.
-        let _lost = phone.try_at(to, PING_TIMEOUT, ("POST", &path, "wanderer", Some(&ping))).await;
+        let _lost = phone.try_at(to, PING_TIMEOUT, "POST", &path, "wanderer", Some(&ping)).await;
     }
     Ok(())
 }

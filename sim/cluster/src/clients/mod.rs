@@ -185,8 +185,11 @@ impl City {
         let history = Arc::new(History::begin(Arc::new(TrueClock)));
         let counters = Arc::new(ClientCounters::new(MACHINES_MAX));
         let people = people::population(
-            (seed, &plan, workload),
-            (&lines, &cluster),
+            seed,
+            &plan,
+            workload,
+            &lines,
+            &cluster,
             Arc::clone(&history),
             Arc::clone(&counters),
         );

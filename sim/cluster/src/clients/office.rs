@@ -246,7 +246,7 @@ async fn surge_ends(city: &City, phone: &mut Phone) {
     let destination = place(phone.rng(), 4_000);
     let ride = json!({ "pickup": pickup, "destination": destination });
     let quotes =
-        phone.try_at(node, ATTEMPT_TIMEOUT, ("POST", "/v1/quotes", "office", Some(&ride))).await;
+        phone.try_at(node, ATTEMPT_TIMEOUT, "POST", "/v1/quotes", "office", Some(&ride)).await;
     let Ok(quotes) = quotes else { return };
     // A late request may have turned surge on. A node that has restarted may lack the last version.
     let is_off = switched_off(phone, node).await == Some(version);
@@ -261,7 +261,7 @@ async fn surge_ends(city: &City, phone: &mut Phone) {
 /// The version of the switch at a node, if surge is off there.
 async fn switched_off(phone: &mut Phone, node: usize) -> Option<u64> {
     let path = "/v1/documents/off.surge";
-    let switch = phone.try_at(node, ATTEMPT_TIMEOUT, ("GET", path, "", None)).await.ok()?;
+    let switch = phone.try_at(node, ATTEMPT_TIMEOUT, "GET", path, "", None).await.ok()?;
     (switch["body"] == true).then(|| switch["version"].as_u64())?
 }
 

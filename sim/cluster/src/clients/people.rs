@@ -50,8 +50,11 @@ const OUTSKIRTS: (f64, f64) = (0.017, 0.020);
 
 /// Creates the riders and drivers for a plan.
 pub(super) fn population(
-    (seed, plan, workload): (u64, &Schedule, Workload),
-    (lines, cluster): (&ClientContext, &Cluster),
+    seed: u64,
+    plan: &Schedule,
+    workload: Workload,
+    lines: &ClientContext,
+    cluster: &Cluster,
     history: Arc<History>,
     counters: Arc<ClientCounters>,
 ) -> Population {

@@ -224,7 +224,7 @@ impl Phone {
     ) -> Option<Value> {
         let node = self.node();
         let key = format!("{:016x}", self.rng.bits());
-        self.try_at(node, ATTEMPT_TIMEOUT, (method, path, &key, body)).await.ok()
+        self.try_at(node, ATTEMPT_TIMEOUT, method, path, &key, body).await.ok()
     }
 
     /// Sends a request to this node once. The error says whether it was refused, or got no response.
@@ -232,9 +232,12 @@ impl Phone {
         &mut self,
         node: usize,
         within: Duration,
-        (method, path, key, body): (&str, &str, &str, Option<&Value>),
+        method: &str,
+        path: &str,
+        key: &str,
+        body: Option<&Value>,
     ) -> Result<Value, String> {
-        let request = request(&self.party, http(node), (method, path, body), key);
+        let request = request(&self.party, http(node), method, path, body, key);
         let result = match timeout(within, self.lines.network.exchange(request)).await {
             Ok(Ok((response, ResponseClass::Ok))) => Ok(json(response.body())),
             Ok(Ok((response, _))) => {
@@ -249,12 +252,12 @@ impl Phone {
 
 /// Sends a GET request to one node, without a user and without retries. Returns status and body.
 pub async fn get_once(node: usize, path: &str) -> io::Result<(u16, Value)> {
-    send_once(ATTEMPT_TIMEOUT, request(&Party::Nobody, http(node), ("GET", path, None), "")).await
+    send_once(ATTEMPT_TIMEOUT, request(&Party::Nobody, http(node), "GET", path, None, "")).await
 }
 
 /// Returns the metrics of one node.
 pub async fn fetch_metrics(node: usize) -> io::Result<Counters> {
-    let request = request(&Party::Nobody, http(node), ("GET", "/metrics", None), "");
+    let request = request(&Party::Nobody, http(node), "GET", "/metrics", None, "");
     let response = exchange(request).await.map_err(io::Error::other)?;
     Ok(Counters::parse(&String::from_utf8_lossy(response.body())))
 }
@@ -275,7 +278,8 @@ pub async fn sos_once_as(
     within: Duration,
     sent: (&str, &str, Option<&Value>),
 ) -> io::Result<(u16, Value)> {
-    send_once(within, request(party, sos(node), sent, "")).await
+    let (method, path, body) = sent;
+    send_once(within, request(party, sos(node), method, path, body, "")).await
 }
 
 async fn send_once(within: Duration, request: http::Request<Bytes>) -> io::Result<(u16, Value)> {
@@ -286,7 +290,9 @@ async fn send_once(within: Duration, request: http::Request<Bytes>) -> io::Resul
 fn request(
     party: &Party,
     to: SocketAddr,
-    (method, path, body): (&str, &str, Option<&Value>),
+    method: &str,
+    path: &str,
+    body: Option<&Value>,
     key: &str,
 ) -> http::Request<Bytes> {
     let request = http::Request::builder().method(method).uri(format!("http://{to}{path}"));

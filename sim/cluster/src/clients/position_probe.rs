@@ -63,14 +63,13 @@ async fn probe_side(city: &City, phone: &mut Phone, me: DriverId, split: &Split,
     ping["ts"] = json!(now_ms());
     let path = format!("/v1/drivers/{me}/location");
     let began = libc_overrides::now();
-    let taken = phone.try_at(node, REQUEST_TIMEOUT, ("POST", &path, "scout", Some(&ping))).await;
+    let taken = phone.try_at(node, REQUEST_TIMEOUT, "POST", &path, "scout", Some(&ping)).await;
     let taken = taken.and_then(|counts| match counts["refused"].as_u64() {
         Some(0) => Ok(()),
         _ => Err(format!("{path}: {counts}")),
     });
     // A request that names a driver does not see other drivers.
-    let shown =
-        city.phone("viewer").try_at(node, REQUEST_TIMEOUT, ("GET", &around, "", None)).await;
+    let shown = city.phone("viewer").try_at(node, REQUEST_TIMEOUT, "GET", &around, "", None).await;
     // The cut may have ended during the check.
     if city.split.borrow().as_ref() != Some(split)
         || libc_overrides::now() > began + REQUEST_TIMEOUT
@@ -112,7 +111,7 @@ async fn fetch_position_ages(
     let (lat, lng) = CITY_CENTRE;
     let around = format!("/v1/nearby?lat={lat}&lng={lng}&radius_m=5000&limit=200");
     let shown =
-        phone.try_at(node, REQUEST_TIMEOUT, ("GET", &around, "", None)).await.unwrap_or_default();
+        phone.try_at(node, REQUEST_TIMEOUT, "GET", &around, "", None).await.unwrap_or_default();
     let seen = shown["drivers"].as_array().cloned().unwrap_or_default();
     let age = |value: &Value| {
         let at = value["seen_at_ms"].as_u64().unwrap_or(0);

@@ -32,8 +32,8 @@ pub async fn surge_line(phone: &mut Phone, node: usize, town_lng: f64) -> Result
     for lat in latitudes(south) {
         let destination = json!({ "lat": lat + 0.01, "lng": lng });
         let ride = json!({ "pickup": { "lat": lat, "lng": lng }, "destination": destination });
-        let request = ("POST", "/v1/quotes", "price", Some(&ride));
-        let quotes = phone.try_at(node, ATTEMPT_TIMEOUT, request).await;
+        let quotes =
+            phone.try_at(node, ATTEMPT_TIMEOUT, "POST", "/v1/quotes", "price", Some(&ride)).await;
         let quotes = quotes.map_err(|why| format!("{} quotes no price: {why}", line.node))?;
         line.surges.push(surge_of(&sedan(&quotes)));
     }

@@ -40,8 +40,12 @@ pub async fn run(city: Rc<City>) {
 /// Registers a rider at the new leader. From then on, the former one must not deny that they exist.
 async fn probe(city: &City, rider: String, leader: usize, former: usize) {
     let body = json!({ "name": rider, "external_id": rider });
-    let request = ("POST", "/v1/riders", rider.as_str(), Some(&body));
-    if city.phone(&rider).try_at(leader, REQUEST_TIMEOUT, request).await.is_err() {
+    if city
+        .phone(&rider)
+        .try_at(leader, REQUEST_TIMEOUT, "POST", "/v1/riders", rider.as_str(), Some(&body))
+        .await
+        .is_err()
+    {
         return;
     }
     let path = format!("/v1/riders/{}", RiderId::of_name(&rider));

@@ -56,7 +56,7 @@ async fn probe(city: Rc<City>, group: u16, name: String) {
         let known_nodes = city.lines.known_nodes();
         let node = known_nodes[n % known_nodes.len()];
         let response =
-            phone.try_at(node, WRITE_TIMEOUT, ("POST", &path, &key, Some(&json!({})))).await;
+            phone.try_at(node, WRITE_TIMEOUT, "POST", &path, &key, Some(&json!({}))).await;
         if response.is_ok() {
             let now = libc_overrides::now();
             city.service.borrow_mut().record_ack(now, group);

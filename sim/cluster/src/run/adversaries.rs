@@ -246,8 +246,7 @@ impl World {
         expect_success("accepting cards", operator.send("PATCH", "/v1/policy", change).await);
         for node in 0..NODES {
             poll_until("a node accepts cards", async || {
-                let view =
-                    operator.try_at(node, SOS_TIMEOUT, ("GET", "/v1/policy", "", None)).await;
+                let view = operator.try_at(node, SOS_TIMEOUT, "GET", "/v1/policy", "", None).await;
                 (view.ok()?["policy"]["payment_methods"] == methods).then_some(())
             })
             .await;

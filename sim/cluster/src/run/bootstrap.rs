@@ -23,7 +23,7 @@ use crate::world::hosts::{name, names};
 use crate::world::libc_overrides;
 use crate::world::nodes::{Cluster, ClusterSpec};
 use ledger::DiskId;
-use ledger::replicated::Origin;
+use ledger::replicated::NodeMetadata;
 use ledger::replicated::bootstrap::{ClusterId, MemberRecord};
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,7 @@ struct Simulation<'a> {
     cut_until: BTreeMap<(usize, usize), Duration>,
     /// Since when each machine runs as a member.
     member_since: BTreeMap<usize, Duration>,
-    origins: Vec<Option<Origin>>,
+    last_metadata: Vec<Option<NodeMetadata>>,
     /// The disks of each cluster that ever had a member, by node id.
     clusters: BTreeMap<ClusterId, BTreeMap<NodeId, DiskId>>,
     outcome: Outcome,
@@ -93,7 +93,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         cluster.add_with_first_seeds(&mut sim);
     }
     let mut run = Simulation {
-        origins: vec![None; cluster.size()],
+        last_metadata: vec![None; cluster.size()],
         wipes: ([1, 1, 3, 12][rng.one_of(0..4)], 0),
         outcome: Outcome { seed: job.seed, initial_nodes: seeds, ..Outcome::default() },
         repairs: Vec::new(),
@@ -181,12 +181,12 @@ impl Simulation<'_> {
         running.into_iter().for_each(|machine| _ = self.member_since.entry(machine).or_insert(now));
         let mut changed = None;
         for machine in 0..self.cluster.size() {
-            let origin = self.cluster.origin(machine);
-            if origin == self.origins[machine] {
+            let metadata = self.cluster.metadata(machine);
+            if metadata == self.last_metadata[machine] {
                 continue;
             }
-            self.origins[machine].clone_from(&origin);
-            let Some(Origin { disk, stored, member }) = origin else { continue };
+            self.last_metadata[machine].clone_from(&metadata);
+            let Some(NodeMetadata { disk, stored, member }) = metadata else { continue };
             if let Some((_, record)) = &member {
                 self.check_member(machine, disk, record);
             }
@@ -277,16 +277,16 @@ impl Simulation<'_> {
     fn survivor(&self, old: ClusterId, new: &[DiskId]) -> Option<String> {
         let disks: BTreeSet<DiskId> = self.clusters[&old].values().copied().collect();
         let is_old = |machine: usize| {
-            let Some(origin) = &self.origins[machine] else { return false };
+            let Some(metadata) = &self.last_metadata[machine] else { return false };
             // A seed may join the old cluster just after it has agreed to the new one, if a link
             // was repaired at that moment. The old cluster could not have prevented the new one
             // then.
-            let came_late = origin.stored.as_ref().is_some_and(|set| set.disks == new)
-                && origin
+            let came_late = metadata.stored.as_ref().is_some_and(|set| set.disks == new)
+                && metadata
                     .member
                     .as_ref()
-                    .is_some_and(|(_, it)| !it.initial.disks.contains(&origin.disk));
-            disks.contains(&origin.disk) && !came_late
+                    .is_some_and(|(_, it)| !it.initial.disks.contains(&metadata.disk));
+            disks.contains(&metadata.disk) && !came_late
         };
         if let Some(seed) = (0..self.seeds).find(|seed| is_old(*seed)) {
             return Some(format!("although the seed {} has a disk of {old}", name(seed)));

@@ -143,7 +143,7 @@ impl Links {
                 let now = self.state.get(&pair);
                 let now = now.copied().unwrap_or_default();
                 if wanted != now {
-                    transition(sim, (&pair.0.host(), &y.host()), now, wanted);
+                    transition(sim, &pair.0.host(), &y.host(), now, wanted);
                     self.state.insert(pair, wanted);
                 }
             }
@@ -151,7 +151,7 @@ impl Links {
     }
 }
 
-fn transition(sim: &turmoil::Sim<'_>, (a, b): (&str, &str), now: LinkState, wanted: LinkState) {
+fn transition(sim: &turmoil::Sim<'_>, a: &str, b: &str, now: LinkState, wanted: LinkState) {
     if wanted.held {
         if !now.held {
             sim.repair(a, b);

@@ -1,7 +1,7 @@
 //! A path MTU black hole: the peer links of some machines lose large packets, and carry small ones.
 //! Heartbeats and health checks then succeed, but a large log entry never arrives.
 
-use connectors::stream::BoxStream;
+use forwarding::net::BoxStream;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::io;

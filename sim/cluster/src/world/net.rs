@@ -2,7 +2,7 @@
 
 use super::mtu::MtuBlackHoles;
 use super::{hosts, libc_overrides};
-use connectors::stream::BoxStream;
+use forwarding::net::BoxStream;
 use forwarding::net::{Listener, Net};
 use futures_util::future::BoxFuture;
 use membership::Address;

@@ -22,7 +22,7 @@ use domain::payments::provider::Provider;
 use forwarding::metrics::RequestLabels;
 use forwarding::random::SeededRandom;
 use ledger::replicated::AgreedClock;
-use ledger::replicated::{ClusterInfo, Origin, Retention};
+use ledger::replicated::{ClusterInfo, NodeMetadata, Retention};
 use ledger::{MemoryDisk, Replicated, TaskMonitor};
 use node::startup::{PriorityThreads, Storage};
 use node::telemetry::metrics::Metrics;
@@ -373,13 +373,13 @@ impl Cluster {
     }
 
     /// What is durable on a machine's disk about its cluster.
-    pub fn origin(&self, index: usize) -> Option<Origin> {
-        Origin::durable_on(&self.machine(index).disks.borrow().log)
+    pub fn metadata(&self, index: usize) -> Option<NodeMetadata> {
+        NodeMetadata::durable_on(&self.machine(index).disks.borrow().log)
     }
 
     /// The id of the node on a machine's disk.
     pub fn node_id(&self, index: usize) -> Option<NodeId> {
-        Some(self.origin(index)?.member?.1.node)
+        Some(self.metadata(index)?.member?.1.node)
     }
 
     fn machines_of_nodes(&self) -> Machines {

@@ -16,7 +16,7 @@ use serde_json::Value;
 use sim_harness::clients::payments::PaymentProvider;
 use sim_harness::payments::records::Statement;
 use sim_harness::payments::{
-    Decline, Emulator, Faults, IntentStatus, PROVIDER, Reply, Request, SetupStatus, TestCard,
+    Decline, Emulator, Faults, HttpOutcome, IntentStatus, PROVIDER, Request, SetupStatus, TestCard,
 };
 use std::time::Duration;
 use tokio::time::sleep;
@@ -108,12 +108,12 @@ impl SimulatedProvider {
             Err(ProviderError::Lost("no response".into()))
         };
         match reply {
-            Reply::Closed => lost(RESPONSE_MS).await,
-            Reply::Silence => lost(RESPONSE_TIMEOUT_MS).await,
-            Reply::Response { after_ms, .. } if after_ms > RESPONSE_TIMEOUT_MS => {
+            HttpOutcome::Closed => lost(RESPONSE_MS).await,
+            HttpOutcome::Silence => lost(RESPONSE_TIMEOUT_MS).await,
+            HttpOutcome::Response { after_ms, .. } if after_ms > RESPONSE_TIMEOUT_MS => {
                 lost(RESPONSE_TIMEOUT_MS).await
             }
-            Reply::Response { status, body, after_ms, .. } => {
+            HttpOutcome::Response { status, body, after_ms, .. } => {
                 sleep(Duration::from_millis(after_ms)).await;
                 // The code that nodes ship decides what the response means.
                 let response = Response::new(status, body.as_bytes());

@@ -82,7 +82,7 @@ fn a_node_that_restarts_without_a_majority_of_group_0_keeps_its_prices_and_place
 
 #[test]
 fn no_ready_node_quotes_an_old_fare_behind_a_link_that_drops_large_packets() {
-    // The leader of group 0, and a follower.
+    // The node behind the bad link is first the leader of group 0, and then a follower.
     for victim in [0, 2] {
         simulate(3, &["--election-timeout-ms=1500"], async move |faults| {
             let voters = voters_of_group_0().await;
@@ -140,7 +140,7 @@ fn a_node_that_returns_from_isolation_is_not_ready_before_it_has_the_new_fare() 
 }
 
 #[test]
-fn once_a_node_with_an_empty_disk_is_ready_the_next_one_may_stop() {
+fn the_next_node_may_stop_once_a_wiped_node_is_ready() {
     simulate(3, &[], async |faults| {
         faults.inject(|sim, cluster| cluster.wipe_disks(sim, 0)).await;
         faults.restart(0).await;

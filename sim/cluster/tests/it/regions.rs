@@ -40,7 +40,7 @@ fn rides_of_a_lost_region_go_on_in_another_one_during_random_faults() {
 }
 
 #[test]
-fn a_rider_who_has_booked_again_gets_no_second_car() {
+fn a_returning_region_sends_no_second_car_to_a_rider_who_rebooked() {
     simulate(1, async |world| {
         let World { one, two, .. } = world;
         let (ada, bob) = tokio::join!(world.rider("ada"), world.rider("bob"));
@@ -66,7 +66,7 @@ fn a_rider_who_has_booked_again_gets_no_second_car() {
 }
 
 #[test]
-fn a_stale_copy_neither_shows_nor_ends_a_trip_that_goes_on_elsewhere() {
+fn a_returning_region_neither_shows_nor_ends_a_trip_that_continues_elsewhere() {
     simulate(1, async |world| {
         let World { one, two, .. } = world;
         let Ride { rider, driver, booking, trip } = board_after_failover(&world).await;

@@ -323,7 +323,7 @@ fn first_violation(saga: Saga) -> Option<(&'static str, usize)> {
 }
 
 #[test]
-fn the_saga_keeps_its_invariants_in_every_state_there_is() {
+fn the_saga_keeps_its_invariants_in_every_reachable_state() {
     let plain = Saga { has_room: true, ..Saga::default() };
     for saga in [
         plain,

@@ -436,7 +436,7 @@ fn a_leader_that_dies_after_any_step_causes_no_second_charge_or_refund() {
 }
 
 #[test]
-fn no_loss_and_no_leader_charges_or_refunds_twice() {
+fn lost_messages_and_leader_changes_never_charge_or_refund_twice() {
     let mut charges = 0;
     let mut refunds = 0;
     for seed in 0..1_000 {
@@ -444,7 +444,7 @@ fn no_loss_and_no_leader_charges_or_refunds_twice() {
         charges += done.0;
         refunds += done.1;
     }
-    // A run in which nothing happens violates no invariant either.
+    // A run in which nothing happens would pass too, so check that enough has happened.
     assert!(charges > 700 && refunds > 700, "{charges} charges, {refunds} refunds");
 }
 

@@ -108,7 +108,7 @@ pub fn check_incidents(observations: &[Observation], at_end: &IncidentsAtEnd) ->
             continue;
         };
         for (incident, timeline) in &timelines {
-            a_node_has_all_entries(node, (*incident, timeline), shown.get(incident), &mut found);
+            a_node_has_all_entries(node, *incident, timeline, shown.get(incident), &mut found);
         }
     }
     nodes_agree(at_end, &mut found);
@@ -219,7 +219,8 @@ fn no_false_alarms(timelines: &Timelines, at_end: &IncidentsAtEnd, found: &mut V
 
 fn a_node_has_all_entries(
     node: &str,
-    (incident, timeline): (IncidentId, &Timeline),
+    incident: IncidentId,
+    timeline: &Timeline,
     shown: Option<&IncidentAtEnd>,
     found: &mut Violations,
 ) {

@@ -100,8 +100,9 @@ fn radius_m(cars: usize, per_km2: f64) -> f64 {
 
 fn town_of_shape(plan: TownSpec, shape: DemandPattern) -> City {
     let mut rng = SeededRng::of(plan.seed, "town");
-    let fleet =
-        (0..plan.fleet).map(|_| random_point(&mut rng, (0.0, 0.0), shape.radius_m)).map(place);
+    let fleet = (0..plan.fleet)
+        .map(|_| random_point(&mut rng, (0.0, 0.0), shape.radius_m))
+        .map(|(north_m, east_m)| place(north_m, east_m));
     let fleet = fleet.collect();
     let requests = (0..plan.bookings).map(|_| request(&mut rng, plan, shape));
     let mut requests: Vec<Request> = requests.collect();
@@ -143,7 +144,7 @@ fn two_grids(seed: u64) -> Map {
     // Junctions are numbered from west to east, and then from south to north.
     let junctions = (0..2).flat_map(|town| {
         let at = move |i: u32| {
-            in_town(town, place((corner(i / JUNCTIONS_PER_SIDE), corner(i % JUNCTIONS_PER_SIDE))))
+            in_town(town, place(corner(i / JUNCTIONS_PER_SIDE), corner(i % JUNCTIONS_PER_SIDE)))
         };
         (0..all).map(at)
     });
@@ -177,9 +178,9 @@ fn snap_to_street(at: Point) -> Point {
     let east_m = within((at.lng() - CENTRE.1) * METRES_PER_DEGREE * CENTRE.0.to_radians().cos());
     let street = |m: f64| ((m + RADIUS_M) / BLOCK_M).round() * BLOCK_M - RADIUS_M;
     if (north_m - street(north_m)).abs() < (east_m - street(east_m)).abs() {
-        place((street(north_m), east_m))
+        place(street(north_m), east_m)
     } else {
-        place((north_m, street(east_m)))
+        place(north_m, street(east_m))
     }
 }
 
@@ -258,7 +259,7 @@ fn request(rng: &mut SeededRng, plan: TownSpec, shape: DemandPattern) -> Request
     let onward = (from.0 + length_m * angle.sin(), from.1 + length_m * angle.cos());
     let back = (from.0 - length_m * angle.sin(), from.1 - length_m * angle.cos());
     let to = if onward.0.hypot(onward.1) <= back.0.hypot(back.1) { onward } else { back };
-    Request { at, pickup: place(from), dropoff: place(to) }
+    Request { at, pickup: place(from.0, from.1), dropoff: place(to.0, to.1) }
 }
 
 /// Returns a random point of a disk, uniformly distributed, in metres north and east.
@@ -268,7 +269,7 @@ fn random_point(rng: &mut SeededRng, middle: (f64, f64), radius_m: f64) -> (f64,
     (middle.0 + out_m * angle.sin(), middle.1 + out_m * angle.cos())
 }
 
-fn place((north_m, east_m): (f64, f64)) -> Point {
+fn place(north_m: f64, east_m: f64) -> Point {
     let lat = CENTRE.0 + north_m / METRES_PER_DEGREE;
     let lng = CENTRE.1 + east_m / (METRES_PER_DEGREE * CENTRE.0.to_radians().cos());
     // A few kilometres from the centre of the town are valid coordinates.
@@ -291,7 +292,7 @@ mod tests {
 
     #[test]
     fn the_even_town_has_the_same_density_of_cars_and_riders_at_any_size() {
-        let middle = place((0.0, 0.0));
+        let middle = place(0.0, 0.0);
         for fleet in [3_000, 12_000] {
             let town = uniform_town(TownSpec { fleet, bookings: fleet, ..PLAN });
             let is_near = |at: &Point| metres(*at, middle) < 1_000.0;

@@ -51,7 +51,8 @@ pub struct Arrivals {
 /// Creates riders at the given rate, each with the next request of the list, until it is dropped.
 pub(crate) async fn arrive(
     context: &Arc<ClientContext>,
-    (people, requests): (&[RiderId], &[Request]),
+    people: &[RiderId],
+    requests: &[Request],
     rate: &Rate,
     seed: u64,
     riders: &mut JoinSet<()>,

@@ -154,9 +154,10 @@ pub(crate) fn start(
     if let Some(silences) = context.habits.silences {
         tasks.spawn(silence::inject(Arc::clone(context), Arc::clone(me), silences, rng.fork()));
     }
-    match polls {
-        true => tasks.spawn(phone::poll(Arc::clone(context), Arc::clone(me), rng, jobs)),
-        false => tasks.spawn(phone::run_phone(Arc::clone(context), Arc::clone(me), rng, jobs)),
+    if polls {
+        tasks.spawn(phone::poll(Arc::clone(context), Arc::clone(me), rng, jobs))
+    } else {
+        tasks.spawn(phone::run_phone(Arc::clone(context), Arc::clone(me), rng, jobs))
     };
     tasks.spawn(trips::serve_trips(Arc::clone(context), Arc::clone(me), wheel_rng, to_drive));
 }

@@ -35,7 +35,8 @@ type Result<T, E = Box<dyn Error>> = std::result::Result<T, E>;
 pub async fn take(
     client: &Client,
     clock: &dyn Clock,
-    (lat, lng): (f64, f64),
+    lat: f64,
+    lng: f64,
     payment_method: Option<&str>,
     seed: u64,
 ) -> Vec<Result<HonestRide, String>> {

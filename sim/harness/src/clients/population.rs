@@ -126,13 +126,14 @@ impl Population {
     /// other car is.
     pub async fn take_honest_rides(&self, place: (f64, f64)) -> Vec<Result<HonestRide, String>> {
         let method = self.context.payments.as_ref().map(|_| CASH);
-        honest_rides::take(&self.context.client, &*self.clock, place, method, self.seed).await
+        let (lat, lng) = place;
+        honest_rides::take(&self.context.client, &*self.clock, lat, lng, method, self.seed).await
     }
 
     /// Lets all clients use the nodes of the next region from now on.
     pub fn move_on(&self, next: &NodeAddresses) {
         let ClientContext { region, addresses, history, .. } = &*self.context;
-        region.move_on((addresses, next), history);
+        region.move_on(addresses, next, history);
     }
 
     /// Lets drivers hurry and cancel no more, so that the last rides end within a known time.

@@ -76,7 +76,7 @@ impl ActiveRegion {
     }
 
     /// Moves all clients to the nodes of the next region.
-    pub fn move_on(&self, (addresses, next): (&NodeAddresses, &NodeAddresses), history: &History) {
+    pub fn move_on(&self, addresses: &NodeAddresses, next: &NodeAddresses, history: &History) {
         let region = self.number() + 1;
         // Every observation after this one comes from the next region.
         history.note(Operation::Phone(PhoneObservation::Moved { region }));
@@ -156,7 +156,7 @@ mod tests {
         let history = History::begin(Arc::new(SystemClock::new()));
         let region = ActiveRegion::new(0);
         assert!(!region.has_changed());
-        region.move_on((&addresses, &next), &history);
+        region.move_on(&addresses, &next, &history);
         region.wait_for_change(FIRST_REGION).await;
         assert_eq!(
             (region.number(), addresses.at(0), addresses.at(1)),

@@ -28,7 +28,7 @@ const PRICES_MAX: usize = 20;
 /// twice as long as nodes may take to restart, and on a full machine they take 20 s.
 const OUTCOME_TIMEOUT_MS: u64 = 60_000;
 /// One failed try makes the outcome of such a round unknown, even if all later tries get 429. So the
-/// app asks for up to this many rounds, but only while they end with a 429.
+/// app asks for up to this many rounds, but only while the cluster sheds load.
 const OUTCOME_ROUNDS_MAX: usize = 5;
 
 /// How often a rider books again where no region serves them yet: for a hundred seconds.
@@ -252,7 +252,7 @@ async fn book(
     for left in (0..PRICES_MAX).rev() {
         if std::mem::take(&mut needs_quote)
             && let Some(RideQuote { quote, surge, .. }) =
-                request_quote(context, rider, (&new_booking, gives_up_ms), rng).await
+                request_quote(context, rider, &new_booking, gives_up_ms, rng).await
         {
             new_booking.quote = Some(quote);
             shown = Some(surge);
@@ -261,9 +261,11 @@ async fn book(
         let name = call.name();
         let called_ms = context.history.now_ms();
         let mut response = context.client.send(call, rng).await;
-        for round in 0..OUTCOME_ROUNDS_MAX {
+        let mut refusals = None;
+        for _ in 0..OUTCOME_ROUNDS_MAX {
             let Err(failure @ Failure::OutcomeUnknown(unknown)) = &response else { break };
-            let has_timed_out = round > 0 && !unknown.last.contains(Code::Overloaded.as_str());
+            let refusals_now = context.counters.outcomes().get("429 OVERLOADED").copied();
+            let has_timed_out = refusals.replace(refusals_now) == Some(refusals_now);
             if is_overload(failure) || has_timed_out || context.region.number() != region {
                 break;
             }
@@ -323,7 +325,8 @@ async fn book(
 async fn request_quote(
     context: &ClientContext,
     rider: RiderId,
-    (booking, gives_up_ms): (&NewBooking, u64),
+    booking: &NewBooking,
+    gives_up_ms: u64,
     rng: &mut SeededRng,
 ) -> Option<RideQuote> {
     let NewBooking { pickup, destination, seats, share, .. } = booking.clone();

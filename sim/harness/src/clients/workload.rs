@@ -397,9 +397,16 @@ impl OpenCity {
         for (rider, number) in self.riders.iter().zip(0usize..) {
             let rng = SeededRng::of(self.seed, &format!("rider {number}"));
             let context = Arc::clone(&self.context);
-            let place = (number, self.riders.len());
-            let stay =
-                ride_repeatedly(context, *rider, Arc::clone(&pool), place, closing.clone(), rng);
+            let count = self.riders.len();
+            let stay = ride_repeatedly(
+                context,
+                *rider,
+                Arc::clone(&pool),
+                number,
+                count,
+                closing.clone(),
+                rng,
+            );
             riders.spawn(stay);
         }
         tokio::select! {
@@ -416,8 +423,14 @@ impl OpenCity {
         mut closing: watch::Receiver<bool>,
     ) -> JoinSet<()> {
         let mut riders = JoinSet::new();
-        let people = (&self.riders[..], &self.requests[..]);
-        let arriving = arrive(&self.context, people, &arrivals.rate, self.seed, &mut riders);
+        let arriving = arrive(
+            &self.context,
+            &self.riders,
+            &self.requests,
+            &arrivals.rate,
+            self.seed,
+            &mut riders,
+        );
         tokio::select! {
             // An error means that the sender was dropped, which closes the city as well.
             _closed = closing.wait_for(|closing| *closing) => {}
@@ -465,7 +478,8 @@ pub(crate) async fn ride_repeatedly(
     context: Arc<ClientContext>,
     rider: RiderId,
     pool: Arc<[Request]>,
-    (number, riders): (usize, usize),
+    number: usize,
+    riders: usize,
     mut closing: watch::Receiver<bool>,
     mut rng: SeededRng,
 ) {

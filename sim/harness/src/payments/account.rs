@@ -281,7 +281,8 @@ impl Account {
     /// app calls this again without a card.
     pub fn save_card(
         &mut self,
-        (id, secret): (&str, &str),
+        id: &str,
+        secret: &str,
         card: Option<TestCard>,
         now: WallMs,
     ) -> Result<&SetupIntent, Refusal> {
@@ -364,9 +365,10 @@ impl Account {
     /// Returns a card, if it belongs to this customer.
     fn card_of(&self, id: &str, customer: Option<&str>) -> Result<&SavedCard, Refusal> {
         let card = require(&self.cards, id)?;
-        match card.customer.as_deref() == customer {
-            true => Ok(card),
-            false => Err(Refusal::Invalid { name: "payment_method", why: "of another customer" }),
+        if card.customer.as_deref() == customer {
+            Ok(card)
+        } else {
+            Err(Refusal::Invalid { name: "payment_method", why: "of another customer" })
         }
     }
 
@@ -438,7 +440,8 @@ impl Account {
     /// card is charged.
     pub fn authenticate(
         &mut self,
-        (id, secret): (&str, &str),
+        id: &str,
+        secret: &str,
         success: bool,
         now: WallMs,
     ) -> Result<&Intent, Refusal> {
@@ -450,10 +453,7 @@ impl Account {
             let status = intent.status.as_str();
             return Err(Refusal::State { intent: id.to_owned(), status });
         }
-        match success {
-            true => self.charge(id, now),
-            false => self.decline(id, Decline::AuthenticationFailed),
-        }
+        if success { self.charge(id, now) } else { self.decline(id, Decline::AuthenticationFailed) }
     }
 
     fn charge(&mut self, id: &str, now: WallMs) -> Result<&Intent, Refusal> {

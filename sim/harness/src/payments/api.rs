@@ -87,7 +87,7 @@ pub(super) fn execute(
             let secret = form.text("client_secret").unwrap_or_default();
             let card = test_card(&mut form)?;
             form.end(IGNORED_APP_PARAMS)?;
-            Ok((setup_json(account.save_card((id, &secret), card, now)?), None))
+            Ok((setup_json(account.save_card(id, &secret, card, now)?), None))
         }
         ("POST", ["checkout", "sessions"]) => Ok((checkout::create(account, form, now)?, None)),
         ("GET", ["checkout", "sessions", id]) => Ok((checkout::read(account, id)?, None)),
@@ -135,7 +135,7 @@ pub(super) fn execute(
             let secret = form.text("client_secret").unwrap_or_default();
             let success = form.text("success").is_none_or(|text| text == "true");
             form.end(IGNORED_APP_PARAMS)?;
-            let intent = account.authenticate((id, &secret), success, now)?;
+            let intent = account.authenticate(id, &secret, success, now)?;
             Ok((intent_json(intent), Some("payment_intent.succeeded")))
         }
         ("POST", ["payment_intents", id, "cancel"]) => {
@@ -295,10 +295,7 @@ fn card_json(saved: &SavedCard) -> Value {
 }
 
 fn next_action(required: bool) -> Value {
-    match required {
-        true => json!({ "type": "use_stripe_sdk", "use_stripe_sdk": {} }),
-        false => Value::Null,
-    }
+    if required { json!({ "type": "use_stripe_sdk", "use_stripe_sdk": {} }) } else { Value::Null }
 }
 
 fn setup_json(setup: &SetupIntent) -> Value {

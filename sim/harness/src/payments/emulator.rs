@@ -49,7 +49,7 @@ impl std::fmt::Debug for Keys {
 
 /// What the caller of a request gets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reply {
+pub enum HttpOutcome {
     /// A response.
     Response {
         status: u16,
@@ -70,7 +70,7 @@ pub enum Reply {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Handled {
     /// What the caller gets.
-    pub reply: Reply,
+    pub reply: HttpOutcome,
     /// What the merchant gets.
     pub webhooks: Vec<Webhook>,
 }
@@ -152,7 +152,7 @@ impl Emulator {
         self.advance(now);
         if is_for_apps(request) && request.api_key.is_none() {
             let (status, body, webhooks) = self.run(request, now);
-            let reply = Reply::Response { status, body, replayed: false, after_ms: 0 };
+            let reply = HttpOutcome::Response { status, body, replayed: false, after_ms: 0 };
             return Handled { reply, webhooks };
         }
         if request.api_key.as_ref() != Some(&self.keys.secret) {
@@ -174,14 +174,21 @@ impl Emulator {
                 let webhooks =
                     if executed { self.execute_idempotently(request, now).3 } else { Vec::new() };
                 let body = format!("<html><body><h1>{status}</h1></body></html>");
-                let reply =
-                    Reply::Response { status, body, replayed: false, after_ms: self.response_ms };
+                let reply = HttpOutcome::Response {
+                    status,
+                    body,
+                    replayed: false,
+                    after_ms: self.response_ms,
+                };
                 Handled { reply, webhooks }
             }
             RequestFault::NoFault | RequestFault::Slow => {
                 let (status, body, replayed, webhooks) = self.execute_idempotently(request, now);
                 let after_ms = if fate == RequestFault::Slow { SLOW_MS } else { self.response_ms };
-                Handled { reply: Reply::Response { status, body, replayed, after_ms }, webhooks }
+                Handled {
+                    reply: HttpOutcome::Response { status, body, replayed, after_ms },
+                    webhooks,
+                }
             }
         }
     }
@@ -190,7 +197,7 @@ impl Emulator {
         let status = refusal.status();
         let body = refusal_json(&self.account, refusal).to_string();
         let after_ms = self.response_ms;
-        let reply = Reply::Response { status, body, replayed: false, after_ms };
+        let reply = HttpOutcome::Response { status, body, replayed: false, after_ms };
         Handled { reply, webhooks: Vec::new() }
     }
 
@@ -202,7 +209,7 @@ impl Emulator {
         }
         let webhooks = if executed { self.run(request, now).2 } else { Vec::new() };
         let failed = self.refuse(&Refusal::Internal);
-        if let Reply::Response { status, body, .. } = &failed.reply {
+        if let HttpOutcome::Response { status, body, .. } = &failed.reply {
             self.cache_response(request, *status, body, now);
         }
         Handled { webhooks, ..failed }
@@ -283,7 +290,7 @@ impl Emulator {
     fn webhooks_for(&mut self, kind: &str, object: &Value, now: WallMs) -> Vec<Webhook> {
         self.events += 1;
         let faults = *self.fault_generator.faults();
-        deliveries((self.events, kind, object), &faults, self.fault_generator.rng(), now)
+        deliveries(self.events, kind, object, &faults, self.fault_generator.rng(), now)
     }
 
     /// Returns the event that a test card lets follow another, and after how many milliseconds.
@@ -333,7 +340,7 @@ impl Emulator {
 pub const PROVIDER: &str = "stripe";
 
 fn lost(silent: bool, webhooks: Vec<Webhook>) -> Handled {
-    Handled { reply: if silent { Reply::Silence } else { Reply::Closed }, webhooks }
+    Handled { reply: if silent { HttpOutcome::Silence } else { HttpOutcome::Closed }, webhooks }
 }
 
 fn fingerprint(request: &Request) -> u64 {

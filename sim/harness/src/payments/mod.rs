@@ -34,7 +34,7 @@ pub use account::{
 pub use api::Request;
 pub use card::TestCard;
 pub use command::{EmulateArgs, EmulateError, emulate};
-pub use emulator::{Emulator, Handled, Keys, PROVIDER, Reply};
+pub use emulator::{Emulator, Handled, HttpOutcome, Keys, PROVIDER};
 pub use faults::Faults;
 pub use faults::{FaultGenerator, RequestFault};
 pub use refusal::{Decline, Refusal};

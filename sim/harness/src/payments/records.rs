@@ -152,9 +152,10 @@ impl PaymentsAtEnd {
     /// Returns what a payment is to collect: the bill as settled, or the tip.
     pub fn due(&self, id: PaymentId) -> Option<Money> {
         let bill = self.bills.get(&id.trip())?;
-        let minor = match id.is_tip() {
-            true => self.payments.get(&id)?.is()?.total_minor,
-            false => self.settled_minor(id).unwrap_or(bill.minor),
+        let minor = if id.is_tip() {
+            self.payments.get(&id)?.is()?.total_minor
+        } else {
+            self.settled_minor(id).unwrap_or(bill.minor)
         };
         Some(Money { minor, ..bill.clone() })
     }

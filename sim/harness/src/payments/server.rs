@@ -2,7 +2,7 @@
 //! it survives the nodes.
 
 use super::api::Request;
-use super::emulator::{Emulator, Handled, PROVIDER, Reply};
+use super::emulator::{Emulator, Handled, HttpOutcome, PROVIDER};
 use super::faults::Faults;
 use super::webhook::Webhook;
 use super::{bank, checkout};
@@ -116,8 +116,8 @@ impl ProviderServer {
         let request =
             Request { method: "POST".into(), path: path.into(), form, ..Request::default() };
         match self.provider.handle(&request) {
-            Reply::Response { status, body, .. } => (status, body),
-            Reply::Closed | Reply::Silence => (0, String::new()),
+            HttpOutcome::Response { status, body, .. } => (status, body),
+            HttpOutcome::Closed | HttpOutcome::Silence => (0, String::new()),
         }
     }
 }
@@ -138,7 +138,7 @@ impl ServerState {
     }
 
     /// Handles a request, and sends its webhooks.
-    fn handle(self: &Arc<Self>, request: &Request) -> Reply {
+    fn handle(self: &Arc<Self>, request: &Request) -> HttpOutcome {
         let Handled { reply, webhooks } = self.emulator.lock().handle(request, self.clock.wall());
         for webhook in webhooks {
             let Ok(room) = Arc::clone(&self.webhooks).try_acquire_owned() else { break };
@@ -197,11 +197,13 @@ pub async fn read(request: hyper::Request<Incoming>) -> Result<Request, Response
 }
 
 /// Gives the caller a reply, when its time has come.
-pub async fn respond(reply: Reply) -> Result<Response<Body>, ResponseDropped> {
+pub async fn respond(reply: HttpOutcome) -> Result<Response<Body>, ResponseDropped> {
     let (status, body, replayed, after_ms) = match reply {
-        Reply::Response { status, body, replayed, after_ms } => (status, body, replayed, after_ms),
-        Reply::Closed => return Err(ResponseDropped),
-        Reply::Silence => {
+        HttpOutcome::Response { status, body, replayed, after_ms } => {
+            (status, body, replayed, after_ms)
+        }
+        HttpOutcome::Closed => return Err(ResponseDropped),
+        HttpOutcome::Silence => {
             tokio::time::sleep(HANG_DURATION).await;
             return Err(ResponseDropped);
         }

@@ -55,7 +55,9 @@ fn signature(secret: &str, at_s: u64, body: &str) -> String {
 
 /// Returns the deliveries of an event: one, or any number with faults.
 pub(super) fn deliveries(
-    (number, kind, object): (u64, &str, &Value),
+    number: u64,
+    kind: &str,
+    object: &Value,
     faults: &Faults,
     rng: &mut SeededRng,
     now: WallMs,
@@ -73,9 +75,10 @@ pub(super) fn deliveries(
     }
     let copies = if rng.chance(DUPLICATE_PROBABILITY) { 2 } else { 1 };
     let delivery = |_| {
-        let after_ms = match rng.chance(VERY_LATE_PROBABILITY) {
-            true => VERY_LATE_MS,
-            false => saturating_round(rng.between(0.0, LATE_MS)),
+        let after_ms = if rng.chance(VERY_LATE_PROBABILITY) {
+            VERY_LATE_MS
+        } else {
+            saturating_round(rng.between(0.0, LATE_MS))
         };
         Webhook { after_ms, body: body.clone(), forged: rng.chance(FORGERY_PROBABILITY) }
     };
@@ -102,8 +105,9 @@ mod tests {
         let mut rng = SeededRng::of(1, "webhooks");
         let object = json!({});
         let mut sent = |faults: &Faults| -> Vec<Vec<Webhook>> {
-            let event = (1, "refund.created", &object);
-            (0..500).map(|_| deliveries(event, faults, &mut rng, WallMs(1))).collect()
+            (0..500)
+                .map(|_| deliveries(1, "refund.created", &object, faults, &mut rng, WallMs(1)))
+                .collect()
         };
         assert!(sent(&Faults::default()).iter().all(|sent| sent.len() == 1));
         let all = sent(&Faults::ALL);

@@ -85,8 +85,10 @@ impl Caller {
     /// tries number `first` first.
     pub fn new(
         incident: IncidentId,
-        (listeners, first): (usize, usize),
-        (at, trip): (Point, Option<TripId>),
+        listeners: usize,
+        first: usize,
+        at: Point,
+        trip: Option<TripId>,
         plan: CallerPlan,
         now: MonoMs,
     ) -> Self {
@@ -164,9 +166,10 @@ impl Caller {
             Some(request) => Step::Send(request),
             None => {
                 let wait_ms = self.log.wait_ms(now).unwrap_or(PAUSE_MAX_MS);
-                let next_ms = match gone_ms < self.plan.moves_ms {
-                    true => self.next_position.since(now),
-                    false => PAUSE_MAX_MS,
+                let next_ms = if gone_ms < self.plan.moves_ms {
+                    self.next_position.since(now)
+                } else {
+                    PAUSE_MAX_MS
                 };
                 Step::Wait(wait_ms.min(next_ms).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS))
             }
@@ -238,7 +241,7 @@ mod tests {
 
     fn caller(plan: CallerPlan) -> Caller {
         let at = Point::from_degrees(13.0, 77.6).unwrap();
-        Caller::new(INCIDENT, (3, 1), (at, None), plan, MonoMs(0))
+        Caller::new(INCIDENT, 3, 1, at, None, plan, MonoMs(0))
     }
 
     fn receipt(copies: u32, state: IncidentState) -> SosResponse {

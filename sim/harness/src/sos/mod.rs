@@ -73,7 +73,8 @@ impl Emergencies {
     /// Creates the phones and the support team of a run. `addresses` are the nodes' addresses for
     /// all clients, and `listeners` those for emergencies.
     pub fn new(
-        (addresses, listeners): (NodeAddresses, NodeAddresses),
+        addresses: NodeAddresses,
+        listeners: NodeAddresses,
         centre: Arc<CentreServer>,
         history: &Arc<History>,
         clock: &Arc<dyn Clock>,
@@ -158,18 +159,18 @@ impl Emergencies {
         let Ok(at) = Point::from_degrees(lat, lng) else { return };
         let incident = IncidentId::from_raw(rng.key().0);
         let plan = CallerPlan::random(number, |n| rng.below(n));
-        let listeners = (self.listeners.node_count(), number);
-        let caller = Caller::new(incident, listeners, (at, trip), plan, self.clock.mono());
+        let listeners = self.listeners.node_count();
+        let caller = Caller::new(incident, listeners, number, at, trip, plan, self.clock.mono());
         let rider = ride.map(|ride| ride.rider);
         tasks.spawn(Arc::clone(&self.phones).call(caller, rider, winding_down.clone()));
         if let Some(ride) = ride {
             let history = Arc::clone(&self.history);
-            let about = (ride, incident);
             tasks.spawn(check_driver_view(
                 self.http.clone(),
                 self.addresses.clone(),
                 history,
-                about,
+                ride,
+                incident,
                 rng.fork(),
             ));
         }

@@ -65,7 +65,8 @@ pub(super) async fn check_driver_view(
     http: reqwest::Client,
     addresses: NodeAddresses,
     history: Arc<History>,
-    (ride, incident): (Ride, IncidentId),
+    ride: Ride,
+    incident: IncidentId,
     mut rng: SeededRng,
 ) {
     sleep(LEAK_CHECK_DELAY).await;

@@ -173,7 +173,7 @@ pub struct Layout {
 
 impl Layout {
     /// Returns a city of this width and height.
-    pub fn new(shape: CityKind, (width_m, height_m): (u32, u32)) -> Self {
+    pub fn new(shape: CityKind, width_m: u32, height_m: u32) -> Self {
         let style = shape.layout_params();
         let junctions = |metres: u32| metres / style.block_m + 1;
         let grid = Grid {

@@ -48,7 +48,7 @@ fn uniform_city(columns: u32, rows: u32, cars: usize, riders: usize) -> Town {
         rides.push(Request { at_ms: rng.random_range(0..600_000), from, to, passengers: 1 });
     }
     let stands = (0..cars * 8).map(|_| rng.random_range(0..grid.junctions())).collect();
-    Town::new("even".into(), network, rides, stands, (riders, cars))
+    Town::new("even".into(), network, rides, stands, riders, cars)
 }
 
 /// Returns the mean results of the shipped policy.

@@ -29,10 +29,10 @@ pub struct Town {
 impl Town {
     /// Builds a city of the set. Calls `step` once for each junction.
     pub fn invent(spec: &CitySpec, step: &(dyn Fn() + Sync)) -> Result<Self, MatrixError> {
-        let CitySpec { shape, hours, size_m, cars, load_pct, .. } = *spec;
+        let CitySpec { shape, hours, size_m: (width_m, height_m), cars, load_pct, .. } = *spec;
         // The number of cars differs between the cities, so each has its own streets.
         let mut rng = ChaCha8Rng::seed_from_u64(cars as u64);
-        let layout = Layout::new(shape, size_m);
+        let layout = Layout::new(shape, width_m, height_m);
         let network = Matrix::new(&layout.map(&mut rng), step)?;
         let ride = |rng: &mut ChaCha8Rng| request(&layout, hours, rng);
         let sample: Vec<Request> = (0..SAMPLE_SIZE).map(|_| ride(&mut rng)).collect();
@@ -46,7 +46,7 @@ impl Town {
         let requests = (0..riders * POOL_FACTOR).map(|_| ride(&mut rng)).collect();
         let stands = (0..cars * POOL_FACTOR).map(|_| layout.random_junction(&mut rng)).collect();
         let name = format!("{}, {}", shape.as_str(), hours.as_str());
-        Ok(Self::new(name, network, requests, stands, (riders, cars)))
+        Ok(Self::new(name, network, requests, stands, riders, cars))
     }
 
     /// Creates a city from pools. Rides without a way are left out.
@@ -55,7 +55,8 @@ impl Town {
         network: Matrix,
         mut requests: Vec<Request>,
         stands: Vec<u32>,
-        (riders, cars): (usize, usize),
+        riders: usize,
+        cars: usize,
     ) -> Self {
         requests.retain(|it| it.from != it.to && network.ms(it.from, it.to) < UNREACHABLE);
         let city = City { name, requests, stands, network, left_out: SkippedRows::default() };

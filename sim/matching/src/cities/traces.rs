@@ -101,7 +101,7 @@ pub fn read_town(
     let riders = usize::try_from(riders).unwrap_or_default();
     let stands = pool.iter().map(|ride| ride.to).collect();
     let name = "traces of taxis".to_owned();
-    Ok(Town::new(name, network, pool, stands, (riders, cars)))
+    Ok(Town::new(name, network, pool, stands, riders, cars))
 }
 
 /// Returns a grid over all positions.

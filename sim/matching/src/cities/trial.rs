@@ -81,7 +81,9 @@ pub fn contenders(args: &Args) -> Result<Vec<Contender>, InvalidSetting> {
     if args.runs(ContenderName::Ours) {
         all.push(Contender::ours(&args.ours()?));
     }
-    all.extend(args.variants()?.into_iter().map(Contender::variant));
+    all.extend(
+        args.variants()?.into_iter().map(|(settings, policy)| Contender::variant(settings, policy)),
+    );
     Ok(all)
 }
 

@@ -1,7 +1,7 @@
 //! Advice to idle drivers, and the way of those who follow it. Advice arrives at once, and is never lost.
 
 use super::cells::IdleTimes;
-use super::rides::need;
+use super::rides::requirements;
 use super::{PolicyRun, SimEvent, car_of, driver};
 use domain::geo::FlatProjection;
 use domain::matching::advice::{self, Call};
@@ -17,7 +17,7 @@ impl PolicyRun<'_, '_> {
         let query = Query {
             center: advice::area_center(pickup),
             radius_m: advice::RADIUS_M,
-            need: Some(need()),
+            requirements: Some(requirements()),
             seek: StatusFilter::Rested(advice::rested_before(policy, now)),
             fresh_ms: u32::MAX,
             max: advice::CANDIDATES,

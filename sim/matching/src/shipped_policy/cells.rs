@@ -28,6 +28,14 @@ const KEY_REACH_M: u32 = 5_000;
 /// When a free driver began to wait, and when they last got advice.
 pub(super) type IdleTimes = (WallMs, Option<WallMs>);
 
+/// What a driver still has to do. The default is that of a free driver.
+#[derive(Default)]
+struct RemainingWork {
+    /// Where the current ride ends, if it is the driver's last.
+    ends: Option<Point>,
+    itinerary: Option<Itinerary>,
+}
+
 /// The drivers of one ring key. Free and busy ones are apart, so that a search in a shortage does not
 /// spend its time on thousands of busy cars.
 struct Area {
@@ -111,7 +119,7 @@ impl Cells {
         now: MonoMs,
     ) -> (AvailabilityChange, DriverAvailability) {
         self.remove_driver(driver);
-        self.update_driver(driver, point, DriverStatus::Free, (None, None), rest, now)
+        self.update_driver(driver, point, DriverStatus::Free, RemainingWork::default(), rest, now)
     }
 
     /// Moves a driver with riders to a place on their way. `ends` is the end of the ride if it is their
@@ -131,7 +139,7 @@ impl Cells {
             driver,
             point,
             DriverStatus::Accepted,
-            (ends, itinerary),
+            RemainingWork { ends, itinerary },
             (WallMs(0), None),
             now,
         );
@@ -147,10 +155,12 @@ impl Cells {
         driver: DriverId,
         point: Point,
         status: DriverStatus,
-        (ends, itinerary): (Option<Point>, Option<Itinerary>),
-        (idle_since, advised_at): IdleTimes,
+        work: RemainingWork,
+        idle_times: IdleTimes,
         now: MonoMs,
     ) -> (AvailabilityChange, DriverAvailability) {
+        let RemainingWork { ends, itinerary } = work;
+        let (idle_since, advised_at) = idle_times;
         self.pings += 1;
         let key = self.key(point);
         let area = self.areas.entry(key).or_insert_with(|| Area::new(key, point));
@@ -242,10 +252,13 @@ impl Cells {
         let mut partial = false;
         for (number, area) in self.areas.values_mut().enumerate() {
             let node = number % crate::shipped_policy::NODES;
-            match area.is_near(center, radius_m) {
-                true if self.silent.iter().any(|(silent, _)| *silent == node) => partial = true,
-                true => areas.push(area),
-                false => {}
+            if !area.is_near(center, radius_m) {
+                continue;
+            }
+            if self.silent.iter().any(|(silent, _)| *silent == node) {
+                partial = true;
+            } else {
+                areas.push(area);
             }
         }
         (areas, partial)
@@ -253,21 +266,27 @@ impl Cells {
 
     /// Adds a booking to the demand board, and counts the others.
     pub(super) fn post_demand(&mut self, demand: Demand, now: MonoMs) -> Competition {
-        let Demand { booking, pickup, radius_m, need, .. } = demand;
-        let circle = (pickup, radius_m);
-        let waiting = self.board.waiting_near(circle, need, Some(booking), WAITING_MAX, now);
+        let Demand { booking, pickup, radius_m, requirements, .. } = demand;
+        let waiting = self.board.waiting_near(
+            pickup,
+            radius_m,
+            requirements,
+            Some(booking),
+            WAITING_MAX,
+            now,
+        );
         let key = self.key(pickup);
         if self.board.post(demand, now)
             && demand.age_ms < NEW_BOOKING_MS
             && let Some(area) = self.areas.get_mut(&key)
             && let Some(cell) = geo::cell_of(pickup).parent(Resolution::Seven)
         {
-            area.bookings.count(cell, need.kind, now);
+            area.bookings.count(cell, requirements.kind, now);
         }
         if radius_m < WIDEST_RADIUS_M {
             return Competition { waiting, recent: 0 };
         }
-        let rivals = Rivals::around(pickup, radius_m, need.kind);
+        let rivals = Rivals::around(pickup, radius_m, requirements.kind);
         let near = self.areas.values().filter(|it| it.is_near(pickup, radius_m));
         let recent = near.map(|it| it.bookings.count_rivals(&rivals, now)).sum();
         Competition { waiting, recent }

@@ -28,7 +28,7 @@ use crate::surge::{self, Prices, Surge};
 use cells::Cells;
 use domain::matching::claim::{self, Claim, Claims};
 use domain::matching::dispatch::{
-    AskedDrivers, Dispatch, Effect, Event, Origin, RankedCandidate, Start,
+    AskedDrivers, Dispatch, DispatchOptions, Effect, Event, InitialState, RankedCandidate,
 };
 use domain::policy::Policy;
 use domain::rides::booking::schedule;
@@ -91,9 +91,10 @@ pub struct PolicyChanges(pub Vec<String>);
 
 impl fmt::Display for PolicyChanges {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.is_empty() {
-            true => write!(f, "Ours runs the shipped policy unchanged."),
-            false => write!(f, "Ours differs from the shipped policy: {}.", self.0.join(", ")),
+        if self.0.is_empty() {
+            write!(f, "Ours runs the shipped policy unchanged.")
+        } else {
+            write!(f, "Ours differs from the shipped policy: {}.", self.0.join(", "))
         }
     }
 }
@@ -297,7 +298,7 @@ impl PolicyRun<'_, '_> {
                     self.took_us.push(self.clock.precise_us().saturating_sub(begun_us));
                     self.queue.push(
                         now_ms + delay_ms,
-                        SimEvent::Step(rider, incarnation, Event::Found(found)),
+                        SimEvent::Step(rider, incarnation, Event::SearchCompleted(found)),
                     );
                 }
             }
@@ -340,18 +341,18 @@ impl PolicyRun<'_, '_> {
         let actor = &mut self.actors[rider];
         let offered = actor.offers.values().map(|(offer, _)| offer);
         let Rider { is_scheduled, is_caller, shares, .. } = self.fleet.riders[rider];
-        let start = Start {
+        let start = InitialState {
             age_ms,
             ride_ms: self.fleet.ride_ms(rider),
             attempt: offered.clone().map(|offer| offer.attempt).max().unwrap_or_default(),
             asked: AskedDrivers::declined(offered.map(|offer| offer.driver)),
             pending: Vec::new(),
-            origin: Origin {
+            options: DispatchOptions {
                 is_scheduled,
                 must_poll: shares,
                 late_after_ms: (is_scheduled || is_caller)
                     .then_some(self.ours.policy.booking_ttl_ms),
-                ..Origin::default()
+                ..DispatchOptions::default()
             },
         };
         let mut out = Vec::new();
@@ -394,12 +395,12 @@ impl PolicyRun<'_, '_> {
                     self.queue.push(at_ms, SimEvent::Search(rider, incarnation, radius_m));
                 }
                 Effect::Claim { candidate, priority_ms, contended } => {
-                    self.send_claim((now_ms, at_ms), rider, candidate, priority_ms, contended);
+                    self.send_claim(now_ms, at_ms, rider, candidate, priority_ms, contended);
                 }
-                Effect::Start { candidate, attempt } => {
+                Effect::RecordOffer { candidate, attempt } => {
                     let offer = self.offer(rider, candidate, attempt);
                     self.actors[rider].offers.insert(offer.id, (offer.clone(), candidate));
-                    let started = Event::Started(candidate.driver, Some(offer));
+                    let started = Event::OfferRecorded(candidate.driver, Some(offer));
                     let heard_ms = at_ms + self.delay_ms(rider);
                     self.queue.push(heard_ms, SimEvent::Step(rider, incarnation, started));
                 }
@@ -414,7 +415,7 @@ impl PolicyRun<'_, '_> {
                     }
                 }
                 Effect::Expire => {
-                    let settled = SimEvent::Step(rider, incarnation, Event::Settled(None));
+                    let settled = SimEvent::Step(rider, incarnation, Event::BookingResolved(None));
                     self.queue.push(at_ms, settled);
                 }
                 Effect::Finish => {
@@ -437,7 +438,8 @@ impl PolicyRun<'_, '_> {
 
     fn send_claim(
         &mut self,
-        (now_ms, at_ms): (u64, u64),
+        now_ms: u64,
+        at_ms: u64,
         rider: usize,
         candidate: RankedCandidate,
         priority_ms: i64,
@@ -452,7 +454,7 @@ impl PolicyRun<'_, '_> {
         let incarnation = actor.incarnation;
         if self.draws.is_claim_lost(rider, message) || self.back_ms[car % NODES] > now_ms {
             let late_ms = now_ms + u64::from(claim::timeout_ms(&self.ours.policy));
-            let silent = Event::Claimed(driver, None);
+            let silent = Event::ClaimCompleted(driver, None);
             self.queue.push(late_ms, SimEvent::Step(rider, incarnation, silent));
             return;
         }
@@ -484,7 +486,7 @@ impl PolicyRun<'_, '_> {
                     else {
                         continue;
                     };
-                    let claimed = Event::Claimed(driver(car), Some(response));
+                    let claimed = Event::ClaimCompleted(driver(car), Some(response));
                     let at_ms = now_ms + self.delay_ms(rider);
                     self.queue.push(at_ms, SimEvent::Step(rider, incarnation, claimed));
                 }
@@ -498,7 +500,7 @@ impl PolicyRun<'_, '_> {
     /// An offer reaches its driver.
     fn hold(&mut self, now_ms: u64, rider: usize, incarnation: u32, offer: Offer) {
         let car = car_of(offer.driver);
-        self.driver_actors[car].claims.settle(offer.booking);
+        self.driver_actors[car].claims.end_reservation(offer.booking);
         let free = self.can_take(&self.actors[rider].offers[&offer.id].1);
         let response = if free { HoldResponse::Held } else { HoldResponse::Busy };
         if free {
@@ -508,7 +510,7 @@ impl PolicyRun<'_, '_> {
             let (_, after_ms) = self.draws.respond(rider, car);
             self.queue.push(now_ms + after_ms, SimEvent::Response(rider, car, offer.id));
         }
-        let held = Event::Held(offer.id, Some(response));
+        let held = Event::HoldCompleted(offer.id, Some(response));
         let heard_ms = now_ms + self.delay_ms(rider);
         self.queue.push(heard_ms, SimEvent::Step(rider, incarnation, held));
     }

@@ -14,10 +14,10 @@ use domain::matching::reassign;
 use domain::positions::board::WOKEN_AT_ONCE;
 use domain::positions::index::{BUSY_CARS_MAX, Query};
 use proto::record::positions::cell::{Candidate, Ending, StatusFilter};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::itinerary::{Action, Insertion, JobSpec};
 use proto::record::{Offer, VehicleType};
-use proto::rpc::OfferNews;
+use proto::rpc::OfferFailure;
 use proto::{BookingId, DriverId, MonoMs, OfferId, Scope, Slot, WallMs};
 
 /// Maximum number of drivers that a search for a better one considers.
@@ -34,7 +34,7 @@ impl PolicyRun<'_, '_> {
         let (policy, now) = (&self.ours.policy, MonoMs(now_ms));
         let Some(dispatch) = &self.actors[rider].dispatch else { return Findings::default() };
         let query = self.query(rider, radius_m, dispatch::candidates_max(policy, radius_m));
-        let demand = dispatch.demand(now, booking(rider), query.center, need());
+        let demand = dispatch.demand(now, booking(rider), query.center, requirements());
         let competition = self.cells.post_demand(demand, now);
         let (near, partial) = self.cells.near(&query, now);
         let mut candidates: Vec<Prospect> =
@@ -61,7 +61,7 @@ impl PolicyRun<'_, '_> {
         Query {
             center: self.place(self.fleet.requests[rider].from),
             radius_m,
-            need: Some(need()),
+            requirements: Some(requirements()),
             seek: StatusFilter::Free,
             fresh_ms: u32::MAX,
             max,
@@ -166,7 +166,7 @@ impl PolicyRun<'_, '_> {
             let delay_ms = self.delay_ms(rider);
             self.queue.push(
                 now_ms + delay_ms,
-                SimEvent::Step(rider, incarnation, Event::Woken(prospect)),
+                SimEvent::Step(rider, incarnation, Event::DriverFreed(prospect)),
             );
         }
     }
@@ -223,11 +223,11 @@ impl PolicyRun<'_, '_> {
             self.actors[rider].assigned = true;
             self.fleet.riders[rider].by_ms = self.deadlines(now_ms, rider, &candidate);
             self.send(now_ms, rider, car, candidate.insertion.unwrap_or_default());
-            let settled = Event::Settled(Some(offer));
+            let settled = Event::BookingResolved(Some(offer));
             self.queue.push(at_ms, SimEvent::Step(rider, incarnation, settled));
         } else {
             self.add_free_driver(now_ms, car);
-            let declined = Event::News(offer, OfferNews::Declined);
+            let declined = Event::OfferEnded(offer, OfferFailure::Declined);
             self.queue.push(at_ms, SimEvent::Step(rider, incarnation, declined));
         }
     }
@@ -235,7 +235,7 @@ impl PolicyRun<'_, '_> {
     /// Cancels the booking of a rider who gives up, unless they are aboard.
     pub(super) fn cancel(&mut self, now_ms: u64, rider: usize) {
         self.actors[rider].is_cancelled = true;
-        self.step(now_ms, rider, Event::Settled(None));
+        self.step(now_ms, rider, Event::BookingResolved(None));
         self.free_of_ride(now_ms, rider);
     }
 
@@ -369,7 +369,7 @@ impl PolicyRun<'_, '_> {
             driver_actor.claims = domain::matching::claim::Claims::default();
             let lost = std::mem::take(&mut driver_actor.waiting);
             for (rider, incarnation, _) in lost.into_values() {
-                let silent = Event::Claimed(driver(car), None);
+                let silent = Event::ClaimCompleted(driver(car), None);
                 self.queue.push(back_ms, SimEvent::Step(rider, incarnation, silent));
             }
         }
@@ -381,6 +381,6 @@ impl PolicyRun<'_, '_> {
 }
 
 /// Returns what every rider needs: a car with one seat.
-pub(super) fn need() -> Need {
-    Need::seat(VehicleType::SEDAN)
+pub(super) fn requirements() -> Requirements {
+    Requirements::seat(VehicleType::SEDAN)
 }

@@ -1,15 +1,15 @@
 //! Shared rides: who is willing, what the cells know of a shared car, and the road times that a
 //! booking's actor adds for the insertion.
 
-use super::rides::need;
+use super::rides::requirements;
 use super::{PolicyRun, car_of};
 use crate::fleet::{self, SEATS};
 use domain::matching::dispatch::{Prospect, RankedCandidate, cost};
 use domain::matching::insertion::{self, Limits, Waypoint};
 use proto::record::positions::cell::{Candidate, SharingQuery};
-use proto::record::rides::booking::Need;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::itinerary::{
-    Action, Company, Itinerary, JOBS_MAX, SHARED_SEATS_MAX, Stop,
+    Action, Itinerary, JOBS_MAX, SHARED_SEATS_MAX, SharingMode, Stop,
 };
 use proto::{MonoMs, WallMs};
 
@@ -41,7 +41,7 @@ impl PolicyRun<'_, '_> {
             let room = SEATS.saturating_sub(taken.sum());
             Itinerary {
                 stops: self.stops(&self.fleet.cars[car].stops),
-                company: Company::Riders,
+                sharing: SharingMode::Riders,
                 room,
             }
         })
@@ -69,7 +69,11 @@ impl PolicyRun<'_, '_> {
             pickup: self.place(request.from),
             dropoff: self.place(request.to),
             radius_m: cost::drives_m(&self.ours.policy, wait_max_ms),
-            need: Need { seats: request.passengers, company: Company::Riders, ..need() },
+            requirements: Requirements {
+                seats: request.passengers,
+                sharing: SharingMode::Riders,
+                ..requirements()
+            },
             fresh_ms: u32::MAX,
             blurred: false,
         };

@@ -111,7 +111,7 @@ fn lookahead_waits_for_a_car_that_ends_next_door_and_batch_sends_the_far_one() {
     let terms = SharedSettings { patience_ms: 900_000, is_patience_hidden: false, batch_ms: 2_000 };
     let (network, draws) = (line(60), Draws { seed: 1, realism: Realism::NONE });
     let longest_wait_s = |contender: Contender| {
-        contender.run((&network, &requests, &[19, 34]), terms, draws, &FrozenClock).wait_p95_s
+        contender.run(&network, &requests, &[19, 34], terms, draws, &FrozenClock).wait_p95_s
     };
     assert!(longest_wait_s(Contender::batch(terms)) >= 280.0);
     assert!(longest_wait_s(Contender::lookahead(terms)) < 40.0);
@@ -148,8 +148,15 @@ fn town_in_a_shortage() -> City {
 /// Returns the mean score of a contender with 18 cars in that town.
 fn score(town: &City, contender: &Contender, terms: SharedSettings) -> Score {
     Score::mean(&[1, 2, 3].map(|seed| {
-        let city = (&town.network, &town.requests[..], &town.fleet(18, seed)[..]);
-        contender.run(city, terms, Draws { seed, realism: Realism::NONE }, &FrozenClock)
+        let stands = town.fleet(18, seed);
+        contender.run(
+            &town.network,
+            &town.requests,
+            &stands,
+            terms,
+            Draws { seed, realism: Realism::NONE },
+            &FrozenClock,
+        )
     }))
 }
 

@@ -122,8 +122,12 @@ impl IngestArgs {
         plans
     }
 
-    fn duration(&self) -> (Duration, Duration) {
-        (Duration::from_secs(self.warm), Duration::from_secs(self.seconds))
+    fn warm_up(&self) -> Duration {
+        Duration::from_secs(self.warm)
+    }
+
+    fn duration(&self) -> Duration {
+        Duration::from_secs(self.seconds)
     }
 }
 
@@ -242,7 +246,15 @@ impl IngestBench<'_> {
         let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
         let applied_before = self.stage.counter("hansom_pings_applied_total").await;
         let duration = self.args.duration();
-        let span = measure_usage(&phase, duration, self.clock, || self.stage.usage(), &what).await;
+        let span = measure_usage(
+            &phase,
+            self.args.warm_up(),
+            duration,
+            self.clock,
+            || self.stage.usage(),
+            &what,
+        )
+        .await;
         let (protocols, samples) = load.wait_until_ended().await?;
         let applied_after = self.stage.counter("hansom_pings_applied_total").await;
         let mut results = PingResults::default();
@@ -251,9 +263,10 @@ impl IngestBench<'_> {
         let cars = || -> Vec<Car> {
             protocols.iter().flat_map(|protocol| protocol.car_group.cars()).copied().collect()
         };
-        let verified = match self.args.verify && last {
-            true => Some(verify(&edges, cars(), self.clock).await?),
-            false => None,
+        let verified = if self.args.verify && last {
+            Some(verify(&edges, cars(), self.clock).await?)
+        } else {
+            None
         };
         let row = self.row(what, plan, &samples, span);
         let by_node: Vec<f64> =
@@ -278,12 +291,21 @@ impl IngestBench<'_> {
     /// Measures a server for comparison. `usage` reads its CPU time and memory.
     async fn measure_baseline<T: super::connection::Protocol>(
         &mut self,
-        (what, plan): (String, Scenario),
+        what: String,
+        plan: Scenario,
         load: RunningLoad<T>,
         phase: &Phase,
         usage: impl Fn() -> Usage,
     ) -> Result<(Vec<T>, Row), BenchError> {
-        let span = measure_usage(phase, self.args.duration(), self.clock, usage, &what).await;
+        let span = measure_usage(
+            phase,
+            self.args.warm_up(),
+            self.args.duration(),
+            self.clock,
+            usage,
+            &what,
+        )
+        .await;
         let (protocols, samples) = load.wait_until_ended().await?;
         let row = self.row(what, plan, &samples, span);
         Ok((protocols, row))

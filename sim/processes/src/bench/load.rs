@@ -69,7 +69,8 @@ pub(super) struct ResourceUsage {
 /// Warms up, measures, and ends the load.
 pub(super) async fn measure_usage(
     phase: &Phase,
-    (warm, duration): (Duration, Duration),
+    warm: Duration,
+    duration: Duration,
     clock: &Arc<dyn Clock>,
     server: impl Fn() -> Usage,
     what: &str,

@@ -331,8 +331,10 @@ impl NearbyBench<'_> {
             None => "searches without other load".to_owned(),
             Some(all) => format!("{all} searches/s with {} pings/s", args.mixed_pings),
         };
-        let duration = (WARM_UP, Duration::from_secs(args.seconds));
-        let span = measure_usage(&phase, duration, self.clock, || self.stage.usage(), &what).await;
+        let duration = Duration::from_secs(args.seconds);
+        let span =
+            measure_usage(&phase, WARM_UP, duration, self.clock, || self.stage.usage(), &what)
+                .await;
         let (protocols, samples) = searching.wait_until_ended().await?;
         let applied = self.stop_pings(pinging).await?;
         self.series.push(Series::of(what.as_str(), &samples));

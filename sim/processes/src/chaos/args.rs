@@ -137,14 +137,14 @@ const MINUTES: std::ops::RangeInclusive<f64> = 0.1..=720.0;
 /// The checked settings.
 #[derive(Debug)]
 pub(super) struct Settings {
-    pub(super) lasts: Duration,
+    pub(super) duration: Duration,
     pub(super) nodes: usize,
     pub(super) rate: f64,
     pub(super) seed: u64,
     /// Empty with `--no-faults`.
     pub(super) kinds: Vec<Kind>,
     /// Whether the kinds were given explicitly. Then one that is not permitted is an error.
-    pub(super) named: bool,
+    pub(super) has_explicit_faults: bool,
     pub(super) net: Net,
     pub(super) partitions: u16,
     pub(super) arrivals: f64,
@@ -160,7 +160,7 @@ pub(super) struct Settings {
     pub(super) centre: Option<Arc<CentreServer>>,
     /// The services for push and SMS, once they run.
     pub(super) notifications: Option<NotificationServices>,
-    pub(super) inside: bool,
+    pub(super) is_in_namespace: bool,
     pub(super) seeded_bug: Option<String>,
 }
 
@@ -185,17 +185,18 @@ impl Args {
             }
         }
         let nodes = usize::from(self.nodes);
-        let named = !self.faults.is_empty();
-        let mut kinds = if named || self.no_faults { self.faults } else { Kind::ALL.to_vec() };
+        let has_explicit_faults = !self.faults.is_empty();
+        let mut kinds =
+            if has_explicit_faults || self.no_faults { self.faults } else { Kind::ALL.to_vec() };
         kinds.sort_unstable();
         kinds.dedup();
         if let Some(kind) = kinds.iter().find(|kind| kind.nodes_min() > nodes)
-            && named
+            && has_explicit_faults
         {
             return usage(format!("{kind} takes --nodes {} or more", kind.nodes_min()));
         }
         kinds.retain(|kind| kind.nodes_min() <= nodes);
-        if self.net == Net::Proxies && named && kinds.contains(&Kind::FullDisk) {
+        if self.net == Net::Proxies && has_explicit_faults && kinds.contains(&Kind::FullDisk) {
             return usage("full-disk takes --net namespaces".into());
         }
         let program = match self.hansom {
@@ -206,12 +207,12 @@ impl Args {
             })?,
         };
         Ok(Settings {
-            lasts: Duration::from_secs_f64(self.minutes * 60.0),
+            duration: Duration::from_secs_f64(self.minutes * 60.0),
             nodes,
             rate: f64::from(self.rate),
             seed: self.seed,
             kinds,
-            named,
+            has_explicit_faults,
             net: self.net,
             partitions: self.partitions,
             arrivals: self.arrivals,
@@ -224,7 +225,7 @@ impl Args {
             provider: None,
             centre: None,
             notifications: None,
-            inside: self.inside,
+            is_in_namespace: self.inside,
             #[cfg(feature = "seeded-bugs")]
             seeded_bug: self.seeded_bug,
             #[cfg(not(feature = "seeded-bugs"))]
@@ -266,8 +267,8 @@ mod tests {
     #[test]
     fn without_flags_everything_is_done_to_five_nodes_for_five_minutes() {
         let settings = parse("").unwrap();
-        assert_eq!((settings.nodes, settings.lasts), (5, Duration::from_secs(300)));
-        assert_eq!((settings.kinds.len(), settings.named), (Kind::ALL.len(), false));
+        assert_eq!((settings.nodes, settings.duration), (5, Duration::from_secs(300)));
+        assert_eq!((settings.kinds.len(), settings.has_explicit_faults), (Kind::ALL.len(), false));
     }
 
     #[test]

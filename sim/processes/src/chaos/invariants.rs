@@ -174,7 +174,8 @@ const SETTLED_SHARE_MIN: f64 = 0.5;
 pub(super) fn invalid_run_reasons(
     kinds: &[Kind],
     by_kind: &BTreeMap<Kind, FaultStats>,
-    (requested, settled): (u64, u64),
+    requested: u64,
+    settled: u64,
     unrecovered: bool,
 ) -> Vec<String> {
     let mut void = Vec::new();
@@ -313,10 +314,10 @@ mod tests {
         let by_kind = BTreeMap::from([(Kind::Kill, met), (Kind::Pause, missed)]);
         let kinds = [Kind::Kill, Kind::Pause, Kind::Wipe];
         assert_eq!(
-            invalid_run_reasons(&kinds[..1], &by_kind, (100, 99), false),
+            invalid_run_reasons(&kinds[..1], &by_kind, 100, 99, false),
             Vec::<String>::new()
         );
-        let why = invalid_run_reasons(&kinds, &by_kind, (100, 49), true);
+        let why = invalid_run_reasons(&kinds, &by_kind, 100, 49, true);
         assert_eq!(why.len(), 4, "{why:?}");
     }
 }

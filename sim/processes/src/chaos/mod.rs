@@ -1,4 +1,4 @@
-//! `hansom chaos`: runs a city against real nodes, with faults of machines and networks, and checks
+//! `hansom chaos`: runs simulated riders and drivers against real nodes, injects machine and network faults, and checks
 //! what the clients observed.
 //!
 //! ```text
@@ -8,20 +8,19 @@
 //!      -> report.html, report.json, history.jsonl
 //! ```
 //!
-//! * `args`; [`fault`]: the kinds of faults, and their random order. `fault_runner`: executes them.
-//!   [`fault_record`]: the result of each. `cut_links`: which links a network partition cuts.
-//! * `network`: links that can be cut and slowed down. `cpu_limit`: cores and disks that can be
-//!   filled. `fake_time`: clocks that can be set.
-//! * `backups`: takes them during the run, and restores the last one.
-//! * [`notifications`]: the services for push and SMS.
+//! * `args`: the command line. [`fault`]: the kinds of faults, and their random order. `fault_runner`: executes them.
+//!   [`fault_record`]: the result of each fault. `cut_links`: which links a network partition cuts.
+//! * `network`: links that can be cut and slowed down. `cpu_limit`: CPU starvation and full disks. `fake_time`: clocks that can be set.
+//! * `backups`: takes backups during the run, and restores the last one.
+//! * [`notifications`]: emulated push and SMS services.
 //! * [`locate`], [`counter_series`]: measurements during the whole run. [`invariants`]: what must
 //!   hold besides the invariants of [`sim_harness::checker`]. [`report`]: figures, page and table.
 //!   `view`: the progress bar. `run`: one complete run.
 //!
-//! # Not done
+//! # Limits
 //! * **Power is not cut**: what a killed process has written stays in the page cache. The
 //!   deterministic simulation covers this.
-//! * With `--net proxies`, a lost packet of a stream only arrives late, and no disk can be full.
+//! * With `--net proxies`, packet loss on a TCP stream is only emulated as a delay, and no disk can be full.
 
 mod args;
 mod backups;
@@ -67,9 +66,9 @@ use sim_harness::random::SeededRng;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Runs it. Returns true if the run is GREEN.
+/// Runs `hansom chaos`. Returns true if the verdict is GREEN: the run was valid, and violated no invariant.
 ///
-/// The future is boxed, because the calling crate would compile the body of an `async fn` again.
+/// The future is boxed to save compile time: the body of an `async fn` would be compiled again in the calling crate.
 pub fn run(args: Args, clock: Arc<dyn Clock>) -> LocalBoxFuture<'static, Result<bool, DemoError>> {
     Box::pin(async move {
         let settings = args.check()?;
@@ -80,15 +79,15 @@ pub fn run(args: Args, clock: Arc<dyn Clock>) -> LocalBoxFuture<'static, Result<
     })
 }
 
-fn system_error(what: &str, source: std::io::Error) -> DemoError {
-    DemoError::System { what: what.into(), source }
+fn system_error(action: &str, source: std::io::Error) -> DemoError {
+    DemoError::System { what: action.into(), source }
 }
 
 impl Settings {
     async fn run(mut self, clock: Arc<dyn Clock>) -> Result<bool, DemoError> {
         let net = self.choose_net()?;
-        if net == Net::Namespaces && !self.inside {
-            // The same process continues there. This returns only if it fails.
+        if net == Net::Namespaces && !self.is_in_namespace {
+            // `enter` re-executes this program inside the new namespaces, so it returns only on failure.
             return Err(system_error(
                 "enter new namespaces",
                 namespaces::enter(INSIDE_NAMESPACE_FLAG),
@@ -100,30 +99,30 @@ impl Settings {
         let rng = SeededRng::of(self.seed, "network");
         let network = if net == Net::Namespaces {
             let node_index = SeededRng::of(self.seed, "small disk").below(self.nodes);
-            disk = self.small_disk(&run_dir.path, node_index);
+            disk = self.mount_small_disk(&run_dir.path, node_index);
             let small = disk.as_ref().map(|disk| (node_index, disk.path().to_path_buf()));
-            let made = Namespaces::new(small, rng).await;
-            Network::Namespaces(made.map_err(|source| system_error("create a network", source))?)
+            let created = Namespaces::new(small, rng).await;
+            Network::Namespaces(created.map_err(|source| system_error("create a network", source))?)
         } else if net == Net::Direct {
             Network::Direct(Arc::default())
         } else {
-            let made = Proxies::new(Arc::clone(&clock), rng);
-            Network::Proxies(made.map_err(|source| system_error("create proxies", source))?)
+            let created = Proxies::new(Arc::clone(&clock), rng);
+            Network::Proxies(created.map_err(|source| system_error("create proxies", source))?)
         };
-        let left_out = self.remove_unsupported(|needs| match needs {
+        let unsupported = self.remove_unsupported(|needs| match needs {
             Needs::Nothing => true,
             Needs::Links | Needs::SlowLinks => net != Net::Direct,
             Needs::SmallDisk => disk.is_some(),
             Needs::CpuLimit => CpuLimit::is_possible(),
             Needs::FakeTime => fake_time::library().is_some(),
         });
-        if left_out.iter().any(|kind| kind.needs() == Needs::FakeTime) {
+        if unsupported.iter().any(|kind| kind.needs() == Needs::FakeTime) {
             print_status("libfaketime is not installed (Debian: faketime), so no clock can be set");
         }
-        if let Some(kind) = left_out.first().filter(|_| self.named) {
+        if let Some(kind) = unsupported.first().filter(|_| self.has_explicit_faults) {
             return Err(DemoError::Usage(format!("{kind} is not permitted here; see --help")));
         }
-        let run = self.with_nodes(&network, disk.as_ref(), left_out, &clock, &mut run_dir);
+        let run = self.run_cluster(&network, disk.as_ref(), unsupported, &clock, &mut run_dir);
         let report = Box::pin(run).await?;
         let green = report.verdict == Verdict::Green;
         if !green {
@@ -138,7 +137,7 @@ impl Settings {
     fn choose_net(&self) -> Result<Net, DemoError> {
         match self.net {
             Net::Proxies | Net::Direct => Ok(self.net),
-            Net::Namespaces | Net::Auto if self.inside => Ok(Net::Namespaces),
+            Net::Namespaces | Net::Auto if self.is_in_namespace => Ok(Net::Namespaces),
             Net::Namespaces => namespaces::permitted().map(|()| Net::Namespaces).map_err(|why| {
                 DemoError::Usage(format!(
                     "namespaces are not permitted here ({why}); try --net proxies"
@@ -160,9 +159,8 @@ impl Settings {
         }
     }
 
-    /// Mounts a small disk for the node at this node index, if the run needs one and the system
-    /// permits it.
-    fn small_disk(&self, run_dir: &Path, node_index: usize) -> Option<SmallDisk> {
+    /// Mounts a small disk that the fault `full-disk` can fill, for the node at `node_index`. Returns `None` if that fault is not selected, or if the mount fails.
+    fn mount_small_disk(&self, run_dir: &Path, node_index: usize) -> Option<SmallDisk> {
         if !self.kinds.contains(&Kind::FullDisk) {
             return None;
         }
@@ -177,13 +175,12 @@ impl Settings {
         }
     }
 
-    /// Runs the nodes, from the first process to the written report. The nodes are killed at the
-    /// end.
-    async fn with_nodes(
+    /// Starts the outside services and the nodes, runs the scenario, and writes the report. The nodes are killed at the end.
+    async fn run_cluster(
         mut self,
         network: &Network,
         disk: Option<&SmallDisk>,
-        left_out: Vec<Kind>,
+        unsupported: Vec<Kind>,
         clock: &Arc<dyn Clock>,
         run_dir: &mut RunDir,
     ) -> Result<ChaosReport, DemoError> {
@@ -196,14 +193,14 @@ impl Settings {
             network.as_str(),
             run_dir.path.display(),
             if self.kinds.is_empty() { "no faults" } else { "faults" },
-            self.lasts.as_secs_f64() / 60.0
+            self.duration.as_secs_f64() / 60.0
         ));
         let provider = payments::start(network.hub(), &run_dir.path, self.seed, clock).await?;
         self.provider = Some(provider);
         let centre = emergencies::start(network.hub(), &run_dir.path, self.seed, clock).await?;
         self.centre = Some(centre);
-        let at = network.local_service();
-        let services = NotificationServices::start(at, self.seed, Arc::clone(clock)).await;
+        let address = network.local_service();
+        let services = NotificationServices::start(address, self.seed, Arc::clone(clock)).await;
         let services = services
             .map_err(|source| system_error("start the services for notifications", source))?;
         let channels = run_dir.path.join("channels.json");
@@ -244,7 +241,7 @@ impl Settings {
         let keep = self.keep;
         let directory = self.report.clone();
         let result =
-            Box::pin(self.run_scenario(&injector, network, disk, left_out, clock, events)).await;
+            Box::pin(self.run_scenario(&injector, network, disk, unsupported, clock, events)).await;
         let (report, history) = result.map_err(|failure| {
             run_dir.keep();
             failure.with_logs(&run_dir.path, injector.log_tails())

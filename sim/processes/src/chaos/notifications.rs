@@ -12,7 +12,9 @@ use proto::units::{Clock, WallMs};
 use serde::Serialize;
 use serde_json::{Value, json};
 use sim_harness::http_server::{ResponseDropped, serve};
-use sim_harness::payments::{FaultGenerator, Faults, Reply, Request, RequestFault, read, respond};
+use sim_harness::payments::{
+    FaultGenerator, Faults, HttpOutcome, Request, RequestFault, read, respond,
+};
 use sim_harness::random::SeededRng;
 use std::collections::BTreeMap;
 use std::io;
@@ -78,10 +80,10 @@ struct ServicesState {
 }
 
 impl ServicesState {
-    fn handle(&mut self, request: &Request, now: WallMs) -> Reply {
+    fn handle(&mut self, request: &Request, now: WallMs) -> HttpOutcome {
         let reply = |status, body: &str| {
             let body = body.to_owned();
-            Reply::Response { status, body, replayed: false, after_ms: 0 }
+            HttpOutcome::Response { status, body, replayed: false, after_ms: 0 }
         };
         if request.path == TOKEN_PATH {
             return reply(200, TOKEN);
@@ -123,12 +125,12 @@ impl ServicesState {
             | RequestFault::RequestLost { silent: true }
             | RequestFault::ResponseLost { silent: true } => {
                 figures.pending += 1;
-                Reply::Silence
+                HttpOutcome::Silence
             }
             RequestFault::RequestLost { silent: false }
             | RequestFault::ResponseLost { silent: false } => {
                 figures.pending += 1;
-                Reply::Closed
+                HttpOutcome::Closed
             }
         }
     }

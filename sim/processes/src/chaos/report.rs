@@ -206,9 +206,13 @@ impl ChaosReport {
             sources.unexpected_exits.into_iter().map(|what| Violation::new("stands", what)),
         );
         violations.extend(sources.panics.into_iter().map(|what| Violation::new("no panic", what)));
-        let requested = (sources.requested, sources.settled);
-        let mut void =
-            invariants::invalid_run_reasons(&setup.kinds, &by_kind, requested, sources.unrecovered);
+        let mut void = invariants::invalid_run_reasons(
+            &setup.kinds,
+            &by_kind,
+            sources.requested,
+            sources.settled,
+            sources.unrecovered,
+        );
         void.extend(city.void.clone());
         let notifications = sources.journal.figures;
         if notifications.pushes == 0 || notifications.sms == 0 {
@@ -220,7 +224,7 @@ impl ChaosReport {
             (n, _) => (Verdict::Red, [vec![format!("{n} violations")], void].concat()),
         };
         let spread = |kinds: &[Kind]| takeovers(done(), kinds);
-        let apart = counters.requested_apart.get().min(requested.0);
+        let apart = counters.requested_apart.get().min(sources.requested);
         let late = counters.late.get();
         let faults = done().count();
         let wall_s = sources.ended_ms as f64 / 1000.0;
@@ -231,11 +235,11 @@ impl ChaosReport {
             faults,
             arrivals: sources.arrivals,
             availability: sources.availability,
-            requested: requested.0,
-            settled: requested.1,
-            settled_per_s: requested.1 as f64 / wall_s.max(1.0),
+            requested: sources.requested,
+            settled: sources.settled,
+            settled_per_s: sources.settled as f64 / wall_s.max(1.0),
             late,
-            success_pct: 100.0 - percent(late, requested.0 - apart),
+            success_pct: 100.0 - percent(late, sources.requested - apart),
             requested_apart: apart,
             late_apart: counters.late_apart.get(),
             available_pct: available_pct(&seconds),

@@ -91,7 +91,7 @@ impl Settings {
     }
 
     fn city(&self) -> City {
-        let window = CityMs(saturating_round(self.lasts.as_secs_f64() * 1000.0 * self.speed));
+        let window = CityMs(saturating_round(self.duration.as_secs_f64() * 1000.0 * self.speed));
         let seed = self.seed;
         let fleet = self.cars;
         synthetic::two_towns(synthetic::TownSpec { seed, fleet, bookings: REQUESTS, window })
@@ -120,12 +120,14 @@ impl Settings {
 
     fn setup(&self, network: &Network, left_out: Vec<Kind>) -> Setup {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.as_str()).collect();
-        let kinds = match self.named {
-            true => format!(" --faults {}", kinds.join(",")),
-            false if self.kinds.is_empty() => " --no-faults".to_owned(),
-            false => String::new(),
+        let kinds = if self.has_explicit_faults {
+            format!(" --faults {}", kinds.join(","))
+        } else if self.kinds.is_empty() {
+            " --no-faults".to_owned()
+        } else {
+            String::new()
         };
-        let minutes = self.lasts.as_secs_f64() / 60.0;
+        let minutes = self.duration.as_secs_f64() / 60.0;
         let command = format!(
             "hansom chaos --minutes {minutes} --nodes {} --rate {} --seed {} --partitions {} \
              --arrivals {} --riders {} --cars {} --speed {} --net {}{kinds} --report DIR",
@@ -205,7 +207,7 @@ impl Settings {
         let emergencies = self.set_up_emergencies(injector, &history, clock)?;
         let limits = ScaledPolicy::for_habits(&habits, &city.roads).limits();
         let open = workload.open(city, &people).await?;
-        let board = RunState::new(Arc::clone(clock), self.lasts);
+        let board = RunState::new(Arc::clone(clock), self.duration);
         let addresses = injector.addresses();
         let locator =
             LocationProber::register(&client, &addresses, Arc::clone(clock), board.began(), seed)
@@ -334,8 +336,15 @@ impl Settings {
         // The checks above know nothing of these rides, so they come last.
         if self.sets_clocks() {
             let (lat, lng) = synthetic::town_centres()[0];
-            let place = (lat + HONEST_RIDES_NORTH, lng);
-            let rides = honest_rides::take(&client, &**clock, place, Some(CASH), seed).await;
+            let rides = honest_rides::take(
+                &client,
+                &**clock,
+                lat + HONEST_RIDES_NORTH,
+                lng,
+                Some(CASH),
+                seed,
+            )
+            .await;
             violations.extend(checker::bills::check(rides));
         }
         let node_counters = injector.counters(&client, self.nodes).await;
@@ -400,9 +409,10 @@ impl Settings {
         if !self.kinds.is_empty() {
             centre.centre().set_faults(CentreFaults::ONE_IN_TEN);
         }
-        let addresses = (injector.addresses(), injector.sos_addresses());
+        let addresses = injector.addresses();
+        let listeners = injector.sos_addresses();
         let centre = Arc::clone(centre);
-        Ok(Some(Emergencies::new(addresses, centre, history, clock, self.seed)?))
+        Ok(Some(Emergencies::new(addresses, listeners, centre, history, clock, self.seed)?))
     }
 
     /// Registers all users, and one probe in each partition.
@@ -426,7 +436,7 @@ impl Settings {
             groups.remove(&0);
             let clock = Arc::clone(&injector.clock);
             let probes =
-                Probes::register(client, (&groups, ProbeKind::Writes), clock, self.seed).await?;
+                Probes::register(client, &groups, ProbeKind::Writes, clock, self.seed).await?;
             Ok::<_, Failure>((people, probes))
         };
         tokio::select! {

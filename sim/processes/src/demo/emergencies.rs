@@ -56,8 +56,9 @@ impl EmergencyCalls {
         seed: u64,
     ) -> Result<Self, WorkloadError> {
         let Some(centre) = centre else { return Ok(Self(None)) };
-        let addresses = (injector.addresses(), injector.sos_addresses());
-        Ok(Self(Some(Emergencies::new(addresses, centre, history, clock, seed)?)))
+        let addresses = injector.addresses();
+        let listeners = injector.sos_addresses();
+        Ok(Self(Some(Emergencies::new(addresses, listeners, centre, history, clock, seed)?)))
     }
 
     /// Lets riders press the button while others book for this long. Ends them once `over` is true.

@@ -226,9 +226,10 @@ impl Settings {
     ) -> Result<FinishedRun, DemoError> {
         let json = self.json.clone();
         let details = self.details;
-        let finished = match self.two_regions {
-            true => Box::pin(regions::run(self, clock, page)).await?,
-            false => self.run_once(clock, page).await?,
+        let finished = if self.two_regions {
+            Box::pin(regions::run(self, clock, page)).await?
+        } else {
+            self.run_once(clock, page).await?
         };
         let report = &finished.report;
         if let Some(page) = page {
@@ -491,9 +492,10 @@ impl Settings {
             died = injector.wait_for_exit() => return Err(died.into()),
         };
         let node_counters = injector.counters(&client, nodes).await;
-        let bills = match habits.speed <= bills::SPEED_MAX {
-            true => Some(bills::compare(&client, &at_end, seed).await),
-            false => None,
+        let bills = if habits.speed <= bills::SPEED_MAX {
+            Some(bills::compare(&client, &at_end, seed).await)
+        } else {
+            None
         };
         let called = Box::pin(calls.records(injector)).await;
         let mut violations = checker::check(&seen, &at_end);
@@ -573,7 +575,7 @@ async fn place_probes(
     groups.remove(&0);
     let clock = Arc::clone(&injector.clock);
     let placed = if planned_faults.probes_all_partitions() {
-        Probes::register(client, (&groups, ProbeKind::Reads), clock, seed).await?
+        Probes::register(client, &groups, ProbeKind::Reads, clock, seed).await?
     } else {
         Probes::from_riders(client, riders, &groups, clock)?
     };

@@ -125,9 +125,10 @@ impl DemoPage {
     /// The beginning of all addresses for a browser.
     pub(super) fn origin(&self) -> String {
         let port = self.address.port();
-        match self.address.ip() == Ipv4Addr::LOCALHOST {
-            true => format!("http://localhost:{port}"),
-            false => format!("http://{}", self.address),
+        if self.address.ip() == Ipv4Addr::LOCALHOST {
+            format!("http://localhost:{port}")
+        } else {
+            format!("http://{}", self.address)
         }
     }
 

@@ -293,8 +293,9 @@ async fn run_scenario(
     excluded.push(history.ms(loss.lost)..u64::MAX);
     let (coverage, not_offered) = liveness::check(&seen, &at_end, &limits, excluded);
     violations.extend(not_offered);
-    let times = (loss.lost.since(began), history.ms(loss.taken));
-    let figures = RegionLossStats::of(&seen, &lost, &violations, times);
+    let lost_at_ms = loss.lost.since(began);
+    let figures =
+        RegionLossStats::of(&seen, &lost, &violations, lost_at_ms, history.ms(loss.taken));
     let unreadable = node_counters.labelled("hansom_drill_trips_total", "result", "unreadable");
     let drill_unreadable = unreadable.unwrap_or_default();
     let figures = RegionLossStats { drill: loss.drill, drill_unreadable, ..figures };

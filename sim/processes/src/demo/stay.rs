@@ -174,7 +174,7 @@ async fn kill_on_request(
     let mut groups = injector.partitions(client).await.groups();
     groups.remove(&0);
     let clock = Arc::clone(&injector.clock);
-    let probes = Probes::register(client, (&groups, ProbeKind::Reads), clock, seed).await?;
+    let probes = Probes::register(client, &groups, ProbeKind::Reads, clock, seed).await?;
     let mut runner = ScheduleRunner {
         injector,
         client,

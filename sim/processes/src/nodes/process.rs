@@ -116,7 +116,7 @@ impl Cluster {
     ) -> Result<Self, ClusterError> {
         let mut nodes = Vec::new();
         for node_index in 0..plan.nodes {
-            nodes.push(Node::new((node_index + 1, node_index), &plan.directory, &mut *sandbox)?);
+            nodes.push(Node::new(node_index + 1, node_index, &plan.directory, &mut *sandbox)?);
         }
         let seeds = seed_flag(&nodes);
         nodes.iter_mut().for_each(|node| node.own_flags.clone_from(&seeds));
@@ -243,7 +243,7 @@ impl Cluster {
 
     fn prepare_node(&mut self, node_index: usize) -> Result<Node, ClusterError> {
         self.last_id += 1;
-        let node = Node::new((self.last_id, node_index), &self.plan.directory, &mut *self.sandbox)?;
+        let node = Node::new(self.last_id, node_index, &self.plan.directory, &mut *self.sandbox)?;
         Ok(Node { own_flags: seed_flag(&self.nodes), ..node })
     }
 

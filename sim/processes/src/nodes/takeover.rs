@@ -86,7 +86,8 @@ impl Probes {
     /// Registers users until each of these partitions has one.
     pub(crate) async fn register(
         client: &Client,
-        (groups, by): (&BTreeSet<u16>, ProbeKind),
+        groups: &BTreeSet<u16>,
+        by: ProbeKind,
         clock: Arc<dyn Clock>,
         seed: u64,
     ) -> Result<Self, WorkloadError> {

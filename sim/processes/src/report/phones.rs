@@ -69,10 +69,11 @@ impl PhoneBackupStats {
             if made == END {
                 ride.ended_ms.get_or_insert(*at_ms);
             }
-            match made <= ride.copied {
+            if made <= ride.copied {
                 // The response has brought its copy.
-                true => after_ms.push(0.0),
-                false => ride.open.push((made, *at_ms)),
+                after_ms.push(0.0)
+            } else {
+                ride.open.push((made, *at_ms))
             }
         }
         let last_ms = observations.last().map_or(0, |observations| observations.at_ms);

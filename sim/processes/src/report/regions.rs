@@ -44,7 +44,8 @@ impl RegionLossStats {
         observations: &[Observation],
         lost: &LostRegion,
         violations: &[Violation],
-        (lost_at_ms, taken_ms): (u64, u64),
+        lost_at_ms: u64,
+        taken_ms: u64,
     ) -> Self {
         let moved = |one: &&Observation| {
             !matches!(one.operation, Operation::Phone(PhoneObservation::Moved { .. }))
@@ -156,7 +157,7 @@ mod tests {
         let seen = seen.map(|(at_ms, operation)| Observation { at_ms, operation });
         let trips = std::collections::BTreeSet::from([trip]);
         let lost = LostRegion { stored: trips.clone(), restored: trips, ..LostRegion::default() };
-        let figures = RegionLossStats::of(&seen, &lost, &[], (2_000, 3_000));
+        let figures = RegionLossStats::of(&seen, &lost, &[], 2_000, 3_000);
         assert_eq!((figures.readable_ms.n, figures.readable_ms.p50), (1, 2_500.0));
         assert!(figures.rows()[1][1].starts_with("1 trips (100.00 %), 0 twice; 0 finished"));
     }

@@ -38,8 +38,8 @@ fn in_a_shortage_a_free_car_looks_for_a_near_rider_first() {
 
 #[test]
 fn a_call_takes_any_car_after_fifteen_minutes_and_a_spare_one_after_one() {
-    let origin = Origin { late_after_ms: Some(MINUTE_MS), ..Origin::default() };
-    let call = |age_min, market| BookingFactors { origin, ..booking(age_min, market) };
+    let options = DispatchOptions { late_after_ms: Some(MINUTE_MS), ..DispatchOptions::default() };
+    let call = |age_min, market| BookingFactors { options, ..booking(age_min, market) };
     assert_eq!([0, 1].map(|age| reach_min(call(age, Market::Quiet), 0)), [Some(20), Some(120)]);
     assert_eq!([0, 5].map(|idle| reach_min(call(1, Market::Shortage), idle)), [15, 120].map(Some));
     assert_eq!([14, 15].map(|age| reach_min(call(age, Market::Shortage), 0)), [15, 120].map(Some));
@@ -47,8 +47,12 @@ fn a_call_takes_any_car_after_fifteen_minutes_and_a_spare_one_after_one() {
 
 #[test]
 fn a_ride_for_later_keeps_its_reach_and_its_priority_in_a_shortage() {
-    let origin = Origin { is_scheduled: true, late_after_ms: Some(MINUTE_MS), ..Origin::default() };
-    let later = |age_min| BookingFactors { origin, ..booking(age_min, Market::Shortage) };
+    let options = DispatchOptions {
+        is_scheduled: true,
+        late_after_ms: Some(MINUTE_MS),
+        ..DispatchOptions::default()
+    };
+    let later = |age_min| BookingFactors { options, ..booking(age_min, Market::Shortage) };
     assert_eq!([0, 1].map(|age| reach_min(later(age), 0)), [Some(20), Some(120)]);
     let priority = |factors| priority_ms(&Policy::default(), factors);
     assert!(priority(later(0)) > priority(booking(15, Market::Shortage)));
@@ -70,12 +74,12 @@ fn a_busy_car_fits_up_to_ten_minutes_ahead_but_neither_in_a_shortage_nor_for_a_r
     let ending = |free_in_ms| Prospect { free_in_ms, ..prospect(40_000) };
     assert_eq!(cost_ms(&policy, &ending(141_000)), 331_000, "30 s to get out, and the surcharge");
     assert_eq!(fits(&policy, &ending(600_000), booking(0, Market::Busy)), Ok(()));
-    let origin = Origin { is_replacement: true, ..Origin::default() };
+    let options = DispatchOptions { is_replacement: true, ..DispatchOptions::default() };
     for (free_in_ms, factors) in [
         (600_001, booking(0, Market::Busy)),
         (1, booking(0, Market::Shortage)),
         (1, booking(0, Market::Backlog)),
-        (1, BookingFactors { origin, ..booking(0, Market::Quiet) }),
+        (1, BookingFactors { options, ..booking(0, Market::Quiet) }),
     ] {
         assert_eq!(fits(&policy, &ending(free_in_ms), factors), Err(Filter::Busy));
     }

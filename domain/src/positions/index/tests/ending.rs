@@ -43,16 +43,16 @@ fn who_has_a_rider_aboard_is_named_where_the_ride_ends_soon() {
     assert_eq!(named(&mut supply, &near), [2]);
     supply.update_availability(&going(2, NextStop::Pickup(around(0, 50)), 2), MonoMs(0));
     assert_eq!(named(&mut supply, &near), [0_u64; 0], "the next ride has begun");
-    let busy = |supply: &mut Supply, need| {
-        let query = Query { with_busy: true, need: Some(need), ..near };
+    let busy = |supply: &mut Supply, requirements| {
+        let query = Query { with_busy: true, requirements: Some(requirements), ..near };
         let busy = supply.search_detailed(&query, MonoMs(50_000)).busy;
         let mut ids = ids(&Vec::from_iter(busy.iter().map(|it| it.car)));
         ids.sort_unstable();
         ids
     };
-    let need = Need::seat(VehicleType::SEDAN);
-    assert_eq!(busy(&mut supply, need), [2, 3, 5], "4 is outside the circle");
-    assert_eq!(busy(&mut supply, Need { seats: 9, ..need }), [0_u64; 0]);
+    let requirements = Requirements::seat(VehicleType::SEDAN);
+    assert_eq!(busy(&mut supply, requirements), [2, 3, 5], "4 is outside the circle");
+    assert_eq!(busy(&mut supply, Requirements { seats: 9, ..requirements }), [0_u64; 0]);
     supply.forget(driver(3), None);
     assert_eq!(named(&mut supply, &Query { ending_m: 600, ..near }), [0_u64; 0]);
 }

@@ -113,12 +113,12 @@ impl Oracle {
             let Some(availability) = naive.availability.clone() else { continue };
             let DriverAvailability { status, version, idle_since, .. } = availability;
             let distance_m = distance_m(query.center, point);
-            let fits = query.need.is_none_or(|need| {
-                let other = need.also.contains(availability.kind);
-                availability.city == need.city
-                    && (availability.kind == need.kind || other)
-                    && need.capabilities.0 & !availability.capabilities.0 == 0
-                    && need.seats <= availability.seats
+            let fits = query.requirements.is_none_or(|requirements| {
+                let other = requirements.also.contains(availability.kind);
+                availability.city == requirements.city
+                    && (availability.kind == requirements.kind || other)
+                    && requirements.capabilities.0 & !availability.capabilities.0 == 0
+                    && requirements.seats <= availability.seats
             });
             let fresh = now.since(seen) <= u64::from(query.fresh_ms);
             let free = match query.seek {
@@ -131,10 +131,10 @@ impl Oracle {
                 StatusFilter::All => true,
             };
             if fits && fresh && free && distance_m <= query.radius_m {
-                let spare = query.need.map_or(0, |need| {
+                let spare = query.requirements.map_or(0, |requirements| {
                     let beyond =
-                        (0..32).filter(|bit| can_beyond(&availability, need, *bit)).count();
-                    beyond + usize::from(availability.kind != need.kind)
+                        (0..32).filter(|bit| can_beyond(&availability, requirements, *bit)).count();
+                    beyond + usize::from(availability.kind != requirements.kind)
                 });
                 let spare = u8::try_from(spare).unwrap();
                 found.push(Candidate {
@@ -167,7 +167,9 @@ impl Oracle {
             let Some(ends) = availability.ends() else { continue };
             let left_m = distance_m(naive.point, ends);
             let there_m = distance_m(query.center, ends);
-            let fits = query.need.is_none_or(|need| crate::positions::meets(&availability, &need));
+            let fits = query
+                .requirements
+                .is_none_or(|requirements| crate::positions::meets(&availability, &requirements));
             let fresh = now.since(naive.seen) <= u64::from(query.fresh_ms);
             // The index checks only the cells that the circle touches.
             let seen = CellShape::of(cell_of(naive.point));
@@ -182,9 +184,9 @@ impl Oracle {
     }
 }
 
-fn can_beyond(availability: &DriverAvailability, need: Need, bit: u32) -> bool {
+fn can_beyond(availability: &DriverAvailability, requirements: Requirements, bit: u32) -> bool {
     let has = |capabilities: Capabilities| capabilities.0 >> bit & 1 == 1;
-    has(availability.capabilities) && !has(need.capabilities)
+    has(availability.capabilities) && !has(requirements.capabilities)
 }
 
 #[derive(Debug, Clone)]
@@ -250,26 +252,27 @@ fn any_availability() -> impl Strategy<Value = DriverAvailability> {
 }
 
 fn any_query() -> impl Strategy<Value = Query> {
-    let need = (any_kind(), 0..4_u32, 1..5_u8).prop_map(|(kind, bits, seats)| Need {
-        also: if seats == 1 {
-            VehicleTypes::default().with(VehicleType::SUV)
-        } else {
-            VehicleTypes::default()
-        },
-        capabilities: Capabilities(bits),
-        seats,
-        ..Need::seat(kind)
-    });
-    let need = prop::option::of(need);
+    let requirements =
+        (any_kind(), 0..4_u32, 1..5_u8).prop_map(|(kind, bits, seats)| Requirements {
+            also: if seats == 1 {
+                VehicleTypes::default().with(VehicleType::SUV)
+            } else {
+                VehicleTypes::default()
+            },
+            capabilities: Capabilities(bits),
+            seats,
+            ..Requirements::seat(kind)
+        });
+    let requirements = prop::option::of(requirements);
     let rested = (0..4_000_000_u64).prop_map(|ms| StatusFilter::Rested(WallMs(ms)));
     let seek = prop_oneof![rested, Just(StatusFilter::Free), Just(StatusFilter::All)];
     let ending_m = prop_oneof![Just(0), 0..2_000_u32];
-    (any_point(), 0..9_000_u32, need, seek, 0..20_000_u32, 0..12_u16, ending_m).prop_map(
-        |(center, radius_m, need, seek, fresh_ms, max, ending_m)| Query {
+    (any_point(), 0..9_000_u32, requirements, seek, 0..20_000_u32, 0..12_u16, ending_m).prop_map(
+        |(center, radius_m, requirements, seek, fresh_ms, max, ending_m)| Query {
             scope: proto::Scope::All,
             center,
             radius_m,
-            need,
+            requirements,
             seek,
             fresh_ms,
             max,
@@ -320,9 +323,9 @@ proptest! {
                         let naive = oracle.find(ping.driver);
                         let known = naive.is_some_and(|it| it.availability.is_some());
                         match outcome {
-                            PingOutcome::Applied { moved, request } => {
+                            PingOutcome::Applied { moved, needs_availability } => {
                                 prop_assert_eq!(Some(moved), expected);
-                                prop_assert!(!(request && known), "requested a known availability");
+                                prop_assert!(!(needs_availability && known), "requested a known availability");
                             }
                             PingOutcome::Stale { .. } => prop_assert_eq!(expected, None),
                             PingOutcome::Full => unreachable!(),

@@ -2,23 +2,34 @@
 
 use super::*;
 use proto::record::positions::cell::SharingQuery;
-use proto::record::rides::itinerary::{Action, Company, Insertion, Itinerary, Stop};
+use proto::record::rides::itinerary::{Action, Insertion, Itinerary, SharingMode, Stop};
 
 /// Adds a car with riders, and its remaining stops.
 fn riding(supply: &mut Supply, id: u64, at: Point, stops: &[Point], room: u8) {
     supply.ping(&ping(id, at, 1), MonoMs(0));
     let stop = |point: &Point| Stop { action: Action::Dropoff, point: *point, by: WallMs(0) };
     let stops = stops.iter().map(stop).collect();
-    let itinerary = Some(Box::new(Itinerary { stops, company: Company::Riders, room }));
+    let itinerary = Some(Box::new(Itinerary { stops, sharing: SharingMode::Riders, room }));
     let riding = DriverAvailability { itinerary, ..availability(id, DriverStatus::Accepted, 1) };
     supply.update_availability(&riding, MonoMs(0));
 }
 
 /// A ride of 2 km to the north, for two.
 fn northwards() -> SharingQuery {
-    let need = Need { seats: 2, company: Company::Riders, ..Need::seat(VehicleType::SEDAN) };
+    let requirements = Requirements {
+        seats: 2,
+        sharing: SharingMode::Riders,
+        ..Requirements::seat(VehicleType::SEDAN)
+    };
     let (pickup, dropoff) = (around(0, 0), around(2_000, 0));
-    SharingQuery { pickup, dropoff, radius_m: 1_500, need, fresh_ms: 10_000, blurred: false }
+    SharingQuery {
+        pickup,
+        dropoff,
+        radius_m: 1_500,
+        requirements,
+        fresh_ms: 10_000,
+        blurred: false,
+    }
 }
 
 #[test]

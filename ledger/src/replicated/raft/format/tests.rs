@@ -35,7 +35,7 @@ fn command() -> Entry {
         is_in_doubt: false,
         level: Level(1),
         command,
-        upkeep: None,
+        system_op: None,
     };
     Entry::new_normal(id(300), stamped)
 }

@@ -59,7 +59,7 @@ async fn what_a_newer_build_stamped_is_neither_applied_nor_installed() {
             is_in_doubt: false,
             level: Level(level),
             command,
-            upkeep: None,
+            system_op: None,
         }
     };
     let id = LogId::new_term_index(1, 1);

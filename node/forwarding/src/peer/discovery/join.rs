@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use ledger::replicated::bootstrap::{
     ClusterId, EmptyNode, MemberRecord, Response, SeedStatus, Step, next_step,
 };
-use ledger::replicated::{ChangeRejected, Join, Origin, TooOld};
+use ledger::replicated::{ChangeRejected, Join, NodeMetadata, TooOld};
 use ledger::{Store, StoreError};
 use membership::Address;
 use proto::machine::Level;
@@ -74,13 +74,13 @@ impl Discovery {
             let SeedStatus::Empty(me) = self.status() else {
                 unreachable!("only this function makes the node a member");
             };
-            let origin = Origin { disk: me.disk, stored: me.stored.clone(), member: None };
+            let metadata = NodeMetadata { disk: me.disk, stored: me.stored.clone(), member: None };
             let record =
                 match next_step(&me, &round.seeds, &round.callers, self.settings.ledger_bugs) {
                     Step::Wait(reasons) => Err(reasons),
                     Step::Store(set) => {
                         self.settings.check_layout(set.layout)?;
-                        self.save(log, Origin { stored: Some(set), ..origin }).await?;
+                        self.save(log, NodeMetadata { stored: Some(set), ..metadata }).await?;
                         pause = BACKOFF.0;
                         continue;
                     }
@@ -96,7 +96,7 @@ impl Discovery {
             match record {
                 Ok(record) => {
                     let member = Some((self.identity.cluster.clone(), record.clone()));
-                    self.save(log, Origin { member, ..origin }).await?;
+                    self.save(log, NodeMetadata { member, ..metadata }).await?;
                     self.state.lock().wait_reasons.clear();
                     let how = if record.initial.disks.contains(&me.disk) {
                         "bootstrapped"
@@ -113,10 +113,10 @@ impl Discovery {
         }
     }
 
-    /// Stores an origin. Other nodes see it only once it is durable.
-    async fn save(&self, log: &mut dyn Store, origin: Origin) -> Result<(), StoreError> {
-        origin.save(log).await?;
-        self.state.lock().origin = Some(origin);
+    /// Stores this node's metadata. Other nodes see it only once it is durable.
+    async fn save(&self, log: &mut dyn Store, metadata: NodeMetadata) -> Result<(), StoreError> {
+        metadata.save(log).await?;
+        self.state.lock().metadata = Some(metadata);
         Ok(())
     }
 

@@ -10,13 +10,13 @@ use crate::peer::encryption::EncryptedStream;
 use crate::peer::handshake::HandshakeRefusal::Starting;
 use crate::peer::handshake::{self, HandshakeError, Identity};
 use crate::random::SeededRandom;
-use actors::deps::RandomSource;
 use ledger::restart_on_panic;
 use membership::ClusterKey;
 use parking_lot::Mutex;
 use proto::NodeId;
 use proto::code::{Code, Refusal};
-use proto::envelope::{Envelope, PAYLOAD_MAX, Reply};
+use proto::envelope::{Envelope, PAYLOAD_MAX, ResponseEnvelope};
+use proto::random::RandomSource;
 use proto::units::{Clock, MonoMs};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -134,7 +134,7 @@ impl Link {
         dialler: &Connector,
         to: NodeId,
         envelope: Envelope,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<ResponseEnvelope, Refusal> {
         if envelope.payload.len() > PAYLOAD_MAX {
             let bytes = envelope.payload.len();
             let detail = format!("the payload has {bytes} bytes, the limit is {PAYLOAD_MAX}");
@@ -354,7 +354,7 @@ impl Connector {
         lane: Lane,
     ) -> Result<(Arc<Connection>, impl Future<Output = ()> + use<>), HandshakeError> {
         let mut stream = timeout(lane.dial_timeout(), self.net.connect(at)).await??;
-        let hello = handshake::dial(&mut stream, &self.me, (member, lane.priority()), &self.rng);
+        let hello = handshake::dial(&mut stream, &self.me, member, lane.priority(), &self.rng);
         let session = timeout(lane.dial_timeout(), hello).await??;
         let key = session.key.clone();
         let mut config = tarpc::client::Config::default();

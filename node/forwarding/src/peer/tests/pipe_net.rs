@@ -1,7 +1,7 @@
 //! A network of pipes within the process, and a clock that tests move forward.
 
+use crate::net::BoxStream;
 use crate::net::{Listener, Net};
-use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs, WallMs};

@@ -170,9 +170,10 @@ impl World {
             }
         }
         ride.offers.push((offer(n), state));
-        let trip = match better {
-            true => Some(Trip { driver: DriverId::from_raw(10), ..trip(1_000_000, 1, false) }),
-            false => (steps > 0).then(|| trip(n, steps, steps == self.steps)),
+        let trip = if better {
+            Some(Trip { driver: DriverId::from_raw(10), ..trip(1_000_000, 1, false) })
+        } else {
+            (steps > 0).then(|| trip(n, steps, steps == self.steps))
         };
         ride.trip = trip.as_ref().map(|trip| trip.id);
         (ride, trip)

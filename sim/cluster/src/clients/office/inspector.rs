@@ -140,7 +140,7 @@ impl InspectorFindings {
         let minute = || now_ms() / 60_000;
         let requested_in = minute();
         let path = format!("/v1/cars?lat={}&lng={}", PLACES[0].0, PLACES[0].1);
-        let response = phone.try_at(node, ATTEMPT_TIMEOUT, ("GET", &path, "", None)).await;
+        let response = phone.try_at(node, ATTEMPT_TIMEOUT, "GET", &path, "", None).await;
         // Otherwise it is unknown to which minute the response belongs.
         let Some(response) = response.ok().filter(|_| minute() == requested_in) else { return };
         let Cars { cars } = serde_json::from_value(response).expect("cars");

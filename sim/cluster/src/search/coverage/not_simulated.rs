@@ -1,5 +1,4 @@
-//! The commands that no client of an ordinary run aims at, each with a test that covers it.
-//! `cargo sim --require-coverage` fails for a command that is neither reached nor listed here.
+//! Lists the commands that an ordinary simulation does not exercise, each with a test that covers it instead. `cargo sim --require-coverage` requires every other command to occur in the simulation.
 
 struct CoveringTest {
     commands: &'static [&'static str],
@@ -52,7 +51,7 @@ const TESTS: &[CoveringTest] = &[
     CoveringTest {
         commands: &["Restore"],
         file: "node/tests/it/phone_backup.rs",
-        name: "another_region_takes_a_trip_back_only_from_the_unchanged_copy_of_its_driver",
+        name: "another_region_restores_a_trip_only_from_its_drivers_unmodified_backup",
     },
     CoveringTest {
         commands: &["SearchAgain"],
@@ -146,7 +145,7 @@ const TESTS: &[CoveringTest] = &[
     },
 ];
 
-/// Returns the name of the test that covers a command. `None` if the simulation must reach it.
+/// Returns the name of the test that covers a command. `None` if the simulation itself must cover the command.
 pub(super) fn covering_test(command: &str) -> Option<&'static str> {
     TESTS.iter().find(|test| test.commands.contains(&command)).map(|test| test.name)
 }

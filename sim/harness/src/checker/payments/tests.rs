@@ -292,8 +292,9 @@ fn a_statement_is_read_from_the_account_of_the_provider() {
         refund.into_iter().chain([("payment".to_owned(), payment(1).to_string())]).collect()
     };
     let setup = account.create_setup(None, Metadata::new(), WallMs(1)).unwrap().clone();
-    let secret = (&*setup.id, &*setup.secret);
-    let saved = account.save_card(secret, Some(TestCard::DeclinedAtFirst), WallMs(1)).unwrap();
+    let saved = account
+        .save_card(&setup.id, &setup.secret, Some(TestCard::DeclinedAtFirst), WallMs(1))
+        .unwrap();
     let card = saved.card.clone();
     let new = NewIntent {
         amount: 1_000,

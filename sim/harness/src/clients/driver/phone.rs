@@ -76,7 +76,7 @@ pub(in crate::clients::driver) async fn run_phone(
             refused = 0;
             context.counters.sockets.inc();
             note_reporting(&context, &me, address, true);
-            run_socket(&context, &me, (node, socket), &mut cursor, &mut rng, &jobs).await;
+            run_socket(&context, &me, node, socket, &mut cursor, &mut rng, &jobs).await;
             note_reporting(&context, &me, address, false);
             context.counters.sockets.dec();
             context.counters.sockets_lost.inc();
@@ -124,7 +124,8 @@ async fn dial(
 async fn run_socket(
     context: &Arc<ClientContext>,
     me: &Arc<DriverState>,
-    (node, mut socket): (usize, Socket),
+    node: usize,
+    mut socket: Socket,
     cursor: &mut Option<String>,
     rng: &mut SeededRng,
     jobs: &mpsc::Sender<Trip>,

@@ -78,8 +78,10 @@ impl Fixture {
 
 fn status_and_body(handled: &Handled) -> (u16, Value) {
     match &handled.reply {
-        Reply::Response { status, body, .. } => (*status, serde_json::from_str(body).unwrap()),
-        other @ (Reply::Closed | Reply::Silence) => panic!("no response: {other:?}"),
+        HttpOutcome::Response { status, body, .. } => {
+            (*status, serde_json::from_str(body).unwrap())
+        }
+        other @ (HttpOutcome::Closed | HttpOutcome::Silence) => panic!("no response: {other:?}"),
     }
 }
 
@@ -169,7 +171,7 @@ fn an_idempotency_key_repeats_its_response_until_it_is_forgotten() {
     let form = "amount=1186&currency=eur";
     let first = status_and_body(&desk.send("POST", "payment_intents", form, Some("pay_1 1")));
     let again = desk.send("POST", "payment_intents", form, Some("pay_1 1"));
-    assert!(matches!(again.reply, Reply::Response { replayed: true, .. }));
+    assert!(matches!(again.reply, HttpOutcome::Response { replayed: true, .. }));
     assert_eq!(status_and_body(&again), first);
     let other = desk.send("POST", "payment_intents", "amount=1&currency=eur", Some("pay_1 1"));
     let (status, other) = status_and_body(&other);
@@ -204,7 +206,7 @@ fn a_lost_response_has_charged_and_a_lost_request_has_not() {
         let id = desk.intent(&card);
         desk.emulator.set_faults(faults, desk.now);
         let lost = desk.send("POST", &format!("payment_intents/{id}/confirm"), "", None);
-        assert_eq!(lost.reply, Reply::Closed);
+        assert_eq!(lost.reply, HttpOutcome::Closed);
         assert_eq!(lost.webhooks.len(), usize::from(status == IntentStatus::Succeeded));
         assert_eq!(desk.emulator.account().intent(&id).unwrap().status, status);
         assert!(desk.emulator.was_disturbed("pay_1"));

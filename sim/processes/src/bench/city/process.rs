@@ -1,11 +1,11 @@
 //! A process with a part of the phones. Each phone needs a socket, and a process may open only so
 //! many files. The benchmark and its workers exchange lines of JSON: first a [`WorkerSpec`], then an
-//! [`Order`] and a [`Reply`] each second. A worker ends with its standard input.
+//! [`Order`] and a [`WorkerReply`] each second. A worker ends with its standard input.
 
 use super::phone::Phone;
 use super::pool::ConnectionPool;
 use super::script::Script;
-use super::worker::{Order, Reply, Worker, WorkerSpec};
+use super::worker::{Order, Worker, WorkerReply, WorkerSpec};
 use super::{driver, rider, riders_of};
 use crate::bench::BenchError;
 use futures_util::{StreamExt as _, stream};
@@ -41,7 +41,7 @@ impl WorkerProcess {
         self.0.id()
     }
 
-    pub(super) async fn exchange(&mut self, message: &impl Serialize) -> io::Result<Reply> {
+    pub(super) async fn exchange(&mut self, message: &impl Serialize) -> io::Result<WorkerReply> {
         let pipes = self.0.stdin.as_mut().zip(self.0.stdout.as_mut());
         let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         input.write_all((serde_json::to_string(message)? + "\n").as_bytes()).await?;
@@ -75,7 +75,7 @@ impl Worker {
         own(old.riders, new.riders).for_each_concurrent(at_once, ride).await;
     }
 
-    fn take_reply(&self) -> Reply {
+    fn take_reply(&self) -> WorkerReply {
         let mut reply = std::mem::take(&mut *self.reply.lock());
         let now_ms = self.now_ms();
         for car in self.watchers.lock().values() {

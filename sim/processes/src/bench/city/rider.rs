@@ -74,10 +74,11 @@ impl Rider {
         let first_ms = ride_ms * ((self.number as u64 + 1) * 618_034 % 1_000_000) / 1_000_000;
         let mut places = self.plan_ride(worker.place(self.number * 3 / 2), 0, first_ms);
         loop {
-            let is_done = self.ride(places).await.is_some();
+            let (pickup, destination) = places;
+            let is_done = self.ride(pickup, destination).await.is_some();
             self.phone.forget_ride();
             tokio::time::sleep(PAUSE).await;
-            let here = if is_done { places.1 } else { places.0 };
+            let here = if is_done { destination } else { pickup };
             places = self.plan_ride(here, APPROACH_MS.min(ride_ms / 10), ride_ms);
         }
     }
@@ -91,7 +92,7 @@ impl Rider {
         (leg.position(pickup_ms), leg.position(end_ms))
     }
 
-    async fn ride(&mut self, (pickup, destination): (Point, Point)) -> Option<Value> {
+    async fn ride(&mut self, pickup: Point, destination: Point) -> Option<Value> {
         let (phone, worker) = (Arc::clone(&self.phone), self.phone.worker);
         let booking = self.book(pickup.into(), destination.into()).await?;
         (self.step, self.cursor) = (Occasion::Book, String::new());

@@ -45,7 +45,7 @@ pub(super) struct Order {
 
 /// What has happened since the last reply.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Reply {
+pub(super) struct WorkerReply {
     /// The number of people who have completed their set-up.
     pub(super) joined: usize,
     pub(super) tally: Tally,
@@ -65,7 +65,7 @@ pub(super) struct Worker {
     pub(super) read_pool: ConnectionPool,
     pub(super) write_pool: ConnectionPool,
     pub(super) order: Mutex<Order>,
-    pub(super) reply: Mutex<Reply>,
+    pub(super) reply: Mutex<WorkerReply>,
     /// The riders who have a driver, by their number.
     pub(super) watchers: Mutex<BTreeMap<usize, WatchedCar>>,
 }

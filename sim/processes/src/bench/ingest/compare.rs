@@ -41,7 +41,7 @@ impl IngestBench<'_> {
             plan.drivers,
             plan.batch
         );
-        let (_, row) = self.measure_baseline((what, plan), load, &phase, || server.usage()).await?;
+        let (_, row) = self.measure_baseline(what, plan, load, &phase, || server.usage()).await?;
         Ok(row)
     }
 
@@ -62,8 +62,15 @@ impl IngestBench<'_> {
         let pacing = Pacing { window: 1, per_s: None, flush_bytes: FLUSH_BYTES };
         let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
         let (what, usage) = ("hansom, one ping a request as JSON", || self.stage.usage());
-        let span =
-            super::measure_usage(&phase, self.args.duration(), self.clock, usage, what).await;
+        let span = super::measure_usage(
+            &phase,
+            self.args.warm_up(),
+            self.args.duration(),
+            self.clock,
+            usage,
+            what,
+        )
+        .await;
         let (protocols, samples) = load.wait_until_ended().await?;
         self.at = self.clock.wall().max(self.at);
         let refused = protocols.iter().map(|protocol| protocol.other).sum();

@@ -47,7 +47,7 @@ impl Call {
 
     /// Appends the request for a place, in 1e-7 degrees. A search for people has its digits as a
     /// phone number. Nobody has that, so the node reads all people.
-    fn put(self, (lat, lng): (i32, i32), to: &mut Vec<u8>) {
+    fn put(self, lat: i32, lng: i32, to: &mut Vec<u8>) {
         let digits = lng.unsigned_abs();
         let degrees = |e7: i32| f64::from(e7) / 1e7;
         let north = degrees(lat + RIDE_E7);
@@ -86,7 +86,8 @@ struct HttpProtocol {
 
 impl Protocol for HttpProtocol {
     fn request(&mut self, to: &mut Vec<u8>) -> bool {
-        self.call.put(self.area.random_point(&mut self.rng), to);
+        let (lat, lng) = self.area.random_point(&mut self.rng);
+        self.call.put(lat, lng, to);
         true
     }
     fn handle_response(
@@ -128,8 +129,9 @@ impl NearbyBench<'_> {
         }
         let pacing = Pacing { window: 1, per_s: None, flush_bytes: FLUSH_BYTES };
         let calling = RunningLoad::load(protocols, &pacing, &phase, self.clock);
-        let duration = (WARM_UP, Duration::from_secs(self.args.seconds));
-        let span = measure_usage(&phase, duration, self.clock, || self.stage.usage(), what).await;
+        let duration = Duration::from_secs(self.args.seconds);
+        let span =
+            measure_usage(&phase, WARM_UP, duration, self.clock, || self.stage.usage(), what).await;
         let (protocols, samples) = calling.wait_until_ended().await?;
         let applied = self.stop_pings(pinging).await?;
         self.series.push(Series::of(what, &samples));
@@ -156,7 +158,7 @@ mod tests {
     fn a_request_names_the_place() {
         let text = |call: Call| {
             let mut bytes = Vec::new();
-            call.put((407_580_000, -739_855_000), &mut bytes);
+            call.put(407_580_000, -739_855_000, &mut bytes);
             String::from_utf8(bytes).unwrap()
         };
         let search = text(Call::Search { nearest: 20, radius_m: 5_000 });

@@ -97,7 +97,7 @@ impl<'a> Script<'a> {
         let mut done = Vec::new();
         for disturbance in &self.args.disturb {
             let from_ms = self.now_ms();
-            self.disturb(*disturbance, (held_per_s, capacity_per_s), &mut rng).await?;
+            self.disturb(*disturbance, held_per_s, capacity_per_s, &mut rng).await?;
             if *disturbance != Disturbance::None {
                 done.push((*disturbance, from_ms..self.now_ms()));
                 sleep(Duration::from_secs(self.args.recover)).await;
@@ -106,7 +106,7 @@ impl<'a> Script<'a> {
         let log = self.log(RideLog::default());
         let seconds = self.watch.seconds();
         let rows = done.into_iter().map(|(disturbance, when)| {
-            row(disturbance, &when, (held_per_s, self.args.recover), &log, &seconds)
+            row(disturbance, &when, held_per_s, self.args.recover, &log, &seconds)
         });
         let rows = rows.collect();
         Ok(Report {
@@ -214,7 +214,8 @@ impl<'a> Script<'a> {
     async fn disturb(
         &self,
         disturbance: Disturbance,
-        (held_per_s, capacity_per_s): (f64, f64),
+        held_per_s: f64,
+        capacity_per_s: f64,
         rng: &mut SeededRng,
     ) -> Result<(), Failure> {
         let Sampler { injector, client, rate, .. } = self.watch;
@@ -334,7 +335,8 @@ fn cost(seconds: &[SecondStats], when: &Range<u64>) -> Cost {
 fn row(
     disturbance: Disturbance,
     when: &Range<u64>,
-    (held_per_s, recover_s): (f64, u64),
+    held_per_s: f64,
+    recover_s: u64,
     log: &RideLog,
     seconds: &[SecondStats],
 ) -> Row {

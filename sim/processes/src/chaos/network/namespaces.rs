@@ -126,7 +126,8 @@ impl Namespaces {
 }
 
 /// Returns the `ip` commands that set the state of a link in the sender's namespace.
-fn ip_commands((from, to): Link, state: LinkState) -> String {
+fn ip_commands(link: Link, state: LinkState) -> String {
+    let (from, to) = link;
     let sender = address(from);
     let receiver = address(to);
     let mut lines = String::new();

@@ -92,7 +92,7 @@ impl RegionLossRunner<'_> {
         let leave = async {
             let left = left_by_phone(self.people.drivers[0], known, Arc::clone(&first.clock)).await;
             left.map_err(WorkloadError::from)?;
-            self.region.move_on((addresses, &next), self.history);
+            self.region.move_on(addresses, &next, self.history);
             self.printer.print_status("the phones of drivers and riders have moved to region 2");
             Ok::<_, Failure>(())
         };

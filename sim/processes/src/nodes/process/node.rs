@@ -37,7 +37,8 @@ impl Node {
 
     /// Creates a node with an empty disk. It does not run yet.
     pub(super) fn new(
-        (id, node_index): (usize, usize),
+        id: usize,
+        node_index: usize,
         directory: &Path,
         sandbox: &mut dyn Sandbox,
     ) -> Result<Self, ClusterError> {

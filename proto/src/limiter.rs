@@ -1,15 +1,15 @@
 //! A rate limiter with a separate budget for each key: the generic cell rate algorithm of the crate
 //! `governor`, by the node's clock. Each node counts for itself.
 //!
-//! For a budget that several clients share, use [`domain::quota::FairRate`].
+//! For a budget that several clients share, use [`crate::quota::FairRate`].
 
+use crate::code::{Code, Refusal};
+use crate::units::Clock;
 use governor::clock::{Clock as _, Reference};
 use governor::middleware::NoOpMiddleware;
 use governor::nanos::Nanos;
 use governor::state::keyed::HashMapStateStore;
 use governor::{Quota, RateLimiter};
-use proto::code::{Code, Refusal};
-use proto::units::Clock;
 use std::hash::Hash;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -99,7 +99,19 @@ impl<K: Hash + Eq + Clone> Limiter<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use samples::ManualClock;
+    use crate::{MonoMs, WallMs};
+
+    #[derive(Debug, Default)]
+    struct ManualClock(AtomicU64);
+
+    impl Clock for ManualClock {
+        fn mono(&self) -> MonoMs {
+            MonoMs(self.0.load(Ordering::Relaxed))
+        }
+        fn wall(&self) -> WallMs {
+            WallMs(0)
+        }
+    }
 
     #[test]
     fn a_key_that_is_not_seen_for_a_while_leaves_no_entry() {

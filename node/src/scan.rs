@@ -1,7 +1,6 @@
 //! Reads that go to all partitions, for what has no index: phone numbers, names, call signs and promised rides.
 
-use super::NodeRouter;
-use actors::deps::Context;
+use crate::App;
 use connectors::notifications::phone_numbers::InternationalNumber;
 use futures_util::future::{join_all, try_join_all};
 use proto::code::{Code, Refusal};
@@ -10,7 +9,7 @@ use proto::record::admin::list::{ListKind, ListQuery, ListRow};
 use proto::record::logins::{Logins, Person};
 use proto::record::people::party::Party;
 use proto::record::people::search::{FoundPeople, SearchText};
-use proto::rpc::{FindPeople, GetLogins, GetRider, ListRecords};
+use proto::rpc::{Context, FindPeople, GetLogins, GetRider, ListRecords};
 use proto::{GroupId, Slot};
 use std::collections::BTreeSet;
 
@@ -23,29 +22,29 @@ const PAGE_ROWS_MAX: u16 = 200;
 const PAGES_MAX: usize = 16;
 
 /// The riders who have one phone number.
-pub struct RidersByPhone {
-    pub riders: Vec<(Rider, Logins)>,
+pub(crate) struct RidersByPhone {
+    pub(crate) riders: Vec<(Rider, Logins)>,
     /// True if a partition did not respond, so a rider may be missing.
-    pub is_partial: bool,
+    pub(crate) is_partial: bool,
     /// True if more people have such a number than a search returns.
-    pub has_more: bool,
+    pub(crate) has_more: bool,
 }
 
-impl NodeRouter {
+impl App {
     /// Returns the riders and drivers with this phone number, number plate or name, and whether a partition is missing.
     /// Fails if a node has too many searches, and the others find nobody.
-    pub async fn find_people(
+    pub(crate) async fn find_people(
         &self,
         context: Context,
         text: &str,
     ) -> Result<(FoundPeople, bool), Refusal> {
         let mut missing: BTreeSet<GroupId> =
-            self.partitions().ok_or(Code::NotReady)?.groups().collect();
+            self.router.partitions().ok_or(Code::NotReady)?.groups().collect();
         let view = self.membership.view();
         let requests = view.members().iter().map(|member| {
             let text = SearchText(text.to_owned());
             let request = FindPeople { node: member.id, scope: context.scope, text };
-            self.send(request, context.within_ms(SEARCH_TIMEOUT_MS))
+            self.router.send(request, context.within_ms(SEARCH_TIMEOUT_MS))
         });
         let mut all = FoundPeople::default();
         let mut overloaded = None;
@@ -68,7 +67,7 @@ impl NodeRouter {
 
     /// Returns the riders with exactly this number. The search compares only the last digits, which numbers of two
     /// countries may share. `home` is the calling code of stored numbers that have none.
-    pub async fn riders_by_phone(
+    pub(crate) async fn riders_by_phone(
         &self,
         context: Context,
         number: &InternationalNumber,
@@ -78,12 +77,12 @@ impl NodeRouter {
         let mut riders = Vec::new();
         for party in found.people.iter().map(|it| it.person) {
             let Party::Rider(rider) = party else { continue };
-            let rider = self.send(GetRider { rider }, context).await.result?;
+            let rider = self.router.send(GetRider { rider }, context).await.result?;
             let phone = rider.profile.phone.as_ref();
             if phone.and_then(|it| InternationalNumber::parse(&it.0, home)).as_ref() == Some(number)
             {
                 let logins = GetLogins { person: Person::Party(party) };
-                riders.push((rider, self.send(logins, context).await.result?));
+                riders.push((rider, self.router.send(logins, context).await.result?));
             }
         }
         Ok(RidersByPhone { riders, is_partial, has_more: found.more })
@@ -91,8 +90,12 @@ impl NodeRouter {
 
     /// Returns the rows of all partitions. It fails with `RETRY` if one does not respond, because a part of the rows
     /// would mislead.
-    pub async fn scan(&self, context: Context, of: ListKind) -> Result<Vec<ListRow>, Refusal> {
-        let partitions = self.partitions().ok_or(Code::NotReady)?;
+    pub(crate) async fn scan(
+        &self,
+        context: Context,
+        of: ListKind,
+    ) -> Result<Vec<ListRow>, Refusal> {
+        let partitions = self.router.partitions().ok_or(Code::NotReady)?;
         let read = |group| self.scan_partition(context, partitions.first_slot(group), of.clone());
         let reads: Vec<_> = partitions.groups().map(read).collect();
         Ok(try_join_all(reads).await?.into_iter().flatten().collect())
@@ -104,12 +107,13 @@ impl NodeRouter {
         slot: Slot,
         of: ListKind,
     ) -> Result<Vec<ListRow>, Refusal> {
-        let (scope, max) = (context.scope, PAGE_ROWS_MAX);
+        let scope = context.scope;
+        let max = PAGE_ROWS_MAX;
         let mut query = ListQuery { slot, scope, of, city: None, older_than_ms: 0, from: 0, max };
         let mut rows = Vec::new();
         for _ in 0..PAGES_MAX {
             let request = ListRecords { query: query.clone() };
-            let page = self.send(request, context).await.result.map_err(unread)?;
+            let page = self.router.send(request, context).await.result.map_err(unread)?;
             rows.extend(page.rows);
             let Some(next) = page.next else { return Ok(rows) };
             query.from = next;
@@ -119,6 +123,6 @@ impl NodeRouter {
 }
 
 /// Turns a failed read into `RETRY`, which is never stored under a booking's idempotency key.
-pub fn unread(_: Refusal) -> Refusal {
+pub(crate) fn unread(_: Refusal) -> Refusal {
     Refusal::new(Code::Retry, "a part of the cluster did not respond; send the request again")
 }

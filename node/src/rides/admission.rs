@@ -1,57 +1,67 @@
-//! Load shedding of new bookings for overloaded nodes. When a node refuses one, this node refuses
-//! further ones for it, for a moment. Otherwise each refusal would load two nodes, and wait for
-//! both of them.
+//! Load shedding of new bookings. When an overloaded leader refuses a booking, this node briefly caches the refusal, and rejects further bookings for that leader without forwarding them. Otherwise each refusal would cost work on both nodes.
 
-use super::{NodeRouter, Owner, Served};
-use actors::deps::Context;
 use actors::has_responded;
+use forwarding::router::{NodeRouter, Owner, Served};
+use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
 use proto::envelope::Route;
 use proto::record::Booking;
-use proto::rpc::CreateBooking;
+use proto::rpc::{Context, CreateBooking};
+use proto::units::Clock;
 use proto::{MonoMs, NodeId, RiderId};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// How long a refusal holds for other bookings, in milliseconds. Permits that become free meanwhile
-/// stay unused, so it is short against the half second for which a booking holds one. A
-/// refusal that took longer to arrive holds for as long, because permits are then held longer too.
+/// The minimum time for which a refusal is cached, in milliseconds. A leader admits a limited number of new bookings at once, each for up to half a second. This time is much shorter, so that freed capacity is soon used again. If the refusal took longer than this to arrive, it is cached for its round-trip time, because a slow leader also frees capacity slowly.
 const REFUSAL_TTL_MS: u64 = 50;
-/// Maximum number of nodes whose refusals are stored, at some 150 bytes each. Bookings for further
-/// nodes are sent to them.
+/// The maximum time for which a refusal is cached, in milliseconds. A long round trip may be due to a failover, after which the new leader recovers at once.
+const REFUSAL_TTL_MAX_MS: u64 = 500;
+/// Maximum number of nodes whose refusals are stored, at some 150 bytes each. Bookings for any further nodes are always forwarded.
 const TRACKED_NODES_MAX: usize = 256;
 
 /// The nodes that have just refused a new booking because they are overloaded.
 #[derive(Debug, Default)]
-pub(super) struct OverloadedNodes(BTreeMap<NodeId, (MonoMs, Refusal)>);
+struct OverloadedNodes(BTreeMap<NodeId, (MonoMs, Refusal)>);
 
 impl OverloadedNodes {
     fn record_refusal(&mut self, sent_at: MonoMs, now: MonoMs, node: NodeId, refusal: &Refusal) {
         self.0.retain(|_, (until, _)| now < *until);
         if self.0.len() < TRACKED_NODES_MAX || self.0.contains_key(&node) {
-            let until = now.plus_ms(now.since(sent_at).max(REFUSAL_TTL_MS));
+            let until = now.plus_ms(now.since(sent_at).clamp(REFUSAL_TTL_MS, REFUSAL_TTL_MAX_MS));
             let detail =
                 format!("{node} is overloaded; this request created no booking; retry later");
             self.0.insert(node, (until, Refusal { detail, ..refusal.clone() }));
         }
     }
 
-    /// Returns the refusal that holds for new bookings of a node. `None` if they may be sent there.
+    /// Returns a node's last refusal, unless it has expired.
     fn cached_refusal(&self, now: MonoMs, node: NodeId) -> Option<Refusal> {
         let (until, refusal) = self.0.get(&node)?;
         (now < *until).then(|| refusal.clone())
     }
 }
 
-impl NodeRouter {
+/// Sends each new booking to the leader of its rider's partition, and remembers which leaders are overloaded.
+pub(crate) struct BookingAdmission {
+    me: NodeId,
+    router: Arc<NodeRouter>,
+    clock: Arc<dyn Clock>,
+    overloaded: Mutex<OverloadedNodes>,
+}
+
+impl BookingAdmission {
+    pub(crate) fn new(me: NodeId, router: Arc<NodeRouter>, clock: Arc<dyn Clock>) -> Self {
+        Self { me, router, clock, overloaded: Mutex::default() }
+    }
+
     /// Refuses a new booking if the leader of the rider's partition has just refused another one
-    /// because of overload. A repeat of an admitted booking is not refused; `key` is its
-    /// idempotency key.
-    pub fn admit_booking(&self, rider: RiderId, key: Option<u64>) -> Result<(), Refusal> {
+    /// because of overload. A retry of an admitted booking passes, and is recognized by its idempotency key, `key`.
+    pub(crate) fn admit(&self, rider: RiderId, key: Option<u64>) -> Result<(), Refusal> {
         let Some(leader) = self.leader_of(rider) else { return Ok(()) };
         let refusal = self.overloaded.lock().cached_refusal(self.clock.mono(), leader);
-        match refusal.filter(|_| self.is_new(rider, key)) {
+        match refusal.filter(|_| self.is_first_attempt(rider, key)) {
             Some(refusal) => {
-                self.count_refusal(&refusal);
+                self.router.count_refusal(&refusal);
                 Err(refusal)
             }
             None => Ok(()),
@@ -59,13 +69,13 @@ impl NodeRouter {
     }
 
     /// Sends a new booking to the leader of the rider's partition.
-    pub async fn book(&self, request: CreateBooking, context: Context) -> Served<Booking> {
+    pub(crate) async fn book(&self, request: CreateBooking, context: Context) -> Served<Booking> {
         let sent_at = self.clock.mono();
-        let served = self.send(request, context).await;
+        let served = self.router.send(request, context).await;
         if let Err(refusal) = &served.result
             && refusal.code == Code::Overloaded
         {
-            // A node that has too many calls to the owner names the owner.
+            // A forwarding node also refuses if it has too many calls in flight to the owner. Its refusal then names the owner as the overloaded node.
             let node = refusal.owner.unwrap_or(served.by);
             self.overloaded.lock().record_refusal(sent_at, self.clock.mono(), node, refusal);
         }
@@ -73,19 +83,17 @@ impl NodeRouter {
     }
 
     fn leader_of(&self, rider: RiderId) -> Option<NodeId> {
-        match self.owner(Route::Slot(rider.slot())) {
+        match self.router.owner(Route::Slot(rider.slot())) {
             Owner::Me => Some(self.me),
             Owner::Other { id, .. } => Some(id),
             Owner::NoLeader | Owner::Unknown => None,
         }
     }
 
-    /// Returns true if this node's replica shows that a request is no repeat. Without a replica,
-    /// only the leader knows. A replica is up to 150 ms behind. A repeat that comes earlier is
-    /// refused once more, and its next try gets the booking.
-    fn is_new(&self, rider: RiderId, key: Option<u64>) -> bool {
+    /// Returns true if this node's replica shows that the idempotency key is new. A node without a replica cannot tell, and returns false. A replica is up to 150 ms behind, so a very early retry can be mistaken for a new request and refused. The next retry then gets the booking.
+    fn is_first_attempt(&self, rider: RiderId, key: Option<u64>) -> bool {
         let Some(key) = key else { return true };
-        let Some(partitions) = self.partitions.get() else { return false };
+        let Some(partitions) = self.router.partitions() else { return false };
         partitions.replicas(rider.slot()).contains(&self.me)
             && has_responded(partitions, rider, key) == Ok(false)
     }
@@ -104,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_holds_for_one_node_and_for_a_moment() {
+    fn a_refusal_is_cached_per_node_until_it_expires() {
         let mut nodes = OverloadedNodes::default();
         nodes.record_refusal(MonoMs(1_000), MonoMs(1_000), ONE, &overloaded(200));
         let held = nodes.cached_refusal(MonoMs(999 + REFUSAL_TTL_MS), ONE).unwrap();
@@ -117,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_of_more_nodes_than_there_is_room_for_are_not_stored() {
+    fn the_refusal_cache_is_bounded() {
         let mut nodes = OverloadedNodes::default();
         for node in 0..=TRACKED_NODES_MAX as u64 {
             nodes.record_refusal(MonoMs(0), MonoMs(0), NodeId(node), &overloaded(300));

@@ -3,11 +3,11 @@
 //!
 //! A refusal follows from the id alone. So it tells nobody whether the record exists.
 
-use proto::Scope;
-use proto::code::{Code, Refusal};
-use proto::envelope::Route;
-use proto::record::Key;
-use proto::rpc::{ActorRequest, EventRequest, RegionRequest, Request};
+use crate::Scope;
+use crate::code::{Code, Refusal};
+use crate::envelope::Route;
+use crate::record::Key;
+use crate::rpc::{ActorRequest, EventRequest, RegionRequest, Request};
 
 /// Refuses a record outside a scope as if it did not exist.
 #[expect(clippy::wildcard_enum_match_arm, reason = "clients name no other records")]
@@ -29,7 +29,7 @@ pub fn check_visible(scope: Scope, key: Key) -> Result<(), Refusal> {
 /// Checks that a request reads and changes only what a scope owns. It must name records of the
 /// scope, or carry a filter that is no wider. Any other request is for the platform only.
 #[expect(clippy::wildcard_enum_match_arm, reason = "a new request is judged by its route")]
-pub(super) fn check(scope: Scope, request: &Request) -> Result<(), Refusal> {
+pub fn check(scope: Scope, request: &Request) -> Result<(), Refusal> {
     use ActorRequest as Actor;
     if scope == Scope::All {
         return Ok(());
@@ -72,8 +72,8 @@ pub(super) fn check(scope: Scope, request: &Request) -> Result<(), Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::rpc::{GetAccounts, GetPhone, GetSink, Loads, OfferTo, Rpc as _};
-    use proto::{BookingId, DriverId, NodeId, Slot, Tenant, WallMs};
+    use crate::rpc::{GetAccounts, GetPhone, GetSink, Loads, OfferTo, Rpc as _};
+    use crate::{BookingId, DriverId, NodeId, Slot, Tenant, WallMs};
 
     #[test]
     fn a_tenant_gets_its_own_records_and_filtered_lists_and_nothing_else() {

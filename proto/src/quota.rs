@@ -18,10 +18,10 @@
 //! [`Shares`] is the rule. [`FairPool`] applies it to units that are returned after use, and
 //! [`FairRate`] to units that return after a time.
 
+use crate::record::people::party::Party;
+use crate::slot::frozen_hash;
+use crate::{MonoMs, Scope, Slot, Tenant};
 use parking_lot::Mutex;
-use proto::record::people::party::Party;
-use proto::slot::frozen_hash;
-use proto::{MonoMs, Scope, Slot, Tenant};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -266,8 +266,8 @@ impl FairRate {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::RiderId;
     use proptest::prelude::*;
-    use proto::RiderId;
 
     fn tenant(number: u8) -> Scope {
         Scope::Tenant(Tenant::new(number).unwrap())

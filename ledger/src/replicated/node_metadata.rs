@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-const ORIGIN_KEY: &[u8] = b"iorigin";
+const METADATA_KEY: &[u8] = b"iorigin";
 const ADDRESSES_KEY: &[u8] = b"iaddresses";
 /// Present once an initial node has stored the first entries of its groups. They may have moved to other nodes since,
 /// so a blank replica here must never get that entry again.
@@ -25,9 +25,9 @@ const WITNESSED_KEY: &[u8] = b"iwitnessed";
 /// Present once this disk has turned out to have gone back in time, with the node that knew.
 pub(super) const ROLLED_BACK_KEY: &[u8] = b"irolledback";
 
-/// The id of a disk, and how far it is on its way into a cluster.
+/// What a node stores about itself: the id of its disk, and its progress in joining a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Origin {
+pub struct NodeMetadata {
     pub disk: DiskId,
     /// The set with which the disk has agreed to bootstrap. It never changes.
     pub stored: Option<InitialSet>,
@@ -44,18 +44,18 @@ fn read<T: DeserializeOwned>(store: &dyn Store, key: &[u8]) -> Result<Option<T>,
     value.map_err(|error| StoreError::from_codec("the origin of the disk", key, error))
 }
 
-impl Origin {
-    /// Reads the origin from the store of the write-ahead log. `None` if the store is blank.
+impl NodeMetadata {
+    /// Reads the metadata from the store of the write-ahead log. `None` if the store is blank.
     pub fn load(log: &dyn Store) -> Result<Option<Self>, StoreError> {
-        read(log, ORIGIN_KEY)
+        read(log, METADATA_KEY)
     }
 
-    /// Returns the origin that is durable on a simulated disk, without disturbing its node.
+    /// Returns the metadata that is durable on a simulated disk, without disturbing its node.
     pub fn durable_on(log: &MemoryDisk) -> Option<Self> {
-        codec::decode(&log.synced(ORIGIN_KEY)?).ok()
+        codec::decode(&log.synced(METADATA_KEY)?).ok()
     }
 
-    /// Stores the origin, and returns once it is durable. For use before the ledger is opened.
+    /// Stores the metadata, and returns once it is durable. For use before the ledger is opened.
     pub async fn save(&self, log: &mut dyn Store) -> Result<(), StoreError> {
         log.write(self.to_batch())?;
         super::journal::sync(log, Duration::ZERO).await
@@ -63,7 +63,7 @@ impl Origin {
 
     pub(crate) fn to_batch(&self) -> Batch {
         let mut batch = Batch::default();
-        batch.put(ORIGIN_KEY.to_vec(), codec::encode(self));
+        batch.put(METADATA_KEY.to_vec(), codec::encode(self));
         batch
     }
 }

@@ -19,7 +19,7 @@ const FLUSH_INTERVAL_MS: u64 = 1_000;
 const DAMAGED_MARKER_FILE: &str = "damaged";
 
 /// An ordered map of bytes that many threads may read and write at once.
-pub trait Pages: Send + Sync + fmt::Debug + 'static {
+pub trait IndexStore: Send + Sync + fmt::Debug + 'static {
     /// Returns the value of a key.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
 
@@ -58,19 +58,19 @@ pub(crate) fn scan_back_to(prefix: &[u8], before: Option<&[u8]>) -> Bound<Vec<u8
     Bound::Unbounded
 }
 
-/// Pages in a directory, stored with sled.
-pub struct SledPages {
+/// An index in a directory, stored with sled.
+pub struct SledIndex {
     db: RwLock<Option<sled::Db>>,
     directory: PathBuf,
 }
 
-impl fmt::Debug for SledPages {
+impl fmt::Debug for SledIndex {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SledPages")
+        f.write_str("SledIndex")
     }
 }
 
-impl SledPages {
+impl SledIndex {
     /// Opens a directory, or creates it. Deletes its content first if it cannot be opened.
     pub fn open(directory: &Path) -> Result<Self, StoreError> {
         Self::open_with(directory, CACHE_BYTES)
@@ -110,7 +110,7 @@ impl SledPages {
     }
 }
 
-impl Pages for SledPages {
+impl IndexStore for SledIndex {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.with_db(|db| Ok(db.get(key)?.map(|value| value.to_vec())))
     }
@@ -152,11 +152,11 @@ impl Pages for SledPages {
     }
 }
 
-/// Pages in memory, for simulations. They are lost at every restart and then rebuilt.
+/// An index in memory, for simulations. It is lost at every restart and then rebuilt.
 #[derive(Debug, Default)]
-pub struct MemoryPages(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
+pub struct MemoryIndex(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
-impl Pages for MemoryPages {
+impl IndexStore for MemoryIndex {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         Ok(self.0.lock().get(key).cloned())
     }
@@ -191,56 +191,65 @@ impl Pages for MemoryPages {
 mod tests {
     use super::*;
 
-    fn filled(pages: &impl Pages) {
+    fn filled(index_store: &impl IndexStore) {
         let mut batch = Batch::default();
         for key in [&b"a\xff"[..], b"b1", b"b2", b"b3", b"b\xff\xff", b"c"] {
             batch.put(key.into(), key.into());
         }
         batch.delete(b"b2".into());
-        pages.write(batch).unwrap();
+        index_store.write(batch).unwrap();
     }
 
-    fn keys(pages: &impl Pages, prefix: &[u8], before: Option<&[u8]>, max: usize) -> Vec<Vec<u8>> {
-        pages.scan_back(prefix, before, max).unwrap().into_iter().map(|pair| pair.0).collect()
+    fn keys(
+        index_store: &impl IndexStore,
+        prefix: &[u8],
+        before: Option<&[u8]>,
+        max: usize,
+    ) -> Vec<Vec<u8>> {
+        index_store.scan_back(prefix, before, max).unwrap().into_iter().map(|pair| pair.0).collect()
     }
 
-    fn check(pages: &impl Pages) {
-        assert_eq!(keys(pages, b"b", None, 9), [&b"b\xff\xff"[..], b"b3", b"b1"]);
-        assert_eq!(keys(pages, b"b", Some(b"b3"), 9), [b"b1"]);
-        assert_eq!(keys(pages, b"b", None, 1), [b"b\xff\xff"]);
-        assert_eq!(keys(pages, b"b\xff", None, 9), [b"b\xff\xff"], "0xff is the greatest byte");
-        assert_eq!(pages.get(b"b2").unwrap(), None);
-        assert_eq!(pages.get(b"b3").unwrap(), Some(b"b3".to_vec()));
+    fn check(index_store: &impl IndexStore) {
+        assert_eq!(keys(index_store, b"b", None, 9), [&b"b\xff\xff"[..], b"b3", b"b1"]);
+        assert_eq!(keys(index_store, b"b", Some(b"b3"), 9), [b"b1"]);
+        assert_eq!(keys(index_store, b"b", None, 1), [b"b\xff\xff"]);
+        assert_eq!(
+            keys(index_store, b"b\xff", None, 9),
+            [b"b\xff\xff"],
+            "0xff is the greatest byte"
+        );
+        assert_eq!(index_store.get(b"b2").unwrap(), None);
+        assert_eq!(index_store.get(b"b3").unwrap(), Some(b"b3".to_vec()));
     }
 
     #[test]
     fn both_kinds_scan_backwards_within_a_prefix() {
-        let memory = MemoryPages::default();
+        let memory = MemoryIndex::default();
         filled(&memory);
         check(&memory);
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("pages");
-        let pages = SledPages::open(&path).unwrap();
-        filled(&pages);
-        check(&pages);
-        pages.close();
-        assert!(matches!(pages.get(b"b1"), Err(StoreError::Closed)));
-        check(&SledPages::open(&path).unwrap());
+        let index_store = SledIndex::open(&path).unwrap();
+        filled(&index_store);
+        check(&index_store);
+        index_store.close();
+        assert!(matches!(index_store.get(b"b1"), Err(StoreError::Closed)));
+        check(&SledIndex::open(&path).unwrap());
     }
 
     #[test]
     fn damaged_pages_are_thrown_away() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("pages");
-        let pages = SledPages::open(&path).unwrap();
-        filled(&pages);
-        pages.close();
+        let index_store = SledIndex::open(&path).unwrap();
+        filled(&index_store);
+        index_store.close();
         std::fs::write(path.join("conf"), b"what is this").unwrap();
-        let pages = SledPages::open(&path).unwrap();
-        assert_eq!(pages.get(b"b1").unwrap(), None);
-        filled(&pages);
-        pages.discard();
-        pages.close();
-        assert_eq!(SledPages::open(&path).unwrap().get(b"b1").unwrap(), None);
+        let index_store = SledIndex::open(&path).unwrap();
+        assert_eq!(index_store.get(b"b1").unwrap(), None);
+        filled(&index_store);
+        index_store.discard();
+        index_store.close();
+        assert_eq!(SledIndex::open(&path).unwrap().get(b"b1").unwrap(), None);
     }
 }
