@@ -43,7 +43,8 @@ services:
     ports: ["127.0.0.1:8003:8001"]
     volumes: ["config:/etc/hansom:ro", "data-c:/var/lib/hansom"]
 
-  # The command line, as in `docker compose run --rm hansom ring`. The profile keeps `up` from starting it.
+  # The command line, as in `docker compose run --rm hansom ring`. The profile keeps `up` from
+  # starting it.
   hansom:
     <<: *container
     profiles: [commands]

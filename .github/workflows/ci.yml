@@ -39,7 +39,8 @@ jobs:
     container:
       # .ci/run installs Debian's packages. On Ubuntu, Chromium is only a snap.
       image: rust:1-bookworm
-      # Tests kill processes, which an init must reap. Chaos creates network namespaces, and Chromium needs shared memory.
+      # Tests kill processes, which an init must reap. Chaos creates network namespaces, and
+      # Chromium needs shared memory.
       options: --init --privileged --shm-size 1g
     env:
       HANSOM_CI_CACHE: /var/cache/hansom-ci

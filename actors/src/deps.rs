@@ -100,8 +100,8 @@ pub trait Vault: Send + Sync + 'static {
     /// Returns true if this cluster has seal keys. Without them, every phone gets an empty
     /// response.
     fn has_keys(&self) -> bool;
-    /// Seals a copy for one phone and one key. `None` if this cluster has no seal keys, or if no phone could
-    /// return the key or the value.
+    /// Seals a copy for one phone and one key. `None` if this cluster has no seal keys, or if no
+    /// phone could return the key or the value.
     fn seal(&self, driver: DriverId, key: &BackupKey, value: &Backup) -> Option<Vec<u8>>;
     /// Opens a copy. `None` if it was changed, belongs to another phone or key, or its seal key is
     /// missing.

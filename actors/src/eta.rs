@@ -19,14 +19,14 @@ use std::sync::Arc;
 /// The switch that turns the learned factors off. Learning goes on.
 pub const LEARNED_ETA_SWITCH: &str = "learned-eta";
 
-/// Gives plain estimates of driving times, in milliseconds. Without better data, or if the policy's `roads_eta` is
-/// false, it uses the straight line and the speed in the policy.
+/// Gives plain estimates of driving times, in milliseconds. Without better data, or if the policy's
+/// `roads_eta` is false, it uses the straight line and the speed in the policy.
 pub trait Eta: Send + Sync + 'static {
-    /// Returns the time from each of these cars to one stop, in their order. A car can be on any street, but a
-    /// stop is never on a motorway or in a tunnel.
+    /// Returns the time from each of these cars to one stop, in their order. A car can be on any
+    /// street, but a stop is never on a motorway or in a tunnel.
     fn to_one(&self, policy: &Policy, from: &[CarPosition], to: Point) -> Vec<u64>;
-    /// Returns the time for each pair of indices into `places`, from the first to the second. A place to which
-    /// no pair leads is a car.
+    /// Returns the time for each pair of indices into `places`, from the first to the second. A
+    /// place to which no pair leads is a car.
     fn between(&self, policy: &Policy, places: &[Point], pairs: &[(usize, usize)]) -> Vec<u64> {
         pairs.iter().map(|(from, to)| self.drive(policy, places[*from], places[*to]).ms).collect()
     }
@@ -119,7 +119,8 @@ impl Estimator {
     }
 }
 
-/// The estimates of one city at one time. The methods are those of [`Eta`], with the learned factors.
+/// The estimates of one city at one time. The methods are those of [`Eta`], with the learned
+/// factors.
 pub struct Estimates<'a> {
     plain: &'a dyn Eta,
     /// The city's table, and the hour of the week.
@@ -132,8 +133,8 @@ impl Estimates<'_> {
         self.plain.nearest_stop(policy, place)
     }
 
-    /// Returns the longest estimate that counts as within `pickup_cap_ms`. The initial correction is only a guess, so it
-    /// takes no car out of reach that the map has within the cap.
+    /// Returns the longest estimate that counts as within `pickup_cap_ms`. The initial correction
+    /// is only a guess, so it takes no car out of reach that the map has within the cap.
     pub fn pickup_cap_ms(&self, policy: &Policy) -> u32 {
         let initial_ms = self.plain.basis(policy).initial_ms(policy.pickup_cap_ms.into());
         if self.learned.is_some() {
@@ -171,7 +172,8 @@ impl Estimates<'_> {
             .collect()
     }
 
-    /// Returns the time from one stop to another. Unlike [`Self::drive`], it does not trace the way.
+    /// Returns the time from one stop to another. Unlike [`Self::drive`], it does not trace the
+    /// way.
     pub fn between_stops(&self, policy: &Policy, from: Point, to: Point) -> u64 {
         // The second pair marks `from` as a stop, which is never on a motorway.
         self.between(policy, &[from, to], &[(0, 1), (0, 0)])[0]

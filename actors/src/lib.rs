@@ -1,7 +1,7 @@
 //! The actors of a node, and their supervisor.
 //!
-//! An actor receives a message, calls the pure rules in the crate `domain`, commits the result to the
-//! ledger, and only then acts on it. It starts on demand, on the node that owns its key.
+//! An actor receives a message, calls the pure rules in the crate `domain`, commits the result to
+//! the ledger, and only then acts on it. It starts on demand, on the node that owns its key.
 //!
 //! | actor | one for each | does | stops when |
 //! |---|---|---|---|
@@ -24,17 +24,18 @@
 //! trip     -> reassign  TripAdvanced             trip   -> dispatch  Recover (driver cancelled)
 //! ```
 //!
-//! An actor's file shows its messages, its state and `handle`, in that order. Its fields are all that it
-//! can reach. Requests enter through `requests`, and `runtime` wires everything together.
+//! An actor's file shows its messages, its state and `handle`, in that order. Its fields are all
+//! that it can reach. Requests enter through `requests`, and `runtime` wires everything together.
 //!
-//! **Ordering.** Messages from one sender to one actor arrive in order. An actor handles one message at a
-//! time. A request to another actor runs in a task, and its result comes back as a message.
+//! **Ordering.** Messages from one sender to one actor arrive in order. An actor handles one
+//! message at a time. A request to another actor runs in a task, and its result comes back as a
+//! message.
 //!
-//! **Failures.** An actor has only soft state. After a panic, `supervisor` restarts it. After the loss of a
-//! node, `tasks::recovery` starts it on the next leader.
+//! **Failures.** An actor has only soft state. After a panic, `supervisor` restarts it. After the
+//! loss of a node, `tasks::recovery` starts it on the next leader.
 //!
-//! **Logs.** With the filter `actors=debug`, actors log their state changes in a span with the fields
-//! `kind`, `key` and `booking`. Search the log for a booking's id to see its life.
+//! **Logs.** With the filter `actors=debug`, actors log their state changes in a span with the
+//! fields `kind`, `key` and `booking`. Search the log for a booking's id to see its life.
 
 pub mod counters;
 pub mod deps;

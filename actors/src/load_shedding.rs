@@ -66,8 +66,8 @@ impl LoadShedder {
                 return;
             }
             requeue().await;
-            // The probe may have waited for the next round, on each of the two threads. The rounds are
-            // a pace apart, so both waits together are one pace on average.
+            // The probe may have waited for the next round, on each of the two threads. The rounds
+            // are a pace apart, so both waits together are one pace on average.
             let pace_us = u64::try_from(pace.interval().as_micros()).unwrap_or(0);
             let waited_us = clock.precise_us().saturating_sub(sent_us).saturating_sub(pace_us);
             let view = membership.view();
@@ -133,7 +133,8 @@ impl LoadShedder {
         }
         let permit = ReadPermit(Arc::clone(self));
         if self.overload().limits_reads() {
-            // Other work goes first. Without this, reads that never wait would never count as concurrent.
+            // Other work goes first. Without this, reads that never wait would never count as
+            // concurrent.
             tokio::task::yield_now().await;
         }
         Ok(permit)
@@ -144,9 +145,9 @@ impl LoadShedder {
     }
 }
 
-/// Puts the current task at the back of its worker's run queue, as tokio does with a task that wakes
-/// itself. A newly spawned task would skip that queue through the LIFO slot, and `yield_now` would
-/// also wait for the next poll of the I/O driver.
+/// Puts the current task at the back of its worker's run queue, as tokio does with a task that
+/// wakes itself. A newly spawned task would skip that queue through the LIFO slot, and `yield_now`
+/// would also wait for the next poll of the I/O driver.
 async fn requeue() {
     let mut has_queued = false;
     poll_fn(|context| {

@@ -1,5 +1,5 @@
-//! Finds where drivers were last seen. A driver's partition stores the cell, and the cell's replicas
-//! store the position.
+//! Finds where drivers were last seen. A driver's partition stores the cell, and the cell's
+//! replicas store the position.
 
 use crate::ITEMS_PER_REQUEST_MAX;
 use futures_util::future::join_all;

@@ -41,8 +41,8 @@ impl Outbox {
         }
     }
 
-    /// Sends one message, and then commits `sent`, which removes it from the outbox. Its argument is
-    /// false if the receiver no longer exists.
+    /// Sends one message, and then commits `sent`, which removes it from the outbox. Its argument
+    /// is false if the receiver no longer exists.
     fn deliver(
         self: &Arc<Self>,
         rider: RiderId,

@@ -1,7 +1,8 @@
 //! The actors' client for requests to other actors, on this node or another.
 //!
-//! A *one-way* request needs no response and may be lost, such as a driver's new availability. A ride
-//! causes about seven. They are batched while the thread has other work, into one message for each node.
+//! A *one-way* request needs no response and may be lost, such as a driver's new availability. A
+//! ride causes about seven. They are batched while the thread has other work, into one message for
+//! each node.
 
 use crate::env::Env;
 use crate::locate::DriverLocator;
@@ -21,8 +22,8 @@ use tokio::runtime::Handle;
 /// A message takes no further request once it has this many bytes. A frame takes 1 MiB.
 const MESSAGE_BYTES: usize = 64 << 10;
 
-/// Maximum number of requests that wait, at some 200 bytes each. Further ones are lost, as they may be
-/// in the network.
+/// Maximum number of requests that wait, at some 200 bytes each. Further ones are lost, as they may
+/// be in the network.
 const QUEUED_ONE_WAY_MAX: usize = 65_536;
 
 /// Timeout of a request that an actor makes for itself, in milliseconds.

@@ -36,8 +36,8 @@ impl Iterator for Backoff {
     }
 }
 
-/// Repeats `call` until it succeeds, `should_retry` returns false for its error, or no delay is left.
-/// Returns the last result. The maximum number of calls is that of the delays plus one.
+/// Repeats `call` until it succeeds, `should_retry` returns false for its error, or no delay is
+/// left. Returns the last result. The maximum number of calls is that of the delays plus one.
 pub(crate) async fn retry<T, E, F>(
     delays: impl IntoIterator<Item = Duration>,
     call: impl Fn() -> F,

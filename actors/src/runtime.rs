@@ -86,7 +86,8 @@ pub struct RuntimeDeps {
     pub off: Arc<ArcSwap<BTreeSet<String>>>,
     /// Number of members that keep each cell, including its owner.
     pub cell_replicas: usize,
-    /// The longest round trip to a healthy node, in milliseconds. Time limits for the owners of cells follow from it.
+    /// The longest round trip to a healthy node, in milliseconds. Time limits for the owners of
+    /// cells follow from it.
     pub round_trip_max_ms: u32,
     /// Threads without long queues, even while the actors are overloaded.
     pub control_runtime: Handle,
@@ -206,8 +207,8 @@ impl Runtime {
         }
     }
 
-    /// Admits a client's read that can wait. Fails at once with `OVERLOADED` and a retry delay if this
-    /// node is overloaded, and has enough such reads in progress.
+    /// Admits a client's read that can wait. Fails at once with `OVERLOADED` and a retry delay if
+    /// this node is overloaded, and has enough such reads in progress.
     pub async fn admit_read(&self) -> Result<ReadPermit, Refusal> {
         self.handlers.shedder.admit_read().await
     }

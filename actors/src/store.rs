@@ -1,4 +1,5 @@
-//! The actors' typed interface to the ledger, our replicated store. It encodes commands, decodes records, and converts all errors to [`Refusal`].
+//! The actors' typed interface to the ledger, our replicated store. It encodes commands, decodes
+//! records, and converts all errors to [`Refusal`].
 
 use crate::deps::{Fencing, Notifications};
 use crate::env::Env;
@@ -30,9 +31,11 @@ use proto::{BookingId, DriverId, PaymentId, RiderId, Scope, Slot, TripId, WallMs
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
-/// Maximum number of entries in one page, for any request. A full page of bookings with 64 offers each still fits into one RPC frame.
+/// Maximum number of entries in one page, for any request. A full page of bookings with 64 offers
+/// each still fits into one RPC frame.
 const PAGE_SIZE_MAX: usize = 50;
-/// Maximum number of surge tables (a city's supply and demand in one minute) in one response. Together they take at most 720 KB.
+/// Maximum number of surge tables (a city's supply and demand in one minute) in one response.
+/// Together they take at most 720 KB.
 const SURGE_TABLES_MAX: u16 = 8;
 
 /// Converts a ledger error to the error that clients get.
@@ -80,7 +83,8 @@ enum LocatedResponse {
     Archived(StoredResponse),
 }
 
-/// Looks up the stored response for an idempotency key in the local replica. The archive is read last, so that a response that is archived between the two reads is still found.
+/// Looks up the stored response for an idempotency key in the local replica. The archive is read
+/// last, so that a response that is archived between the two reads is still found.
 fn stored_response(
     partitions: &Partitions,
     party: Party,
@@ -100,7 +104,8 @@ pub fn has_responded(partitions: &Partitions, rider: RiderId, key: u64) -> Resul
     Ok(stored_response(partitions, Party::Rider(rider), key)?.is_some())
 }
 
-/// Typed reads and proposals. Async reads are linearizable; [`Self::read_local`] reads the local replica.
+/// Typed reads and proposals. Async reads are linearizable; [`Self::read_local`] reads the local
+/// replica.
 #[derive(Clone)]
 pub(crate) struct Store {
     pub(crate) env: Arc<Env>,
@@ -111,7 +116,8 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Proposes a command to the partition of the record that it changes. Once the command is committed, returns that record.
+    /// Proposes a command to the partition of the record that it changes. Once the command is
+    /// committed, returns that record.
     pub(crate) async fn propose<T: TryFrom<Entity, Error = Refusal>>(
         &self,
         idempotency: Option<Idempotency>,
@@ -134,7 +140,10 @@ impl Store {
         let mut proposal = Proposal::new(idempotency, command);
         proposal.secret = proposal.command.may_add_person().then(|| self.env.rng.secret());
         if let Some(idempotency) = idempotency {
-            // The stored responses for old idempotency keys move to the archive, which the state machine cannot read. So we look the key up here, and tell the state machine up to which log position we have searched. That position is read first, so that the lookup covers every response up to it.
+            // The stored responses for old idempotency keys move to the archive, which the state
+            // machine cannot read. So we look the key up here, and tell the state machine up to
+            // which log position we have searched. That position is read first, so that the lookup
+            // covers every response up to it.
             let (mut searched_until, _) =
                 partitions.ledger().applied_until(group).map_err(refusal)?;
             let party = self.idempotency_owner(proposal.command.subject())?;
@@ -172,7 +181,8 @@ impl Store {
         Ok(outcome?)
     }
 
-    /// Returns the rider or driver under whom the idempotency keys for a record are stored. `None` if there is no such record.
+    /// Returns the rider or driver under whom the idempotency keys for a record are stored. `None`
+    /// if there is no such record.
     #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
     fn idempotency_owner(&self, subject: Key) -> Result<Option<Party>, Refusal> {
         let partitions = &self.partitions;
@@ -187,7 +197,9 @@ impl Store {
         Ok(rider.map(Party::Rider))
     }
 
-    /// Handles a command for a booking that is already archived, and so can no longer change. A repeated request gets its stored response. Any other command runs on a temporary copy of the booking.
+    /// Handles a command for a booking that is already archived, and so can no longer change. A
+    /// repeated request gets its stored response. Any other command runs on a temporary copy of the
+    /// booking.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only rides are archived and changed")]
     async fn respond_from_history(
         &self,
@@ -213,7 +225,8 @@ impl Store {
         Ok(Machine::respond_from_history(at, booking, trips, command))
     }
 
-    /// Returns the stored response if a rider has used this idempotency key before. It also searches the archive.
+    /// Returns the stored response if a rider has used this idempotency key before. It also
+    /// searches the archive.
     pub(crate) async fn previous_response(
         &self,
         rider: RiderId,
@@ -322,7 +335,8 @@ impl Store {
         page.await.map_err(refusal)
     }
 
-    /// Proposes a command for a payment. If the payment has been completed and archived meanwhile, returns it unchanged.
+    /// Proposes a command for a payment. If the payment has been completed and archived meanwhile,
+    /// returns it unchanged.
     pub(crate) async fn propose_payment(
         &self,
         payment: PaymentId,
@@ -335,7 +349,8 @@ impl Store {
         }
     }
 
-    /// Returns the bookkeeping accounts within `scope`, summed over the partition that contains `slot`.
+    /// Returns the bookkeeping accounts within `scope`, summed over the partition that contains
+    /// `slot`.
     pub(crate) async fn accounts(&self, slot: Slot, scope: Scope) -> Result<Accounts, Refusal> {
         let partitions = &self.partitions;
         let live = partitions.ledger().live(partitions.group(slot)).await.map_err(refusal)?;
@@ -355,12 +370,15 @@ impl Store {
         self.find(key).await?.ok_or_else(|| missing.into())
     }
 
-    /// Reads a record from the local replica, without a quorum. The record may be stale, but it reflects every event that the caller has already read on this node.
+    /// Reads a record from the local replica, without a quorum. The record may be stale, but it
+    /// reflects every event that the caller has already read on this node.
     pub(crate) fn read_local<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
         read_applied(&self.partitions, key).ok()?
     }
 
-    /// Like [`Self::read_local`], but fails with `missing` if there is no such record. Call it right after a linearizable read of the same partition, which ensures that the local replica is up to date.
+    /// Like [`Self::read_local`], but fails with `missing` if there is no such record. Call it
+    /// right after a linearizable read of the same partition, which ensures that the local replica
+    /// is up to date.
     pub(crate) fn read_local_or_refuse<T: DeserializeOwned>(
         &self,
         key: Key,
@@ -369,7 +387,8 @@ impl Store {
         read_applied(&self.partitions, key)?.ok_or_else(|| missing.into())
     }
 
-    /// Like [`Self::read_local`], but returns `None` unless this node leads the record's partition. The record is stale only if this node has lost the leadership without noticing yet.
+    /// Like [`Self::read_local`], but returns `None` unless this node leads the record's partition.
+    /// The record is stale only if this node has lost the leadership without noticing yet.
     pub(crate) fn applied_as_leader<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
         (self.partitions.leader(key.slot()) == Some(self.env.node)).then(|| self.read_local(key))?
     }
@@ -406,7 +425,8 @@ impl Store {
         self.find(Key::Refunds(payment)).await
     }
 
-    /// Returns the contact details of a rider or driver. `is_connected` is always false, because connections are not stored in the ledger.
+    /// Returns the contact details of a rider or driver. `is_connected` is always false, because
+    /// connections are not stored in the ledger.
     pub(crate) async fn contacts(&self, party: Party) -> Result<RecipientDetails, Refusal> {
         let Profile { phone, locale, .. } = match party {
             Party::Rider(rider) => self.rider(rider).await?.profile,

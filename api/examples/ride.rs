@@ -51,7 +51,8 @@ pub(crate) async fn take_ride(address: String) -> Result<(), Box<dyn Error>> {
     let booking = client.book(rider, &NewBooking::sedan(pickup, destination)).await?.booking_id;
     println!("booked {booking}");
 
-    // Only a driver with a recent position gets offers. This example polls for offers; a real app receives them on its WebSocket.
+    // Only a driver with a recent position gets offers. This example polls for offers; a real app
+    // receives them on its WebSocket.
     let offer = loop {
         client.ping(driver, Fix::at(pickup, clock.wall())).await?;
         if let Some(offer) = client.offers(driver).await?.offers.pop() {

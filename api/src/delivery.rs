@@ -29,7 +29,8 @@ pub struct NewDelivery {
 pub struct NewRecipient {
     /// The name.
     pub name: Name,
-    /// The phone number. A new booking needs it. The driver sees it in the trip, until half an hour after its end.
+    /// The phone number. A new booking needs it. The driver sees it in the trip, until half an hour
+    /// after its end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phone: Option<PhoneNumber>,
 }

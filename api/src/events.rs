@@ -35,8 +35,8 @@ pub struct Event {
     /// When it happened (RFC 3339, UTC).
     #[schema(format = DateTime)]
     pub timestamp: String,
-    /// The booking. Every topic has it, except `driver.location`, `person.erased` and `supply.snapshot`.
-    /// A payment lacks it if its rider was erased.
+    /// The booking. Every topic has it, except `driver.location`, `person.erased` and
+    /// `supply.snapshot`. A payment lacks it if its rider was erased.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub booking_id: Option<BookingId>,
     /// The city of the booking or of the snapshot, if there is one.
@@ -55,7 +55,8 @@ impl Event {
     }
 }
 
-/// The content of `person.erased`. Erase what you have stored about this person. One of the ids is set.
+/// The content of `person.erased`. Erase what you have stored about this person. One of the ids is
+/// set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PersonErased {
     /// The rider.
@@ -66,7 +67,8 @@ pub struct PersonErased {
     pub driver_id: Option<DriverId>,
 }
 
-/// The content of `trip.location_updated`. The positions are personal data of the rider and of the driver.
+/// The content of `trip.location_updated`. The positions are personal data of the rider and of the
+/// driver.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LocationUpdated {
     /// The trip.
@@ -82,8 +84,9 @@ pub struct LocationUpdated {
     pub locations: Vec<TrailPoint>,
 }
 
-/// The content of `driver.location`. Only sinks get it, at most once. It is in no log, so its ids give
-/// no order and show no gaps. The position is personal data of the driver, and of a rider in the car.
+/// The content of `driver.location`. Only sinks get it, at most once. It is in no log, so its ids
+/// give no order and show no gaps. The position is personal data of the driver, and of a rider in
+/// the car.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct DriverLocated {
     /// The driver, who is on duty.
@@ -159,8 +162,8 @@ pub struct BookingCreated {
     /// The booking that this one replaces, because its driver cancelled.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub replaces: Option<BookingId>,
-    /// The experiments that the booking takes part in: its variant of each flag that a share has decided,
-    /// by the flag's key. At most 8.
+    /// The experiments that the booking takes part in: its variant of each flag that a share has
+    /// decided, by the flag's key. At most 8.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub variants: BTreeMap<String, String>,
 }
@@ -362,9 +365,10 @@ api_enum! {
     }
 }
 
-/// The content of `payment.waiting`, `payment.processing`, `payment.failed`, `payment.paid`, `payment.written_off`,
-/// `payment.refunded` and `payment.corrected`. The last one says that the payment service has other
-/// sums than the cluster had: a refund has failed, one was made there, or a dispute began or ended.
+/// The content of `payment.waiting`, `payment.processing`, `payment.failed`, `payment.paid`,
+/// `payment.written_off`, `payment.refunded` and `payment.corrected`. The last one says that the
+/// payment service has other sums than the cluster had: a refund has failed, one was made there, or
+/// a dispute began or ended.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PaymentStepped {
     /// The payment.
@@ -382,7 +386,8 @@ pub struct PaymentStepped {
     /// Why the ride was marked for the office, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review_reason: Option<crate::ReviewReason>,
-    /// When a waiting bill will be charged, in milliseconds since 1970. Absent if it waits for the office.
+    /// When a waiting bill will be charged, in milliseconds since 1970. Absent if it waits for the
+    /// office.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub charge_at_ms: Option<u64>,
     /// True if `payment.waiting` reports the payer's objection.
@@ -427,7 +432,8 @@ pub struct SinkPartition {
     pub lag_ms: u64,
     /// The last messages that the sink refused for ever, oldest first.
     pub dead_letters: Vec<DeadLetter>,
-    /// Why the last delivery failed, in the words of the sink if it has responded. Absent if it succeeded.
+    /// Why the last delivery failed, in the words of the sink if it has responded. Absent if it
+    /// succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }

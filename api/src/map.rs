@@ -11,8 +11,8 @@ use utoipa::ToSchema;
 pub struct MapInfo {
     /// The area of the node's streets; `null` if it has none.
     pub bounds: Option<MapBounds>,
-    /// The address of pictures that replace the node's tiles, with `{z}`, `{x}` and `{y}`; `null` if
-    /// none is set.
+    /// The address of pictures that replace the node's tiles, with `{z}`, `{x}` and `{y}`; `null`
+    /// if none is set.
     pub raster_url: Option<String>,
     /// The text that every map must show; may be empty.
     pub credit: String,
@@ -45,17 +45,17 @@ pub struct MapTile {
 /// An area, a line or a point of a tile.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MapShape {
-    /// Areas are `WATER`, `PARK`, `SQUARE` and `BUILDING`. Their rings run clockwise, and those of holes
-    /// the other way. Lines are `COAST`, with the sea on its right, `RIVER`, `RAIL`, `PATH`, `LANE`,
-    /// `STREET`, `MAIN_STREET`, `HIGHWAY` and `MOTORWAY`. Points are `TOWN`, `DISTRICT`, `AIRPORT`,
-    /// `STATION`, `HOSPITAL`, `HOTEL`, `SIGHT`, `GARDEN`, `LAKE`, `BUSINESS` and `ADDRESS`. Ignore other
-    /// kinds.
+    /// Areas are `WATER`, `PARK`, `SQUARE` and `BUILDING`. Their rings run clockwise, and those of
+    /// holes the other way. Lines are `COAST`, with the sea on its right, `RIVER`, `RAIL`, `PATH`,
+    /// `LANE`, `STREET`, `MAIN_STREET`, `HIGHWAY` and `MOTORWAY`. Points are `TOWN`, `DISTRICT`,
+    /// `AIRPORT`, `STATION`, `HOSPITAL`, `HOTEL`, `SIGHT`, `GARDEN`, `LAKE`, `BUSINESS` and
+    /// `ADDRESS`. Ignore other kinds.
     pub kind: String,
     /// The name of a street or a point, or a house number; missing if there is none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// The points, `[x1, y1, x2, y2, ...]`. The tile is 0 to 4,096 from its north-western corner, and
-    /// shapes may reach beyond it.
+    /// The points, `[x1, y1, x2, y2, ...]`. The tile is 0 to 4,096 from its north-western corner,
+    /// and shapes may reach beyond it.
     pub line: Vec<i32>,
 }
 
@@ -63,8 +63,8 @@ pub struct MapShape {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewPlaceSearch {
-    /// The beginnings of the words of a name or an address, in any order. Without it, the result is the
-    /// name of `near`.
+    /// The beginnings of the words of a name or an address, in any order. Without it, the result is
+    /// the name of `near`.
     pub text: Option<PlaceQuery>,
     /// The position of the user, or the middle of their map.
     pub near: LatLng,
@@ -91,8 +91,8 @@ pub struct FoundPlace {
     /// The position.
     #[serde(flatten)]
     pub at: LatLng,
-    /// True if words are `unmatched`, or if the map lacks the house number in `name`. The position is then
-    /// that of the nearest number, or else the middle of the street.
+    /// True if words are `unmatched`, or if the map lacks the house number in `name`. The position
+    /// is then that of the nearest number, or else the middle of the street.
     pub approximate: bool,
     /// The typed words that do not fit this place, as they were typed. One may name another
     /// town, so let a person confirm such a result. Absent if all fit.

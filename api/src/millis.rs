@@ -1,5 +1,6 @@
 //! Reads a time that a client sends, in milliseconds, for `#[serde(deserialize_with)]`. JavaScript
-//! and Swift produce times with a fraction on iPhones. The fraction is dropped. A few fields also use RFC 3339.
+//! and Swift produce times with a fraction on iPhones. The fraction is dropped. A few fields also
+//! use RFC 3339.
 
 use jiff::Timestamp;
 use proto::WallMs;
@@ -43,7 +44,8 @@ pub(crate) fn or_rfc3339<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::E
     ms.map_err(D::Error::custom)
 }
 
-/// Returns a time in UTC with milliseconds, such as `2031-05-17T10:05:10.000Z`. After the year 9999, it returns 1970.
+/// Returns a time in UTC with milliseconds, such as `2031-05-17T10:05:10.000Z`. After the year
+/// 9999, it returns 1970.
 pub fn rfc3339(at: WallMs) -> String {
     let at = i64::try_from(at.0).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
     format!("{:.3}", at.unwrap_or_default())

@@ -40,8 +40,8 @@ pub struct Place {
     /// True if the position is only a guess. Warn the driver, and navigate by the address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub approximate: bool,
-    /// True for the destination of a ride that has none. Its position is that of the pickup, and the estimated
-    /// fare is only the lowest possible one.
+    /// True for the destination of a ride that has none. Its position is that of the pickup, and
+    /// the estimated fare is only the lowest possible one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unknown: bool,
 }
@@ -57,8 +57,8 @@ pub struct NewPlace {
     pub lng: f64,
     /// The address, for people.
     pub address: Option<Line>,
-    /// True if the position is only a guess. Copy it from the search's result, and leave it out once a person has
-    /// moved the pin. A step at such a place never gets `NOT_AT_PLACE`.
+    /// True if the position is only a guess. Copy it from the search's result, and leave it out
+    /// once a person has moved the pin. A step at such a place never gets `NOT_AT_PLACE`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub approximate: bool,
 }

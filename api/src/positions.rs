@@ -29,8 +29,8 @@ pub struct Fix {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0)]
     pub accuracy_m: Option<f64>,
-    /// How long before `ts` the position was measured, in milliseconds. 0 if it is missing or negative.
-    /// A parked phone repeats its last position with a growing age, and stays available.
+    /// How long before `ts` the position was measured, in milliseconds. 0 if it is missing or
+    /// negative. A parked phone repeats its last position with a growing age, and stays available.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fix_age_ms: Option<f64>,
     /// The time of this ping by the phone's clock, in milliseconds since 1970.
@@ -72,7 +72,8 @@ pub struct DriverFix {
 pub struct FixCounts {
     /// Positions that were stored.
     pub applied: u32,
-    /// Positions that were repeated, older than the driver's newest one, or too coarse to replace it.
+    /// Positions that were repeated, older than the driver's newest one, or too coarse to replace
+    /// it.
     pub stale: u32,
     /// Positions that were not stored: invalid, without room in the index, or sent to a node that
     /// did not respond.
@@ -101,8 +102,8 @@ pub struct NearbyDriver {
     /// The position.
     #[serde(flatten)]
     pub at: LatLng,
-    /// Straight-line distance to the requested point, in metres. A search for a vehicle type adds the
-    /// radius of uncertainty, if that is over 100 m.
+    /// Straight-line distance to the requested point, in metres. A search for a vehicle type adds
+    /// the radius of uncertainty, if that is over 100 m.
     pub distance_m: u32,
     /// The driver's status.
     pub status: DriverStatus,

@@ -9,15 +9,16 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RegionPlace {
-    /// Addresses of its nodes for the other regions: `https://host:port`, or `host:port` without TLS.
+    /// Addresses of its nodes for the other regions: `https://host:port`, or `host:port` without
+    /// TLS.
     #[schema(example = json!(["10.1.0.11:8001", "10.1.0.12:8001"]))]
     pub nodes: Vec<String>,
     /// URLs for phones. Empty if phones use `nodes`.
     #[serde(default)]
     #[schema(example = json!(["https://one.example.com"]))]
     pub phones: Vec<String>,
-    /// The other regions that may store the people who were registered in this one. If it is left out,
-    /// all may.
+    /// The other regions that may store the people who were registered in this one. If it is left
+    /// out, all may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = json!([2]))]
     pub copies_to: Option<Vec<u16>>,
@@ -61,8 +62,9 @@ pub struct Drill {
     /// How long the other region needed for them, in milliseconds.
     #[serde(default)]
     pub took_ms: u32,
-    /// After a drill with `load`: the estimated time from the loss of this region until the other one has all these
-    /// trips, in milliseconds. It assumes that an operator moves the cities within ten seconds.
+    /// After a drill with `load`: the estimated time from the loss of this region until the other
+    /// one has all these trips, in milliseconds. It assumes that an operator moves the cities
+    /// within ten seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover_ms: Option<u32>,
 }
@@ -91,8 +93,8 @@ pub struct Regions {
     /// The state of other regions, after a takeover or with `probe=true`. Left out otherwise.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub health: BTreeMap<u16, RegionHealth>,
-    /// What riders have in their wallets in the city's other regions, when this region took it. That money pays for
-    /// no ride here. Left out in all other responses.
+    /// What riders have in their wallets in the city's other regions, when this region took it.
+    /// That money pays for no ride here. Left out in all other responses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub wallets: Vec<RegionWallets>,
 }

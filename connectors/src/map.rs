@@ -37,9 +37,10 @@ impl Photon {
         Ok(Self { url, http, caller, permits: FairPool::new(IN_PROGRESS_MAX) })
     }
 
-    /// Returns the places that fit a text, the best first. Without a text, it returns those at `near`.
-    /// `address` is left empty. Each place comes with all texts that Photon has about it, such as its city.
-    /// `is_number_first` puts house numbers before their streets. The error says why there is no result.
+    /// Returns the places that fit a text, the best first. Without a text, it returns those at
+    /// `near`. `address` is left empty. Each place comes with all texts that Photon has about it,
+    /// such as its city. `is_number_first` puts house numbers before their streets. The error says
+    /// why there is no result.
     pub async fn search(
         &self,
         holder: Holder,

@@ -1,10 +1,12 @@
-# Alert rules for Prometheus. They expect the nodes in a job with the name `hansom`. If one Prometheus
-# watches several clusters, give the targets of each cluster a label `region`.
+# Alert rules for Prometheus. They expect the nodes in a job with the name `hansom`. If one
+# Prometheus watches several clusters, give the targets of each cluster a label `region`.
 #
-# The limits are starting points. A `page` wakes the operator on duty, a `ticket` can wait for the next morning.
+# The limits are starting points. A `page` wakes the operator on duty, a `ticket` can wait for the
+# next morning.
 #
-# Each `runbook_url` leads to the runbooks where the Debian package installs them. If you serve the documents yourself,
-# replace the beginning: sed -i 's|file:///usr/share/doc/hansom|https://wiki.example.com/hansom|' alerts.yml
+# Each `runbook_url` leads to the runbooks where the Debian package installs them. If you serve the
+# documents yourself, replace the beginning: sed -i
+# 's|file:///usr/share/doc/hansom|https://wiki.example.com/hansom|' alerts.yml
 #
 # Test a change with: promtool test rules alerts_test.yml
 
@@ -460,7 +462,8 @@ groups:
           action: Find the app that polls, or add a node.
 
       - alert: HansomOverloaded
-        # A node refuses bookings above 0.05 s of lag, which keeps its lag low. So the refusals count.
+        # A node refuses bookings above 0.05 s of lag, which keeps its lag low. So the refusals
+        # count.
         expr: rate(hansom_overloaded_total[2m]) > 0.1
         for: 3m
         labels: { severity: page }

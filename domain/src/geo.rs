@@ -8,9 +8,9 @@
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::Point;
 
-/// The widest search that a client may ask for, in metres: somewhat more than a booking's widest circle.
-/// It covers 15 rings of r8 cells, 721 cells in some 25 ring keys, so one search stays a few
-/// messages.
+/// The widest search that a client may ask for, in metres: somewhat more than a booking's widest
+/// circle. It covers 15 rings of r8 cells, 721 cells in some 25 ring keys, so one search stays a
+/// few messages.
 pub const SEARCH_RADIUS_MAX_M: u32 = 10_000;
 
 /// The resolution of the cells in which drivers are matched. An r8 edge is about 460 m.
@@ -33,8 +33,8 @@ const FLAT_LAT_MAX_DEG: f64 = 85.0;
 /// An upper bound of the distance by which [`blur_position`] moves a point, in metres.
 pub const BLUR_MAX_M: u32 = 250;
 
-/// Returns a car's position as strangers may know it: the centre of its H3 cell of resolution 9, which is up to 200 m
-/// away.
+/// Returns a car's position as strangers may know it: the centre of its H3 cell of resolution 9,
+/// which is up to 200 m away.
 pub fn blur_position(point: Point) -> Point {
     LatLng::new(point.lat(), point.lng())
         .map_or(point, |at| center_of(at.to_cell(Resolution::Nine)))
@@ -113,8 +113,8 @@ impl FlatProjection {
         Some(self.distance_m(to)).filter(|distance_m| *distance_m <= radius_m)
     }
 
-    /// Returns how far a point is north and east of the centre on the flat map, in metres. It is good
-    /// enough to rank places of one city.
+    /// Returns how far a point is north and east of the centre on the flat map, in metres. It is
+    /// good enough to rank places of one city.
     pub fn offset_m(&self, to: Point) -> [f64; 2] {
         let north = to.lat() - self.center.lat();
         let east = to.lng() - self.center.lng();

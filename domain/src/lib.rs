@@ -5,8 +5,8 @@
 //!
 //! * [`machine`]: the replicated state machine of a partition, with its idempotency table and its
 //!   invariants.
-//! * [`rides`]: the state machines of rider, booking, driver and trip, which contain all business guards
-//!   and together form a saga. Also what moves to the archive.
+//! * [`rides`]: the state machines of rider, booking, driver and trip, which contain all business
+//!   guards and together form a saga. Also what moves to the archive.
 //! * [`matching`]: the search of one booking for its driver, which booking gets a contended driver,
 //!   the change to a better driver before the pickup, and the order of drivers in a queue zone,
 //!   such as an airport.

@@ -6,8 +6,9 @@
 //! delayed first. The admitted rate of each kind falls quickly and recovers slowly (Zhou et al.,
 //! "Overload control for scaling WeChat microservices", 2018).
 //!
-//! First, repeated searches are delayed, and reads that can wait are refused. If that is not enough,
-//! riders get fewer positions, and new bookings are refused. Rides that have begun are never delayed.
+//! First, repeated searches are delayed, and reads that can wait are refused. If that is not
+//! enough, riders get fewer positions, and new bookings are refused. Rides that have begun are
+//! never delayed.
 //!
 //! Without load shedding, a response that is stuck in the queue lets its offer expire. That
 //! causes a search, claims, another offer and four records, which make the queue longer. So the
@@ -38,17 +39,19 @@ const SUSTAINED_LAG_US: u64 = 500_000;
 /// Number of measurements in one window. It lasts 0.4 s on a calm node, 0.1 s on a busy one, and
 /// longer on an overloaded one.
 const SAMPLES_PER_WINDOW: u32 = 4;
-/// Maximum rate of repeated searches, in thousandths per second. It suffices for 4,000 bookings without backoff.
+/// Maximum rate of repeated searches, in thousandths per second. It suffices for 4,000 bookings
+/// without backoff.
 const REPEAT_RATE_MAX: u64 = 2_000_000;
-/// Minimum rate of repeated searches, in the same unit. Even an overloaded node can afford it, so with up
-/// to 100 waiting bookings none is delayed.
+/// Minimum rate of repeated searches, in the same unit. Even an overloaded node can afford it, so
+/// with up to 100 waiting bookings none is delayed.
 const REPEAT_RATE_MIN: u64 = 50_000;
 /// Increase of that rate after each step without overload.
 const REPEAT_RATE_INCREASE: u64 = 10_000;
-/// Maximum rate of the far searches of quotes in the whole cluster, in thousandths per second. Every node serves each
-/// of them, so without this limit a node's work would grow with the cluster.
+/// Maximum rate of the far searches of quotes in the whole cluster, in thousandths per second.
+/// Every node serves each of them, so without this limit a node's work would grow with the cluster.
 const FAR_QUOTE_RATE_MAX: u64 = 100_000;
-/// How long their unused admissions are saved, in milliseconds. One of 64 nodes then admits a quote with seven classes.
+/// How long their unused admissions are saved, in milliseconds. One of 64 nodes then admits a quote
+/// with seven classes.
 const FAR_QUOTE_BURST_MS: u64 = 5_000;
 /// Duration of one step, in milliseconds.
 const STEP_MS: u64 = 100;
@@ -68,9 +71,9 @@ const MILLIONTHS_PER_TOKEN: u64 = 1_000_000;
 
 /// A refused client may retry after this multiple of the mean wait.
 const RETRY_AFTER_LAG_FACTOR: u64 = 10;
-/// An overload that has lasted long will probably go on. So the retry delay is at least the time for
-/// which bookings have been limited, divided by this. Without it, a node that kept its waits short by
-/// refusing told clients to return in 200 ms, and refused each rider twenty times.
+/// An overload that has lasted long will probably go on. So the retry delay is at least the time
+/// for which bookings have been limited, divided by this. Without it, a node that kept its waits
+/// short by refusing told clients to return in 200 ms, and refused each rider twenty times.
 const RETRY_AFTER_OVERLOAD_DIVISOR: u64 = 8;
 /// Maximum retry delay, in milliseconds.
 const RETRY_AFTER_MAX_MS: u32 = 3_000;
@@ -98,7 +101,8 @@ struct TokenBucket {
 }
 
 impl TokenBucket {
-    /// Returns true at most at `rate`, in thousandths per second. Unused admissions are saved for `burst_ms`.
+    /// Returns true at most at `rate`, in thousandths per second. Unused admissions are saved for
+    /// `burst_ms`.
     fn admits(&mut self, now: MonoMs, rate: u64, burst_ms: u64) -> bool {
         let saved_ms = now.since(self.credited_at).min(burst_ms);
         self.credited_at = self.credited_at.max(now);
@@ -185,7 +189,8 @@ impl Overload {
         self.reads.is_active()
     }
 
-    /// Returns true if a read that can wait may begin now. It then counts as in progress until [`Self::end_read`].
+    /// Returns true if a read that can wait may begin now. It then counts as in progress until
+    /// [`Self::end_read`].
     pub fn try_begin_read(&mut self, now: MonoMs) -> bool {
         self.reads.try_begin(now)
     }
@@ -200,8 +205,8 @@ impl Overload {
     /// The next measurement begins after this one, so the windows of an overloaded node last many
     /// times as long as others. All rates are therefore per time, not per window. The longest wait
     /// of a window does not count as time, because the whole machine may have paused. So only
-    /// lasting overload refuses new bookings: two windows in a row that are far behind, or several long
-    /// waits in one.
+    /// lasting overload refuses new bookings: two windows in a row that are far behind, or several
+    /// long waits in one.
     pub fn record_lag(&mut self, now: MonoMs, us: u64) {
         self.sum_us = self.sum_us.saturating_add(us);
         self.longest_us = self.longest_us.max(us);
@@ -445,9 +450,9 @@ mod tests {
     }
 
     proptest! {
-        /// A model of a node that gets 1,000 bookings a second. Half of a ride's cost comes 5 s after its
-        /// admission, and the lag rises steeply with the utilisation. The target lag leaves headroom,
-        /// so the rate settles around 87 % of the capacity.
+        /// A model of a node that gets 1,000 bookings a second. Half of a ride's cost comes 5 s
+        /// after its admission, and the lag rises steeply with the utilisation. The target lag
+        /// leaves headroom, so the rate settles around 87 % of the capacity.
         #[test]
         fn admissions_settle_near_the_capacity_without_oscillating(capacity in 30_u64..300) {
             let mut overload = Overload::default();

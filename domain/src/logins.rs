@@ -1,4 +1,5 @@
-//! The rules of invitations, sign-ups and lock-outs. An invitation signs in one device, within a day.
+//! The rules of invitations, sign-ups and lock-outs. An invitation signs in one device, within a
+//! day.
 
 pub mod sign_up;
 
@@ -28,14 +29,15 @@ pub fn is_device_removed(logins: &Logins, invited_at: WallMs, generation: Genera
     !is_listed && (has_successor || is_superseded)
 }
 
-/// Returns true if the person has ever had an invitation or signed up. Their phone number is then a way into their account.
+/// Returns true if the person has ever had an invitation or signed up. Their phone number is then a
+/// way into their account.
 pub fn was_invited(logins: &Logins) -> bool {
     // Other regions get a copy of the devices, but not of the invitations.
     !logins.invited_at.is_empty() || !logins.devices.is_empty() || logins.sign_up_link_at.is_some()
 }
 
-/// Moves a person to a generation. A higher one ends their devices and their invitation. The times of the
-/// invitations stay, or a lock-out would lift the daily limit.
+/// Moves a person to a generation. A higher one ends their devices and their invitation. The times
+/// of the invitations stay, or a lock-out would lift the daily limit.
 pub fn raise_generation(logins: &mut Logins, generation: Generation) {
     if generation > logins.generation {
         let invited_at = std::mem::take(&mut logins.invited_at);
@@ -70,8 +72,8 @@ pub fn next_invitation_in_ms(logins: &Logins, now: WallMs) -> u64 {
 /// Applies a change. A refusal changes nothing: `RATE_LIMITED` for one invitation too many, and
 /// `UNAUTHENTICATED` for a code that is used, expired or wrong.
 ///
-/// `min_generation` is what the nodes already require of the person's tokens. It is ahead of the record if a
-/// lock-out has not reached this partition. An invitation then completes that lock-out.
+/// `min_generation` is what the nodes already require of the person's tokens. It is ahead of the
+/// record if a lock-out has not reached this partition. An invitation then completes that lock-out.
 pub fn change(
     logins: &mut Logins,
     change: LoginsChange,

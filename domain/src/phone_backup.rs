@@ -1,6 +1,10 @@
-//! Each driver's phone keeps a backup of its trips, from which another region can restore them after an outage. This module decides how a region and a phone synchronise, and which version of a trip wins. The phone is a key-value store: a key names a trip and its version, and the value is the encrypted copy.
+//! Each driver's phone keeps a backup of its trips, from which another region can restore them
+//! after an outage. This module decides how a region and a phone synchronise, and which version of
+//! a trip wins. The phone is a key-value store: a key names a trip and its version, and the value
+//! is the encrypted copy.
 //!
-//! The leader of the driver's partition checks each trip whose keys the phone sends, and each trip for which the driver is reserved here. [`decide`] returns the next [`Step`] for one trip:
+//! The leader of the driver's partition checks each trip whose keys the phone sends, and each trip
+//! for which the driver is reserved here. [`decide`] returns the next [`Step`] for one trip:
 //!
 //! | the phone has | region: under way | region: over | region: unknown |
 //! |---|---|---|---|
@@ -17,14 +21,20 @@
 //! | a version with a step or edit that is unknown here | restore | restore |
 //! | neither | store | give up |
 //!
-//! If an unknown trip is too old to restore, the region gives up at once: it releases the driver, and the phone deletes the copy. The region skips `get`, because it may no longer be able to decrypt the values.
+//! If an unknown trip is too old to restore, the region gives up at once: it releases the driver,
+//! and the phone deletes the copy. The region skips `get`, because it may no longer be able to
+//! decrypt the values.
 //!
 //! # Versions
 //!
-//! [`join`] picks the maximum of a total order, so merging is commutative and idempotent. Each trip step appends a transition, so a version loses against all its descendants. A region never goes back to a version with fewer steps, so a region id and a sequence number identify a step uniquely.
+//! [`join`] picks the maximum of a total order, so merging is commutative and idempotent. Each trip
+//! step appends a transition, so a version loses against all its descendants. A region never goes
+//! back to a version with fewer steps, so a region id and a sequence number identify a step
+//! uniquely.
 //!
-//! An *edit* changes a ride without a step, as a new price or note does. It ranks below all steps. So if two regions
-//! have the same trip, and one takes a step while the other makes an edit, the edit is lost.
+//! An *edit* changes a ride without a step, as a new price or note does. It ranks below all steps.
+//! So if two regions have the same trip, and one takes a step while the other makes an edit, the
+//! edit is lost.
 
 use crate::rides::trip::ended;
 use proto::record::payments::AllowanceUsed;
@@ -35,7 +45,8 @@ use proto::record::{Booking, BookingState, Driver, OfferState, Rider, Trip};
 use proto::{TripId, WallMs, codec};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// How long after its assignment a trip can be restored from the driver's phone, in milliseconds: 24 hours.
+/// How long after its assignment a trip can be restored from the driver's phone, in milliseconds:
+/// 24 hours.
 pub const RESTORABLE_MS: u64 = 24 * 60 * 60 * 1_000;
 /// An upper bound on the clock skew between two nodes, in milliseconds: an hour.
 const CLOCK_SKEW_MAX_MS: u64 = 60 * 60 * 1_000;
@@ -54,7 +65,9 @@ pub enum RegionTrip {
 /// The keys and values that a phone has sent. [`decide`] ignores those of other trips.
 #[derive(Debug, Clone, Copy)]
 pub struct PhoneReport<'a> {
-    /// The keys of trips under way. Once a phone knows that a trip has ended, it omits all keys of that trip. Otherwise a region with an older version could find its own key here, and let the trip go on.
+    /// The keys of trips under way. Once a phone knows that a trip has ended, it omits all keys of
+    /// that trip. Otherwise a region with an older version could find its own key here, and let the
+    /// trip go on.
     pub keys: &'a [BackupKey],
     /// The keys of the values that the phone has sent. `None` if the trip's values were not
     /// requested yet.
@@ -78,7 +91,9 @@ pub enum Step {
         /// Versions from before the trip ended.
         delete: Vec<BackupKey>,
     },
-    /// The region restores the trip, or merges both versions. Afterwards, call [`decide`] with an empty list of values. With the same values, it would return `Restore` for ever if the region's version has won.
+    /// The region restores the trip, or merges both versions. Afterwards, call [`decide`] with an
+    /// empty list of values. With the same values, it would return `Restore` for ever if the
+    /// region's version has won.
     Restore {
         /// The key of the copy to restore.
         from: BackupKey,
@@ -88,14 +103,16 @@ pub enum Step {
         /// The key of the copy that records the trip's end.
         from: BackupKey,
     },
-    /// The trip cannot be restored. If the driver is reserved for it, the region releases them. Their other trips go on.
+    /// The trip cannot be restored. If the driver is reserved for it, the region releases them.
+    /// Their other trips go on.
     GiveUp {
         /// Versions that nobody needs any more.
         delete: Vec<BackupKey>,
     },
 }
 
-/// Compares the phone's and the region's versions of a trip, and returns the next action to synchronise them. See the module's tables.
+/// Compares the phone's and the region's versions of a trip, and returns the next action to
+/// synchronise them. See the module's tables.
 pub fn decide(trip: TripId, phone: PhoneReport<'_>, known: &RegionTrip, now: WallMs) -> Step {
     let of_trip = |key: &&BackupKey| key.trip == trip;
     let sent: Vec<&BackupKey> = phone.values.into_iter().flatten().filter(of_trip).collect();
@@ -150,7 +167,8 @@ pub enum Winner {
     Theirs,
 }
 
-/// Returns which version of a trip under way wins. The version with more transitions wins. Ties are broken by the state, then by the transitions' encoded bytes, and then by the last edit.
+/// Returns which version of a trip under way wins. The version with more transitions wins. Ties are
+/// broken by the state, then by the transitions' encoded bytes, and then by the last edit.
 pub fn join(ours: &Trip, theirs: &Trip) -> Winner {
     let rank = |trip: &Trip| {
         (trip.transitions.len(), trip.state, codec::encode(&trip.transitions), trip.last_edit)
@@ -158,7 +176,8 @@ pub fn join(ours: &Trip, theirs: &Trip) -> Winner {
     if rank(theirs) > rank(ours) { Winner::Theirs } else { Winner::Ours }
 }
 
-/// Replaces a trip with the phone's version, after that has won in [`join`]. Keeps what only this region knows: the measured distances, the counts of wrong PINs, and who collects the fare here.
+/// Replaces a trip with the phone's version, after that has won in [`join`]. Keeps what only this
+/// region knows: the measured distances, the counts of wrong PINs, and who collects the fare here.
 pub fn adopt(ours: &mut Trip, theirs: Trip) {
     let old = std::mem::replace(ours, theirs);
     ours.quote.is_accepted &= old.quote.is_accepted || ours.collection == old.collection;
@@ -171,7 +190,8 @@ pub fn adopt(ours: &mut Trip, theirs: Trip) {
     }
 }
 
-/// Returns true if it is too late to restore a trip: the trip is too old, or the rider has already had this trip or a later one. `others` are the rider's known trips.
+/// Returns true if it is too late to restore a trip: the trip is too old, or the rider has already
+/// had this trip or a later one. `others` are the rider's known trips.
 pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: WallMs) -> bool {
     // Ids of different regions do not sort by time.
     let creation = |trip: TripId| (trip.created_at(), trip);
@@ -179,7 +199,9 @@ pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: 
         || others.any(|other| creation(other) >= creation(trip))
 }
 
-/// Returns the rider, booking and trip as a phone stores them. It leaves out money and unsent ratings, which stay in the region, and measured distances, because the phone records the positions itself. All regions make the same copy.
+/// Returns the rider, booking and trip as a phone stores them. It leaves out money and unsent
+/// ratings, which stay in the region, and measured distances, because the phone records the
+/// positions itself. All regions make the same copy.
 pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
     let rider = Rider {
         active: None,
@@ -199,7 +221,8 @@ pub fn ride_copy(rider: Rider, mut booking: Booking, trip: Trip) -> RideCopy {
     RideCopy { rider, booking, trip }
 }
 
-/// Returns the backup that a phone stores for a ride. A trip under way needs `driver`, and yields `None` without it.
+/// Returns the backup that a phone stores for a ride. A trip under way needs `driver`, and yields
+/// `None` without it.
 pub fn value(ride: RideCopy, driver: Option<Driver>) -> Option<Backup> {
     if ride.trip.state.is_over() {
         return Some(Backup::Over(ended(&ride.trip)));
@@ -222,7 +245,8 @@ pub fn driver_copy(driver: Driver) -> Driver {
     }
 }
 
-/// Returns true if the copy's trip is under way, and its rider, booking and trip refer to each other.
+/// Returns true if the copy's trip is under way, and its rider, booking and trip refer to each
+/// other.
 pub fn is_consistent(copy: &RideCopy) -> bool {
     let RideCopy { rider, booking, trip } = copy;
     let Trip { id, offer, driver, .. } = *trip;
@@ -328,7 +352,8 @@ mod tests {
         let after = |ms| {
             decide(trip, PhoneReport { keys: &old, values: None }, &RegionTrip::Unknown, WallMs(ms))
         };
-        // Within the margin for clock skew, the copy is still fetched, and the state machine judges its age by the log's time.
+        // Within the margin for clock skew, the copy is still fetched, and the state machine judges
+        // its age by the log's time.
         assert_eq!(after(RESTORABLE_MS + CLOCK_SKEW_MAX_MS), Step::Get);
         assert_eq!(after(RESTORABLE_MS + CLOCK_SKEW_MAX_MS + 1), give_up("1.2 1.3"));
     }

@@ -1,12 +1,14 @@
 //! The merge of two regions' copies of a person, a state-based CRDT.
 //!
-//! [`join`] is commutative, associative and idempotent, so regions agree once each has seen the changes
-//! of the others, in any order and with any repeats.
+//! [`join`] is commutative, associative and idempotent, so regions agree once each has seen the
+//! changes of the others, in any order and with any repeats.
 //!
-//! 1. The copy with the later erasure wins as a whole. So an erasure wins over every registration that
-//!    did not know of it, whatever the clocks say.
-//! 2. Otherwise each part is a last-writer-wins register. Equal stamps are decided by the parts' bytes.
-//! 3. For logins, the generation counts before the stamp. So no concurrent change undoes a lock-out.
+//! 1. The copy with the later erasure wins as a whole. So an erasure wins over every registration
+//!    that did not know of it, whatever the clocks say.
+//! 2. Otherwise each part is a last-writer-wins register. Equal stamps are decided by the parts'
+//!    bytes.
+//! 3. For logins, the generation counts before the stamp. So no concurrent change undoes a
+//!    lock-out.
 
 use crate::people::erasure::has_expired;
 use crate::rides::driver;
@@ -95,7 +97,8 @@ pub fn is_forgotten(copy: &PersonCopy, now: WallMs) -> bool {
     copy.parts.is_empty() && copy.erasure.is_none_or(|erasure| has_expired(erasure, now))
 }
 
-/// Merges two whole copies of one person. If both regions have registered them, `ours` keeps its home.
+/// Merges two whole copies of one person. If both regions have registered them, `ours` keeps its
+/// home.
 pub fn join(ours: PersonCopy, theirs: PersonCopy) -> PersonCopy {
     match ours.erasure.cmp(&theirs.erasure) {
         Ordering::Greater => ours,

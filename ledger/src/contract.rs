@@ -23,9 +23,11 @@ pub type Leadership = BTreeMap<GroupId, Term>;
 /// A command that is durable and applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
-    /// Its index in the group's log, from 1. After a recovery it is far higher, so that none is used twice.
+    /// Its index in the group's log, from 1. After a recovery it is far higher, so that none is
+    /// used twice.
     pub index: u64,
-    /// Its time: the leader's clock, but at least the last command's time + 1 ms, unless a clock was corrected.
+    /// Its time: the leader's clock, but at least the last command's time + 1 ms, unless a clock
+    /// was corrected.
     pub at: WallMs,
     /// The result of the state machine.
     pub outcome: Vec<u8>,
@@ -165,15 +167,16 @@ pub trait Ledger: Send + Sync + 'static {
     /// Returns the position of the newest event on this node's replica.
     fn newest(&self, group: GroupId) -> Result<Cursor, Refused>;
 
-    /// Returns the [index](Committed::index) and the time of the newest command that this node's replica has applied.
+    /// Returns the [index](Committed::index) and the time of the newest command that this node's
+    /// replica has applied.
     fn applied_until(&self, group: GroupId) -> Result<(u64, WallMs), Refused>;
 
     /// Returns which records this node's replica has changed after a log position.
     fn changes(&self, group: GroupId, after: u64) -> Result<RecentChanges, Refused>;
 
-    /// Returns a watch that changes when a replica on this node has applied commands. A follower does
-    /// so when the next append or heartbeat tells it of their commit: up to 75 ms after the leader, or
-    /// 150 ms on a busy node.
+    /// Returns a watch that changes when a replica on this node has applied commands. A follower
+    /// does so when the next append or heartbeat tells it of their commit: up to 75 ms after the
+    /// leader, or 150 ms on a busy node.
     fn applied(&self) -> watch::Receiver<()>;
 
     /// Returns a watch on the groups that this node leads. A ledger that has stopped leads none.

@@ -21,11 +21,11 @@
 //! # Storage
 //!
 //! The votes and entries of all groups are in one write-ahead log. Snapshots and segments of
-//! archived history are in a second store. Both are [`LogStore`]s, inside an [`Encrypted`]. A [`SledIndex`] finds
-//! the archived records, and is rebuilt if it is lost. [`MemoryDisk`] is a disk for simulations
-//! that loses unsynced writes. A directory belongs to one node. Damage is an error
-//! when the store is opened, with group and key. Nothing is skipped. A damaged segment of history is
-//! fetched from another replica.
+//! archived history are in a second store. Both are [`LogStore`]s, inside an [`Encrypted`]. A
+//! [`SledIndex`] finds the archived records, and is rebuilt if it is lost. [`MemoryDisk`] is a disk
+//! for simulations that loses unsynced writes. A directory belongs to one node. Damage is an error
+//! when the store is opened, with group and key. Nothing is skipped. A damaged segment of history
+//! is fetched from another replica.
 
 mod contract;
 mod pace;

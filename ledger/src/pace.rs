@@ -1,14 +1,19 @@
-//! Adaptive batching. A busy node's threads work in rounds, and the *pace* is the minimum interval between two rounds.
+//! Adaptive batching. A busy node's threads work in rounds, and the *pace* is the minimum interval
+//! between two rounds.
 //!
-//! Waking a thread, a system call, a sync and a cold cache cost nearly the same for one command as for fifty. So a
-//! node that is short of CPU lets work collect for some milliseconds. Network cards do the same with their
-//! interrupts (adaptive interrupt coalescing), and databases with their logs (group commit).
+//! Waking a thread, a system call, a sync and a cold cache cost nearly the same for one command as
+//! for fifty. So a node that is short of CPU lets work collect for some milliseconds. Network cards
+//! do the same with their interrupts (adaptive interrupt coalescing), and databases with their logs
+//! (group commit).
 //!
 //! The pace is the smaller of two intervals:
 //!
-//! * The *needed* pace grows while the node's threads wait for a core, and shrinks while they do not (an integral
-//!   controller). Where that wait is not measured, as in a simulation, it stays at the maximum.
-//! * The *useful* pace grows with the load that batching makes cheaper: log entries, and positions from drivers' WebSockets. So a quiet node does not wait, even on a busy machine. Positions from gateways do not count, because they already arrive in batches.
+//! * The *needed* pace grows while the node's threads wait for a core, and shrinks while they do
+//!   not (an integral controller). Where that wait is not measured, as in a simulation, it stays at
+//!   the maximum.
+//! * The *useful* pace grows with the load that batching makes cheaper: log entries, and positions
+//!   from drivers' WebSockets. So a quiet node does not wait, even on a busy machine. Positions
+//!   from gateways do not count, because they already arrive in batches.
 //!
 //! A pace delays work, and never reorders it.
 
@@ -16,22 +21,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The load, in log entries a second, up to which a node works without a batching delay. On three nodes, that is 13 rides a second.
+/// The load, in log entries a second, up to which a node works without a batching delay. On three
+/// nodes, that is 13 rides a second.
 const QUIET_PER_S: u32 = 150;
-/// The load, in log entries a second, that allows the maximum batching delay. The allowed delay grows linearly from [`QUIET_PER_S`] to this rate.
+/// The load, in log entries a second, that allows the maximum batching delay. The allowed delay
+/// grows linearly from [`QUIET_PER_S`] to this rate.
 const BUSY_PER_S: u32 = 400;
-/// How many drivers' WebSockets count as the same load as one log entry a second. Each socket sends one position a second.
+/// How many drivers' WebSockets count as the same load as one log entry a second. Each socket sends
+/// one position a second.
 const SOCKETS_PER_ENTRY: u32 = 2;
-/// The rate of log entries is a moving average over about this many milliseconds, so that a short burst does not start batching.
+/// The rate of log entries is a moving average over about this many milliseconds, so that a short
+/// burst does not start batching.
 const AVERAGING_WINDOW_MS: u64 = 1_000;
-/// The batching interval of a busy node with CPU to spare, in microseconds. A shorter interval collects too little work to be worth the sleep.
+/// The batching interval of a busy node with CPU to spare, in microseconds. A shorter interval
+/// collects too little work to be worth the sleep.
 const NEEDED_MIN_US: u64 = 6_000;
-/// The share of their time that threads may wait for a CPU core before the batching interval grows, in percent.
+/// The share of their time that threads may wait for a CPU core before the batching interval grows,
+/// in percent.
 const CPU_WAIT_TARGET_PCT: u64 = 20;
-/// Each measurement of CPU wait changes the batching interval by (wait - target) / this divisor. A thread that waits for 40 % of a second adds 10 ms.
+/// Each measurement of CPU wait changes the batching interval by (wait - target) / this divisor. A
+/// thread that waits for 40 % of a second adds 10 ms.
 const GAIN_DIVISOR: u64 = 20;
 
-/// A node's adaptive batching interval. Clones share the same value. `Pace::default()` always has the interval 0.
+/// A node's adaptive batching interval. Clones share the same value. `Pace::default()` always has
+/// the interval 0.
 #[derive(Debug, Clone, Default)]
 pub struct Pace(Arc<PaceState>);
 
@@ -44,10 +57,12 @@ struct PaceState {
 }
 
 impl Pace {
-    /// The default for the longest batching interval, in milliseconds. A command is batched four or five times on its way, so its latency grows by that many intervals.
+    /// The default for the longest batching interval, in milliseconds. A command is batched four or
+    /// five times on its way, so its latency grows by that many intervals.
     pub const DEFAULT_MAX_MS: u8 = 20;
 
-    /// Creates a batching interval that grows to `max_ms` milliseconds on a busy node that is short of CPU.
+    /// Creates a batching interval that grows to `max_ms` milliseconds on a busy node that is short
+    /// of CPU.
     pub fn with_max_ms(max_ms: u8) -> Self {
         let max_us = u64::from(max_ms) * 1_000;
         Self(Arc::new(PaceState { max_us, needed_us: max_us.into(), ..PaceState::default() }))
@@ -63,7 +78,8 @@ impl Pace {
         Duration::from_micros(useful_us.min(needed_us.load(Ordering::Relaxed)))
     }
 
-    /// Records that a thread was ready but had no core for `waited_us` of the last `elapsed_us` microseconds.
+    /// Records that a thread was ready but had no core for `waited_us` of the last `elapsed_us`
+    /// microseconds.
     pub fn record_cpu_wait(&self, waited_us: u64, elapsed_us: u64) {
         let target_us = elapsed_us * CPU_WAIT_TARGET_PCT / 100;
         let raised_us = self.0.needed_us.load(Ordering::Relaxed) + waited_us / GAIN_DIVISOR;
@@ -82,7 +98,8 @@ impl Pace {
         let before = u64::from(self.0.entries_per_s.load(Ordering::Relaxed));
         let rate =
             (before * AVERAGING_WINDOW_MS + entries * 1_000) / (AVERAGING_WINDOW_MS + elapsed_ms);
-        // The rate is capped, so that batching stops within two seconds after the load ends, however high the load was.
+        // The rate is capped, so that batching stops within two seconds after the load ends,
+        // however high the load was.
         let rate = u32::try_from(rate).unwrap_or(u32::MAX).min(2 * BUSY_PER_S);
         self.0.entries_per_s.store(rate, Ordering::Relaxed);
     }

@@ -1,14 +1,17 @@
-//! An ordered map of byte strings that is copied in constant time, and packs its entries into pages.
+//! An ordered map of byte strings that is copied in constant time, and packs its entries into
+//! pages.
 //!
-//! Most records have under 100 bytes, and a persistent tree with a node for each would add about 150. So the
-//! tree has a node for each page, and a change replaces the whole page (copy-on-write).
+//! Most records have under 100 bytes, and a persistent tree with a node for each would add
+//! about 150. So the tree has a node for each page, and a change replaces the whole page
+//! (copy-on-write).
 
 use proto::machine::StoredValues;
 use rpds::RedBlackTreeMapSync;
 use std::ops::{Bound, Range};
 use std::{fmt, iter};
 
-/// A larger page is split, unless it has only one entry. A lookup scans one page, and a change copies it.
+/// A larger page is split, unless it has only one entry. A lookup scans one page, and a change
+/// copies it.
 const PAGE_BYTES_MAX: usize = 2_048;
 /// A length below this takes one byte. Any other is this byte, and then a `usize`.
 const LONG_LENGTH: u8 = u8::MAX;
@@ -17,8 +20,8 @@ type Entry<'a> = (&'a [u8], &'a [u8]);
 
 #[derive(Clone, Default)]
 pub(crate) struct PackedMap {
-    /// The pages by a lower bound of their keys. A page has keys and values in turn, each after its length.
-    /// Empty pages are removed, and small ones are not merged.
+    /// The pages by a lower bound of their keys. A page has keys and values in turn, each after its
+    /// length. Empty pages are removed, and small ones are not merged.
     pages: RedBlackTreeMapSync<Box<[u8]>, Box<[u8]>>,
     size: usize,
 }
@@ -55,7 +58,8 @@ fn entries(page: &[u8]) -> impl Iterator<Item = (Range<usize>, Entry<'_>)> {
     })
 }
 
-/// Returns the place and the value of a key. The place of a missing key is empty, and is where it belongs.
+/// Returns the place and the value of a key. The place of a missing key is empty, and is where it
+/// belongs.
 fn find<'a>(page: &'a [u8], key: &[u8]) -> (Range<usize>, Option<&'a [u8]>) {
     match entries(page).find(|(_, (other, _))| *other >= key) {
         Some((place, (other, value))) if other == key => (place, Some(value)),
@@ -70,7 +74,8 @@ impl PackedMap {
         self.size
     }
 
-    /// Returns the lower bound and the content of the page for a key. Both are empty before the first page.
+    /// Returns the lower bound and the content of the page for a key. Both are empty before the
+    /// first page.
     fn page_for(&self, key: &[u8]) -> (&[u8], &[u8]) {
         let mut pages = self.pages.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
         pages.next_back().map(|(bound, page)| (&**bound, &**page)).unwrap_or_default()

@@ -1,9 +1,10 @@
 //! What happens when a long task of a node panics. Without this, the node would seem healthy and do
 //! only a part of its work.
 //!
-//! A task that works on stored records starts again: [`restart_on_panic`]. If one record makes it panic,
-//! that must not stop one node after the other. A task that can't start again, such as a listener,
-//! is reported to a [`TaskMonitor`]. The node then stops, and the rest of the cluster goes on.
+//! A task that works on stored records starts again: [`restart_on_panic`]. If one record makes it
+//! panic, that must not stop one node after the other. A task that can't start again, such as a
+//! listener, is reported to a [`TaskMonitor`]. The node then stops, and the rest of the cluster
+//! goes on.
 
 use futures_util::FutureExt;
 use std::panic::AssertUnwindSafe;

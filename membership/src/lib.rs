@@ -27,10 +27,11 @@
 //!   [persisted](generation) and rises, identifies one start of the node. Gossip never takes back a
 //!   generation that it has seen die. For some 100 ms after a restart it shows both, and the higher
 //!   one counts.
-//! * **Members.** A process is a member if the [`Transport`] delivers its messages. In a node, that is
-//!   `forwarding::peer::gossip`, whose connections need the cluster's key and id. So a node starts gossip
-//!   only once it knows its cluster and its id, which `forwarding::peer::discovery` finds out. A node that
-//!   has just started owns no cells until it can serve them ([`Membership::set_weight`]).
+//! * **Members.** A process is a member if the [`Transport`] delivers its messages. In a node, that
+//!   is `forwarding::peer::gossip`, whose connections need the cluster's key and id. So a node
+//!   starts gossip only once it knows its cluster and its id, which `forwarding::peer::discovery`
+//!   finds out. A node that has just started owns no cells until it can serve them
+//!   ([`Membership::set_weight`]).
 //! * **After a pause** (SIGSTOP, a stalled machine) a process sees all other members as silent,
 //!   although the silence was its own. It detects the pause from its clock and removes no member
 //!   for a second. The two ticks before a removal alone hide most of it. Without both, the process
@@ -47,10 +48,11 @@
 //!
 //! # Use in a simulation
 //!
-//! Everything outside is passed to `start` as three values: the configuration, a [`Transport`], and a
-//! [`Clock`](proto::units::Clock), which only measures ticks. Timers are tokio's, so a simulation that
-//! controls tokio's time controls this too. chitchat chooses its gossip peers with the process's
-//! own randomness. A simulation that must be replayable has to seed that at a lower level.
+//! Everything outside is passed to `start` as three values: the configuration, a [`Transport`], and
+//! a [`Clock`](proto::units::Clock), which only measures ticks. Timers are tokio's, so a simulation
+//! that controls tokio's time controls this too. chitchat chooses its gossip peers with the
+//! process's own randomness. A simulation that must be replayable has to seed that at a lower
+//! level.
 //!
 //! # Not done
 //!

@@ -1,9 +1,10 @@
 //! Gray failures: links between live members that do not work.
 //!
-//! Gossip spreads over any path, and its failure detector adapts to a steady delay. So it shows a member as
-//! live although one of its links is cut, or all of them are too slow for Raft. Each member therefore checks its own
-//! links ([`LinkMonitor`]), and gossips whom it cannot reach. From these lists, all members derive the same
-//! [`BrokenLinks`]. So the verdict on a member does not depend on that member's cooperation.
+//! Gossip spreads over any path, and its failure detector adapts to a steady delay. So it shows a
+//! member as live although one of its links is cut, or all of them are too slow for Raft. Each
+//! member therefore checks its own links ([`LinkMonitor`]), and gossips whom it cannot reach. From
+//! these lists, all members derive the same [`BrokenLinks`]. So the verdict on a member does not
+//! depend on that member's cooperation.
 
 use crate::member::Member;
 use proto::NodeId;
@@ -16,9 +17,9 @@ const RECOVERY_CHECKS_MAX: u8 = 16;
 
 /// Decides from health checks which peers are unreachable, with hysteresis.
 ///
-/// A failed check raises the peer's penalty by one, and a passed check lowers it by one. The peer is unreachable
-/// from a penalty of 6 until it is 0 again. So a short stall or some packet loss changes nothing, and a flapping
-/// link stays broken (compare route flap damping, RFC 2439).
+/// A failed check raises the peer's penalty by one, and a passed check lowers it by one. The peer
+/// is unreachable from a penalty of 6 until it is 0 again. So a short stall or some packet loss
+/// changes nothing, and a flapping link stays broken (compare route flap damping, RFC 2439).
 #[derive(Debug, Default)]
 pub struct LinkMonitor {
     penalties: BTreeMap<NodeId, u8>,
@@ -26,8 +27,8 @@ pub struct LinkMonitor {
 }
 
 impl LinkMonitor {
-    /// Records one round of checks, and returns the unreachable peers. A peer that was not checked counts as
-    /// passed, so the penalty of a dead member fades.
+    /// Records one round of checks, and returns the unreachable peers. A peer that was not checked
+    /// counts as passed, so the penalty of a dead member fades.
     pub fn record(&mut self, failed: &BTreeSet<NodeId>) -> &BTreeSet<NodeId> {
         for peer in failed {
             let penalty = self.penalties.entry(*peer).or_default();
@@ -79,10 +80,11 @@ impl BrokenLinks {
         self.ends.get(&member).into_iter().flatten().copied()
     }
 
-    /// Returns true if a member cannot reach a majority of the live members, itself included. It then owns no cell.
+    /// Returns true if a member cannot reach a majority of the live members, itself included. It
+    /// then owns no cell.
     ///
-    /// Only a minority can be degraded. If half of the members or more are that weak, as under overload, no
-    /// healthy majority could take over. Then all keep their cells.
+    /// Only a minority can be degraded. If half of the members or more are that weak, as under
+    /// overload, no healthy majority could take over. Then all keep their cells.
     pub fn is_degraded(&self, member: NodeId) -> bool {
         self.degraded.contains(&member)
     }
@@ -93,7 +95,8 @@ mod tests {
     use super::*;
     use crate::View;
 
-    /// In `checks`, `x` is a failed check. In the result, `#` marks the rounds after which the peer is unreachable.
+    /// In `checks`, `x` is a failed check. In the result, `#` marks the rounds after which the peer
+    /// is unreachable.
     fn verdicts(checks: &str) -> String {
         let mut monitor = LinkMonitor::default();
         let verdict = |check| {

@@ -21,7 +21,8 @@ pub struct Member {
     pub http: Address,
     /// The failure domain, such as a rack. Empty if not configured.
     pub zone: String,
-    /// Its weight on the ring, in units: 0 to [`crate::ring::WEIGHT_MAX`]. A view shows 0 for a degraded member.
+    /// Its weight on the ring, in units: 0 to [`crate::ring::WEIGHT_MAX`]. A view shows 0 for a
+    /// degraded member.
     pub weight: u32,
     /// The version of its build.
     pub version: String,
@@ -29,7 +30,8 @@ pub struct Member {
     pub split_version: u64,
     /// The members that fail its health checks; see [`crate::links`].
     pub unreachable: BTreeSet<NodeId>,
-    /// The Raft groups that it leads, each with its term. Empty while all links and all members of those groups work.
+    /// The Raft groups that it leads, each with its term. Empty while all links and all members of
+    /// those groups work.
     pub leads: BTreeMap<GroupId, u64>,
     /// True while it is so far behind with its work that it asks the others to send less.
     pub is_overloaded: bool,

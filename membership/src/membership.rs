@@ -191,7 +191,8 @@ impl Membership {
         drop(views.wait_for(shows).await);
     }
 
-    /// Reports the members that fail this one's health checks. The others receive them with the next gossip.
+    /// Reports the members that fail this one's health checks. The others receive them with the
+    /// next gossip.
     pub fn set_unreachable(&self, peers: BTreeSet<NodeId>) {
         self.shared.unreachable.store(Arc::new(peers));
     }

@@ -5,8 +5,8 @@
 //!   gossip shows both as live.
 //! * A goodbye removes a member at once. Silence removes it after [`REMOVAL_TICKS`]: a process that
 //!   resumes after a pause sees all others as silent twice, for some 100 ms.
-//! * After a pause of this process no member is removed for [`PAUSE_GRACE_TICKS`], because the silence was
-//!   its own.
+//! * After a pause of this process no member is removed for [`PAUSE_GRACE_TICKS`], because the
+//!   silence was its own.
 
 use crate::member::Member;
 use crate::properties::GossipedMember;

@@ -1,5 +1,5 @@
-//! The keys that are derived from the cluster's secret, and the sealing of values that clients hold,
-//! such as quotes.
+//! The keys that are derived from the cluster's secret, and the sealing of values that clients
+//! hold, such as quotes.
 //!
 //! A sealed value is `version 1 | nonce 12 | ciphertext | tag 16`, with ChaCha20-Poly1305 (RFC
 //! 8439). The layout version and the cluster's name are associated data. The key is

@@ -127,7 +127,8 @@ export function limited(ms, signal) {
 }
 
 /**
- * An `anonymous` request has no token, and does not wait for one. `origin` names another node than the page's.
+ * An `anonymous` request has no token, and does not wait for one. `origin` names another node than the
+ * page's.
  * @template [Body=unknown]
  * @typedef {{ body?: Body, headers?: Record<string, string>, signal?: AbortSignal,
  *     retry_timeout_ms?: number, response_timeout_ms?: number, key?: string, anonymous?: boolean,
@@ -284,7 +285,8 @@ export class EventReader {
  * Opens a stream of server-sent events. `EventSource` cannot send the token. After 401 it calls
  * `refused`, and waits for a new token. Ends with the stream. Fails if no data comes for a while.
  * @param {Url} path
- * @param {{ signal: AbortSignal, refused?: () => void, silence_ms?: number, origin?: string, headers?: Record<string, string> }} options
+ * @param {{ signal: AbortSignal, refused?: () => void, silence_ms?: number, origin?: string, headers?:
+ *     Record<string, string> }} options
  * @returns {AsyncGenerator<{ event: string, data: any, id?: string }>}
  */
 export async function* events(

@@ -77,7 +77,8 @@ export class BaseMap {
 
     /**
      * @param {AbortSignal} signal
-     * @param {Painter} [belowNames] draws on the streets, but below their names. Call `refresh` after a change.
+     * @param {Painter} [belowNames] draws on the streets, but below their names. Call `refresh` after a
+     *     change.
      */
     constructor(signal, belowNames = () => {}) {
         this.#paint = belowNames;

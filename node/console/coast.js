@@ -4,7 +4,10 @@
 /** The side of the smallest square, in the coordinates of a tile: about a pixel. */
 export const GRAIN = 9;
 
-/** A straight piece of a coast: its start, and the way to its end. @typedef {[number, number, number, number]} Piece */
+/**
+ * A straight piece of a coast: its start, and the way to its end.
+ * @typedef {[number, number, number, number]} Piece
+ */
 
 /**
  * Returns how far a point is from a piece, and how far to the right of the line through it.

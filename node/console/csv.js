@@ -1,12 +1,15 @@
 // Files for spreadsheets (RFC 4180).
 
-/** An amount or a count. It stays a number in a spreadsheet, also if it is negative. @typedef {{ number: string }} Figure */
+/**
+ * An amount or a count. It stays a number in a spreadsheet, also if it is negative.
+ * @typedef {{ number: string }} Figure
+ */
 /** @typedef {string | number | Figure | null | undefined} Cell */
 
 /**
- * Riders choose their names and addresses, and a spreadsheet would run one that looks like a formula (CSV injection).
- * Quotes do not help if it splits at another separator than ours, so each separator may begin a cell. A plain number
- * after the last comma stays, as in `41.15, -8.61`.
+ * Riders choose their names and addresses, and a spreadsheet would run one that looks like a formula (CSV
+ * injection). Quotes do not help if it splits at another separator than ours, so each separator may begin a
+ * cell. A plain number after the last comma stays, as in `41.15, -8.61`.
  */
 const BEFORE_FORMULA = /(?<=^|[;\t\r\n]|,(?! ?[+-][\d. ]+$))(?=[\s"]*[=+\-@＝＋－＠])/g;
 

@@ -14,7 +14,10 @@ const whole = new Intl.NumberFormat(locale, { maximumFractionDigits: 0 });
 const tenth = new Intl.NumberFormat(locale, { maximumFractionDigits: 1 });
 const tenths = new Intl.NumberFormat(locale, { minimumFractionDigits: 1, maximumFractionDigits: 1 });
 
-/** The country whose forms the page uses; `null` until it is known, or if the city names none. @type {Country | null} */
+/**
+ * The country whose forms the page uses; `null` until it is known, or if the city names none.
+ * @type {Country | null}
+ */
 export let country = null;
 
 /** @param {Country | null | undefined} next */
@@ -64,7 +67,11 @@ export function distance(metres) {
     return `${(length < 100 ? tenth : whole).format(length)} ${unit}`;
 }
 
-/** Returns the length of a ride to a tenth of the unit, for paper. @param {number} metres @param {Country | null} place */
+/**
+ * Returns the length of a ride to a tenth of the unit, for paper.
+ * @param {number} metres
+ * @param {Country | null} place
+ */
 export function lengthOfRide(metres, place) {
     const unit = place?.distance_unit ?? 'km';
     return `${tenths.format(metres / metresOf(unit))} ${unit}`;

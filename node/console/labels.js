@@ -47,7 +47,8 @@ const NAME_MAX = 28;
 
 /**
  * A place for a name, in the coordinates of its tile: a point, or the middle of a straight piece of a street.
- * @typedef {{ name: string, rank: number, style: Style, x: number, y: number, angle: number, length: number }} Label
+ * @typedef {{ name: string, rank: number, style: Style, x: number, y: number, angle: number, length: number
+ *     }} Label
  */
 
 /** Returns the places for the names of a tile. @param {MapTile['shapes']} shapes @returns {Label[]} */

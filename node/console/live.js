@@ -50,8 +50,8 @@ export function next(state, change) {
 }
 
 /**
- * What a page wants to see. Without a box, the stream has no map. `city` selects the jobs. With `whileHidden`,
- * the stream stays open in a hidden tab.
+ * What a page wants to see. Without a box, the stream has no map. `city` selects the jobs. With
+ * `whileHidden`, the stream stays open in a hidden tab.
  * @typedef {{ box: Box | null, layers: string[], city?: number, whileHidden?: boolean }} View
  */
 /**

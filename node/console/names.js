@@ -84,7 +84,10 @@ export const borderOf = (city) => borders.get(String(city)) ?? [];
 
 /** How long a call sign is shown before it is read again, in milliseconds. */
 const SIGN_KEPT_MS = 300_000;
-/** The call signs of cars by their drivers, and when they were requested. @type {Map<string, { text: string, at: number }>} */
+/**
+ * The call signs of cars by their drivers, and when they were requested.
+ * @type {Map<string, { text: string, at: number }>}
+ */
 const signs = new Map();
 let signsPending = 0;
 

@@ -15,8 +15,8 @@ import { t } from './texts.js';
  * @property {string} [name]
  * @property {string} [placeholder]
  * @property {boolean} [required]
- * @property {(body: { text?: string, near: LatLng }, signal: AbortSignal) => Promise<{ places: Option[] }>} search
- *     sends `POST /v1/places/search`
+ * @property {(body: { text?: string, near: LatLng }, signal: AbortSignal) => Promise<{ places: Option[] }>}
+ *     search sends `POST /v1/places/search`
  * @property {() => LatLng} near the position whose neighbours come first
  * @property {(place: Place | null) => void} [onchange]
  * @property {() => Option[]} [suggestions] shown while the field is empty
@@ -33,7 +33,10 @@ let fields = 0;
 /** @param {Options} options */
 export const placeInput = (options) => new PlaceInput(options);
 
-/** `show` would take a field out of the page to compare it, and it would lose the focus. @param {PlaceInput} field */
+/**
+ * `show` would take a field out of the page to compare it, and it would lose the focus.
+ * @param {PlaceInput} field
+ */
 export const kept = ({ element }) =>
     element.isConnected ? h('div', { key: element.dataset.key, keep: element.dataset.keep }) : element;
 
@@ -176,7 +179,8 @@ class PlaceInput {
         this.#found = places ?? [];
         const why = places ? t('No place has this name.') : t('The search has failed.');
         if (!places?.length) this.#say(onpin ? `${why} ${t('Choose the place on the map.')}` : why);
-        // A word that does not fit may name another town, so keys that were typed ahead must not take the result.
+        // A word that does not fit may name another town, so keys that were typed ahead must not take the
+        // result.
         const unmatched = this.#found[0]?.unmatched;
         if (unmatched)
             this.#say(

@@ -84,7 +84,10 @@ const FAILURES = {
     CASH_NOT_PAID: 'the driver reports that they got no cash',
 };
 
-/** Returns the status of a payment, and what it waits for or why it failed. @param {Pick<Payment, 'status'> & Partial<Payment>} payment */
+/**
+ * Returns the status of a payment, and what it waits for or why it failed.
+ * @param {Pick<Payment, 'status'> & Partial<Payment>} payment
+ */
 export function paymentText({ status, reason, objected, charge_at_ms }) {
     if (charge_at_ms) return `Waits for the payer until ${time(charge_at_ms)}, and is then charged`;
     if (status === 'WAITING') return `Waits for the office${objected ? ': the payer has objected' : ''}`;

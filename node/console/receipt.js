@@ -81,7 +81,10 @@ export function fareRows({ fare, cancellation_fee_minor, tax_bp = 0, currency })
 export const billedMinor = ({ fare, cancellation_fee_minor }) =>
     fare?.total_minor ?? cancellation_fee_minor ?? 0;
 
-/** Returns the rows for what has changed since the bill: a settlement, refunds and a tip. @param {Receipt} receipt */
+/**
+ * Returns the rows for what has changed since the bill: a settlement, refunds and a tip.
+ * @param {Receipt} receipt
+ */
 export function laterRows(receipt) {
     const { total_minor, settled_minor, refunded_minor, late_tip, currency } = receipt;
     const isReduced = typeof settled_minor === 'number';

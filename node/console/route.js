@@ -31,7 +31,12 @@ export function distanceM(from, to) {
 /** @param {LatLng[]} line */
 export const lengthM = (line) => line.reduce((sum, to, n) => sum + distanceM(line[n - 1] ?? to, to), 0);
 
-/** Returns the point of a segment that is nearest to the car. @param {LatLng} from @param {LatLng} to @param {LatLng} car */
+/**
+ * Returns the point of a segment that is nearest to the car.
+ * @param {LatLng} from
+ * @param {LatLng} to
+ * @param {LatLng} car
+ */
 function project(from, to, car) {
     const [way, at] = [offset(from, to), offset(from, car)];
     const part = Math.min(1, Math.max(0, (way.x * at.x + way.y * at.y) / (way.x ** 2 + way.y ** 2) || 0));
@@ -62,6 +67,9 @@ export function advance(route, car) {
     return !nearest && Math.abs(Date.now() - route.read_at_ms) >= READ_AGAIN_MS;
 }
 
-/** Returns a text that changes with the remaining places of a trip. @param {import('./dev/types').Trip} trip */
+/**
+ * Returns a text that changes with the remaining places of a trip.
+ * @param {import('./dev/types').Trip} trip
+ */
 export const legOf = ({ trip_id, status, stops_version, delivery }) =>
     [trip_id, status === 'IN_PROGRESS' || status === 'PAUSED', stops_version, delivery?.returned].join();

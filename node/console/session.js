@@ -1,5 +1,6 @@
-// Sign-in by invitation or sign-up, for the console and the pages of riders and drivers. The browser redeems the code
-// of a link with a secret of its own, keeps that secret, and exchanges it for the tokens that `api.js` sends.
+// Sign-in by invitation or sign-up, for the console and the pages of riders and drivers. The browser redeems
+// the code of a link with a secret of its own, keeps that secret, and exchanges it for the tokens that
+// `api.js` sends.
 
 import {
     authorization,
@@ -21,7 +22,10 @@ import { personUrl, url } from './url.js';
 /** @import { Child } from './dom.js' */
 /** @import { SignUpInfo } from './dev/types' */
 
-/** `code` is that of its invitation, and `join` that of its sign-up. @typedef {{ person: string, secret: string, code?: string, join?: string }} Device */
+/**
+ * `code` is that of its invitation, and `join` that of its sign-up.
+ * @typedef {{ person: string, secret: string, code?: string, join?: string }} Device
+ */
 /**
  * Who is signed in. It has no secret in a cluster without tokens, where a page only names its person.
  * @typedef {Partial<Device> & { person: string, role: string, name: string, token?: string | null }} Login
@@ -103,7 +107,10 @@ function keep(next) {
     session.device = next && { token: next.token ?? null, headers: header ? { [header]: next.person } : {} };
 }
 
-/** Gets a token, and keeps it. Throws a refusal with status 401 for an unknown device. @param {Device} device */
+/**
+ * Gets a token, and keeps it. Throws a refusal with status 401 for an unknown device.
+ * @param {Device} device
+ */
 async function exchange(device) {
     const { person, role, name, token } = await request('POST', url('/v1/tokens'), {
         body: { person: device.person, secret: device.secret, code: device.code },
@@ -149,7 +156,10 @@ export async function signOut() {
     location.replace(location.pathname);
 }
 
-/** The end of a link that signs a device in. @typedef {{ person?: string, code?: string, join?: string }} Link */
+/**
+ * The end of a link that signs a device in.
+ * @typedef {{ person?: string, code?: string, join?: string }} Link
+ */
 
 /** Returns the invitation or the sign-up in a link. @param {string} link @returns {Link | null} */
 export function parseLink(link) {
@@ -160,7 +170,12 @@ export function parseLink(link) {
 /** @param {Link | null} a @param {Link | null} b */
 const isSameLink = (a, b) => a?.code === b?.code && a?.join === b?.join;
 
-/** Covers the page with a form that Escape does not close. @param {string} title @param {() => void} submit @param {Child[]} children */
+/**
+ * Covers the page with a form that Escape does not close.
+ * @param {string} title
+ * @param {() => void} submit
+ * @param {Child[]} children
+ */
 function cover(title, submit, ...children) {
     const onsubmit = (/** @type {Event} */ event) => {
         event.preventDefault();
@@ -267,7 +282,8 @@ function offer(title, link, before, firm) {
                 welcome.hidden = button.hidden = isFinal;
                 if (isFinal || has(error, 409)) {
                     card.hidden = !hasCode(error, 'CARD_DIGITS_REQUIRED');
-                    // It takes the number from the earlier record, so it is offered only after a wrong answer.
+                    // It takes the number from the earlier record, so it is offered only after a wrong
+                    // answer.
                     newcomer.hidden = isFinal || (!card.hidden && !card_last4);
                     digits.focus();
                 }
@@ -333,8 +349,8 @@ function whyNotSent(error) {
 }
 
 /**
- * Returns the city in an address such as `/ride/?city=2`, which names the firm in a cluster with tenants. The browser
- * keeps it, because links and icons lead to the page without it.
+ * Returns the city in an address such as `/ride/?city=2`, which names the firm in a cluster with tenants. The
+ * browser keeps it, because links and icons lead to the page without it.
  */
 function firmCity() {
     const named = new URLSearchParams(location.search).get('city');
@@ -393,7 +409,12 @@ function readFirm() {
     return get(url('/v1/sign-up', { city_id: firmCity() }), options).catch(() => null);
 }
 
-/** Covers the page until a link loads it again. @param {string} title @param {boolean} signsUp @returns {Promise<never>} */
+/**
+ * Covers the page until a link loads it again.
+ * @param {string} title
+ * @param {boolean} signsUp
+ * @returns {Promise<never>}
+ */
 async function welcomeStranger(title, signsUp) {
     const text = t('To sign in, open the link of your invitation. The taxi firm sends it to your phone.');
     let firm = await readFirm();
@@ -449,8 +470,8 @@ async function actAs(person) {
 
 /**
  * Returns who is signed in on the page of a rider or driver, and covers the page until then. In a cluster
- * without tokens, `#as=ID` names the person, or else `guest` does. With `signsUp`, strangers can sign up if the
- * firm allows it.
+ * without tokens, `#as=ID` names the person, or else `guest` does. With `signsUp`, strangers can sign up if
+ * the firm allows it.
  * @param {{ title: string, signsUp?: boolean, guest?: (() => Promise<string>) | undefined }} options
  * @returns {Promise<Login>}
  */

@@ -115,7 +115,12 @@ function draw(context, view, { pickup, destination, trail, car, phone = [], colo
     drawDot(context, view, phone.at(-1) ?? null, 'wait');
 }
 
-/** @param {CanvasRenderingContext2D} context @param {MapView} view @param {Point | null} at @param {string} colour */
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {MapView} view
+ * @param {Point | null} at
+ * @param {string} colour
+ */
 function drawDot(context, view, at, colour) {
     if (!at) return;
     context.beginPath();

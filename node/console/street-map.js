@@ -31,7 +31,8 @@ import { MapView, still } from './view.js';
  */
 /**
  * A car on its way from where it was shown to its last position.
- * @typedef {{ car: Car, at: Point, from: Point, to: Point, since: number, took: number, heading: number }} Glide
+ * @typedef {{ car: Car, at: Point, from: Point, to: Point, since: number, took: number, heading: number }}
+ *     Glide
  */
 
 /** The longest time that a car takes to its new position, in milliseconds. */
@@ -209,7 +210,12 @@ function glide(known, car, now) {
     return { car, at: known.at, from: known.at, to, since: now, took, heading };
 }
 
-/** Begins a path through places. @param {CanvasRenderingContext2D} context @param {MapView} view @param {LatLng[]} places */
+/**
+ * Begins a path through places.
+ * @param {CanvasRenderingContext2D} context
+ * @param {MapView} view
+ * @param {LatLng[]} places
+ */
 function trace(context, view, places) {
     context.beginPath();
     for (const { x, y } of places.map(pointOf)) context.lineTo(view.left(x), view.top(y));
@@ -277,7 +283,12 @@ const PINS = {
     corner: 'pickup',
 };
 
-/** Draws a pin at 0,0. @param {CanvasRenderingContext2D} context @param {Pin} pin @param {boolean} isChosen */
+/**
+ * Draws a pin at 0,0.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Pin} pin
+ * @param {boolean} isChosen
+ */
 function drawPin(context, pin, isChosen) {
     const { kind, label } = pin;
     const rise = riseOf(pin);
@@ -307,7 +318,12 @@ function drawPin(context, pin, isChosen) {
     if (label) sign(context, label, 0, -rise - 24);
 }
 
-/** Draws a car from above, at 0,0. @param {CanvasRenderingContext2D} context @param {Glide} glide @param {boolean} isChosen */
+/**
+ * Draws a car from above, at 0,0.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Glide} glide
+ * @param {boolean} isChosen
+ */
 function drawCar(context, { car: { label, colour = 'ink' }, heading }, isChosen) {
     if (isChosen) {
         circle(context, 0, 21);

@@ -13,7 +13,8 @@ const RETRY_MS = 3_000;
 /**
  * A square of the screen, and the tile that fills it. While its own tile loads, that is one of a lower zoom.
  * @template T
- * @typedef {{ tile: T, left: number, top: number, side: number, clip: [number, number, number, number] }} Placed
+ * @typedef {{ tile: T, left: number, top: number, side: number, clip: [number, number, number, number] }}
+ *     Placed
  */
 
 /** @param {Square} square */

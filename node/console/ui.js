@@ -112,7 +112,8 @@ export const asCurl = (...paths) =>
     copy('Copy as curl', () => paths.map((path) => curl('GET', path)).join('\n'), 'terminal');
 
 /**
- * Returns a button that leads to a form of the settings. `settings.css` hides it from those who cannot use it.
+ * Returns a button that leads to a form of the settings. `settings.css` hides it from those who cannot use
+ * it.
  * @param {string} address such as `drivers?new`
  * @param {string} label
  */

@@ -1,6 +1,7 @@
 // Paths of requests. A path is a template of the OpenAPI document, from which the type check learns the
-// parameters and the response. An id may come from a link that a stranger has sent, so it must not change the meaning of
-// a path: unencoded, the id `rdr_1#` would turn `DELETE /v1/riders/{id}/ban` into the erasure of that rider.
+// parameters and the response. An id may come from a link that a stranger has sent, so it must not change the
+// meaning of a path: unencoded, the id `rdr_1#` would turn `DELETE /v1/riders/{id}/ban` into the erasure of
+// that rider.
 
 /** @import { Joined, ParamsOf, Path } from './dev/types' */
 
@@ -47,8 +48,8 @@ export class Url {
 }
 
 /**
- * Fills a template, as in `url('/v1/riders/{id}/bookings', { id, limit: 1 })`. Parameters that the template does not
- * name go into the query, unless they are empty.
+ * Fills a template, as in `url('/v1/riders/{id}/bookings', { id, limit: 1 })`. Parameters that the template
+ * does not name go into the query, unless they are empty.
  * @template {Path} P
  * @param {P} template
  * @param {ParamsOf<P>} [params]
@@ -66,8 +67,8 @@ function expand(template, params = {}) {
     const path = template.replace(/\{(\w+)\}/g, (_, name) => {
         const value = `${rest.get(name)}`;
         rest.delete(name);
-        // Browsers and proxies resolve empty and dot segments, also as `%2E`. In quotes they stay one segment,
-        // which the node refuses like any unknown id.
+        // Browsers and proxies resolve empty and dot segments, also as `%2E`. In quotes they stay one
+        // segment, which the node refuses like any unknown id.
         return encodeURIComponent(/^\.{0,2}$/.test(value) ? `"${value}"` : value);
     });
     const query = String(new URLSearchParams([...rest].filter(([, value]) => (value ?? '') !== '')));

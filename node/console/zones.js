@@ -28,7 +28,8 @@ const asUtc = (text) => Date.parse(`${text.replace(' ', 'T')}Z`);
 const offsetMs = (ms, timeZone) => asUtc(local(ms, timeZone)) - Math.floor(ms / MINUTE_MS) * MINUTE_MS;
 
 /**
- * Returns the moments at which the clocks show a time, in order: none if they skip it, and two if they repeat it.
+ * Returns the moments at which the clocks show a time, in order: none if they skip it, and two if they repeat
+ * it.
  * @param {string} text such as `2030-05-17T06:30`. With an offset, it names one moment.
  * @param {string | undefined} timeZone
  */
@@ -50,5 +51,9 @@ export function offsetIfRepeated(ms, timeZone) {
     return (offset < 0 ? '-' : '+') + new Date(Math.abs(offset)).toISOString().slice(11, 16);
 }
 
-/** Returns true if the clocks have shown this time before. @param {number} ms @param {string | undefined} timeZone */
+/**
+ * Returns true if the clocks have shown this time before.
+ * @param {number} ms
+ * @param {string | undefined} timeZone
+ */
 export const isSecondPass = (ms, timeZone) => ms >= (momentsOf(local(ms, timeZone), timeZone)[1] ?? Infinity);

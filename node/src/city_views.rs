@@ -1,4 +1,5 @@
-//! The JSON of a city's firm, country and time zone, which receipts, reports, tracking links and sign-up show.
+//! The JSON of a city's firm, country and time zone, which receipts, reports, tracking links and
+//! sign-up show.
 
 use domain::policy::city::{Cities, Seller};
 use jiff::tz::TimeZone;

@@ -1,4 +1,5 @@
-//! A driver books a ride for a passenger who has hailed their car. [`domain::rides::street`] has the rules.
+//! A driver books a ride for a passenger who has hailed their car. [`domain::rides::street`] has
+//! the rules.
 
 use crate::App;
 use crate::http::{Routes, openapi};
@@ -26,11 +27,12 @@ pub(crate) fn routes() -> Routes {
 access!(hail: DRIVER | GATEWAY, Driver, metered);
 /// Books a ride for a passenger who has hailed the car.
 ///
-/// The driver must be online and free, and must have sent a position in their city in the last minute. The ride begins
-/// there, has no surge, and is paid in the car.
+/// The driver must be online and free, and must have sent a position in their city in the last
+/// minute. The ride begins there, has no surge, and is paid in the car.
 ///
-/// Only this driver gets its offer. Accept that without asking them, and start the trip. The booking is cancelled
-/// if they decline, or have not accepted after 15 s, for example because they took another ride at the same moment.
+/// Only this driver gets its offer. Accept that without asking them, and start the trip. The
+/// booking is cancelled if they decline, or have not accepted after 15 s, for example because they
+/// took another ride at the same moment.
 #[utoipa::path(
     post,
     path = "/v1/drivers/{id}/hails",
@@ -59,7 +61,8 @@ pub(crate) async fn hail(
         address: address_of(&app, scope, car.point).unwrap_or_default(),
         is_approximate: is_coarse(car.accuracy_m),
     });
-    // A refusal goes to the partition too. The driver may be busy with the very ride that this request repeats.
+    // A refusal goes to the partition too. The driver may be busy with the very ride that this
+    // request repeats.
     let draft = async {
         let now = app.clock.wall();
         let request = BookingRequest::hail(rider, &driver, car, destination, now)?;

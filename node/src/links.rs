@@ -1,9 +1,10 @@
 //! The links that the cluster gives to people. Their secret is in the fragment, which browsers send
 //! to no server and no log.
 //!
-//! A tracking link is a sealed [`TrackingTarget`]. So any node makes one without a log entry, and none is
-//! stored. It is no JWT, so it opens no other endpoint. The key of a tracker app is a sealed [`TrackerGrant`], and a
-//! payment link is a sealed [`PaymentId`]. The link of a sign-up is a sealed [`SignUpLink`].
+//! A tracking link is a sealed [`TrackingTarget`]. So any node makes one without a log entry, and
+//! none is stored. It is no JWT, so it opens no other endpoint. The key of a tracker app is a
+//! sealed [`TrackerGrant`], and a payment link is a sealed [`PaymentId`]. The link of a sign-up is
+//! a sealed [`SignUpLink`].
 
 use crate::config::Config;
 use crate::phone_backup::SealKeys;
@@ -59,7 +60,8 @@ pub(crate) enum TrackingTarget {
         /// The number of taps that were closed before. A new tap does not revive old links.
         round: u32,
     },
-    /// The link of a booking that was made with a token. A lock-out of that token's holder also ends it.
+    /// The link of a booking that was made with a token. A lock-out of that token's holder also
+    /// ends it.
     GrantedBooking(BookingId, u32, Grant),
 }
 
@@ -77,7 +79,8 @@ impl TrackingTarget {
 pub(crate) struct TrackerGrant {
     pub(crate) driver: DriverId,
     pub(crate) generation: Generation,
-    /// The device that must still be signed in, by the first bits of its hash. `None` in a cluster without tokens.
+    /// The device that must still be signed in, by the first bits of its hash. `None` in a cluster
+    /// without tokens.
     pub(crate) device: Option<u64>,
 }
 
@@ -177,8 +180,8 @@ impl Links {
         let _set_before = self.http.set(http);
     }
 
-    /// Returns the link to a page. No header of a request has a part in it, so no caller can have an
-    /// invitation lead to their own host.
+    /// Returns the link to a page. No header of a request has a part in it, so no caller can have
+    /// an invitation lead to their own host.
     pub(crate) fn page_url(&self, page: &str, fragment: &str) -> String {
         let Config { public_url, http, http_advertised, tls, .. } = &*self.config;
         let own = || {
@@ -225,7 +228,8 @@ impl Links {
         self.config.public_url.as_ref().map(|_| self.tracking(tracked))
     }
 
-    /// Returns a payment link, which belongs only in a message to the payer. `None` without `public_url`.
+    /// Returns a payment link, which belongs only in a message to the payer. `None` without
+    /// `public_url`.
     pub(crate) fn payment(&self, payment: PaymentId) -> Option<String> {
         self.config
             .public_url
@@ -233,7 +237,8 @@ impl Links {
             .map(|_| self.page_url("pay", &self.payment_seal.seal(&self.rng, &payment)))
     }
 
-    /// Opens the token of a payment link, and counts the request. The payment says whether the link is still valid.
+    /// Opens the token of a payment link, and counts the request. The payment says whether the link
+    /// is still valid.
     pub(crate) fn open_payment(&self, token: Option<&str>) -> Result<PaymentId, Refusal> {
         let token = token.ok_or_else(invalid_link)?;
         let payment = self.payment_seal.open(token).ok_or_else(invalid_link)?;
@@ -241,8 +246,8 @@ impl Links {
         Ok(payment)
     }
 
-    /// Opens the token of a tracking link, and counts the request. Its record says whether the link is
-    /// still valid.
+    /// Opens the token of a tracking link, and counts the request. Its record says whether the link
+    /// is still valid.
     pub(crate) fn open(
         &self,
         token: Option<&str>,

@@ -1,4 +1,5 @@
-//! Reads that go to all partitions, for what has no index: phone numbers, names, call signs and promised rides.
+//! Reads that go to all partitions, for what has no index: phone numbers, names, call signs and
+//! promised rides.
 
 use crate::App;
 use connectors::notifications::phone_numbers::InternationalNumber;
@@ -13,8 +14,8 @@ use proto::rpc::{Context, FindPeople, GetLogins, GetRider, ListRecords};
 use proto::{GroupId, Slot};
 use std::collections::BTreeSet;
 
-/// Timeout of a node's search for people, in milliseconds. A node copies its records, and then scans them for up to
-/// a second.
+/// Timeout of a node's search for people, in milliseconds. A node copies its records, and then
+/// scans them for up to a second.
 const SEARCH_TIMEOUT_MS: u32 = 1_600;
 /// Maximum number of rows in a page of one partition.
 const PAGE_ROWS_MAX: u16 = 200;
@@ -31,8 +32,8 @@ pub(crate) struct RidersByPhone {
 }
 
 impl App {
-    /// Returns the riders and drivers with this phone number, number plate or name, and whether a partition is missing.
-    /// Fails if a node has too many searches, and the others find nobody.
+    /// Returns the riders and drivers with this phone number, number plate or name, and whether a
+    /// partition is missing. Fails if a node has too many searches, and the others find nobody.
     pub(crate) async fn find_people(
         &self,
         context: Context,
@@ -65,8 +66,9 @@ impl App {
         }
     }
 
-    /// Returns the riders with exactly this number. The search compares only the last digits, which numbers of two
-    /// countries may share. `home` is the calling code of stored numbers that have none.
+    /// Returns the riders with exactly this number. The search compares only the last digits, which
+    /// numbers of two countries may share. `home` is the calling code of stored numbers that have
+    /// none.
     pub(crate) async fn riders_by_phone(
         &self,
         context: Context,
@@ -88,8 +90,8 @@ impl App {
         Ok(RidersByPhone { riders, is_partial, has_more: found.more })
     }
 
-    /// Returns the rows of all partitions. It fails with `RETRY` if one does not respond, because a part of the rows
-    /// would mislead.
+    /// Returns the rows of all partitions. It fails with `RETRY` if one does not respond, because a
+    /// part of the rows would mislead.
     pub(crate) async fn scan(
         &self,
         context: Context,

@@ -5,7 +5,8 @@ image:
   tag: ""
   pullSecrets: []
 
-# The first three nodes are the seeds, so there are at least three. Drain a node before you lower this.
+# The first three nodes are the seeds, so there are at least three. Drain a node before you lower
+# this.
 nodes: 3
 
 # The Secret with the files of `hansom init`. It is mounted at /etc/hansom.
@@ -15,8 +16,8 @@ configSecret: hansom-config
 bootstrap: true
 
 tls:
-  # A Secret with tls.crt and tls.key, as cert-manager writes it. Without it, let an ingress end TLS.
-  # The certificate needs the names RELEASE.NAMESPACE.svc and *.RELEASE-nodes.NAMESPACE.svc.
+  # A Secret with tls.crt and tls.key, as cert-manager writes it. Without it, let an ingress end
+  # TLS. The certificate needs the names RELEASE.NAMESPACE.svc and *.RELEASE-nodes.NAMESPACE.svc.
   secret: ""
   # The key of the authority's certificate in that Secret. Empty for a public authority.
   caKey: ca.crt
@@ -37,15 +38,16 @@ tolerations: []
 podAnnotations: {}
 
 service:
-  # Nodes limit strangers by their address. So other types get externalTrafficPolicy: Local, which keeps it.
+  # Nodes limit strangers by their address. So other types get externalTrafficPolicy: Local, which
+  # keeps it.
   type: ClusterIP
   annotations: {}
 
 backup:
   # s3://BUCKET/PREFIX. Without it and without a claim, there are no backups.
   url: ""
-  # A Secret with variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and HANSOM_CLUSTER if you have
-  # named the cluster.
+  # A Secret with variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and
+  # HANSOM_CLUSTER if you have named the cluster.
   envSecret: ""
   # In the place of the URL: a PersistentVolumeClaim that exists.
   claim: ""

@@ -1,9 +1,9 @@
 //! Encrypts stored values: rows on disk, objects of backups, archived records and copies on phones.
 //!
 //! A sealed value is `salt (24 bytes) | ciphertext | tag (16 bytes)`. The cipher is
-//! ChaCha20-Poly1305 (RFC 8439). Each value has a key of its own, HKDF-SHA256 (RFC 5869) of its salt
-//! and the secret, so nobody has to count nonces. What the value is for, such as the key of its row,
-//! is associated data. So a value cannot be moved to another place.
+//! ChaCha20-Poly1305 (RFC 8439). Each value has a key of its own, HKDF-SHA256 (RFC 5869) of its
+//! salt and the secret, so nobody has to count nonces. What the value is for, such as the key of
+//! its row, is associated data. So a value cannot be moved to another place.
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};
@@ -36,8 +36,9 @@ impl Secret {
         sealed
     }
 
-    /// Seals a message without randomness, so that all replicas get the same bytes. The salt is a MAC
-    /// of the message, as the synthetic IV of RFC 5297 is. It reveals only which messages are equal.
+    /// Seals a message without randomness, so that all replicas get the same bytes. The salt is a
+    /// MAC of the message, as the synthetic IV of RFC 5297 is. It reveals only which messages are
+    /// equal.
     pub fn seal_deterministically(&self, about: &[u8], message: &[u8]) -> Vec<u8> {
         let secret = Salt::new(HKDF_SHA256, &[]).extract(&self.0);
         let key = secret.expand(&[b"salt"], HMAC_SHA256).expect("32 bytes are within HKDF's 8,160");
@@ -47,8 +48,8 @@ impl Secret {
         self.seal(&[], salt, about, message)
     }
 
-    /// Opens a sealed message, without its head. `None` if it was changed, is about something else, or
-    /// was sealed with another secret.
+    /// Opens a sealed message, without its head. `None` if it was changed, is about something else,
+    /// or was sealed with another secret.
     pub fn open(&self, about: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (salt, text) = sealed.split_first_chunk()?;
         let mut message = text.to_vec();

@@ -202,11 +202,13 @@ codes! {
     AmountNotRound = 6015, "AMOUNT_NOT_ROUND", final;
     /// An operator has closed the city for new bookings for now.
     CityClosed = 4011, "CITY_CLOSED", final;
-    /// The rider has ten rides for later already (fifty if a dispatcher books), or fifty open deliveries.
+    /// The rider has ten rides for later already (fifty if a dispatcher books), or fifty open
+    /// deliveries.
     TooManyBookings = 4012, "TOO_MANY_BOOKINGS", final;
     /// The stops of the trip have changed since they were read; the response has the current ones.
     StopsChanged = 5017, "STOPS_CHANGED", final;
-    /// The stops of this trip cannot be changed: it is shared or a delivery, or had too many changes.
+    /// The stops of this trip cannot be changed: it is shared or a delivery, or had too many
+    /// changes.
     StopsFixed = 5018, "STOPS_FIXED", final;
     /// The driver must end their earlier trip first.
     EarlierTripOpen = 5019, "EARLIER_TRIP_OPEN", final;
@@ -226,17 +228,20 @@ codes! {
     TooManyRevocations = 2031, "TOO_MANY_REVOCATIONS", final;
     /// The wallet has too little, beside what is set aside for open bookings.
     WalletTooLow = 6016, "WALLET_TOO_LOW", final;
-    /// The fare is unpaid, refunded or split already, its time is over, or the rider has too many splits.
+    /// The fare is unpaid, refunded or split already, its time is over, or the rider has too many
+    /// splits.
     SplitClosed = 6017, "SPLIT_CLOSED", final;
     /// The trip has no split that names this rider.
     SplitNotFound = 6018, "SPLIT_NOT_FOUND", final;
     /// Too many of the rider's bills wait; pay one of them, or book in cash.
     BillsWaiting = 6019, "BILLS_WAITING", final;
-    /// The bill no longer waits, because its payer, the office or its deadline has decided first; read the payment again.
+    /// The bill no longer waits, because its payer, the office or its deadline has decided first;
+    /// read the payment again.
     BillDecided = 6020, "BILL_DECIDED", final;
     /// The ride was not completed in the last 24 hours, or has its tip already.
     TipClosed = 6021, "TIP_CLOSED", final;
-    /// The number has a rider whom this name does not identify; try the name that the firm knows, or send `is_new`.
+    /// The number has a rider whom this name does not identify; try the name that the firm knows,
+    /// or send `is_new`.
     NameMismatch = 3014, "NAME_MISMATCH", final;
     /// The rider has a saved card, and `card_last4` is missing or wrong.
     CardDigitsRequired = 3015, "CARD_DIGITS_REQUIRED", final;

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-/// The version of the protocol between nodes: the envelope, and the records in it. Version 1 was never released.
+/// The version of the protocol between nodes: the envelope, and the records in it. Version 1 was
+/// never released.
 pub const VERSION: u8 = 6;
 /// The largest payload that is sent or accepted, in bytes. A larger one is refused before it is
 /// written, because it would close the connection and fail every call on it.

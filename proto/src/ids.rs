@@ -164,8 +164,8 @@ wide_id!(
 );
 
 wide_id!(
-    /// The payment of a trip's bill, or of a tip after the ride. It has the bits of the trip's id, so a trip has at most
-    /// one of each.
+    /// The payment of a trip's bill, or of a tip after the ride. It has the bits of the trip's id,
+    /// so a trip has at most one of each.
     PaymentId, "pay_", flag = TIP_FLAG
 );
 
@@ -304,10 +304,12 @@ party_id!(
 );
 
 impl RiderId {
-    /// The top 36 bits of all street riders' ids. The city follows, and 12 bits that select a slot of the tenant.
+    /// The top 36 bits of all street riders' ids. The city follows, and 12 bits that select a slot
+    /// of the tenant.
     const STREET_PREFIX: u64 = 0xc_eb0e_7680;
 
-    /// Returns the *street rider* of a city, who stands for all its passengers without a record of their own.
+    /// Returns the *street rider* of a city, who stands for all its passengers without a record of
+    /// their own.
     pub fn street(scope: Scope, city: u16) -> Self {
         Self(scope.place(Self::STREET_PREFIX << 28 | u64::from(city) << 12))
     }

@@ -146,7 +146,8 @@ pub trait StateMachine: Send + 'static {
         self.apply(time.at, level, command)
     }
 
-    /// Moves the times of what is under way, before the first entry with a corrected time. Returns the changed keys.
+    /// Moves the times of what is under way, before the first entry with a corrected time. Returns
+    /// the changed keys.
     fn correct(&mut self, _: Correction) -> Vec<Vec<u8>> {
         Vec::new()
     }
@@ -157,9 +158,9 @@ pub trait StateMachine: Send + 'static {
     /// Restores a stored value. Returns an error and changes nothing if the value can't be decoded.
     fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), CodecError>;
 
-    /// Gives the machine the ledger's copy of its values, which is up to date at this moment. The machine may
-    /// drop its own copies, and read these instead. Replicas do this at different moments, so it must not
-    /// change any result.
+    /// Gives the machine the ledger's copy of its values, which is up to date at this moment. The
+    /// machine may drop its own copies, and read these instead. Replicas do this at different
+    /// moments, so it must not change any result.
     fn share_values(&mut self, _: Arc<dyn StoredValues>) {}
 
     /// Returns at most `max` keys and values after `after`, in key order. It returns fewer than
@@ -188,12 +189,12 @@ pub trait StateMachine: Send + 'static {
         Some(archived)
     }
 
-    /// Panics if the state contradicts itself. It reads all values, so only tests call it. In a serving node, one bad
-    /// entry would also stop every replica.
+    /// Panics if the state contradicts itself. It reads all values, so only tests call it. In a
+    /// serving node, one bad entry would also stop every replica.
     fn check_invariants(&self) {}
 
-    /// Removes what is too old at the trusted time. The ledger calls this about once an hour, at the same place in
-    /// the log on every replica. So a partition without commands forgets too.
+    /// Removes what is too old at the trusted time. The ledger calls this about once an hour, at
+    /// the same place in the log on every replica. So a partition without commands forgets too.
     fn sweep(&mut self, _: LogTime, _: Level) -> Applied {
         Applied::default()
     }

@@ -1,8 +1,8 @@
 //! Fair sharing of limited resources, such as connections, streams or the SMS of an hour.
 //!
 //! Each unit of a resource is taken in the name of a [`Holder`]: a tenant, and a subject within it.
-//! A holder's limit is a multiple of what is still free, so it shrinks as the pool fills, and nobody
-//! can take the rest. Network switches share their buffers in this way (Choudhury and Hahne,
+//! A holder's limit is a multiple of what is still free, so it shrinks as the pool fills, and
+//! nobody can take the rest. Network switches share their buffers in this way (Choudhury and Hahne,
 //! "Dynamic queue length thresholds for shared-memory packet switches", 1998).
 //!
 //! | who | may hold |
@@ -63,7 +63,8 @@ impl Holder {
         Self { subject: Subject::Person(party), ..Self::of_slot(party.slot()) }
     }
 
-    /// Returns the owner of a record of which only the id is known. People of one slot count as one.
+    /// Returns the owner of a record of which only the id is known. People of one slot count as
+    /// one.
     pub fn of_slot(slot: Slot) -> Self {
         let group = Group::Of(Scope::Tenant(Tenant::of(slot)));
         Self { group, subject: Subject::Unnamed(slot.0.into()) }

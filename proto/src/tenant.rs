@@ -39,7 +39,8 @@ pub enum Scope {
 }
 
 impl Scope {
-    /// Returns true if the records of a slot are in this scope. All isolation of data rests on this.
+    /// Returns true if the records of a slot are in this scope. All isolation of data rests on
+    /// this.
     pub fn owns(self, slot: Slot) -> bool {
         self.covers(Self::Tenant(Tenant::of(slot)))
     }

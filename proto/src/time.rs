@@ -3,8 +3,8 @@
 
 use crate::units::WallMs;
 
-/// Clocks that differ by at most this agree, and a larger change of one is a jump, in milliseconds. With
-/// NTP, machines differ by less than 100 ms.
+/// Clocks that differ by at most this agree, and a larger change of one is a jump, in milliseconds.
+/// With NTP, machines differ by less than 100 ms.
 pub const CLOCK_SKEW_TOLERANCE_MS: u64 = 5_000;
 
 /// When a log entry is applied, in each of three meanings.
@@ -12,7 +12,8 @@ pub const CLOCK_SKEW_TOLERANCE_MS: u64 = 5_000;
 pub struct LogTime {
     /// The order: it grows with each entry of a partition, also across a restore.
     pub position: u64,
-    /// The time of day. It grows with each entry, except at a [`Correction`](crate::units::Correction).
+    /// The time of day. It grows with each entry, except at a
+    /// [`Correction`](crate::units::Correction).
     pub at: WallMs,
     /// The time by which records grow old. It is `at`, but stands still while that is in doubt.
     pub trusted: WallMs,

@@ -21,8 +21,9 @@ impl WallMs {
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
-    /// Returns the time until the next multiple of `period_ms`, which must not be 0: from 1 ms to a whole
-    /// period. Timers that end on such multiples share one wake-up of their thread (timer coalescing).
+    /// Returns the time until the next multiple of `period_ms`, which must not be 0: from 1 ms to a
+    /// whole period. Timers that end on such multiples share one wake-up of their thread (timer
+    /// coalescing).
     pub const fn until_next_multiple(self, period_ms: u64) -> Duration {
         Duration::from_millis(period_ms - self.0 % period_ms)
     }
@@ -60,7 +61,8 @@ pub trait Clock: Send + Sync + fmt::Debug {
     fn wall_us(&self) -> u64 {
         self.wall().0.saturating_mul(1_000)
     }
-    /// Returns how this clock is compared with those of other nodes. `None` if it is always trusted.
+    /// Returns how this clock is compared with those of other nodes. `None` if it is always
+    /// trusted.
     fn agreement(&self) -> Option<&dyn Agreement> {
         None
     }
@@ -83,14 +85,15 @@ pub trait Agreement: Send + Sync {
     /// Begins with the last trusted time on the node's disk. `None` if that is empty.
     fn resume(&self, stored: Option<WallMs>);
     fn reading(&self) -> Reading;
-    /// Decides the time, from the readings of other members and when they were taken. `members` counts all, with this one.
+    /// Decides the time, from the readings of other members and when they were taken. `members`
+    /// counts all, with this one.
     fn compare(&self, others: &[(MonoMs, Reading)], members: usize);
     /// See [`Clock::doubt`].
     fn doubt(&self) -> Option<Doubt>;
     /// Returns the last step of the agreed time.
     fn last_step(&self) -> Option<Correction>;
-    /// Returns how far the machine's clock was ahead of the other machines or of the agreed time at the last
-    /// comparison, in milliseconds. Of two nodes that differ, both see a difference.
+    /// Returns how far the machine's clock was ahead of the other machines or of the agreed time at
+    /// the last comparison, in milliseconds. Of two nodes that differ, both see a difference.
     fn machine_ahead_ms(&self) -> i64;
 }
 
@@ -104,9 +107,9 @@ pub struct Correction {
 }
 
 impl Correction {
-    /// Moves the time of a past event along with the step, so that it keeps its age. Returns true if it
-    /// has moved. At a step back, a time before `since` stays if it is still in the past, because the clock
-    /// may have been right then.
+    /// Moves the time of a past event along with the step, so that it keeps its age. Returns true
+    /// if it has moved. At a step back, a time before `since` stays if it is still in the past,
+    /// because the clock may have been right then.
     pub fn apply(self, at: &mut WallMs) -> bool {
         let moves = self.to > self.from || *at > self.to || *at >= self.since;
         if moves {

@@ -18,8 +18,8 @@ pub struct Address {
     pub between: Vec<String>,
 }
 
-/// Returns the address of a place. Streets without a name are ignored, and for a stop of a ride also
-/// those where no car can stop.
+/// Returns the address of a place. Streets without a name are ignored, and for a stop of a ride
+/// also those where no car can stop.
 pub(crate) fn address(
     network: &Network,
     index: &Index,

@@ -23,9 +23,9 @@ pub(crate) struct Feature {
     pub(crate) town: String,
     /// Further words of its postal address, such as the postcode.
     pub(crate) postal: String,
-    /// At least one point. The ring of an area runs clockwise, and that of a hole the other way. The
-    /// sea is to the right of a coast. A named point has the place of its label, and then its entrance if
-    /// that is elsewhere.
+    /// At least one point. The ring of an area runs clockwise, and that of a hole the other way.
+    /// The sea is to the right of a coast. A named point has the place of its label, and then its
+    /// entrance if that is elsewhere.
     pub(crate) line: Vec<Point>,
 }
 
@@ -113,6 +113,7 @@ kinds! {
     Sight "SIGHT" Point 15;
     Business "BUSINESS" Point 16;
     Address "ADDRESS" Point 16;
-    // Any other named node or area. Files never have it: the build drops it or makes it a `Business`.
+    // Any other named node or area. Files never have it: the build drops it or makes it a
+    // `Business`.
     OtherPlace "BUSINESS" Point 16;
 }

@@ -79,8 +79,8 @@ impl Matrix {
         Ok(Self { junctions, exact, out, linked, ms })
     }
 
-    /// Returns the time from one junction to another, in milliseconds; [`UNREACHABLE`] if there is no
-    /// way.
+    /// Returns the time from one junction to another, in milliseconds; [`UNREACHABLE`] if there is
+    /// no way.
     pub fn ms(&self, from: u32, to: u32) -> u32 {
         self.times_to(to)[from as usize]
     }

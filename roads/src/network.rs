@@ -56,8 +56,8 @@ pub(crate) struct Network {
     pub(crate) first_out: Vec<u32>,
     /// The states that turns lead to.
     pub(crate) head: Vec<u32>,
-    /// Cost of each turn in milliseconds, on top of the edge before it. It includes [`GATE_PENALTY_MS`] for
-    /// each gate.
+    /// Cost of each turn in milliseconds, on top of the edge before it. It includes
+    /// [`GATE_PENALTY_MS`] for each gate.
     pub(crate) turn_ms: Vec<u32>,
     /// The states in the order in which they are contracted.
     pub(crate) order: Vec<u32>,

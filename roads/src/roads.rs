@@ -76,8 +76,8 @@ impl Roads {
         Ok(Self::new(network_of(map)?, settings))
     }
 
-    /// Writes a file in which all drives are `times` times as fast as here. The file is for nodes of
-    /// a simulated city whose clock runs faster than theirs. Returns its size in bytes.
+    /// Writes a file in which all drives are `times` times as fast as here. The file is for nodes
+    /// of a simulated city whose clock runs faster than theirs. Returns its size in bytes.
     pub fn save_faster(&self, path: &Path, times: f64) -> Result<u64, FileError> {
         let mut network = self.network.clone();
         network.scale_times(1.0 / times);
@@ -143,8 +143,8 @@ impl Roads {
         self.atlas.get_or_init(|| Atlas::from_features(&self.network.features))
     }
 
-    /// Returns a tile of the map; `None` if `zoom` is above [`ZOOM_MAX`], or `x` or `y` is not below
-    /// 2^`zoom`. The first call takes longer, because it makes the index.
+    /// Returns a tile of the map; `None` if `zoom` is above [`ZOOM_MAX`], or `x` or `y` is not
+    /// below 2^`zoom`. The first call takes longer, because it makes the index.
     pub fn tile(&self, zoom: u8, x: u32, y: u32) -> Option<Tile<'_>> {
         let exists = zoom <= ZOOM_MAX && x.max(y) < 1 << zoom;
         exists.then(|| self.atlas().tile(&self.network.features, zoom, x, y))
@@ -252,7 +252,8 @@ impl Roads {
         Route::from_legs(&self.network, &self.fastest_legs(from, to))
     }
 
-    /// Returns the points of the fastest drive. That is cheaper than a [`Route`], which has a time for each.
+    /// Returns the points of the fastest drive. That is cheaper than a [`Route`], which has a time
+    /// for each.
     pub fn line_between(&self, from: &Snap, to: &Snap) -> Vec<Point> {
         let mut line = Vec::new();
         for Leg { edge, from, to, .. } in self.fastest_legs(from, to) {
@@ -267,7 +268,8 @@ impl Roads {
         line
     }
 
-    /// Returns the parts of edges that the fastest drive follows. If there is no way, the drive does not move.
+    /// Returns the parts of edges that the fastest drive follows. If there is no way, the drive
+    /// does not move.
     fn fastest_legs(&self, from: &Snap, to: &Snap) -> Vec<Leg> {
         let streets = self.streets();
         let starts = streets.departures(from);
@@ -306,8 +308,8 @@ impl Roads {
     }
 }
 
-/// Returns the fastest way from a car through stops, in their order, and whether all of it follows streets. A leg
-/// without streets is a straight line.
+/// Returns the fastest way from a car through stops, in their order, and whether all of it follows
+/// streets. A leg without streets is a straight line.
 pub fn line_through(
     roads: Option<&Roads>,
     car: Option<CarPosition>,

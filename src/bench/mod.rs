@@ -1,5 +1,5 @@
-//! `hansom bench`. [`ledger`] measures the replicated log in this process. The crate `sim-processes`
-//! measures whole nodes through their listeners.
+//! `hansom bench`. [`ledger`] measures the replicated log in this process. The crate
+//! `sim-processes` measures whole nodes through their listeners.
 
 mod ledger;
 

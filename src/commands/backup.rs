@@ -41,7 +41,8 @@ Examples:
 S3 needs the variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. Another service with its API
 also needs AWS_ENDPOINT, and AWS_ALLOW_HTTP=true if it has no TLS.")]
 pub(crate) enum BackupCommand {
-    /// Back a running cluster up. History that is there already is not sent again. Run this every hour.
+    /// Back a running cluster up. History that is there already is not sent again. Run this every
+    /// hour.
     Create {
         #[command(flatten)]
         place: RepositoryArgs,
@@ -63,16 +64,16 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         keys: StorageKeysFile,
     },
-    /// Write a backup into the data directory of one node, which then serves alone until others join. Stop all
-    /// old nodes before.
+    /// Write a backup into the data directory of one node, which then serves alone until others
+    /// join. Stop all old nodes before.
     Restore {
         #[command(flatten)]
         chosen: BackupSelector,
         /// Data directory of the node. It must be empty or missing.
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
-        /// Do not read the newest backup for its erasures, because it is damaged. People who were erased
-        /// after the chosen backup then come back
+        /// Do not read the newest backup for its erasures, because it is damaged. People who were
+        /// erased after the chosen backup then come back
         #[arg(long, requires = "backup")]
         ignore_newer: bool,
         #[command(flatten)]

@@ -75,8 +75,8 @@ pub(crate) struct InitArgs {
     /// Peer addresses of the first nodes, usually three [default: a cluster of one node]
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
     seeds: Vec<Address>,
-    /// Succeed without a change if all files exist, as at the second start of a container. It is still
-    /// an error if only some exist.
+    /// Succeed without a change if all files exist, as at the second start of a container. It is
+    /// still an error if only some exist.
     #[arg(long)]
     if_missing: bool,
 }

@@ -1,4 +1,5 @@
-//! `hansom invite`: prints the link with which a person signs in, also the first operator of a cluster.
+//! `hansom invite`: prints the link with which a person signs in, also the first operator of a
+//! cluster.
 
 use super::token::{SigningKeys, TokenError};
 use super::{NodeOption, RetryingClient, ToolError};
@@ -26,8 +27,8 @@ Examples:
   A driver, with the token of an operator in HANSOM_TOKEN
     hansom invite drv_0G06NWT0CBSZJ")]
 pub(crate) struct InviteArgs {
-    /// Id of a rider (rdr_) or driver (drv_), or of a member of staff: lower-case letters, digits, dots
-    /// and hyphens.
+    /// Id of a rider (rdr_) or driver (drv_), or of a member of staff: lower-case letters, digits,
+    /// dots and hyphens.
     person: String,
     /// Add the person to the document `staff` with this role, or change their role: operator,
     /// dispatcher, support or accountant.

@@ -1,6 +1,7 @@
 //! The commands for operators and developers. `hansom ring`, `hansom lookup`, `hansom policy`,
 //! `hansom documents`, `hansom zones`, `hansom region`, `hansom node drain`, `hansom payments`,
-//! `hansom client`, `hansom sos`, `hansom person` and `hansom backup` query a running node. `hansom ledger` reads a data directory.
+//! `hansom client`, `hansom sos`, `hansom person` and `hansom backup` query a running node.
+//! `hansom ledger` reads a data directory.
 
 pub(crate) mod backup;
 pub(crate) mod client;

@@ -27,8 +27,8 @@ pub(crate) enum Action {
     /// while it runs, or while some partition needs its vote. Its data directory can never be used
     /// again.
     Remove(RemoveArgs),
-    /// End the warning that data may be lost, which a restore or `hansom ledger unsafe-recover` has raised.
-    /// Check the rides of that time first.
+    /// End the warning that data may be lost, which a restore or `hansom ledger unsafe-recover` has
+    /// raised. Check the rides of that time first.
     AcknowledgeLoss(NodeOption),
 }
 

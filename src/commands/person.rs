@@ -1,4 +1,5 @@
-//! `hansom person`: a rider's or driver's rights of access and of erasure (GDPR, Articles 15, 17 and 20).
+//! `hansom person`: a rider's or driver's rights of access and of erasure (GDPR, Articles 15, 17
+//! and 20).
 
 use super::{NodeOption, RetryingClient, ToolError};
 use api::{Eligibility, Erasure};
@@ -18,11 +19,11 @@ Examples:
   hansom person export rdr_0G06NWT0CBSZJ > ada.json
   hansom person erase rdr_0G06NWT0CBSZJ --yes")]
 pub(crate) enum PersonCommand {
-    /// Print the record, contacts and rides of a person as one JSON document. A rider's rides come with their
-    /// receipts, trails and payments. Emergencies are not included: see `hansom sos`.
+    /// Print the record, contacts and rides of a person as one JSON document. A rider's rides come
+    /// with their receipts, trails and payments. Emergencies are not included: see `hansom sos`.
     Export(Person),
-    /// Erase a person for ever, and print what remains elsewhere. It is refused while they have a ride, a
-    /// debt or a balance.
+    /// Erase a person for ever, and print what remains elsewhere. It is refused while they have a
+    /// ride, a debt or a balance.
     Erase {
         #[command(flatten)]
         person: Person,
@@ -81,7 +82,8 @@ async fn erase(person: &Person, is_confirmed: bool) -> Result<String, ToolError>
     Ok(format!("Erased. What remains:\n* {}", remains.join("\n* ")))
 }
 
-/// Returns a response as `reader` may see it, or null if the cluster has no such thing, such as the receipt of a cancelled trip.
+/// Returns a response as `reader` may see it, or null if the cluster has no such thing, such as the
+/// receipt of a cancelled trip.
 async fn fetch_or_null(
     session: &RetryingClient<'_>,
     reader: Party,

@@ -86,9 +86,10 @@ enum RegionAction {
         #[command(flatten)]
         options: QueryOptions,
     },
-    /// Let the region of --node serve a city from now on. New bookings go there within seconds, and those without
-    /// a driver follow. Rides under way stay where they are, unless their region has failed. Riders' wallets stay too.
-    /// A region that is down is fenced, so that it does no harm when it returns.
+    /// Let the region of --node serve a city from now on. New bookings go there within seconds, and
+    /// those without a driver follow. Rides under way stay where they are, unless their region has
+    /// failed. Riders' wallets stay too. A region that is down is fenced, so that it does no harm
+    /// when it returns.
     Take {
         /// Number of the city in the regions file.
         city: u16,
@@ -104,8 +105,9 @@ enum RegionAction {
         /// contact at least once a minute.
         #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=600))]
         within_s: u32,
-        /// Also load the other region, and estimate how long a real failover would take. Each restoration passes
-        /// through its log as padding without personal data. Its own rides go first.
+        /// Also load the other region, and estimate how long a real failover would take. Each
+        /// restoration passes through its log as padding without personal data. Its own rides go
+        /// first.
         #[arg(long)]
         load: bool,
         #[command(flatten)]

@@ -76,8 +76,8 @@ pub(crate) enum TokenCommand {
         /// Name of the cluster.
         #[arg(long, env = "HANSOM_CLUSTER", default_value = "hansom", value_name = "NAME")]
         cluster: String,
-        /// Lifetime of the token, in hours. Nodes refuse more than their --token-hours-max, which is 24 by
-        /// default, or than 720 for gateways and services.
+        /// Lifetime of the token, in hours. Nodes refuse more than their --token-hours-max, which
+        /// is 24 by default, or than 720 for gateways and services.
         #[arg(long, default_value_t = 1, value_name = "HOURS")]
         hours: u32,
         /// Expiry time instead of --hours, in seconds since 1970.

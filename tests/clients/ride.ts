@@ -1,5 +1,5 @@
-// The package of clients/typescript against three real nodes: the program of its README, and a ride in which a
-// response is lost and the node in use is killed. Argument: the binary.
+// The package of clients/typescript against three real nodes: the program of its README, and a ride in which
+// a response is lost and the node in use is killed. Argument: the binary.
 
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";

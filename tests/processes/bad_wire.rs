@@ -139,7 +139,8 @@ async fn send_until_closed(address: SocketAddr, bytes: &[u8]) {
     assert!(rest.len() < 1_000, "an unauthenticated peer received {} bytes", rest.len());
 }
 
-/// Returns the identity of a node with the id of this cluster, and with its name and secret or others.
+/// Returns the identity of a node with the id of this cluster, and with its name and secret or
+/// others.
 async fn identity(of: &Cluster, cluster: &str, secret: &str) -> Identity {
     #[derive(Parser)]
     struct Line {

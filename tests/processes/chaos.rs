@@ -31,7 +31,8 @@ fn run_green(mut command: Command, report: &Path) -> (Value, String) {
     (serde_json::from_slice(&json).unwrap(), stderr)
 }
 
-/// Checks that each kind of fault happened, that it hit a leader, and that no invariant was violated.
+/// Checks that each kind of fault happened, that it hit a leader, and that no invariant was
+/// violated.
 fn assert_survived(report: &Value, kinds: &[&str]) {
     assert_eq!(report["verdict"], "GREEN", "{report}");
     assert_eq!(report["violations"].as_array().unwrap().len(), 0, "{report}");

@@ -175,7 +175,8 @@ async fn single_requests_register_search_quote_cancel_and_show_receipts() {
         &[&trip, "total", "driver's share"],
     );
 
-    // The rider cancels the second booking. The same key gives the same response, but not to another command.
+    // The rider cancels the second booking. The same key gives the same response, but not to
+    // another command.
     let booking = cluster.at(cluster.any()).book_with(&rider, &body).await;
     let cancel = format!("cancel {booking} --rider ada --key {}", "5".repeat(32));
     for _ in 0..2 {

@@ -675,7 +675,8 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         .filter(|(_, code)| !payments::CODES_TESTED_ELSEWHERE.contains(&&**code))
         // These clusters have no tokens. `node/tests/it/logins.rs` reaches it.
         .filter(|(_, code)| code != "TOO_MANY_REVOCATIONS")
-        // These clusters send no SMS. `node/tests/it/sign_up.rs` and the browser test `sign-up` reach them.
+        // These clusters send no SMS. `node/tests/it/sign_up.rs` and the browser test `sign-up`
+        // reach them.
         .filter(|(endpoint, _)| endpoint != "POST /v1/sign-up/redeem")
         // These clusters have no taximeters. `node/tests/it/hails.rs` reaches it.
         .filter(|(_, code)| code != "INVALID_METER_READING")
@@ -683,13 +684,14 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         .filter(|(_, code)| code != "BILLS_WAITING")
         // A share can be paid for three days. `domain/tests/wallets.rs` reaches the end of them.
         .filter(|(endpoint, code)| !(endpoint.ends_with("/split/pay") && code == "SPLIT_CLOSED"))
-        // A replacement runs the checks of a new booking. `node/tests/it/diary.rs` reaches some of them there.
+        // A replacement runs the checks of a new booking. `node/tests/it/diary.rs` reaches some of
+        // them there.
         .filter(|(endpoint, code)| {
             let of_new = ("POST /v1/bookings".to_owned(), code.clone());
             !(endpoint.ends_with("/replace") && contract.reached.contains(&of_new))
         })
-        // These clusters send no payment links. Behind a valid one are the checks of the payment's own endpoints, and
-        // `node/tests/it/payment_link.rs` reaches some of them there.
+        // These clusters send no payment links. Behind a valid one are the checks of the payment's
+        // own endpoints, and `node/tests/it/payment_link.rs` reaches some of them there.
         .filter(|(endpoint, code)| {
             let own = endpoint.replace("/payment-link", "/payments/{id}");
             own == *endpoint || !contract.reached.contains(&(own, code.clone()))

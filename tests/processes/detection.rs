@@ -1,6 +1,7 @@
 //! Measures how long the other nodes need to detect a SIGKILL. The bound here is loose, so that a
 //! loaded machine does not fail the test. The figure in the documents is from a quiet machine:
-//! `HANSOM_KILLS=10 cargo test --release --features slow-tests --test processes -- --nocapture sigkill`
+//! `HANSOM_KILLS=10 cargo test --release --features slow-tests --test processes -- --nocapture
+//! sigkill`
 
 use crate::support::nodes::{Cluster, now};
 use std::time::Duration;

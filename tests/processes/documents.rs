@@ -1,6 +1,7 @@
 //! Documents are configuration that applies on all nodes. Each version reaches every node soon, and
 //! the history has it exactly once. The figures in the documents are from a quiet machine:
-//! `HANSOM_EDITS=100 cargo test --release --features slow-tests --test processes -- --nocapture an_edit_applies`
+//! `HANSOM_EDITS=100 cargo test --release --features slow-tests --test processes -- --nocapture
+//! an_edit_applies`
 
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom, now};

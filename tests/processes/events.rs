@@ -1,5 +1,6 @@
-//! `GET /v1/events`: a consumer that is written against `docs/guides/operators/events.md` has each step of each ride
-//! once and in order, although a leader dies. Each message has the schema of its topic.
+//! `GET /v1/events`: a consumer that is written against `docs/guides/operators/events.md` has each
+//! step of each ride once and in order, although a leader dies. Each message has the schema of its
+//! topic.
 
 use crate::support::emulator::Emulator;
 use crate::support::events::{PARTITIONS, Reader};

@@ -1,5 +1,5 @@
-//! A bit flips in each store in turn, and a disk goes back in time. Nothing but a supervisor, which restarts
-//! a node that has ended, brings the cluster back to three good replicas.
+//! A bit flips in each store in turn, and a disk goes back in time. Nothing but a supervisor, which
+//! restarts a node that has ended, brings the cluster back to three good replicas.
 
 use crate::support::commands::run;
 use crate::support::files::files;
@@ -48,7 +48,8 @@ impl Cluster {
         new
     }
 
-    /// Cancels bookings until each node has a history segment on its disk. Returns them, oldest first.
+    /// Cancels bookings until each node has a history segment on its disk. Returns them, oldest
+    /// first.
     async fn fill_history(&self) -> Vec<String> {
         let ada = json!({ "name": "ada" });
         let register = async |_| {
@@ -136,8 +137,8 @@ async fn damaged_history_and_a_damaged_index_are_repaired() {
     let mut cluster = Cluster::start(3, FLAGS).await;
     let bookings = cluster.fill_history().await;
     cluster.wait_for_equal_replicas().await;
-    // The record is encrypted with the secret of its rider. Its key is not, but the index leaves out how
-    // neighbouring keys begin.
+    // The record is encrypted with the secret of its rider. Its key is not, but the index leaves
+    // out how neighbouring keys begin.
     let first = proto::record::Key::Booking(bookings[0].parse().unwrap()).to_bytes();
     let serves_all = async |cluster: &Cluster, node| {
         for booking in bookings.iter().step_by(35) {

@@ -180,7 +180,8 @@ async fn any_node_serves_any_request_with_at_most_one_forward() {
     }
     for node in cluster.running() {
         for (path, home) in &paths {
-            // On a busy machine, a node can stall and briefly lose its leadership, so the check is retried.
+            // On a busy machine, a node can stall and briefly lose its leadership, so the check is
+            // retried.
             eventually(&format!("node {node} queries only node {home} for {path}"), async || {
                 let response = cluster.get(node, path).await.expect(200);
                 assert_eq!(response.header("x-hansom-node"), format!("n{node}"));

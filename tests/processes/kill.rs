@@ -36,7 +36,8 @@ async fn acknowledged_rides_survive_a_killed_node_and_continue_on_the_others() {
     let booking = cluster.book(&rider, SQUARE).await;
     let trip = cluster.accept(&driver).await;
     cluster.step(&driver, &trip, &["arrive", "start", "pause", "resume"]).await;
-    // The node that will die also owns a cancelled booking, and a driver whose trip is on another node.
+    // The node that will die also owns a cancelled booking, and a driver whose trip is on another
+    // node.
     let other = cluster.rider_at(dead, "bob").await;
     let cancelled = cluster.book(&other, south).await;
     let path = format!("/v1/bookings/{cancelled}/cancel");

@@ -2,7 +2,8 @@
 //! and every node has the change.
 //!
 //! This measures how long the launch screen takes while the owner of the place is silent:
-//! `HANSOM_LAUNCHES=100 cargo test --release --features slow-tests --test processes -- --nocapture first_screen_comes`
+//! `HANSOM_LAUNCHES=100 cargo test --release --features slow-tests --test processes -- --nocapture
+//! first_screen_comes`
 
 use crate::support::nodes::Cluster;
 use serde_json::{Value, json};
@@ -40,7 +41,8 @@ impl Cluster {
 
 #[tokio::test]
 async fn apps_read_flags_texts_and_their_first_screen_at_any_node() {
-    // With the longer timers of other tests, a search waits for a silent owner beyond the deadline of its part.
+    // With the longer timers of other tests, a search waits for a silent owner beyond the deadline
+    // of its part.
     let mut cluster = Cluster::start_alone(3, &[]).await;
     // The rider's partition must go back to its node at the end of the test.
     cluster.wait_until_balanced().await;

@@ -2,12 +2,13 @@
 //! uses them as a client, as an unauthenticated peer or as an operator.
 //!
 //! There are two tiers. `cargo test` runs the first, which needs neither root nor outside programs.
-//! `cargo test --features slow-tests` runs both. With `HANSOM_FULL=1`, some tests use larger counts.
+//! `cargo test --features slow-tests` runs both. With `HANSOM_FULL=1`, some tests use larger
+//! counts.
 //!
 //! Few tests run at once, because nodes without a CPU core fail for no reason; see
-//! [`support::test_lock::ClusterPermit`]. No test waits for a fixed time. It polls until the expected event has
-//! happened, and otherwise fails with the nodes' logs. A node that panicked or logged an error
-//! fails the test that used it.
+//! [`support::test_lock::ClusterPermit`]. No test waits for a fixed time. It polls until the
+//! expected event has happened, and otherwise fails with the nodes' logs. A node that panicked or
+//! logged an error fails the test that used it.
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail it")]
 
 #[cfg_attr(
@@ -16,8 +17,8 @@
 )]
 mod support;
 
-/// A filter that matches no test passes silently, so say which tests are missing. The test harness has
-/// no hook for that, and compiling them as ignored tests would slow down every `cargo test`.
+/// A filter that matches no test passes silently, so say which tests are missing. The test harness
+/// has no hook for that, and compiling them as ignored tests would slow down every `cargo test`.
 #[cfg(not(feature = "slow-tests"))]
 #[expect(unsafe_code, clippy::print_stderr, reason = "a constructor, which runs before `main`")]
 #[unsafe(link_section = ".init_array")]

@@ -85,8 +85,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/payment-link/pay", "RrDdGOPSAVB"),
     ("POST /v1/payment-link/look-up", "RrDdGOPSAVB"),
     ("POST /v1/payment-link/objection", "RrDdGOPSAVB"),
-    // This cluster sends no SMS, so the request reveals the link. `node/tests/it/logins.rs` has what
-    // dispatchers may do.
+    // This cluster sends no SMS, so the request reveals the link. `node/tests/it/logins.rs` has
+    // what dispatchers may do.
     ("POST /v1/invitations", "O"),
     ("GET /v1/logins/{person}", "OPS"),
     ("POST /v1/revocations", "OS"),
@@ -221,8 +221,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("DELETE /v1/logins/{person}", "OS"),
 ];
 
-/// Returns the request of an operation, with its body. `names` are the external ids of the rider and
-/// the driver.
+/// Returns the request of an operation, with its body. `names` are the external ids of the rider
+/// and the driver.
 fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value) {
     let Ride { rider: ada, driver: dee, booking, offer, trip, .. } = ride;
     let id = match operation.split('/').nth(2).unwrap_or_default() {

@@ -132,7 +132,8 @@ impl NextRideOffer {
         self.cluster.wait_for_field(&self.driver(), "can_accept_bookings", true).await;
     }
 
-    /// Another booking replaces this one, and goes to the idle driver. The busy one is free after the ride.
+    /// Another booking replaces this one, and goes to the idle driver. The busy one is free after
+    /// the ride.
     async fn assert_rebooked(&self) {
         let cluster = &self.cluster;
         let idle = &self.idle;

@@ -2,7 +2,8 @@
 //! service, and with settings that change while nodes run.
 //!
 //! This measures how many payments a second one partition makes with a slow service:
-//! `HANSOM_CHARGES=60 cargo test --release --features slow-tests --test processes -- --nocapture one_partition`
+//! `HANSOM_CHARGES=60 cargo test --release --features slow-tests --test processes -- --nocapture
+//! one_partition`
 
 use crate::support::emulator::{Emulator, reconcile};
 use crate::support::nodes::{Cluster, table_from};

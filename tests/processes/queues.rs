@@ -33,8 +33,8 @@ struct Airport {
 }
 
 impl Airport {
-    /// Starts nodes that all have the zone of an airport. `tracker_owns` selects its middle: whether
-    /// the node that keeps the queue also owns the cell of the zone.
+    /// Starts nodes that all have the zone of an airport. `tracker_owns` selects its middle:
+    /// whether the node that keeps the queue also owns the cell of the zone.
     async fn open(nodes: u64, grace_s: u32, holder_owns: bool, flags: &[&str]) -> Self {
         let cluster = Cluster::start(nodes, flags).await;
         // Another node would keep the queue after its partition has moved.

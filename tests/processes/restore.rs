@@ -1,4 +1,5 @@
-//! Backups of real nodes under load, to a folder and to an S3 server; restores; erasure; and storage keys.
+//! Backups of real nodes under load, to a folder and to an S3 server; restores; erasure; and
+//! storage keys.
 
 use crate::support::commands::run;
 use crate::support::emulator::{Emulator, reconcile};
@@ -180,7 +181,8 @@ async fn backups_taken_under_load_restore_from_a_folder_and_s3_without_double_ch
     })
     .await;
 
-    // The end of this trip will be lost with the disks, but the payment provider and the event consumer will remember it.
+    // The end of this trip will be lost with the disks, but the payment provider and the event
+    // consumer will remember it.
     let payment = format!("/v1/payments/{}", trip.replace("trp_", "pay_"));
     cluster.step(&driver, &trip, &["end"]).await;
     cluster.wait_for_field(&payment, "status", "PAID").await;
@@ -193,7 +195,8 @@ async fn backups_taken_under_load_restore_from_a_folder_and_s3_without_double_ch
         cluster.get(1, &incident).await.expect(200);
     }
 
-    // A restore switches payments off, so the node must find the first charge without repeating its request.
+    // A restore switches payments off, so the node must find the first charge without repeating its
+    // request.
     assert_eq!(cluster.get(1, "/v1/documents/off.payments").await.expect(200).json["body"], true);
     consumer.events.clear();
     cluster.step(&driver, &trip, &["end"]).await;

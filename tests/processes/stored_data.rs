@@ -8,17 +8,17 @@
 //! | `expected.json` | the responses that this cluster gave, and its trip under way |
 //!
 //! Nodes run on the real clock, so the data is older in each run. It has the longest retention, ten
-//! years, and [`write`] leaves out of the responses what depends on the date. To check new fixtures for
-//! that, run this test under `faketime -m -f +5y` with `FAKETIME_DONT_FAKE_MONOTONIC=1`.
+//! years, and [`write`] leaves out of the responses what depends on the date. To check new fixtures
+//! for that, run this test under `faketime -m -f +5y` with `FAKETIME_DONT_FAKE_MONOTONIC=1`.
 //!
 //! This writes the folder of the current version, unless the changelog gives it a date:
 //! `HANSOM_WRITE_RELEASE=1 cargo t --features slow-tests --test processes stored_data`
 //!
 //! # Not done
 //!
-//! The fixtures have no tenants, second region, cursors of sinks, surge tables or learned travel times.
-//! Events and the responses to idempotency keys are in them, but expire after a day, so none is requested.
-//! `proto/fixtures` has the bytes of all these.
+//! The fixtures have no tenants, second region, cursors of sinks, surge tables or learned travel
+//! times. Events and the responses to idempotency keys are in them, but expire after a day, so none
+//! is requested. `proto/fixtures` has the bytes of all these.
 
 mod write;
 
@@ -43,8 +43,8 @@ const KEYS: &str = "keys.json";
 const EXPECTED: &str = "expected.json";
 /// The member of staff who has signed in.
 const STAFF: &str = "ann";
-/// Maximum size that a release adds to the repository. A full segment and the log up to a snapshot do not
-/// compress when they are encrypted, so node 1 and the backup alone take 1.8 MB.
+/// Maximum size that a release adds to the repository. A full segment and the log up to a snapshot
+/// do not compress when they are encrypted, so node 1 and the backup alone take 1.8 MB.
 const RELEASE_BYTES_MAX: u64 = 3_200_000;
 
 /// What the data of a release contains, as clients see it.
@@ -126,7 +126,8 @@ impl Release {
         self.hansom(&["backup", "verify", &backup]).await;
         self.hansom(&["backup", "restore", &backup, "--data-dir", &data]).await;
         cluster.restart(1).await;
-        // A device of staff may have been removed after the backup, so a restored cluster refuses them all.
+        // A device of staff may have been removed after the backup, so a restored cluster refuses
+        // them all.
         let of_staff = expected.devices.iter().position(|it| it["person"] == STAFF).unwrap();
         let of_staff = expected.devices.remove(of_staff);
         expected.responses.remove(&format!("/v1/logins/{STAFF}"));

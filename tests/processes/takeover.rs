@@ -1,8 +1,8 @@
 //! A node is away for a while, gone for good, or paused. The tests measure how long its partitions
 //! are not served, and check that nothing acknowledged is missing. The bounds here are loose, so
 //! that a loaded machine does not fail the tests. The figures in the documents are from a quiet
-//! machine:
-//! `HANSOM_KILLS=10 cargo test --release --features slow-tests --test processes -- --nocapture taken_over`
+//! machine: `HANSOM_KILLS=10 cargo test --release --features slow-tests --test processes --
+//! --nocapture taken_over`
 
 use crate::support::load::Load;
 use crate::support::nodes::{Cluster, MANY_PARTITIONS, now};
@@ -161,7 +161,8 @@ async fn a_minority_acknowledges_no_write_and_loses_no_data() {
     let request = |rider: &String| {
         cluster.request(1, "POST /v1/bookings").rider(rider).key("once").json(&body)
     };
-    // First, node 1 still acts as the leader of its partitions. In later rounds, it has detected that it has lost its majority.
+    // First, node 1 still acts as the leader of its partitions. In later rounds, it has detected
+    // that it has lost its majority.
     for round in 0..3 {
         for rider in &riders[1..] {
             let requested = now();

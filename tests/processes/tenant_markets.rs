@@ -1,5 +1,6 @@
-//! Two tenants that compete in one town, with the same border and the same external ids. Each has its
-//! own prices, cars, queue, payment service and sink, and the load of one does not reach the other.
+//! Two tenants that compete in one town, with the same border and the same external ids. Each has
+//! its own prices, cars, queue, payment service and sink, and the load of one does not reach the
+//! other.
 
 use crate::support::emulator::Emulator;
 use crate::support::nodes::{Cluster, table_from};
@@ -57,8 +58,8 @@ async fn drive(cluster: &Cluster, tenant: &Tenant) -> String {
     payment
 }
 
-/// Starts a receiver of webhooks. Returns the table `sinks` with two for each tenant: one for events,
-/// and one for positions.
+/// Starts a receiver of webhooks. Returns the table `sinks` with two for each tenant: one for
+/// events, and one for positions.
 async fn sinks(inboxes: &Inboxes, secret: &NamedTempFile) -> Value {
     std::fs::write(secret, format!("whsec_{}", "A".repeat(32))).unwrap();
     let take = async |State(inboxes): State<Inboxes>, Path(name): Path<String>, body: String| {

@@ -134,7 +134,8 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
     send(&cluster, drain, &gateway, as_is).await.problem(403, "FORBIDDEN");
     send(&cluster, drain, &operator, as_is).await.problem(404, "NODE_NOT_FOUND");
 
-    // The audit trail says whose data staff have reached. It has nothing of what riders and drivers do.
+    // The audit trail says whose data staff have reached. It has nothing of what riders and drivers
+    // do.
     let desk = issuer.token("dispatcher", None);
     let trail = format!("GET /v1/trips/{trip}/trail");
     for _ in 0..3 {
@@ -275,7 +276,8 @@ async fn a_revoked_token_fails_on_all_nodes_and_its_socket_closes() {
         .await;
     }
 
-    // The token's owner may be the one who is locked out. They can call for help, even without a quorum.
+    // The token's owner may be the one who is locked out. They can call for help, even without a
+    // quorum.
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
     cluster.request_sos(3, "POST /v1/sos/help").token(&stolen).json(&tap).send().await.expect(201);
     let agent = issuer.token("support", Some("sam"));

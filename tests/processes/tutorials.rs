@@ -1,7 +1,7 @@
 //! The commands of the tutorials work as they are written, and print what the pages show.
 //!
-//! One bash runs all `sh` blocks of a page, in an empty directory. Only the node's ports differ from
-//! a reader's. A block of any other language shows output of the commands before it.
+//! One bash runs all `sh` blocks of a page, in an empty directory. Only the node's ports differ
+//! from a reader's. A block of any other language shows output of the commands before it.
 
 use crate::support::commands::run_group;
 use crate::support::nodes::{command_with_clean_env, hansom};

@@ -1,8 +1,9 @@
-//! A rolling upgrade, while clients continue. No acknowledged data is lost, replicas never differ, and
-//! the feature level rises only after the last node.
+//! A rolling upgrade, while clients continue. No acknowledged data is lost, replicas never differ,
+//! and the feature level rises only after the last node.
 //!
-//! `HANSOM_PREVIOUS=/path/to/hansom` names the binary of the previous release. Without it, this build
-//! replaces itself. The ledger's tests in `levels.rs` have builds that apply commands differently.
+//! `HANSOM_PREVIOUS=/path/to/hansom` names the binary of the previous release. Without it, this
+//! build replaces itself. The ledger's tests in `levels.rs` have builds that apply commands
+//! differently.
 
 use crate::support::load::Load;
 use crate::support::nodes::Cluster;

@@ -7,7 +7,8 @@ use syn::{ItemMod, ItemUse, UseTree};
 /// A module as the names that lead to it from its crate's root.
 type Module = Vec<String>;
 
-/// The import cycles in the shipped code of all crates, one line each: the folder, then the modules.
+/// The import cycles in the shipped code of all crates, one line each: the folder, then the
+/// modules.
 pub(crate) fn cycles(sources: &[(String, String)]) -> Vec<String> {
     let mut crates: BTreeMap<&str, BTreeMap<Module, &str>> = BTreeMap::new();
     for (path, source) in sources {

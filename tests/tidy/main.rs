@@ -115,7 +115,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
 /// What the pure cores must not use, as packages and as words.
 const IMPURE: &[&str] = &["tokio", "tarpc", "ractor", "sled", "fjall", "openraft", "tracing"];
 
-/// The files and folders allowed in the repository's root. A new name needs a reason in ARCHITECTURE.md.
+/// The files and folders allowed in the repository's root. A new name needs a reason in
+/// ARCHITECTURE.md.
 const TOP_LEVEL_ENTRIES: &[&str] = &[
     ".cargo",
     ".ci",
@@ -202,8 +203,8 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Every text file of the repository with its path from the root, `/` between the parts. Left out are
-/// build directories (cargo marks them with CACHEDIR.TAG), npm's, hidden ones, and this file.
+/// Every text file of the repository with its path from the root, `/` between the parts. Left out
+/// are build directories (cargo marks them with CACHEDIR.TAG), npm's, hidden ones, and this file.
 fn files(endings: &[&str]) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut folders = vec![root().to_path_buf(), root().join(".ci"), root().join(".cargo")];
@@ -425,8 +426,8 @@ fn no_file_exceeds_the_line_limit() {
     fail_if_any(&wrong, "files over 1,000 lines; split them by idea:");
 }
 
-/// A folder at the top of a crate is a feature or a part, whole with its `mod.rs`. Below it, a module
-/// is `name.rs` beside `name/`, so that its file can be found by name.
+/// A folder at the top of a crate is a feature or a part, whole with its `mod.rs`. Below it, a
+/// module is `name.rs` beside `name/`, so that its file can be found by name.
 #[test]
 fn only_the_top_folders_of_a_crate_have_a_mod_rs() {
     let is_nested = |inner: &str| inner.matches('/').count() >= 2 && inner.ends_with("/mod.rs");
@@ -549,7 +550,8 @@ fn modules_of_one_folder_have_no_import_cycles() {
     );
 }
 
-/// No formatter wraps comments: rustfmt's `wrap_comments` is unstable, and Prettier has no such option.
+/// No formatter wraps comments: rustfmt's `wrap_comments` is unstable, and Prettier has no such
+/// option.
 #[test]
 fn no_comment_is_wider_than_the_code() {
     let languages: [(&[&str], &[&str], usize); 3] = [

@@ -1,5 +1,5 @@
-//! The booking's side of [`advice`]: one search for rested cars, and a message to the nearest. Nothing is
-//! stored, and lost advice is not repeated.
+//! The booking's side of [`advice`]: one search for rested cars, and a message to the nearest.
+//! Nothing is stored, and lost advice is not repeated.
 
 use super::DispatchActor;
 use super::candidates::Matcher;
@@ -16,8 +16,8 @@ use proto::{DriverId, Point};
 use std::sync::Arc;
 
 impl Matcher {
-    /// Advises an idle driver other than `chosen` to wait in the area of a booking, in a task. Load shedding
-    /// counts this as a repeated search.
+    /// Advises an idle driver other than `chosen` to wait in the area of a booking, in a task. Load
+    /// shedding counts this as a repeated search.
     pub(super) fn advise_idle_driver(
         self: &Arc<Self>,
         ctx: &Context<DispatchActor>,

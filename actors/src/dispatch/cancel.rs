@@ -52,7 +52,8 @@ impl Dispatcher {
             penalise_rider(&self.env, &self.store, id);
         }
         if let Some(trip) = cancelled.trip {
-            // The search ended with the assignment. The trip's actor releases the driver, and collects the fee.
+            // The search ended with the assignment. The trip's actor releases the driver, and
+            // collects the fee.
             (self.recover_trip)(trip);
             return Ok(cancelled);
         }
@@ -87,8 +88,9 @@ impl Dispatcher {
         Ok(next)
     }
 
-    /// Stops the search and the trip of a booking, if a trip that came back from a phone, an edit or a new
-    /// search has cancelled it. Nothing depends on it: a lost message only delays the release of drivers.
+    /// Stops the search and the trip of a booking, if a trip that came back from a phone, an edit
+    /// or a new search has cancelled it. Nothing depends on it: a lost message only delays the
+    /// release of drivers.
     pub(crate) async fn clean_up_cancelled(&self, id: BookingId) {
         let Ok(booking) = self.store.booking(id).await else { return };
         if !matches!(booking.state, BookingState::Cancelled { .. }) {

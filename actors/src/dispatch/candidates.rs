@@ -1,6 +1,6 @@
 //! Candidates for one booking: the drivers whom the owners of the cells find, or the next drivers
-//! of a queue zone, each with an estimated pickup time. A quote gets its pickup time from the same search and the same
-//! rule.
+//! of a queue zone, each with an estimated pickup time. A quote gets its pickup time from the same
+//! search and the same rule.
 
 use crate::env::Env;
 use crate::infra::Infra;
@@ -32,7 +32,8 @@ use proto::{DriverId, NodeId, Point, Scope};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Number of drivers in a search for a better one: those next to the pickup, some of whom were asked before.
+/// Number of drivers in a search for a better one: those next to the pickup, some of whom were
+/// asked before.
 const REASSIGN_CANDIDATES: u16 = 16;
 
 /// A car that stands this near to a pickup has arrived, in straight metres.
@@ -110,10 +111,12 @@ impl Matcher {
         findings
     }
 
-    /// Returns when the driver whom a new booking would ask first could be at its pickup, or why it would find none.
+    /// Returns when the driver whom a new booking would ask first could be at its pickup, or why it
+    /// would find none.
     ///
-    /// Any rider may ask for this, and exact times from several places would reveal where a car is. So cars are selected
-    /// and timed by [`blur_position`], and the time of a shared car is in whole minutes.
+    /// Any rider may ask for this, and exact times from several places would reveal where a car is.
+    /// So cars are selected and timed by [`blur_position`], and the time of a shared car is in
+    /// whole minutes.
     pub async fn outlook(
         &self,
         policy: &Policy,
@@ -152,7 +155,8 @@ impl Matcher {
                 *car = car.moved_to(blur_position(car.point));
             }
             let mut findings = self.add_driving_times(policy, wanted, nearby, queued);
-            // The time that a ride still takes reveals no place, so only the way from its end is blurred.
+            // The time that a ride still takes reveals no place, so only the way from its end is
+            // blurred.
             for car in findings.candidates.iter_mut().filter(|car| car.free_in_ms > 0) {
                 let end = blur_position(car.candidate.point);
                 car.eta_ms = self.env.eta.of(requirements.city).to_one(policy, &[end], pickup)[0];
@@ -215,8 +219,8 @@ impl Matcher {
             .collect()
     }
 
-    /// Queries the owners of the cells, and returns their cars and what each one was asked. A far search queries all
-    /// nodes of the ring.
+    /// Queries the owners of the cells, and returns their cars and what each one was asked. A far
+    /// search queries all nodes of the ring.
     async fn search_cells(
         &self,
         policy: &Policy,
@@ -299,7 +303,8 @@ impl Matcher {
         responses
     }
 
-    /// Adds driving times to the result of a search. `queued` is true if a queue has named its drivers.
+    /// Adds driving times to the result of a search. `queued` is true if a queue has named its
+    /// drivers.
     fn add_driving_times(
         &self,
         policy: &Policy,
@@ -335,7 +340,8 @@ impl Matcher {
         Findings { candidates, busy, competition, partial, requested: Vec::new(), dropped, queued }
     }
 
-    /// Returns those busy cars that are within the pickup cap. Routes are needed only if no straight line is.
+    /// Returns those busy cars that are within the pickup cap. Routes are needed only if no
+    /// straight line is.
     fn within_reach(
         &self,
         policy: &Policy,

@@ -19,7 +19,8 @@ use proto::rpc::{ClaimResponse, GetDriver, HoldResponse, LastPosition, OfferTo};
 use proto::{DriverId, WallMs};
 use tokio::sync::oneshot;
 
-/// Explains why the booking's record has refused an offer. Staff may offer to any driver, so that is rare.
+/// Explains why the booking's record has refused an offer. Staff may offer to any driver, so that
+/// is rare.
 fn for_staff(refusal: impl Into<Refusal>) -> Refusal {
     let refusal = refusal.into();
     if refusal.code != Code::OfferExpired {
@@ -98,7 +99,8 @@ impl Dispatcher {
 }
 
 impl Offers {
-    /// Returns a chosen or promised driver as a candidate. Refused if they cannot serve the booking, or not now.
+    /// Returns a chosen or promised driver as a candidate. Refused if they cannot serve the
+    /// booking, or not now.
     pub(super) async fn check_driver(
         &self,
         booking: &Booking,

@@ -1,4 +1,7 @@
-//! The dispatch actor finds a driver for one booking. The state machine [`Dispatch`] decides, and the actor does the I/O. Assignments and cancellations bypass the actor and go directly to the ledger. The actor is then told that the booking is *resolved* (assigned, cancelled or expired), and stops.
+//! The dispatch actor finds a driver for one booking. The state machine [`Dispatch`] decides, and
+//! the actor does the I/O. Assignments and cancellations bypass the actor and go directly to the
+//! ledger. The actor is then told that the booking is *resolved* (assigned, cancelled or expired),
+//! and stops.
 
 mod advice;
 mod cancel;
@@ -48,19 +51,24 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 use waiting_cars::WaitingCars;
 
-/// How long to wait until the drivers of a booking's ended offers are released. It covers one try, which times out after a second, and part of a retry. If a cancellation exceeds this limit, the client gets `RETRY`.
+/// How long to wait until the drivers of a booking's ended offers are released. It covers one try,
+/// which times out after a second, and part of a retry. If a cancellation exceeds this limit, the
+/// client gets `RETRY`.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// How long a new booking may hold its load-shedding permit while it looks for its first driver. An expired permit is returned at the booking's next event.
+/// How long a new booking may hold its load-shedding permit while it looks for its first driver. An
+/// expired permit is returned at the booking's next event.
 const PERMIT_TIMEOUT_MS: u64 = 2_000;
 
-/// The channel that tells an operator whether their offer has reserved the driver. It carries `None` if the driver's actor did not respond.
+/// The channel that tells an operator whether their offer has reserved the driver. It carries
+/// `None` if the driver's actor did not respond.
 type HoldReplySender = oneshot::Sender<Option<HoldResponse>>;
 
 pub(crate) enum Message {
     /// The booking has just been created.
     Begin(Box<Booking>, BookingPermit),
-    /// Resume the search from the booking's stored record. Sent when this node becomes the partition's leader, or when the booking must search again.
+    /// Resume the search from the booking's stored record. Sent when this node becomes the
+    /// partition's leader, or when the booking must search again.
     Recover,
     /// An event for the state machine.
     Event(Event),
@@ -68,13 +76,16 @@ pub(crate) enum Message {
     ManualOffer(Box<Offer>, HoldReplySender),
     /// A driver has become free.
     Wake(Candidate),
-    /// The booking no longer needs a driver. Contains the winning offer, or `None` if the booking was cancelled or has expired.
+    /// The booking no longer needs a driver. Contains the winning offer, or `None` if the booking
+    /// was cancelled or has expired.
     BookingResolved(Option<OfferId>),
     /// A timer has fired. Contains the time for which it was set.
     Timer(MonoMs),
-    /// Mark the booking as expired, because no driver was found. Also sent to retry after a failed commit.
+    /// Mark the booking as expired, because no driver was found. Also sent to retry after a failed
+    /// commit.
     Expire,
-    /// Return the search attempts so far, one for each radius, to be stored in the booking's record.
+    /// Return the search attempts so far, one for each radius, to be stored in the booking's
+    /// record.
     Attempts(oneshot::Sender<Vec<Attempt>>),
     /// Return the details of the search: which drivers were considered, and with what result.
     Explain(oneshot::Sender<Explanation>),
@@ -90,7 +101,8 @@ pub(crate) struct DispatchActor {
     id: BookingId,
     /// `None` before the dispatch begins and after it ends.
     running: Option<ActiveSearch>,
-    /// The permit that counts this booking against the node's limit on new bookings, and when the permit expires.
+    /// The permit that counts this booking against the node's limit on new bookings, and when the
+    /// permit expires.
     permit: Option<(BookingPermit, MonoMs)>,
     offers: Offers,
     env: Arc<Env>,
@@ -102,7 +114,8 @@ pub(crate) struct DispatchActor {
 }
 
 struct ActiveSearch {
-    /// A snapshot of the booking from when the dispatch began. The actor reads only fields that never change.
+    /// A snapshot of the booking from when the dispatch began. The actor reads only fields that
+    /// never change.
     booking: Booking,
     dispatch: Dispatch,
     /// The term in which this node leads the booking's partition.
@@ -110,7 +123,8 @@ struct ActiveSearch {
     /// When the earliest pending timer fires. It prevents duplicate timers for one deadline.
     due_at: Option<MonoMs>,
     expire_backoff: Backoff,
-    /// An operator's manual offer that is about to be sent, and the channel on which the operator awaits the result.
+    /// An operator's manual offer that is about to be sent, and the channel on which the operator
+    /// awaits the result.
     manual: Option<(OfferId, HoldReplySender)>,
     /// True once the end of the search is committed, and `BookingResolved` is in the mailbox.
     is_resolved: bool,
@@ -180,7 +194,8 @@ impl Actor for DispatchActor {
         }
     }
 
-    /// If the actor stops in mid-search, for example after a change of leader, saves which drivers it has considered so far.
+    /// If the actor stops in mid-search, for example after a change of leader, saves which drivers
+    /// it has considered so far.
     fn stopped(&mut self) {
         if let Some(running) = &self.running {
             self.save_explanation(running);
@@ -204,7 +219,8 @@ impl DispatchActor {
                 self.begin(ctx, booking).await;
             }
             Ok(booking) => {
-                // An assigned booking may have a pending offer to a better driver. The reassign actor handles that offer.
+                // An assigned booking may have a pending offer to a better driver. The reassign
+                // actor handles that offer.
                 let is_assigned = matches!(booking.state, BookingState::Assigned { .. });
                 if is_assigned && booking::pending(&booking).next().is_some() {
                     self.reassigns.send(self.id, reassign::Message::Recover);
@@ -230,7 +246,9 @@ impl DispatchActor {
 
     async fn begin(&mut self, ctx: &Context<Self>, booking: Booking) {
         let now = self.env.clock.mono();
-        // A forward jump of the wall clock must not expire a scheduled ride, so its age uses `trusted()`, which ignores a doubtful jump. Other bookings use the wall clock, because their riders may really have left long ago.
+        // A forward jump of the wall clock must not expire a scheduled ride, so its age uses
+        // `trusted()`, which ignores a doubtful jump. Other bookings use the wall clock, because
+        // their riders may really have left long ago.
         let wall = if booking.schedule.is_some() {
             self.env.clock.trusted()
         } else {
@@ -299,14 +317,18 @@ impl DispatchActor {
         let has_timed_out = matches!(&event, Event::SearchCompleted(found) if found.partial)
             || matches!(event, Event::ClaimCompleted(_, None) | Event::HoldCompleted(_, None));
         running.dispatch.step(now, event, &mut effects);
-        // A booking that only waits for a free car returns its load-shedding permit. The exception is a booking whose request has timed out while this node is overloaded, because that booking is still part of the load. On a healthy node, a timeout points to an unresponsive peer, which must not use up the permits.
+        // A booking that only waits for a free car returns its load-shedding permit. The exception
+        // is a booking whose request has timed out while this node is overloaded, because that
+        // booking is still part of the load. On a healthy node, a timeout points to an unresponsive
+        // peer, which must not use up the permits.
         let is_delayed = has_timed_out && self.matcher.shedder.overload().is_far_behind();
         let waits_for_car = running.dispatch.is_idle() && !is_delayed;
         self.permit.take_if(|(_, until)| is_offer_delivered || waits_for_car || now >= *until);
         self.perform_effects(ctx, effects).await;
     }
 
-    /// Performs the I/O that the state machine has asked for, in order. Requests to other actors run in background tasks.
+    /// Performs the I/O that the state machine has asked for, in order. Requests to other actors
+    /// run in background tasks.
     async fn perform_effects(&mut self, ctx: &Context<Self>, effects: Vec<Effect>) {
         for effect in effects {
             let Some(running) = &self.running else { return };
@@ -422,7 +444,8 @@ impl DispatchActor {
                 SearchPurpose::Booking,
             );
             let (mut found, shared) = join(alone, sharing).await;
-            // A car that serves other bookings cannot wait for a scheduled pickup, and must not jump a queue of drivers.
+            // A car that serves other bookings cannot wait for a scheduled pickup, and must not
+            // jump a queue of drivers.
             let may_join = |car: &Prospect| car.eta_ms >= early_ms && !found.queued;
             found.candidates.extend(shared.into_iter().filter(may_join));
             debug!(candidates = found.candidates.len(), found.partial, "search completed");
@@ -430,7 +453,8 @@ impl DispatchActor {
         });
     }
 
-    /// Commits a new offer to the booking's record, in a background task. The driver gets the offer only after that commit.
+    /// Commits a new offer to the booking's record, in a background task. The driver gets the offer
+    /// only after that commit.
     fn record_offer(
         &self,
         ctx: &Context<Self>,
@@ -445,11 +469,13 @@ impl DispatchActor {
         let driver = candidate.driver;
         self.offers.spawn_record(ctx, offer, command, move |offers, ctx, recorded| {
             if matches!(recorded, Err(Code::BookingEnded | Code::BookingAssigned)) {
-                // The actor normally gets `BookingResolved`, but that message may have been lost. For a resolved booking, `Expire` changes nothing and only reads the result.
+                // The actor normally gets `BookingResolved`, but that message may have been lost.
+                // For a resolved booking, `Expire` changes nothing and only reads the result.
                 ctx.send(Message::Expire);
             }
             let offer = match recorded {
-                // The booking already has an offer to this driver, which was committed after its proposal had timed out. That offer is still unsent, so use it.
+                // The booking already has an offer to this driver, which was committed after its
+                // proposal had timed out. That offer is still unsent, so use it.
                 Err(Code::OfferExpired) => offers.pending_offer_to(id, driver),
                 recorded => recorded.ok(),
             };
@@ -457,7 +483,9 @@ impl DispatchActor {
         });
     }
 
-    /// Marks the booking as expired because no driver was found, and retries until the command is committed. If a driver has accepted first, the booking stays assigned. Either way, the search ends.
+    /// Marks the booking as expired because no driver was found, and retries until the command is
+    /// committed. If a driver has accepted first, the booking stays assigned. Either way, the
+    /// search ends.
     async fn expire(&mut self, ctx: &Context<Self>) {
         let Some(running) = self.running.as_ref().filter(|running| !running.is_resolved) else {
             return;
@@ -481,7 +509,8 @@ impl DispatchActor {
                 running.is_resolved = true;
                 ctx.send(Message::BookingResolved(winner));
                 if winner.is_none() {
-                    // An offer may have been committed without this actor learning of it, so release the drivers of all offers in the record.
+                    // An offer may have been committed without this actor learning of it, so
+                    // release the drivers of all offers in the record.
                     let offers = self.offers.clone();
                     ctx.spawn(async move {
                         let _late = timeout(RELEASE_TIMEOUT, offers.release_all(&booking)).await;
@@ -509,7 +538,8 @@ impl Circle {
     }
 }
 
-/// Removes a booking from the demand boards (the lists of waiting bookings) of all cells in a circle. If a message is lost, the booking's entry on that board expires by itself.
+/// Removes a booking from the demand boards (the lists of waiting bookings) of all cells in a
+/// circle. If a message is lost, the booking's entry on that board expires by itself.
 fn withdraw(peers: &Arc<Peers>, booking: BookingId, circle: Circle, end: SearchEnd) {
     let Circle { center: pickup, radius_m } = circle;
     let found = end == SearchEnd::Assigned;
@@ -518,10 +548,12 @@ fn withdraw(peers: &Arc<Peers>, booking: BookingId, circle: Circle, end: SearchE
     }
 }
 
-/// Tells a trip's actor to reload the trip and do any pending work. A callback avoids a dependency cycle with the module `trip`.
+/// Tells a trip's actor to reload the trip and do any pending work. A callback avoids a dependency
+/// cycle with the module `trip`.
 pub(crate) type RecoverTrip = Arc<dyn Fn(TripId) + Send + Sync>;
 
-/// The entry point to this node's dispatch actors, which find a booking's driver, and its reassign actors, which look for a better driver afterwards.
+/// The entry point to this node's dispatch actors, which find a booking's driver, and its reassign
+/// actors, which look for a better driver afterwards.
 pub(crate) struct Dispatcher {
     actors: Arc<Mailboxes<DispatchActor>>,
     reassigns: Arc<Mailboxes<ReassignActor>>,
@@ -589,18 +621,22 @@ impl Dispatcher {
         };
         let booking: Booking = self.store.propose(idempotency, command).await?;
         if let Some(old) = replaces {
-            // Clean up before the new search starts, so that a driver with an offer of the old booking is free for the new one.
+            // Clean up before the new search starts, so that a driver with an offer of the old
+            // booking is free for the new one.
             Box::pin(self.clean_up_cancelled(old)).await;
         }
         if !booking.state.is_searching() {
             // A scheduled booking gets its actor only when it is due.
         } else if booking.id == id && replaces.is_none() {
-            // The booking has the id generated above, so this request created it and `booking` is up to date. A repeated request gets the first response, which may be stale.
+            // The booking has the id generated above, so this request created it and `booking` is
+            // up to date. A repeated request gets the first response, which may be stale.
             self.env.stage_ended(booking.id, DispatchPart::Create, received_us, "OK");
             self.actors
                 .send(id, Message::Begin(Box::new(booking.clone()), self.shedder.booking_permit()));
         } else if !self.has_actor(booking.id) {
-            // Start from the stored record, because `booking` may be stale. Either this is a repeated request, whose first try may have timed out before it started the search, or this is a replacement booking, which may have changed during the clean-up.
+            // Start from the stored record, because `booking` may be stale. Either this is a
+            // repeated request, whose first try may have timed out before it started the search, or
+            // this is a replacement booking, which may have changed during the clean-up.
             self.recover(booking.id);
         }
         Ok(booking)
@@ -628,14 +664,16 @@ impl Dispatcher {
         }
     }
 
-    /// Tells a waiting booking that a driver has become free. If the booking's search is already over, tells the car's map cell again to remove the booking from its waiting list.
+    /// Tells a waiting booking that a driver has become free. If the booking's search is already
+    /// over, tells the car's map cell again to remove the booking from its waiting list.
     pub(crate) fn wake(&self, booking: BookingId, car: Candidate) {
         if !self.actors.send_if_running(booking, Message::Wake(car)) {
             withdraw(&self.offers.peers, booking, Circle::at(car.point), SearchEnd::Unassigned);
         }
     }
 
-    /// Whenever map cells move to other nodes, makes the waiting bookings register with the new owners.
+    /// Whenever map cells move to other nodes, makes the waiting bookings register with the new
+    /// owners.
     pub(crate) async fn follow_ring(self: Arc<Self>) {
         let mut views = self.offers.peers.membership.watch();
         let versions = |view: &View| (view.ring_version(), view.split_version());
@@ -648,7 +686,8 @@ impl Dispatcher {
         }
     }
 
-    /// Opens a booking that is now due, and starts its search. The booking was either scheduled or transferred between regions. After a failure, the next recovery scan tries again.
+    /// Opens a booking that is now due, and starts its search. The booking was either scheduled or
+    /// transferred between regions. After a failure, the next recovery scan tries again.
     pub(crate) fn open_scheduled(self: &Arc<Self>, id: BookingId) {
         let Some(booking) = self.store.read_local::<Booking>(Key::Booking(id)) else { return };
         let is_served = (self.serves)(booking.requirements.city);

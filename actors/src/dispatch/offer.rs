@@ -1,4 +1,6 @@
-//! The steps of an offer: *claim* the driver (reserve them briefly, in memory), commit the offer to the booking's record, and send it to the driver's actor. All actors that search for a driver share these steps.
+//! The steps of an offer: *claim* the driver (reserve them briefly, in memory), commit the offer to
+//! the booking's record, and send it to the driver's actor. All actors that search for a driver
+//! share these steps.
 
 use crate::env::Env;
 use crate::infra::Infra;
@@ -24,18 +26,24 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;
 
-/// How long to retry sending an offer to its driver's actor, in milliseconds. It covers a leader election with some margin. After that, the booking asks other drivers first.
+/// How long to retry sending an offer to its driver's actor, in milliseconds. It covers a leader
+/// election with some margin. After that, the booking asks other drivers first.
 const DELIVERY_TIMEOUT_MS: u64 = 4_000;
 /// Timeout of one `HoldDriver` request, in milliseconds. It allows one commit, even on a busy disk.
 const HOLD_TIMEOUT_MS: u32 = 1_000;
-/// The longest backoff between tries of `HoldDriver`, in milliseconds. An overloaded node refuses at once, and hundreds of offers may be retrying against it.
+/// The longest backoff between tries of `HoldDriver`, in milliseconds. An overloaded node refuses
+/// at once, and hundreds of offers may be retrying against it.
 const HOLD_BACKOFF_MAX_MS: u64 = 400;
-/// The delays between the four tries to record an offer. Each try waits at most a second for the ledger.
+/// The delays between the four tries to record an offer. Each try waits at most a second for the
+/// ledger.
 const RECORD_RETRY_DELAYS: [Duration; 3] = [Duration::from_millis(BACKOFF_MIN_MS); 3];
 
-/// Calls `record`, and retries while the outcome of the commit is unknown and `is_running` returns true. [`RECORD_RETRY_DELAYS`] limits the retries.
+/// Calls `record`, and retries while the outcome of the commit is unknown and `is_running` returns
+/// true. [`RECORD_RETRY_DELAYS`] limits the retries.
 ///
-/// The ledger may commit an offer after the proposal has timed out. That offer would stay unsent, and block the booking's further offers to the driver. The retries end when the booking's actor stops, because the next actor sends only the offers that were committed before it started.
+/// The ledger may commit an offer after the proposal has timed out. That offer would stay unsent,
+/// and block the booking's further offers to the driver. The retries end when the booking's actor
+/// stops, because the next actor sends only the offers that were committed before it started.
 async fn retry_until_known<T, F>(
     record: impl Fn() -> F,
     is_running: impl Fn() -> bool,
@@ -46,7 +54,8 @@ where
     retry(RECORD_RETRY_DELAYS, record, |refusal| refusal.code == Code::Retry && is_running()).await
 }
 
-/// Returns the seats and the deadlines for an offer that is made `now`, to a driver who is `eta_s` seconds from the pickup.
+/// Returns the seats and the deadlines for an offer that is made `now`, to a driver who is `eta_s`
+/// seconds from the pickup.
 fn job_spec(
     policy: &Policy,
     booking: &Booking,
@@ -82,11 +91,16 @@ impl Offers {
         Self { env: infra.env.clone(), store: infra.store.clone(), peers: infra.peers.clone() }
     }
 
-    /// Returns `DriverBusy` if this node's replica shows that a candidate has become busy since the search. Returns `None` if the driver's actor must be asked.
+    /// Returns `DriverBusy` if this node's replica shows that a candidate has become busy since the
+    /// search. Returns `None` if the driver's actor must be asked.
     ///
-    /// When many bookings want few drivers, most claims would go to drivers who already have an offer. Raft replicas learn of an offer before the position index does, so this check saves those claims. The replica may lag, so its record counts only if it is newer than the search result.
+    /// When many bookings want few drivers, most claims would go to drivers who already have an
+    /// offer. Raft replicas learn of an offer before the position index does, so this check saves
+    /// those claims. The replica may lag, so its record counts only if it is newer than the search
+    /// result.
     pub(super) fn busy_since_search(&self, found: &RankedCandidate) -> Option<Event> {
-        // Skip a driver who would take this ride after their current one, and so is known to be busy. Also skip version 0, which means that the version is unknown.
+        // Skip a driver who would take this ride after their current one, and so is known to be
+        // busy. Also skip version 0, which means that the version is unknown.
         if found.is_next || found.version == 0 {
             return None;
         }
@@ -97,7 +111,8 @@ impl Offers {
             .then_some(Event::DriverBusy(found.driver, with))
     }
 
-    /// Asks a driver's actor to reserve the driver briefly for a booking, ahead of an offer. Returns `None` if there was no response.
+    /// Asks a driver's actor to reserve the driver briefly for a booking, ahead of an offer.
+    /// Returns `None` if there was no response.
     pub(super) async fn claim(
         &self,
         booking: BookingId,
@@ -122,7 +137,8 @@ impl Offers {
         response
     }
 
-    /// Runs [`Self::claim`] in a background task. `event` turns the response into a message for the calling actor.
+    /// Runs [`Self::claim`] in a background task. `event` turns the response into a message for the
+    /// calling actor.
     pub(super) fn spawn_claim<A: Actor, E: Into<A::Message> + 'static>(
         &self,
         ctx: &Context<A>,
@@ -186,7 +202,8 @@ impl Offers {
         }
     }
 
-    /// Commits `command`, which adds `offer` to the booking's record. Retries a few times while the outcome is unknown and `is_running` returns true.
+    /// Commits `command`, which adds `offer` to the booking's record. Retries a few times while the
+    /// outcome is unknown and `is_running` returns true.
     pub(super) async fn record(
         &self,
         offer: &Offer,
@@ -239,7 +256,8 @@ impl Offers {
         pending(&booking).find(|offer| offer.driver == driver).cloned()
     }
 
-    /// Sends an offer to its driver in a background task. `event` turns the response into a message for the calling actor.
+    /// Sends an offer to its driver in a background task. `event` turns the response into a message
+    /// for the calling actor.
     pub(super) fn spawn_send<A: Actor, E: Into<A::Message>>(
         &self,
         ctx: &Context<A>,
@@ -253,7 +271,8 @@ impl Offers {
         );
     }
 
-    /// Sends an offer to the driver's actor. Retries for up to [`DELIVERY_TIMEOUT_MS`], as long as `is_running` returns true.
+    /// Sends an offer to the driver's actor. Retries for up to [`DELIVERY_TIMEOUT_MS`], as long as
+    /// `is_running` returns true.
     async fn send(&self, offer: &Offer, is_running: impl Fn() -> bool) -> Option<HoldResponse> {
         // Stop retrying when the offer expires, because an expired offer must not reach the driver.
         let until = self.env.clock.mono().plus_ms(DELIVERY_TIMEOUT_MS.min(offer.ttl_ms.into()));
@@ -284,7 +303,9 @@ mod tests {
     use std::future::ready;
     use tokio::time::timeout;
 
-    /// Simulates recording an offer: the first `unknown` tries return `RETRY`, and later tries return `known`. The calling actor stops during try number `stops`. Returns the result and the number of tries.
+    /// Simulates recording an offer: the first `unknown` tries return `RETRY`, and later tries
+    /// return `known`. The calling actor stops during try number `stops`. Returns the result and
+    /// the number of tries.
     async fn record(unknown: u32, known: Result<(), Code>, stops: u32) -> (Result<(), Code>, u32) {
         let tries = Cell::new(0);
         let propose = || {

@@ -1,8 +1,8 @@
-//! The reassign actor, for a booking whose driver is on the way. It carries out what the core decides
-//! about a better driver.
+//! The reassign actor, for a booking whose driver is on the way. It carries out what the core
+//! decides about a better driver.
 //!
-//! It runs until the driver arrives. Most drivers are near and punctual, so their bookings never get
-//! this actor: the scan for open work starts it only when they are overdue. Its state is soft,
+//! It runs until the driver arrives. Most drivers are near and punctual, so their bookings never
+//! get this actor: the scan for open work starts it only when they are overdue. Its state is soft,
 //! except for the offer in progress, which the record contains.
 //!
 //! # Not done

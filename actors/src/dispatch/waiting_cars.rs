@@ -1,4 +1,5 @@
-//! Where the last check found each waiting car. That verdict stands while the phone has only coarse fixes.
+//! Where the last check found each waiting car. That verdict stands while the phone has only coarse
+//! fixes.
 
 use domain::rides::trip::waiting;
 use parking_lot::Mutex;

@@ -1,4 +1,5 @@
-//! Completes a driver's acceptance of an offer. Once the acceptance is committed, the actor repeats `AssignBooking` until the booking assigns or refuses the driver.
+//! Completes a driver's acceptance of an offer. Once the acceptance is committed, the actor repeats
+//! `AssignBooking` until the booking assigns or refuses the driver.
 
 use super::{DriverActor, Message, recover_later, reply};
 use crate::retry::{BACKOFF_MAX_MS, Backoff, retry};
@@ -12,7 +13,8 @@ use proto::rpc::{AssignBooking, Push};
 use std::sync::Arc;
 use tracing::warn;
 
-/// How many duplicate requests to accept one offer may wait for the result. It is enough for a phone that retries through a few nodes.
+/// How many duplicate requests to accept one offer may wait for the result. It is enough for a
+/// phone that retries through a few nodes.
 const ACCEPT_WAITERS_MAX: usize = 16;
 
 impl DriverActor {
@@ -26,7 +28,8 @@ impl DriverActor {
         let driver = self.id;
         let key = idempotency.map(|idempotency| idempotency.key);
         let accept = Command::Accept { driver, offer, key };
-        // A repeated request gets the stored response to the first request. So `accepted` contains the offer even if the driver's record has changed since.
+        // A repeated request gets the stored response to the first request. So `accepted` contains
+        // the offer even if the driver's record has changed since.
         let accepted: Driver = match self.store.propose(idempotency, accept).await {
             Ok(accepted) => accepted,
             Err(refusal) => {
@@ -49,7 +52,8 @@ impl DriverActor {
                 if waiters.len() < ACCEPT_WAITERS_MAX {
                     waiters.push(to);
                 } else {
-                    // The acceptance is already committed, and `OVERLOADED` would tell the client that nothing has changed.
+                    // The acceptance is already committed, and `OVERLOADED` would tell the client
+                    // that nothing has changed.
                     reply(to, Err(Code::Retry.into()));
                 }
             }
@@ -84,7 +88,8 @@ impl DriverActor {
         });
     }
 
-    /// Commits the result of `AssignBooking`: the driver either gets the trip or becomes free. Then tells the driver's phone and the waiting callers.
+    /// Commits the result of `AssignBooking`: the driver either gets the trip or becomes free. Then
+    /// tells the driver's phone and the waiting callers.
     pub(super) async fn complete_assignment(
         &mut self,
         ctx: &Context<Self>,
@@ -99,7 +104,8 @@ impl DriverActor {
             }
             Err(_) => Command::Release { driver, offer, ended: None, with_strike: false },
         };
-        // If the booking has already released the driver, the phone has been told, and needs no second message.
+        // If the booking has already released the driver, the phone has been told, and needs no
+        // second message.
         let was_held = self.has_offer(offer);
         let stored = self.propose(None, command).await;
         let waiters = match self.assigning.take() {
@@ -110,13 +116,15 @@ impl DriverActor {
             }
         };
         if let Err(refusal) = stored {
-            // The driver's record still shows an accepted offer without a trip, so recovery sends `AssignBooking` again.
+            // The driver's record still shows an accepted offer without a trip, so recovery sends
+            // `AssignBooking` again.
             recover_later(ctx);
             warn!(
                 %driver, %offer, error = %refusal,
                 "failed to commit assignment result, retrying"
             );
-            // The acceptance is already committed, so the error must not say that nothing has changed.
+            // The acceptance is already committed, so the error must not say that nothing has
+            // changed.
             let refusal = refusal.after_effect();
             for to in waiters {
                 reply(to, Err(refusal.clone()));
@@ -136,7 +144,8 @@ impl DriverActor {
     }
 }
 
-/// Returns true if the error proves that the driver did not get the booking. After any other error, such as a timeout, the trip may exist, so the driver must stay reserved.
+/// Returns true if the error proves that the driver did not get the booking. After any other error,
+/// such as a timeout, the trip may exist, so the driver must stay reserved.
 const fn is_final_rejection(refusal: &Refusal) -> bool {
     matches!(refusal.code, Code::OfferTaken | Code::OfferExpired | Code::BookingNotFound)
 }

@@ -1,5 +1,5 @@
-//! The driver's side of [advice](domain::matching::advice). It changes only soft state, so it needs no actor,
-//! and the driver keeps their waiting time.
+//! The driver's side of [advice](domain::matching::advice). It changes only soft state, so it needs
+//! no actor, and the driver keeps their waiting time.
 
 use super::tracker::DriverTracker;
 use proto::code::Refusal;
@@ -15,7 +15,8 @@ impl DriverTracker {
             return Ok(false);
         };
         let is_idle = driver.status() == DriverStatus::Free && driver.idle_since < rested_before;
-        // This also counts for a driver without a socket. Otherwise three of them would hide all others.
+        // This also counts for a driver without a socket. Otherwise three of them would hide all
+        // others.
         if !is_idle || !presence.note_advice(id, rested_before, self.env.clock.wall()) {
             return Ok(false);
         }

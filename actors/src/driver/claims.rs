@@ -1,4 +1,5 @@
-//! Before a booking makes an offer, it *claims* the driver: it asks for a short reservation, which is kept only in memory. This module decides between competing claims.
+//! Before a booking makes an offer, it *claims* the driver: it asks for a short reservation, which
+//! is kept only in memory. This module decides between competing claims.
 
 use super::{DriverActor, Message, reply};
 use crate::supervisor::{Context, ReplySender};
@@ -25,10 +26,13 @@ impl DriverActor {
         if !self.is_free()
             && let Some(driver) = self.store.read_local(Key::Driver(self.id))
         {
-            // The cached record may be stale, because a command can be committed after its proposal has timed out.
+            // The cached record may be stale, because a command can be committed after its proposal
+            // has timed out.
             self.set_record(driver);
         }
-        // A booking may claim a busy driver, if its ride fits with the driver's remaining stops. If the driver's record has changed since the booking checked that, refuse the claim now. Refusing the offer later would make the booking avoid this driver for a while.
+        // A booking may claim a busy driver, if its ride fits with the driver's remaining stops. If
+        // the driver's record has changed since the booking checked that, refuse the claim now.
+        // Refusing the offer later would make the booking avoid this driver for a while.
         let is_current =
             self.record.as_ref().is_some_and(|driver| itinerary_version == Some(driver.version));
         let free = self.is_free() || is_current && self.has_room();
@@ -38,7 +42,8 @@ impl DriverActor {
         self.perform_claim_effects(ctx, effects);
     }
 
-    /// Completes the response to a claim. For a busy driver, it adds their current booking. For a granted claim, it notes if only a push notification can reach the driver.
+    /// Completes the response to a claim. For a busy driver, it adds their current booking. For a
+    /// granted claim, it notes if only a push notification can reach the driver.
     fn add_driver_details(&self, response: ClaimResponse) -> ClaimResponse {
         let contacts = || self.store.read_local::<Contacts>(Key::Contacts(Party::Driver(self.id)));
         if response == ClaimResponse::Granted

@@ -1,5 +1,5 @@
-//! Bans a driver who has too many strikes. A driver who is banned or not verified may finish their current
-//! trips, but not begin a next ride.
+//! Bans a driver who has too many strikes. A driver who is banned or not verified may finish their
+//! current trips, but not begin a next ride.
 
 use super::DriverActor;
 use crate::penalties::ban_for_strikes;
@@ -12,8 +12,8 @@ use std::sync::Arc;
 use tracing::debug;
 
 impl DriverActor {
-    /// Has the next ride of an ineligible driver replaced. The driver's record is open work while it has a next
-    /// ride, so each scan sends this again.
+    /// Has the next ride of an ineligible driver replaced. The driver's record is open work while
+    /// it has a next ride, so each scan sends this again.
     pub(super) fn drop_next_ride_if_ineligible(&self, ctx: &Context<Self>) {
         let now = self.env.clock.wall();
         let Some(driver) = self.record.as_ref().filter(|it| is_ineligible(it, now)) else { return };

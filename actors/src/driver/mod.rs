@@ -1,4 +1,6 @@
-//! The driver actor is the only writer of a registered driver's record. It decides between bookings that claim the driver, times offers out, and completes acceptances. Once an acceptance is committed, the actor repeats `AssignBooking` until the booking decides, however long that takes.
+//! The driver actor is the only writer of a registered driver's record. It decides between bookings
+//! that claim the driver, times offers out, and completes acceptances. Once an acceptance is
+//! committed, the actor repeats `AssignBooking` until the booking decides, however long that takes.
 
 mod accepts;
 mod advice;
@@ -38,7 +40,8 @@ use std::time::Duration;
 use tracing::debug;
 use tracker::DriverTracker;
 
-/// How long a driver's actor may be idle before it stops. It stops even during a trip, because each actor takes about 10 KB.
+/// How long a driver's actor may be idle before it stops. It stops even during a trip, because each
+/// actor takes about 10 KB.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) enum Message {
@@ -46,7 +49,8 @@ pub(crate) enum Message {
         booking: BookingId,
         score_ms: i64,
         contended: bool,
-        /// Set if the booking wants a driver who already has a ride: the version of the driver's record that the search saw.
+        /// Set if the booking wants a driver who already has a ride: the version of the driver's
+        /// record that the search saw.
         itinerary_version: Option<u64>,
         reply: ReplySender<ClaimResponse>,
     },
@@ -77,7 +81,8 @@ pub(crate) enum Message {
         idempotency: Option<Idempotency>,
         reply: ReplySender<Driver>,
     },
-    /// After a region failover, reserve the driver for a trip from their phone's backup. `copy` is the driver's record from that backup, and is used if this region does not know the driver.
+    /// After a region failover, reserve the driver for a trip from their phone's backup. `copy` is
+    /// the driver's record from that backup, and is used if this region does not know the driver.
     Readmit {
         copy: Box<Driver>,
         offer: Box<Offer>,
@@ -88,11 +93,14 @@ pub(crate) enum Message {
     },
     /// A trip from the phone's backup has been restored, and continues in this region.
     Resumed(Box<Trip>),
-    /// Reload the driver's record, and resume its unfinished offers and acceptances. Sent when this node becomes the partition's leader, or when the outcome of a command is unknown.
+    /// Reload the driver's record, and resume its unfinished offers and acceptances. Sent when this
+    /// node becomes the partition's leader, or when the outcome of a command is unknown.
     Recover,
-    /// This actor has restarted after a failure, so the position index may have missed the driver's last change.
+    /// This actor has restarted after a failure, so the position index may have missed the driver's
+    /// last change.
     Restarted,
-    /// The final response to `AssignBooking`: the new trip, or why the driver did not get the booking.
+    /// The final response to `AssignBooking`: the new trip, or why the driver did not get the
+    /// booking.
     BookingResponded {
         offer: OfferId,
         decision: Box<Result<Trip, Refusal>>,
@@ -107,12 +115,14 @@ pub(crate) enum Message {
 
 pub(crate) struct DriverActor {
     id: DriverId,
-    /// A cache of the driver's committed record. `None` before the first read, or if the driver is unknown.
+    /// A cache of the driver's committed record. `None` before the first read, or if the driver is
+    /// unknown.
     record: Option<Driver>,
     claims: Claims,
     claimants: BTreeMap<u64, ReplySender<ClaimResponse>>,
     next_ticket: u64,
-    /// The accepted offer whose `AssignBooking` is in flight, and the callers that wait for the result.
+    /// The accepted offer whose `AssignBooking` is in flight, and the callers that wait for the
+    /// result.
     assigning: Option<(OfferId, Vec<ReplySender<Trip>>)>,
     phone: PushQueue,
     /// When this actor last saw an offer or a ride end.
@@ -162,7 +172,8 @@ impl Actor for DriverActor {
             }
         }
         if let Message::Readmit { copy, offer, trip, after, reply: to } = message {
-            // Skip `penalise`: a restored record may count old refusals and cancellations, which must not cause a new penalty.
+            // Skip `penalise`: a restored record may count old refusals and cancellations, which
+            // must not cause a new penalty.
             let response = self.readmit(ctx, copy, offer, trip, after).await;
             reply(to, response);
             return;
@@ -193,7 +204,8 @@ impl Actor for DriverActor {
                 let had_no_trip = ended.is_none();
                 let response = self.release(ctx, offer, ended, with_strike).await;
                 if had_no_trip {
-                    // Reply only after the queued messages to the phone are flushed, so that none about this offer follows the reply.
+                    // Reply only after the queued messages to the phone are flushed, so that none
+                    // about this offer follows the reply.
                     let flushed = self.phone.wait_until_flushed();
                     ctx.spawn(async move {
                         flushed.await;
@@ -276,7 +288,9 @@ fn refuse(message: Message, refusal: Refusal) {
 }
 
 impl DriverActor {
-    /// Reads the driver's record from the leader's local replica, if a stale read is safe for this message. That holds for `Claim`, which commits nothing. It also holds for `Release` of a known offer, which the state machine checks again.
+    /// Reads the driver's record from the leader's local replica, if a stale read is safe for this
+    /// message. That holds for `Claim`, which commits nothing. It also holds for `Release` of a
+    /// known offer, which the state machine checks again.
     fn read_without_quorum(&self, message: &Message) -> Option<Driver> {
         let applied = || self.store.applied_as_leader::<Driver>(Key::Driver(self.id));
         if let Message::Release { offer, .. } = message {
@@ -296,7 +310,8 @@ impl DriverActor {
         }
     }
 
-    /// Commits a change to the driver's record. If the change ends an offer, tells the offer's booking that the driver has declined.
+    /// Commits a change to the driver's record. If the change ends an offer, tells the offer's
+    /// booking that the driver has declined.
     async fn change(
         &mut self,
         command: Command,
@@ -315,13 +330,15 @@ impl DriverActor {
         Ok(driver)
     }
 
-    /// Restarts any missing offer timers and `AssignBooking` requests from the driver's record. They can be missing after a change of leader, or after a command with an unknown outcome.
+    /// Restarts any missing offer timers and `AssignBooking` requests from the driver's record.
+    /// They can be missing after a change of leader, or after a command with an unknown outcome.
     fn recover(&mut self, ctx: &Context<Self>) {
         let Some(driver) = self.record.clone() else { return };
         for job in &driver.jobs {
             match job.state {
                 JobState::Offered if self.timed_offer != Some(job.offer.id) => {
-                    // The old timer is lost, so the offer gets its full time again under each new leader.
+                    // The old timer is lost, so the offer gets its full time again under each new
+                    // leader.
                     self.start_offer_timer(ctx, &job.offer);
                     self.phone.push(ctx, Push::Offer(job.offer.clone()));
                 }
@@ -384,7 +401,8 @@ impl DriverActor {
         }
     }
 
-    /// Caches the driver's record, unless the cache has a later version. For a new version, also sends the driver's availability to the map cell of their last position.
+    /// Caches the driver's record, unless the cache has a later version. For a new version, also
+    /// sends the driver's availability to the map cell of their last position.
     fn set_record(&mut self, driver: Driver) {
         let newer = self.record.as_ref().is_none_or(|known| known.version < driver.version);
         if newer {
@@ -427,7 +445,8 @@ impl DriverActor {
         self.record.as_ref().map_or(0, |driver| driver.strikes)
     }
 
-    /// Returns true if a busy driver can take one more booking, either after their current ride or shared with it.
+    /// Returns true if a busy driver can take one more booking, either after their current ride or
+    /// shared with it.
     fn has_room(&self) -> bool {
         let has_room =
             |driver| spare_capacity(driver).is_some() || self.tracker.has_rider_aboard(driver);
@@ -440,7 +459,8 @@ impl DriverActor {
     }
 }
 
-/// Schedules `Recover` after a delay, to find out whether a command with an unknown outcome was committed.
+/// Schedules `Recover` after a delay, to find out whether a command with an unknown outcome was
+/// committed.
 fn recover_later(ctx: &Context<DriverActor>) {
     ctx.send_after(RETRY_DELAY, Message::Recover);
 }

@@ -1,4 +1,5 @@
-//! The driver's side of an offer: storing it, and ending it when it expires, is declined, or is released by its booking or trip.
+//! The driver's side of an offer: storing it, and ending it when it expires, is declined, or is
+//! released by its booking or trip.
 
 use super::{DriverActor, Message, recover_later};
 use crate::retry::RETRY_DELAY;
@@ -15,9 +16,12 @@ use proto::rpc::{HoldResponse, OfferFailure, Push};
 use tracing::warn;
 
 impl DriverActor {
-    /// Stores an offer in the driver's record and sends it to their phone, if it fits with the rides that they already have.
+    /// Stores an offer in the driver's record and sends it to their phone, if it fits with the
+    /// rides that they already have.
     ///
-    /// This succeeds even if another booking has claimed (briefly reserved) the driver meanwhile. The offer's own claim may have expired during a slow commit, and a refusal would make its booking avoid this driver for a while.
+    /// This succeeds even if another booking has claimed (briefly reserved) the driver meanwhile.
+    /// The offer's own claim may have expired during a slow commit, and a refusal would make its
+    /// booking avoid this driver for a while.
     pub(super) async fn hold(
         &mut self,
         ctx: &Context<Self>,
@@ -28,7 +32,8 @@ impl DriverActor {
         let now = self.env.clock.wall();
         let is_unverified = |driver: &Driver| !driver::is_verified(driver, now);
         if !self.has_offer(offer.id) && self.record.as_ref().is_some_and(is_unverified) {
-            // The driver's verification expired while they were on duty, so take them off duty. A trip under way continues.
+            // The driver's verification expired while they were on duty, so take them off duty. A
+            // trip under way continues.
             let off_duty = Command::SetDuty { driver: self.id, online: false };
             let _on_a_trip = self.change(off_duty, None).await;
             self.claims.end_reservation(booking);
@@ -116,7 +121,8 @@ impl DriverActor {
         }
         self.propose(None, Command::Release { driver, offer, ended, with_strike }).await?;
         if was_held {
-            // Tell the phone even if the ride has finished normally, because the trip's events may reach the phone late.
+            // Tell the phone even if the ride has finished normally, because the trip's events may
+            // reach the phone late.
             let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
             self.phone.push(ctx, Push::OfferEnded { offer, how });
         }

@@ -100,7 +100,8 @@ impl DriverPresence {
         session.is_some_and(|(_, reported)| now.since(reported) < SESSION_TTL_MS)
     }
 
-    /// Stores where a driver was seen. If two ring keys report the driver, returns which of them counts.
+    /// Stores where a driver was seen. If two ring keys report the driver, returns which of them
+    /// counts.
     pub(super) fn record_sighting(
         &self,
         ring_key: u64,
@@ -127,9 +128,9 @@ impl DriverPresence {
             }
         }
         *seen = Some(Report { ring_key, sighting, reported_at: now });
-        // The same fix gets another ring key when its cell is split or merged. The former cell hands
-        // its drivers over and closes by itself. Telling it to forget them would lose them if the
-        // change were reversed at once: each cell would then remove the drivers of the other.
+        // The same fix gets another ring key when its cell is split or merged. The former cell
+        // hands its drivers over and closes by itself. Telling it to forget them would lose them if
+        // the change were reversed at once: each cell would then remove the drivers of the other.
         let has_moved =
             |before: &Report| (before.sighting.point, before.sighting.at) != (point, at);
         before.filter(has_moved).map(|before| Conflict::Left(before.ring_key, at))
@@ -167,8 +168,8 @@ impl DriverPresence {
         silent.take(max).collect()
     }
 
-    /// Stores the progress of a job, and forgets the offers that are no jobs any more. Returns false if
-    /// this or a later progress was known.
+    /// Stores the progress of a job, and forgets the offers that are no jobs any more. Returns
+    /// false if this or a later progress was known.
     pub(super) fn set_progress(
         &self,
         driver: DriverId,
@@ -193,7 +194,8 @@ impl DriverPresence {
         self.drivers.lock().get(&driver)?.jobs.iter().find(|(of, _)| *of == offer)?.1
     }
 
-    /// Stores that the trip of a job is being queried. Returns false if it is already, or has responded.
+    /// Stores that the trip of a job is being queried. Returns false if it is already, or has
+    /// responded.
     pub(super) fn expect_progress(&self, driver: DriverId, offer: OfferId) -> bool {
         let mut drivers = self.drivers.lock();
         let jobs = &mut drivers.entry(driver).or_default().jobs;
@@ -202,7 +204,8 @@ impl DriverPresence {
         is_unknown
     }
 
-    /// Removes what [`expect_progress`](Self::expect_progress) stored, if the trip has not responded.
+    /// Removes what [`expect_progress`](Self::expect_progress) stored, if the trip has not
+    /// responded.
     pub(super) fn forget_pending(&self, driver: DriverId, offer: OfferId) {
         if let Some(entry) = self.drivers.lock().get_mut(&driver) {
             entry.jobs.retain(|job| *job != (offer, None));
@@ -221,7 +224,8 @@ impl DriverPresence {
         (timed == offer).then(|| ends_at.since(now))
     }
 
-    /// Stores that a driver gets advice now. Returns false if they have had some since `rested_before`.
+    /// Stores that a driver gets advice now. Returns false if they have had some since
+    /// `rested_before`.
     pub(super) fn note_advice(&self, driver: DriverId, rested_before: WallMs, now: WallMs) -> bool {
         let mut drivers = self.drivers.lock();
         let advised_at = &mut drivers.entry(driver).or_default().advised_at;

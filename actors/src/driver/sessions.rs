@@ -31,10 +31,10 @@ impl Drivers {
         let now = self.env.clock.mono();
         for (driver, session) in sessions {
             self.tracker.presence.attach_session(driver, session, now);
-            // The driver's actor pushes what this replica applies from now on, so the applied record is
-            // enough. If the driver is not registered, or another node leads the partition, there is
-            // nothing to push here. A new leader receives the socket as well. A driver without an actor has
-            // no offer, or gets it when the actor has recovered.
+            // The driver's actor pushes what this replica applies from now on, so the applied
+            // record is enough. If the driver is not registered, or another node leads the
+            // partition, there is nothing to push here. A new leader receives the socket as well. A
+            // driver without an actor has no offer, or gets it when the actor has recovered.
             if self.actors.contains(driver)
                 && let Some(record) = self.store.applied_as_leader::<Driver>(Key::Driver(driver))
             {

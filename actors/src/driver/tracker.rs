@@ -1,15 +1,16 @@
-//! The availability of drivers: their records combined with soft state, and published to their cells.
+//! The availability of drivers: their records combined with soft state, and published to their
+//! cells.
 //!
-//! It includes the progress of their trips. So a booking can become the next ride of a
-//! driver, shared rides can join the remaining stops, and the live map shows where the car is going.
+//! It includes the progress of their trips. So a booking can become the next ride of a driver,
+//! shared rides can join the remaining stops, and the live map shows where the car is going.
 //!
-//! The driver's record does not contain this. The trip's actor sends it to the driver's partition after
-//! each step that changes it, until there is a response. A leader without this information queries the
-//! trip until the trip has responded once. All of it is soft state: while it is missing, no booking
-//! follows the driver's ride or joins it.
+//! The driver's record does not contain this. The trip's actor sends it to the driver's partition
+//! after each step that changes it, until there is a response. A leader without this information
+//! queries the trip until the trip has responded once. All of it is soft state: while it is
+//! missing, no booking follows the driver's ride or joins it.
 //!
-//! A plain ride costs one message to the partition and one to the cell. Each pause and its end cost the
-//! same. Nothing is sent while a ride goes on.
+//! A plain ride costs one message to the partition and one to the cell. Each pause and its end cost
+//! the same. Nothing is sent while a ride goes on.
 //!
 //! The remaining driving time is not sent. Each search estimates it from the driver's last ping.
 
@@ -71,7 +72,8 @@ impl DriverTracker {
         })
     }
 
-    /// Sends a driver's availability to the cell that last saw them. If it is lost, the cell requests it again.
+    /// Sends a driver's availability to the cell that last saw them. If it is lost, the cell
+    /// requests it again.
     pub(super) fn publish(&self, driver: &Driver) {
         if let Some(ring_key) = self.presence.ring_key(driver.id) {
             self.topology.publish_availability(ring_key, self.availability_of(driver));
@@ -160,8 +162,8 @@ impl DriverTracker {
         }
     }
 
-    /// Stores the progress of a trip. If that is new, sends the driver's availability to the cell that
-    /// last saw them.
+    /// Stores the progress of a trip. If that is new, sends the driver's availability to the cell
+    /// that last saw them.
     pub(crate) fn update_progress(&self, request: SetProgress) {
         let presence = &self.presence;
         let Some(driver) = self.store.applied_as_leader::<Driver>(Key::Driver(request.driver))
@@ -174,14 +176,15 @@ impl DriverTracker {
         }
     }
 
-    /// Stores the progress of a trip that the driver has just got, so that the trip need not be asked.
+    /// Stores the progress of a trip that the driver has just got, so that the trip need not be
+    /// asked.
     pub(super) fn track_new_trip(&self, driver: &Driver, trip: &Trip) {
         let is_job = |offer| driver.job(offer).is_some();
         self.presence.set_progress(trip.driver, trip.offer, trip.progress(), is_job);
     }
 
-    /// Queries a driver's trips for their progress, unless this node has the response or is querying. If
-    /// a trip does not respond, the next call retries.
+    /// Queries a driver's trips for their progress, unless this node has the response or is
+    /// querying. If a trip does not respond, the next call retries.
     pub(crate) fn fetch_progress(self: &Arc<Self>, driver: &Driver) {
         for job in &driver.jobs {
             let Some(trip) = job.trip() else { continue };
@@ -248,7 +251,8 @@ impl DriverTracker {
         is_first.then(|| booking.opened_at.max(free_since))
     }
 
-    /// Returns true if the driver is on the last leg of their only job, and so may be offered a next ride.
+    /// Returns true if the driver is on the last leg of their only job, and so may be offered a
+    /// next ride.
     pub(crate) fn has_rider_aboard(&self, driver: &Driver) -> bool {
         self.availability_of(driver).ends().is_some()
     }

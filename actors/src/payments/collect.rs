@@ -1,4 +1,6 @@
-//! Charges a card at most once. The actor creates a *payment intent* at the provider, commits the intent's id, and only then confirms the intent. An intent can succeed only once, so any later leader can safely confirm it again.
+//! Charges a card at most once. The actor creates a *payment intent* at the provider, commits the
+//! intent's id, and only then confirms the intent. An intent can succeed only once, so any later
+//! leader can safely confirm it again.
 
 use super::{NextPoll, Processor, RetryState};
 use domain::payments::payment::{can_share_intent, check_settlement, deadline};
@@ -20,11 +22,14 @@ use tracing::{debug, error, warn};
 const FIRST_POLL_DELAYS_MS: [u64; 3] = [1_000, 2_000, 4_000];
 /// The delay between polls after [`FIRST_POLL_DELAYS_MS`].
 const POLL_INTERVAL_MS: u64 = 10_000;
-/// The delay between polls after the first [`FAST_POLLS`]. A long outage of the provider leaves thousands of open payments, and their polls must fit the provider's rate limit. Stripe serves a hundred requests a second, and each charge needs two.
+/// The delay between polls after the first [`FAST_POLLS`]. A long outage of the provider leaves
+/// thousands of open payments, and their polls must fit the provider's rate limit. Stripe serves a
+/// hundred requests a second, and each charge needs two.
 const SLOW_POLL_INTERVAL_MS: u64 = 120_000;
 /// Number of polls before polling slows down. They take five minutes.
 const FAST_POLLS: u32 = 33;
-/// The delay between polls while the payer authenticates with their bank. It can be long, because the app and the provider also trigger a poll.
+/// The delay between polls while the payer authenticates with their bank. It can be long, because
+/// the app and the provider also trigger a poll.
 const AUTHENTICATION_POLL_MS: u64 = 5 * 60 * 1_000;
 /// How long the payer has to authenticate with their bank before the payment attempt fails.
 const AUTHENTICATION_TIMEOUT_MS: u64 = 15 * 60 * 1_000;
@@ -92,7 +97,10 @@ impl RetryState {
         next_poll.copied().unwrap_or(later)
     }
 
-    /// Returns the idempotency key for a request to the provider. A provider may replay a stored 5xx response for the same key, so the key changes after such a failure. After a lost response, the key stays. So if an old and a new leader both process a payment, they use the same keys in the same order, and get the same responses.
+    /// Returns the idempotency key for a request to the provider. A provider may replay a stored
+    /// 5xx response for the same key, so the key changes after such a failure. After a lost
+    /// response, the key stays. So if an old and a new leader both process a payment, they use the
+    /// same keys in the same order, and get the same responses.
     pub(super) fn key(&mut self, request: &str) -> String {
         if self.request != request {
             request.clone_into(&mut self.request);
@@ -104,7 +112,8 @@ impl RetryState {
         }
     }
 
-    /// Passes `result` through. If the provider has failed, counts that, so that the next try gets a new idempotency key.
+    /// Passes `result` through. If the provider has failed, counts that, so that the next try gets
+    /// a new idempotency key.
     pub(super) fn record_result<T>(
         &mut self,
         result: Result<T, ProviderError>,
@@ -115,7 +124,9 @@ impl RetryState {
         result
     }
 
-    /// Decides whether to retry after an error from the provider. Returns the delay in milliseconds, or `Err` with the reason if the error is permanent. An unconfigured provider is logged once, because only an operator can fix that.
+    /// Decides whether to retry after an error from the provider. Returns the delay in
+    /// milliseconds, or `Err` with the reason if the error is permanent. An unconfigured provider
+    /// is logged once, because only an operator can fix that.
     pub(super) fn on_error(
         &mut self,
         payment: &Payment,
@@ -140,7 +151,8 @@ impl RetryState {
 }
 
 impl Processor {
-    /// Tries to charge the card for a pending payment. If there is no final result yet, returns when to poll again.
+    /// Tries to charge the card for a pending payment. If there is no final result yet, returns
+    /// when to poll again.
     pub(super) async fn collect(
         &self,
         state: &mut RetryState,
@@ -188,7 +200,8 @@ impl Processor {
         if intent.state == IntentState::Ready
             && let Some(committed) = intent_of(&payment)
         {
-            // The first attempt is automatic. The payer starts each later attempt in the app, and so is present to authenticate.
+            // The first attempt is automatic. The payer starts each later attempt in the app, and
+            // so is present to authenticate.
             let return_url = state.return_url.clone();
             let payer = if attempt == 1 { Payer::Absent } else { Payer::Present { return_url } };
             self.ensure_payments_enabled()?;
@@ -214,7 +227,8 @@ impl Processor {
         Ok(Progress::done(self.record_charge(result).await?))
     }
 
-    /// Returns the payment and its payment intent at the provider. If the intent is missing or cancelled, first creates a new intent and commits its id.
+    /// Returns the payment and its payment intent at the provider. If the intent is missing or
+    /// cancelled, first creates a new intent and commits its id.
     async fn ensure_intent(
         &self,
         state: &mut RetryState,
@@ -230,7 +244,8 @@ impl Processor {
             replaces = Some(intent.reference);
         }
         let Payment { total_minor: minor, currency, attempt, .. } = payment;
-        // An intent that replaces a cancelled one needs a new idempotency key, or the provider would return the cancelled intent again.
+        // An intent that replaces a cancelled one needs a new idempotency key, or the provider
+        // would return the cancelled intent again.
         let after = replaces.iter().map(|old| format!("-after-{old}")).collect::<String>();
         let mut key = state.key(&format!("{}-{attempt}{after}", self.id));
         let confirms_early = self.env.seeded_bugs.has(SeededBug::ConfirmBeforeCommit);
@@ -254,7 +269,8 @@ impl Processor {
         let command = Command::SetIntent { payment, intent: reference.clone(), replaces };
         let payment = self.store.propose_payment(payment, None, command).await?;
         match intent_of(&payment) {
-            // Another leader has committed its intent first. Use that intent, and never confirm ours.
+            // Another leader has committed its intent first. Use that intent, and never confirm
+            // ours.
             Some(committed) if committed.intent != reference => {
                 let intent = self.call(|provider| provider.look_up(committed)).await?;
                 Ok((payment, intent))
@@ -263,15 +279,19 @@ impl Processor {
         }
     }
 
-    /// Asks the provider whether this payment has an intent that the ledger does not know. Creating a second intent could charge the rider twice.
+    /// Asks the provider whether this payment has an intent that the ledger does not know. Creating
+    /// a second intent could charge the rider twice.
     ///
-    /// Such an intent can exist if the cluster was restored from a backup, or if the ride also ended in another region. Idempotency keys are not enough: they cover only the same attempt on the same day, and one region may have delayed its charge for longer.
+    /// Such an intent can exist if the cluster was restored from a backup, or if the ride also
+    /// ended in another region. Idempotency keys are not enough: they cover only the same attempt
+    /// on the same day, and one region may have delayed its charge for longer.
     async fn find_unrecorded_intent(
         &self,
         payment: &Payment,
         new: &NewIntent,
     ) -> Result<Option<Intent>, ProviderError> {
-        // A creation time in the future comes from a wrong clock, so that trip may also be older than the restore from backup.
+        // A creation time in the future comes from a wrong clock, so that trip may also be older
+        // than the restore from backup.
         let created_at = self.id.created_at();
         let is_restored = (self.env.recovered_at)()
             .is_some_and(|at| created_at <= at || self.env.clock.wall() < created_at);
@@ -335,7 +355,8 @@ impl Processor {
         }
     }
 
-    /// Checks whether a failed payment has succeeded after all, because the payer may authenticate with their bank late.
+    /// Checks whether a failed payment has succeeded after all, because the payer may authenticate
+    /// with their bank late.
     async fn look_up_failed(&self, payment: Payment) -> Result<Progress, StepError> {
         let Some(committed) = intent_of(&payment) else { return Ok(Progress::done(payment)) };
         let intent = self.call(|provider| provider.look_up(committed)).await?;
@@ -349,7 +370,8 @@ impl Processor {
         }
     }
 
-    /// At the payer's request, pays a bill that awaits approval, or retries a failed payment. If an attempt is already under way, reports its state instead.
+    /// At the payer's request, pays a bill that awaits approval, or retries a failed payment. If an
+    /// attempt is already under way, reports its state instead.
     pub(super) async fn pay(
         &self,
         state: &mut RetryState,
@@ -392,7 +414,8 @@ impl Processor {
         }
     }
 
-    /// Lets staff set the final amount of a bill that awaits approval or has failed. Any payment intent for the old amount is cancelled first.
+    /// Lets staff set the final amount of a bill that awaits approval or has failed. Any payment
+    /// intent for the old amount is cancelled first.
     pub(super) async fn settle_bill(
         &self,
         state: &mut RetryState,
@@ -420,7 +443,8 @@ impl Processor {
         Ok(())
     }
 
-    /// If a payment's deadline has passed, charges a bill that was awaiting approval, or writes off a failed tip.
+    /// If a payment's deadline has passed, charges a bill that was awaiting approval, or writes off
+    /// a failed tip.
     pub(super) async fn expire(
         &self,
         state: &mut RetryState,
@@ -436,7 +460,8 @@ impl Processor {
         }
     }
 
-    /// Commits a decision to pay, which the payer has made or a deadline has triggered. Then charges the card if necessary.
+    /// Commits a decision to pay, which the payer has made or a deadline has triggered. Then
+    /// charges the card if necessary.
     async fn commit_and_collect(
         &self,
         state: &mut RetryState,
@@ -452,7 +477,9 @@ impl Processor {
         }
     }
 
-    /// Checks whether the payment can be tried again, and puts the rider's saved card on the payment intent. That clears the intent's old decline, which a later poll could mistake for a new one. If the intent cannot be used with that card, cancels the intent.
+    /// Checks whether the payment can be tried again, and puts the rider's saved card on the
+    /// payment intent. That clears the intent's old decline, which a later poll could mistake for a
+    /// new one. If the intent cannot be used with that card, cancels the intent.
     async fn prepare_retry(
         &self,
         state: &RetryState,
@@ -473,7 +500,9 @@ impl Processor {
                 return Ok(RetryReadiness::UnderWay);
             }
             IntentState::Ready if is_under_way => return Ok(RetryReadiness::UnderWay),
-            // The payer is already authenticating with this card, so let that attempt continue. Start anew only if they need a redirect to the bank's page, and the attempt has no URL for it.
+            // The payer is already authenticating with this card, so let that attempt continue.
+            // Start anew only if they need a redirect to the bank's page, and the attempt has no
+            // URL for it.
             IntentState::Authenticating(Challenge { redirect_url, .. })
                 if is_under_way
                     && payment.card.as_ref() == Some(&saved)
@@ -521,7 +550,8 @@ impl Processor {
         Ok(Progress::done(payment))
     }
 
-    /// Cancels the intent, so that the rider cannot pay twice, and marks the amount as paid in cash.
+    /// Cancels the intent, so that the rider cannot pay twice, and marks the amount as paid in
+    /// cash.
     pub(super) async fn record_cash(
         &self,
         state: &mut RetryState,
@@ -539,7 +569,8 @@ impl Processor {
         Ok(Progress::done(payment))
     }
 
-    /// Cancels the payment intent, so that the card can no longer be charged. Fails if the charge has already succeeded or is in progress.
+    /// Cancels the payment intent, so that the card can no longer be charged. Fails if the charge
+    /// has already succeeded or is in progress.
     async fn cancel_intent(
         &self,
         state: &mut RetryState,
@@ -561,7 +592,8 @@ impl Processor {
 
 /// Whether a new attempt to charge the card can begin.
 enum RetryReadiness {
-    /// The next attempt can begin. `cancelled` is the id of the previous intent, if that was cancelled.
+    /// The next attempt can begin. `cancelled` is the id of the previous intent, if that was
+    /// cancelled.
     Ready { cancelled: Option<String> },
     /// The last attempt is still under way, or has succeeded.
     UnderWay,

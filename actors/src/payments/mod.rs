@@ -125,8 +125,8 @@ struct RetryState {
     /// How often the provider has responded to it with status 5xx. Each needs a new key for the
     /// next try.
     failures: u16,
-    /// The return URL of the payer's last request. It is not stored: if a new leader confirms the intent
-    /// without it, the payer's next request begins another attempt.
+    /// The return URL of the payer's last request. It is not stored: if a new leader confirms the
+    /// intent without it, the payer's next request begins another attempt.
     return_url: Option<String>,
 }
 

@@ -132,8 +132,9 @@ pub(crate) fn search_limit(
     max.saturating_add(u16::try_from(waiting).unwrap_or(u16::MAX))
 }
 
-/// Returns the cars of which one would have the turn at a pickup. `None` if it is in no queue zone, or none waits there.
-/// A quote cannot ask the queue itself, because that reserves the driver whom it names.
+/// Returns the cars of which one would have the turn at a pickup. `None` if it is in no queue zone,
+/// or none waits there. A quote cannot ask the queue itself, because that reserves the driver whom
+/// it names.
 pub(crate) fn likely_turn(
     policy: &Policy,
     scope: Scope,
@@ -147,8 +148,9 @@ pub(crate) fn likely_turn(
     (!waiting.is_empty()).then_some(QueueHead::Next(waiting))
 }
 
-/// Removes the drivers who wait in queues from a search's result. A late booking keeps those of other zones.
-/// If the queue of the pickup's zone decides, all other drivers are removed too. Returns true in that case.
+/// Removes the drivers who wait in queues from a search's result. A late booking keeps those of
+/// other zones. If the queue of the pickup's zone decides, all other drivers are removed too.
+/// Returns true in that case.
 pub(crate) fn apply_queue_order(
     policy: &Policy,
     scope: Scope,

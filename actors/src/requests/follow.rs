@@ -1,9 +1,9 @@
 //! Responds to the followers of bookings and drivers: events of a partition's log after a log
 //! position.
 //!
-//! A log position is the same on every replica. So any replica can respond, and a follower can continue
-//! on another node. No follower is registered here, because each query contains its log position. A
-//! query costs a check for new log entries. Records are read only if they have changed.
+//! A log position is the same on every replica. So any replica can respond, and a follower can
+//! continue on another node. No follower is registered here, because each query contains its log
+//! position. A query costs a check for new log entries. Records are read only if they have changed.
 
 mod page;
 mod tail;
@@ -34,7 +34,8 @@ const READ_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum size of the responses in one reply, in bytes. A frame takes 1
 /// MiB. A query whose response does not fit gets it the next time.
 const REPLY_BYTES_MAX: usize = 700_000;
-/// Maximum number of one partition's changes in a response: 20 KB. Older ones are reported as unknown.
+/// Maximum number of one partition's changes in a response: 20 KB. Older ones are reported as
+/// unknown.
 const CHANGES_PER_FEED_MAX: usize = 1_024;
 /// Maximum number of partitions in a request for changes.
 pub const FEEDS_PER_REQUEST_MAX: usize = 32;
@@ -209,7 +210,8 @@ impl Followers {
             }
         };
         let (events, upto, more) = self.page(query.of, after, cache).await?;
-        // The position also passes commands without events, so that their changes are sent only once.
+        // The position also passes commands without events, so that their changes are sent only
+        // once.
         let upto = if more { upto } else { upto.max(mark(newest)) };
         Some(Followed { upto, afresh: false, more, events, now: None })
     }
@@ -243,8 +245,8 @@ impl Followers {
         matches!(timeout(READ_TIMEOUT, self.read_with_quorum(of)).await, Ok(Ok(())))
     }
 
-    /// Reads the record of a followed booking or driver, confirmed by a quorum. A booking's trips are
-    /// in the same partition, so that confirms them too.
+    /// Reads the record of a followed booking or driver, confirmed by a quorum. A booking's trips
+    /// are in the same partition, so that confirms them too.
     async fn read_with_quorum(&self, of: FollowTarget) -> Result<(), Refusal> {
         match of {
             FollowTarget::Booking { booking, .. } | FollowTarget::Former { booking, .. } => {

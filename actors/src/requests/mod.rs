@@ -1,4 +1,5 @@
-//! Serves the RPCs for the partitions and map cells that this node owns. One `match` passes each request to its actor or service.
+//! Serves the RPCs for the partitions and map cells that this node owns. One `match` passes each
+//! request to its actor or service.
 
 pub(crate) mod admission;
 pub(crate) mod follow;
@@ -65,7 +66,8 @@ pub(crate) struct Handlers {
     pub(crate) figures: Arc<dyn Fn() -> NodeStats + Send + Sync>,
 }
 
-/// A `match` over all requests. Each arm returns the response type of its request, which is then encoded.
+/// A `match` over all requests. Each arm returns the response type of its request, which is then
+/// encoded.
 macro_rules! respond {
     ($request:ident; $($name:ident($rpc:ident) => $response:expr,)+) => {
         match $request {
@@ -82,7 +84,8 @@ impl Handlers {
     /// Serves a request that came at `received_us`, in microseconds since 1970.
     #[expect(clippy::too_many_lines, reason = "a table of all requests")]
     async fn serve(&self, request: ActorRequest, received_us: u64) -> Result<Vec<u8>, Refusal> {
-        // Rare handlers with large futures are boxed, so that other requests need no memory for them.
+        // Rare handlers with large futures are boxed, so that other requests need no memory for
+        // them.
         respond! { request;
             // Supply
             Pings(rpc) => self.cells.apply_pings(&rpc.pings),
@@ -306,7 +309,8 @@ impl Handlers {
         NodeStats { lag_ms, ..(self.figures)() }
     }
 
-    /// Proposes a command. A command that changes a driver's record goes through that driver's actor, which is the record's only writer.
+    /// Proposes a command. A command that changes a driver's record goes through that driver's
+    /// actor, which is the record's only writer.
     async fn submit(&self, Submit { command, idempotency }: Submit) -> Result<Entity, Refusal> {
         if let Command::MergePerson { copy } = *command {
             return self.merge_person(copy).await;
@@ -327,7 +331,8 @@ impl Handlers {
             return Err(Refusal::new(Code::NotReady, detail));
         }
         if let Command::Padding { .. } = *command {
-            // `Padding` commands only generate test load. Under overload they are shed as early as reads, so that they do not displace rides.
+            // `Padding` commands only generate test load. Under overload they are shed as early as
+            // reads, so that they do not displace rides.
             let _permit = self.shedder.admit_read().await?;
             return self.store.commit(None, *command).await;
         }

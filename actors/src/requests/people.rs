@@ -39,8 +39,8 @@ impl Handlers {
         Ok(())
     }
 
-    /// Merges a copy into its person. One that changes nothing costs no log entry, which matters because
-    /// each change comes back once, and all people come again each day.
+    /// Merges a copy into its person. One that changes nothing costs no log entry, which matters
+    /// because each change comes back once, and all people come again each day.
     pub(crate) async fn merge_person(&self, copy: Box<PersonCopy>) -> Result<Entity, Refusal> {
         let person = copy.person;
         let group = self.store.partitions.group(person.slot());
@@ -112,7 +112,8 @@ impl Handlers {
         self.add_driver_details(self.store.trip(id).await?).await
     }
 
-    /// Adds the name and number of the driver to an archived trip. They stay empty if the driver was erased.
+    /// Adds the name and number of the driver to an archived trip. They stay empty if the driver
+    /// was erased.
     async fn add_driver_details(&self, mut trip: Trip) -> Result<Trip, Refusal> {
         if history::lacks_driver(&trip) {
             let read = GetDriver { driver: trip.driver };

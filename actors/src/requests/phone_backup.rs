@@ -56,7 +56,8 @@ impl PhoneBackups {
             return Ok(BackupOrders::default());
         }
         let _permit = self.phones.begin(driver)?;
-        // Usually the phone names exactly the driver's trips. Their own partitions then decide, with a barrier.
+        // Usually the phone names exactly the driver's trips. Their own partitions then decide,
+        // with a barrier.
         let on_phone: BTreeSet<_> = keys.iter().map(|key| key.trip).collect();
         let is_routine = |record: &Driver| {
             values.is_empty() && !on_phone.is_empty() && on_phone == record.trips().collect()

@@ -21,14 +21,15 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
-    /// Returns rows of the partition's daybook, newest first. It stops at the filter's `since`, at `max`
-    /// lines, or when it has read [`READ_MAX`] rows.
+    /// Returns rows of the partition's daybook, newest first. It stops at the filter's `since`, at
+    /// `max` lines, or when it has read [`READ_MAX`] rows.
     pub(crate) async fn daybook(&self, request: ReadDaybook) -> Result<DaybookRows, Refusal> {
         let ReadDaybook { slot, filter, mut before, max, with_details } = request;
         let partitions = &self.store.partitions;
         let mut lines = Vec::new();
         let mut read = 0;
-        // No cursor has the id of another tenant's booking. After one, the page ends with its millisecond.
+        // No cursor has the id of another tenant's booking. After one, the page ends with its
+        // millisecond.
         while read < usize::from(READ_MAX) || !filter.scope.owns(before.booking.slot()) {
             let count = read.clamp(FIRST_BATCH_ROWS, BATCH_ROWS_MAX);
             let end = Some(Key::Daybook(before.at, before.booking, 0).to_bytes());
@@ -65,8 +66,8 @@ impl Reports {
         Ok(DaybookRows { lines, next: Some(before) })
     }
 
-    /// Adds what booking, rider and payment say now. They are in the partition of the row, which was read
-    /// with a quorum, so this replica has them.
+    /// Adds what booking, rider and payment say now. They are in the partition of the row, which
+    /// was read with a quorum, so this replica has them.
     fn with_details(&self, line: Line) -> Result<Line, Refusal> {
         let partitions = &self.store.partitions;
         let ride = line.row.ride;

@@ -1,5 +1,6 @@
 //! What a rider paid or a driver earned on each day. The partition reads the history, newest first,
-//! until it is past the first day. A reduction of a bill and a late tip count on the day of their ride.
+//! until it is past the first day. A reduction of a bill and a late tip count on the day of their
+//! ride.
 
 use super::reports::Reports;
 use crate::store::read_applied;
@@ -70,7 +71,8 @@ impl Reports {
         Err(too_many())
     }
 
-    /// Returns by how much reductions and late tips have changed a driver's earnings from each trip, in minor units.
+    /// Returns by how much reductions and late tips have changed a driver's earnings from each
+    /// trip, in minor units.
     async fn revisions_since(
         &self,
         driver: DriverId,
@@ -99,8 +101,8 @@ impl Reports {
         Err(too_many())
     }
 
-    /// Returns what a trip has cost its rider with their late tip, and what was refunded of that. The barrier with which
-    /// the trip was read covers its payments.
+    /// Returns what a trip has cost its rider with their late tip, and what was refunded of that.
+    /// The barrier with which the trip was read covers its payments.
     fn cost_and_refunds(&self, trip: TripId, billed_minor: u64) -> Result<(u64, u64), Refusal> {
         let partitions = &self.store.partitions;
         let payment = |id| read_applied::<Payment>(partitions, Key::Payment(id));

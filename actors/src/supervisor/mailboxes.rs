@@ -1,5 +1,5 @@
-//! The registry of one kind of actor: it starts actors on demand, and restarts those that fail. ractor's
-//! own registry is global, so two nodes in one simulation would collide there.
+//! The registry of one kind of actor: it starts actors on demand, and restarts those that fail.
+//! ractor's own registry is global, so two nodes in one simulation would collide there.
 
 pub(super) mod context;
 
@@ -27,8 +27,8 @@ const BACKOFF_RESET_MS: u64 = 10_000;
 /// The channel for a response. It is no error if the caller has gone.
 pub(crate) type ReplySender<T> = oneshot::Sender<Result<T, Refusal>>;
 
-/// Waits for the response of an actor or task. Without one, the request may have taken effect, so the
-/// result is `RETRY`.
+/// Waits for the response of an actor or task. Without one, the request may have taken effect, so
+/// the result is `RETRY`.
 pub(crate) async fn response_of<T>(
     handler: &'static str,
     response: oneshot::Receiver<Result<T, Refusal>>,
@@ -51,7 +51,8 @@ pub(crate) struct Mailboxes<A: Actor> {
 /// A key is in at most one of the two maps.
 struct Registry<A: Actor> {
     running: BTreeMap<A::Key, Entry<A>>,
-    /// The failed actors that wait for their restart. Nothing else may start an actor for their keys.
+    /// The failed actors that wait for their restart. Nothing else may start an actor for their
+    /// keys.
     failed: BTreeMap<A::Key, ActorId>,
 }
 
@@ -80,7 +81,8 @@ impl<A: Actor> Registry<A> {
 }
 
 impl<A: Actor> Mailboxes<A> {
-    /// Registers a kind of actor. `factory` runs under the registry's lock, so it must not send messages.
+    /// Registers a kind of actor. `factory` runs under the registry's lock, so it must not send
+    /// messages.
     pub(crate) fn new(
         supervisor: &Arc<Supervisor>,
         factory: impl Fn(A::Key) -> A + Send + Sync + 'static,
@@ -96,7 +98,8 @@ impl<A: Actor> Mailboxes<A> {
         mailboxes
     }
 
-    /// Sends a message, and starts the actor if there is none. A failed actor's messages are dropped.
+    /// Sends a message, and starts the actor if there is none. A failed actor's messages are
+    /// dropped.
     pub(crate) fn send(self: &Arc<Self>, key: A::Key, message: A::Message) {
         if let Some(entry) = self.get_or_spawn(&mut self.registry.write(), key) {
             entry.send(message);
@@ -125,8 +128,8 @@ impl<A: Actor> Mailboxes<A> {
         }
     }
 
-    /// Runs `then` under the registry's lock, while the key has an actor that runs or will be restarted.
-    /// Starts one if needed. Returns `None` if that would exceed `limit`.
+    /// Runs `then` under the registry's lock, while the key has an actor that runs or will be
+    /// restarted. Starts one if needed. Returns `None` if that would exceed `limit`.
     pub(crate) fn with_actor<T>(
         self: &Arc<Self>,
         key: A::Key,

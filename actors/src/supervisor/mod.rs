@@ -1,8 +1,10 @@
-//! Supervision: every actor of a node is linked to one ractor supervisor, with a one-for-one strategy.
+//! Supervision: every actor of a node is linked to one ractor supervisor, with a one-for-one
+//! strategy.
 //!
-//! When an actor or one of its tasks panics, the supervisor logs and counts the failure, and restarts
-//! the actor with exponential backoff. The new actor reads its record from the ledger, as it would after a
-//! change of leader. During the backoff its messages are dropped, and callers get `RETRY`.
+//! When an actor or one of its tasks panics, the supervisor logs and counts the failure, and
+//! restarts the actor with exponential backoff. The new actor reads its record from the ledger, as
+//! it would after a change of leader. During the backoff its messages are dropped, and callers get
+//! `RETRY`.
 //!
 //! A task that belongs to no actor starts with `Env::spawn`, which counts its panics.
 
@@ -80,7 +82,8 @@ pub struct ActorStats {
     pub failures: u64,
 }
 
-/// A virtual actor: it starts with the first message for its key, and handles one message at a time.
+/// A virtual actor: it starts with the first message for its key, and handles one message at a
+/// time.
 pub(crate) trait Actor: Sized + Send + 'static {
     type Key: Copy + Ord + Display + Send + Sync + 'static;
     type Message: Send + 'static;
@@ -163,7 +166,8 @@ pub(crate) struct Supervisor {
     actor: ActorRef<()>,
     clock: Arc<dyn Clock>,
     injector: Option<PanicInjector>,
-    /// Actors are stopped through these. ractor would stop them in hash order, which no seed replays.
+    /// Actors are stopped through these. ractor would stop them in hash order, which no seed
+    /// replays.
     children: Mutex<BTreeMap<ActorKind, Weak<dyn Children>>>,
 }
 

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How long requests are collected, for each peer, in milliseconds. With up to nine nodes, each then
-/// sends at most 40 messages a second, whatever the number of cells.
+/// How long requests are collected, for each peer, in milliseconds. With up to nine nodes, each
+/// then sends at most 40 messages a second, whatever the number of cells.
 const BATCH_INTERVAL_PER_PEER_MS: u64 = 25;
 /// Maximum number of requests that wait: a node's share of 100,000 drivers who all appear within
 /// one period.

@@ -47,7 +47,8 @@ pub(super) struct State {
     pub(super) closed: bool,
 }
 
-/// The bookings of one tenant. Those of another compete for none of its cars, and cannot fill its board.
+/// The bookings of one tenant. Those of another compete for none of its cars, and cannot fill its
+/// board.
 #[derive(Default)]
 pub(super) struct Market {
     pub(super) board: Board,
@@ -215,8 +216,8 @@ impl Cell {
         is_here.then(|| cell.parent(Resolution::Seven)).flatten()
     }
 
-    /// Calls `emit` with the counts of a scope by r7 cell and vehicle type. Counts for the same pair
-    /// add up.
+    /// Calls `emit` with the counts of a scope by r7 cell and vehicle type. Counts for the same
+    /// pair add up.
     pub(super) fn count_areas(
         &self,
         scope: Scope,
@@ -242,7 +243,8 @@ impl Cell {
             for Rider { area, kind, found, .. } in riders.values(now) {
                 emit(*area, *kind, AreaCount { requested: 1, found: u32::from(*found), ..none });
             }
-            // A booking is on the boards of its whole circle. It is counted only where its rider waits.
+            // A booking is on the boards of its whole circle. It is counted only where its rider
+            // waits.
             for Demand { pickup, requirements, .. } in board.waiting(now) {
                 if let Some(area) = self.area_of(*pickup) {
                     emit(area, requirements.kind, AreaCount { waiting: 1, ..none });

@@ -18,7 +18,8 @@ impl Cells {
         let owned = |key| view.cell_owner(key) == Some(self.env.node);
         let mut loads = Vec::new();
         for cell in self.table.select(|_| true) {
-            // A copy is reset too. Otherwise it would report the load of hours when it becomes the owner.
+            // A copy is reset too. Otherwise it would report the load of hours when it becomes the
+            // owner.
             let load = cell.state.lock().supply.take_load();
             if owned(cell.ring_key) {
                 loads.extend(load);

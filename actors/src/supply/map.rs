@@ -57,8 +57,8 @@ impl Cells {
         shown
     }
 
-    /// Calls `take` with the position of each driver on duty whose last ping arrived in a period, in
-    /// the cells that this node owns. No cell is locked during a call.
+    /// Calls `take` with the position of each driver on duty whose last ping arrived in a period,
+    /// in the cells that this node owns. No cell is locked during a call.
     pub async fn each_position(
         &self,
         scope: Scope,

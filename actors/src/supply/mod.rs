@@ -1,11 +1,16 @@
-//! The supply actor: one for each H3 cell that the hash ring assigns to this node. The cell's id is its *ring key*. The actor owns the cell's index of cars, and its *demand board*, which lists the bookings that wait nearby. After a panic the actor restarts empty, and the next position updates (*pings*) fill the index again. Until then, searches also read another replica.
+//! The supply actor: one for each H3 cell that the hash ring assigns to this node. The cell's id is
+//! its *ring key*. The actor owns the cell's index of cars, and its *demand board*, which lists the
+//! bookings that wait nearby. After a panic the actor restarts empty, and the next position updates
+//! (*pings*) fill the index again. Until then, searches also read another replica.
 //!
 //! Pings and searches come up to a million times a second, so they bypass the mailbox. They lock
-//! the cell and call the index directly, and a ping is acknowledged after that. A message would cost
-//! more than its content: a bare call to a ractor actor takes some 500 ns, and a whole ping takes
-//! 300 to 700.
+//! the cell and call the index directly, and a ping is acknowledged after that. A message would
+//! cost more than its content: a bare call to a ractor actor takes some 500 ns, and a whole ping
+//! takes 300 to 700.
 //!
-//! The actor handles the work that is rare, slow or must be ordered. It removes old entries, asks the drivers' partitions who is available, and notifies waiting bookings when a driver becomes free. It also hands the cell over when the ring assigns the cell to another node.
+//! The actor handles the work that is rare, slow or must be ordered. It removes old entries, asks
+//! the drivers' partitions who is available, and notifies waiting bookings when a driver becomes
+//! free. It also hands the cell over when the ring assigns the cell to another node.
 
 mod areas;
 mod availability_lookup;
@@ -47,17 +52,21 @@ use table::CellTable;
 use tokio::sync::mpsc;
 use tracing::debug;
 
-/// The interval of a cell's maintenance, in milliseconds. Each tick removes old entries, refreshes the availability of drivers, and checks whether the cell is still needed.
+/// The interval of a cell's maintenance, in milliseconds. Each tick removes old entries, refreshes
+/// the availability of drivers, and checks whether the cell is still needed.
 const TICK_MS: u64 = 500;
 
-/// How long a driver stays in the index after their last position update, in milliseconds. It is far above the maximum age that searches accept, so that drivers do not disappear and reappear.
+/// How long a driver stays in the index after their last position update, in milliseconds. It is
+/// far above the maximum age that searches accept, so that drivers do not disappear and reappear.
 const DRIVER_EVICTION_AGE_MS: u64 = 60_000;
-/// Maximum number of drivers that one tick evicts, or whose availability it refreshes. 512 ids with their availability fill an RPC frame of some 20 KB.
+/// Maximum number of drivers that one tick evicts, or whose availability it refreshes. 512 ids with
+/// their availability fill an RPC frame of some 20 KB.
 const DRIVERS_PER_TICK_MAX: usize = 512;
 /// How many ticks a cell may stay empty before it is removed: one minute.
 const EMPTY_TICKS: u32 = 120;
 
-/// The limit on map cells per node, before it is multiplied by the setting `cell_replicas`. It is enough for a country, and bounds the memory that fake positions can take.
+/// The limit on map cells per node, before it is multiplied by the setting `cell_replicas`. It is
+/// enough for a country, and bounds the memory that fake positions can take.
 const CELLS_MAX: usize = 8_192;
 
 /// Messages to the actor of a cell.
@@ -75,7 +84,8 @@ pub(crate) enum Message {
     Forget(DriverId, Option<WallMs>),
     /// The hash ring has changed, or busy cells have been split or merged.
     RingChanged,
-    /// This actor has restarted after a failure, and may have missed changes in drivers' availability.
+    /// This actor has restarted after a failure, and may have missed changes in drivers'
+    /// availability.
     Restarted,
     Tick,
 }
@@ -136,7 +146,8 @@ impl Actor for SupplyActor {
     }
 
     fn started(&self, ctx: &Context<Self>) {
-        // Hundreds of cells may be created at the same moment, so each cell offsets its ticks by a hash of its id.
+        // Hundreds of cells may be created at the same moment, so each cell offsets its ticks by a
+        // hash of its id.
         let phase_ms = frozen_hash(&self.cell.ring_key.to_be_bytes()) % TICK_MS;
         ctx.send_after(Duration::from_millis(TICK_MS + phase_ms), Message::Tick);
     }
@@ -169,7 +180,8 @@ impl SupplyActor {
         self.wake(ctx, self.cell.update_availability(availability, apply, &policy, now));
     }
 
-    /// Notifies waiting bookings about a free car, [`WOKEN_AT_ONCE`] at a time. The delay between batches gives the earlier bookings time to reserve the car.
+    /// Notifies waiting bookings about a free car, [`WOKEN_AT_ONCE`] at a time. The delay between
+    /// batches gives the earlier bookings time to reserve the car.
     fn wake(&self, ctx: &Context<Self>, mut woken: Vec<(BookingId, Candidate)>) {
         if woken.len() > WOKEN_AT_ONCE {
             let delay = Duration::from_millis(self.env.policy.load().claim_reserve_ms.into());
@@ -235,7 +247,8 @@ pub struct Cells {
 }
 
 impl Cells {
-    /// Creates an empty set of cells. The caller must pass the returned receiver to [`Self::look_up_availability`].
+    /// Creates an empty set of cells. The caller must pass the returned receiver to
+    /// [`Self::look_up_availability`].
     pub(crate) fn new(infra: &Infra, replica_count: usize) -> (Arc<Self>, mpsc::Receiver<Lookup>) {
         let (lookup, requests) = AvailabilityLookup::new();
         let topology = Arc::new(Topology::new(infra, replica_count));
@@ -269,11 +282,13 @@ impl Cells {
         (Arc::new(cells), requests)
     }
 
-    /// Returns the cell with the id `ring_key`, and creates the cell and its actor if necessary. Returns `None` if the node is full ([`CELLS_MAX`]).
+    /// Returns the cell with the id `ring_key`, and creates the cell and its actor if necessary.
+    /// Returns `None` if the node is full ([`CELLS_MAX`]).
     fn get_or_create(&self, ring_key: u64) -> Option<Arc<Cell>> {
         self.table.get(ring_key).or_else(|| {
             let limit = CELLS_MAX * self.topology.replica_count;
-            // If the cell's actor has failed, create the cell anyway, so that position updates fill it while the actor restarts.
+            // If the cell's actor has failed, create the cell anyway, so that position updates fill
+            // it while the actor restarts.
             self.actors
                 .with_actor(ring_key, limit, || self.table.get_or_insert(ring_key, &self.topology))
         })
@@ -294,7 +309,8 @@ impl Cells {
         self.actors.send_if_running(ring_key, Message::Forget(driver, Some(at)));
     }
 
-    /// Tells a driver's cell that the driver is still online. Their latest position lies in another cell, but is too old or inaccurate to move them there.
+    /// Tells a driver's cell that the driver is still online. Their latest position lies in another
+    /// cell, but is too old or inaccurate to move them there.
     pub(crate) fn ping_elsewhere(&self, ring_key: u64, sighting: &Sighting) {
         if let Some(cell) = self.table.get(ring_key) {
             cell.state.lock().supply.ping_elsewhere(sighting, self.env.clock.mono());
@@ -320,7 +336,8 @@ impl Cells {
         Ok(cells.flatten().collect())
     }
 
-    /// Makes all cells check their owner whenever the hash ring changes, or cells are split or merged.
+    /// Makes all cells check their owner whenever the hash ring changes, or cells are split or
+    /// merged.
     pub(crate) async fn follow_ring(self: Arc<Self>) {
         let mut views = self.peers.membership.watch();
         let mut known = None;

@@ -1,4 +1,5 @@
-//! Tracks whether this node is the owner or a replica of a cell, and decides when to hand the cell over.
+//! Tracks whether this node is the owner or a replica of a cell, and decides when to hand the cell
+//! over.
 
 use domain::pricing::surge::WARM_UP_MS;
 use proto::MonoMs;
@@ -12,7 +13,8 @@ const GRACE_PERIOD_MS: u64 = 2_000;
 pub(super) struct Ownership {
     /// True if this node was a replica at the last check, or has received pings since.
     was_replica: bool,
-    /// When the ring of the last check came into force, and whether that was [`GRACE_PERIOD_MS`] ago.
+    /// When the ring of the last check came into force, and whether that was [`GRACE_PERIOD_MS`]
+    /// ago.
     ring: Option<(MonoMs, bool)>,
     /// Since when this node has owned the cell. `None` if another node owns it.
     owner_since: Option<MonoMs>,

@@ -1,9 +1,9 @@
 //! The replicas of a cell: its owner, and the next members of the ring, which have *copies*.
 //!
 //! Replication is leaderless, as in Dynamo. The node that receives a ping sends it to all replicas,
-//! and so does a driver's partition with an availability. So a copy stays current while its owner is
-//! unreachable. The next ping replaces what was lost. Only the owner has the demand board, and only
-//! it is counted for surge, splits and the live map.
+//! and so does a driver's partition with an availability. So a copy stays current while its owner
+//! is unreachable. The next ping replaces what was lost. Only the owner has the demand board, and
+//! only it is counted for surge, splits and the live map.
 //!
 //! A cell without cars does not exist, so a node cannot tell from its cells whether it has missed
 //! any. The recent rings tell: a replica is *warm* once it has had its ring key for
@@ -34,7 +34,8 @@ const PAST_TOPOLOGIES_MAX: usize = 16;
 pub(crate) enum ReadPreference {
     /// The owner, which has every acknowledged ping while it is healthy. For decisions.
     Owner,
-    /// This node's copy if it has a warm one, which may be a quarter of a second behind. For displays.
+    /// This node's copy if it has a warm one, which may be a quarter of a second behind. For
+    /// displays.
     Local,
 }
 
@@ -48,7 +49,8 @@ pub(crate) struct Placement {
     earlier: Vec<(Arc<View>, MonoMs)>,
     /// When this history began, unless that was more than [`REPLICA_WARM_UP_MS`] ago.
     began: Option<MonoMs>,
-    /// The ring keys whose cells this node has lost in a panic, and when. Other nodes don't know them.
+    /// The ring keys whose cells this node has lost in a panic, and when. Other nodes don't know
+    /// them.
     lost_at: Option<Arc<BTreeMap<u64, MonoMs>>>,
     replica_count: usize,
 }
@@ -84,7 +86,8 @@ impl Placement {
         }
     }
 
-    /// Returns the replicas of a ring key, the owner first. A key that was split or merged has none.
+    /// Returns the replicas of a ring key, the owner first. A key that was split or merged has
+    /// none.
     pub(super) fn replicas(&self, ring_key: u64) -> Vec<NodeId> {
         self.replicas_in(&self.view, ring_key)
     }
@@ -97,12 +100,14 @@ impl Placement {
         if is_key { view.cell_owners(ring_key, self.replica_count) } else { Vec::new() }
     }
 
-    /// Returns when this node lost the cell of a ring key, if that was within [`REPLICA_WARM_UP_MS`].
+    /// Returns when this node lost the cell of a ring key, if that was within
+    /// [`REPLICA_WARM_UP_MS`].
     pub(super) fn lost_at(&self, ring_key: u64) -> Option<MonoMs> {
         self.lost_at.as_ref()?.get(&ring_key).copied()
     }
 
-    /// Returns true if `replica` may lack drivers, because it has lately got this ring key or lost its cell.
+    /// Returns true if `replica` may lack drivers, because it has lately got this ring key or lost
+    /// its cell.
     pub(crate) fn is_cold(&self, replica: NodeId, ring_key: u64) -> bool {
         let had_key = |view: &View| {
             view.member(replica).is_some_and(|member| member.weight > 0)
@@ -212,8 +217,8 @@ impl Topology {
         }
     }
 
-    /// Returns the nodes that get the pings of a ring key, the owner first. While the ring is empty,
-    /// that is this node.
+    /// Returns the nodes that get the pings of a ring key, the owner first. While the ring is
+    /// empty, that is this node.
     pub(crate) fn replicas_of(&self, view: &View, ring_key: u64) -> Vec<NodeId> {
         let replicas = view.cell_owners(ring_key, self.replica_count);
         if replicas.is_empty() { vec![view.me()] } else { replicas }

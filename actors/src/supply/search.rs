@@ -1,4 +1,6 @@
-//! Scatter-gather search for cars: one request goes to each node that owns cells in the circle, all in parallel. Only responses within the deadline count. If an owner is slow, has failed or has only just got its cells, their other replicas are queried too.
+//! Scatter-gather search for cars: one request goes to each node that owns cells in the circle, all
+//! in parallel. Only responses within the deadline count. If an owner is slow, has failed or has
+//! only just got its cells, their other replicas are queried too.
 
 mod ending_rides;
 mod local;
@@ -35,7 +37,9 @@ use tokio::time::timeout;
 
 /// How long a node may take to search its cells, excluding the network round trip, in milliseconds.
 const SEARCH_WORK_MS: u32 = 20;
-/// How long a booking's search waits for a cell's owner before it sends a hedged request to the replicas, in microseconds. The owner's response is better, because only the owner knows the competing bookings. So the delay allows for message batching on two busy nodes.
+/// How long a booking's search waits for a cell's owner before it sends a hedged request to the
+/// replicas, in microseconds. The owner's response is better, because only the owner knows the
+/// competing bookings. So the delay allows for message batching on two busy nodes.
 const BOOKING_HEDGE_DELAY_US: u64 = 50_000;
 
 /// Searches for cars in the cells of all nodes.
@@ -78,7 +82,8 @@ pub struct NearbyResult {
     pub candidates: Vec<Candidate>,
     /// Drivers whose rides end soon, shortest way to the pickup first. Only for a booking's search.
     pub ending: Vec<Ending>,
-    /// Drivers whose rides end in the circle soon, each at the position where their ride ends. Empty if `within_ms` is 0.
+    /// Drivers whose rides end in the circle soon, each at the position where their ride ends.
+    /// Empty if `within_ms` is 0.
     pub expected: Vec<Prospect>,
     /// See [`Found::busy`].
     pub busy: Vec<Candidate>,
@@ -86,7 +91,8 @@ pub struct NearbyResult {
     pub partial: bool,
     /// Drivers whom the search considered and rejected. Only for a booking's search.
     pub dropped: Vec<Dropped>,
-    /// The other bookings that compete for these drivers. Only for the search of a booking or a quote.
+    /// The other bookings that compete for these drivers. Only for the search of a booking or a
+    /// quote.
     pub competition: Competition,
 }
 
@@ -97,7 +103,8 @@ impl From<NearbyResult> for Found {
     }
 }
 
-/// A node, the ids of the cells that it was asked to search, and its response (`None` after a timeout).
+/// A node, the ids of the cells that it was asked to search, and its response (`None` after a
+/// timeout).
 pub(crate) type OwnerResponse = (NodeId, Vec<u64>, Option<Result<Found, Refusal>>);
 
 impl Searcher {
@@ -112,22 +119,29 @@ impl Searcher {
         })
     }
 
-    /// Returns how long a search waits for a node: 200 ms by default. A healthy node responds within 1 ms, but an overloaded node may wait 100 ms for the CPU, and a missed response means a worse match. A search waits the full time only for a failed node that is still in the hash ring.
+    /// Returns how long a search waits for a node: 200 ms by default. A healthy node responds
+    /// within 1 ms, but an overloaded node may wait 100 ms for the CPU, and a missed response means
+    /// a worse match. A search waits the full time only for a failed node that is still in the hash
+    /// ring.
     fn search_timeout_ms(&self) -> u32 {
         self.round_trip_max_ms + SEARCH_WORK_MS
     }
 
-    /// Returns the nearest drivers, for display to a client. Where this node has a replica of a cell, it reads that instead of asking the owner.
+    /// Returns the nearest drivers, for display to a client. Where this node has a replica of a
+    /// cell, it reads that instead of asking the owner.
     pub async fn nearby(&self, wanted: NearbyQuery) -> NearbyResult {
         self.nearest(wanted, ReadPreference::Local).await
     }
 
-    /// Returns the nearest drivers, for dispatch decisions. It asks the node that owns each cell, because a local replica may lag.
+    /// Returns the nearest drivers, for dispatch decisions. It asks the node that owns each cell,
+    /// because a local replica may lag.
     pub(crate) async fn nearby_at_owners(&self, wanted: NearbyQuery) -> NearbyResult {
         self.nearest(wanted, ReadPreference::Owner).await
     }
 
-    /// Searches the cells within a circle. Local cells come first, in order of distance, and the radius shrinks once enough drivers are found. The owners of the remote cells that are still in range are then queried in parallel.
+    /// Searches the cells within a circle. Local cells come first, in order of distance, and the
+    /// radius shrinks once enough drivers are found. The owners of the remote cells that are still
+    /// in range are then queried in parallel.
     async fn nearest(&self, wanted: NearbyQuery, prefer: ReadPreference) -> NearbyResult {
         let NearbyQuery { center, radius_m, requirements, seek, max, fresh_ms, within_ms, scope } =
             wanted;
@@ -202,7 +216,9 @@ impl Searcher {
         }
     }
 
-    /// Serves this node's part of a search beyond the normal maximum radius. Returns the nearest drivers in all cells that this node owns or fully replicates, and skips the cells in `searched`. Only cells in memory are visited, so empty land costs nothing.
+    /// Serves this node's part of a search beyond the normal maximum radius. Returns the nearest
+    /// drivers in all cells that this node owns or fully replicates, and skips the cells in
+    /// `searched`. Only cells in memory are visited, so empty land costs nothing.
     pub(crate) fn search_far(&self, query: Query, searched: &BTreeSet<u64>, now: MonoMs) -> Hits {
         let placement = self.topology.placement();
         let is_owned = |key| placement.view.cell_owner(key) == Some(self.env.node);
@@ -223,7 +239,8 @@ impl Searcher {
         found
     }
 
-    /// Turns drivers whose rides end soon into candidates for a booking. Estimates when each driver becomes free, and the driving time from that drop-off to `pickup`.
+    /// Turns drivers whose rides end soon into candidates for a booking. Estimates when each driver
+    /// becomes free, and the driving time from that drop-off to `pickup`.
     pub(crate) fn ending_prospects(
         &self,
         policy: &Policy,
@@ -268,9 +285,12 @@ impl Searcher {
         join_all(requests).await
     }
 
-    /// Asks one node to search the cells that it owns. Returns `None` after a timeout. A node that has just taken over a cell may not know all cars there yet, so the results of that cell's other replicas are added.
+    /// Asks one node to search the cells that it owns. Returns `None` after a timeout. A node that
+    /// has just taken over a cell may not know all cars there yet, so the results of that cell's
+    /// other replicas are added.
     async fn query_owner(&self, request: Search) -> Option<Result<Found, Refusal>> {
-        // A search beyond the normal maximum radius already goes to all nodes, and each node includes the cells that it replicates.
+        // A search beyond the normal maximum radius already goes to all nodes, and each node
+        // includes the cells that it replicates.
         let is_far = request.radius_m > SEARCH_RADIUS_MAX_M || request.ring_keys.is_empty();
         if self.topology.replica_count <= 1 || is_far {
             return self.query_one(request).await;
@@ -287,7 +307,9 @@ impl Searcher {
         Some(Ok(merge(copies.into_iter().chain([owner]), request.max).into()))
     }
 
-    /// Queries an owner, and sends a hedged request to the other replicas if the owner is unusually slow. The first response wins, and the other request is cancelled. But a request that registers a waiting booking with the owner always runs to its end.
+    /// Queries an owner, and sends a hedged request to the other replicas if the owner is unusually
+    /// slow. The first response wins, and the other request is cancelled. But a request that
+    /// registers a waiting booking with the owner always runs to its end.
     async fn query_hedged(&self, request: &Search) -> Option<Result<Found, Refusal>> {
         if request.node == self.env.node {
             return self.query_one(request.clone()).await;
@@ -308,7 +330,9 @@ impl Searcher {
         };
         let response = match unhedged {
             Some(Some(Ok(found))) => Some(Ok(found)),
-            // If the owner fails, query the replicas instead. But when most of these fallback queries fail too, the cluster is overloaded, and the budget for hedged requests limits them.
+            // If the owner fails, query the replicas instead. But when most of these fallback
+            // queries fail too, the cluster is overloaded, and the budget for hedged requests
+            // limits them.
             Some(refused) if !self.hedge.lock().replace_owner() => refused,
             Some(refused) => self.query_instead_of_owner(request).await.map(Ok).or(refused),
             None => {
@@ -329,7 +353,8 @@ impl Searcher {
         response
     }
 
-    /// Searches the other replicas of an owner's cells. Returns `None` if any of them does not respond.
+    /// Searches the other replicas of an owner's cells. Returns `None` if any of them does not
+    /// respond.
     async fn query_instead_of_owner(&self, request: &Search) -> Option<Found> {
         let backups =
             self.topology.placement().fallback_replicas(request.node, &request.ring_keys)?;
@@ -342,7 +367,8 @@ impl Searcher {
         })
     }
 
-    /// Sends a search to the given replicas. The waiting booking is left out of the request, because only a cell's owner tracks waiting bookings.
+    /// Sends a search to the given replicas. The waiting booking is left out of the request,
+    /// because only a cell's owner tracks waiting bookings.
     async fn query_backups(
         &self,
         request: &Search,
@@ -381,10 +407,12 @@ async fn query_node(
     timeout(Duration::from_millis(timeout_ms.into()), response).await.ok()
 }
 
-/// Merges `more` into `found`. Once `query.max` drivers are found, shrinks the query's radius to the farthest of them.
+/// Merges `more` into `found`. Once `query.max` drivers are found, shrinks the query's radius to
+/// the farthest of them.
 fn add_candidates(found: &mut Vec<Candidate>, more: Vec<Candidate>, query: &mut Query) {
     if !found.is_empty() {
-        // A driver who has just moved between two cells may be listed in both. The newest position wins.
+        // A driver who has just moved between two cells may be listed in both. The newest position
+        // wins.
         found.retain(|known| !more.iter().any(|other| supersedes(other, known)));
         let more =
             more.into_iter().filter(|other| found.iter().all(|known| known.driver != other.driver));
@@ -407,7 +435,8 @@ fn supersedes(newer: &Candidate, older: &Candidate) -> bool {
     newer.driver == older.driver && (newer.at, newer.version) > (older.at, older.version)
 }
 
-/// Merges the search responses of several nodes. If two nodes return the same driver, the newest position wins.
+/// Merges the search responses of several nodes. If two nodes return the same driver, the newest
+/// position wins.
 pub(crate) fn merge(
     responses: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
     max: u16,

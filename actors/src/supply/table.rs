@@ -1,5 +1,5 @@
-//! The cells of this node by ring key: the direct path of pings and searches. Each cell has an actor,
-//! and only that actor removes it.
+//! The cells of this node by ring key: the direct path of pings and searches. Each cell has an
+//! actor, and only that actor removes it.
 
 use super::cell::{Cell, State};
 use super::replicas::Topology;
@@ -31,7 +31,8 @@ impl CellTable {
             .collect()
     }
 
-    /// Returns the cells with these ring keys, nearest first, each with a lower bound of its distance in metres.
+    /// Returns the cells with these ring keys, nearest first, each with a lower bound of its
+    /// distance in metres.
     pub(super) fn by_distance(
         &self,
         from: Point,
@@ -56,7 +57,8 @@ impl CellTable {
         Arc::clone(self.0.write().entry(ring_key).or_insert_with(empty))
     }
 
-    /// Closes and removes a cell if `condition` holds, and returns whether it did. No ping gets in between.
+    /// Closes and removes a cell if `condition` holds, and returns whether it did. No ping gets in
+    /// between.
     pub(super) fn remove_if(
         &self,
         cell: &Arc<Cell>,

@@ -1,5 +1,5 @@
-//! Starts the actors for the *open work* in the ledger, such as bookings without a driver: when this node
-//! becomes the leader of a partition, and in a periodic scan.
+//! Starts the actors for the *open work* in the ledger, such as bookings without a driver: when
+//! this node becomes the leader of a partition, and in a periodic scan.
 
 use crate::dispatch::Dispatcher;
 use crate::driver::Drivers;
@@ -178,8 +178,8 @@ impl Recovery {
             // A driver's actor checks by itself whether work is missing, so it always gets the
             // message. It runs while there is work.
             Ok(Key::Driver(_)) => false,
-            // Each scan sends again what the rider's outbox still has, and opens the bookings that are
-            // due.
+            // Each scan sends again what the rider's outbox still has, and opens the bookings that
+            // are due.
             Ok(Key::Rider(_) | Key::Due(..)) => false,
             Ok(Key::Trip(id)) => self.trips.is_attended(id),
             Ok(Key::Queue(id)) => self.queues.actors.contains(id),

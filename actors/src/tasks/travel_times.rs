@@ -1,5 +1,5 @@
-//! Brings finished trips to the travel times of their city, and those to every node. Each node sends
-//! its samples at every fifth minute, and reads all tables ten seconds later.
+//! Brings finished trips to the travel times of their city, and those to every node. Each node
+//! sends its samples at every fifth minute, and reads all tables ten seconds later.
 
 use crate::env::Env;
 use crate::peers::Peers;

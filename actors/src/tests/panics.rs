@@ -1,4 +1,5 @@
-//! Each kind of actor panics mid-work. The work completes, the failure is counted, and the gauge is right.
+//! Each kind of actor panics mid-work. The work completes, the failure is counted, and the gauge is
+//! right.
 
 use super::*;
 use crate::FailPoint::{AfterCommit, BeforeMessage};

@@ -16,8 +16,8 @@ impl World {
         (world, trip)
     }
 
-    /// Lets `dee` be where `drive_s` says for each second from now, or silent. The free car comes on
-    /// duty at the start of `seconds`. Returns when it gets an offer, if it does.
+    /// Lets `dee` be where `drive_s` says for each second from now, or silent. The free car comes
+    /// on duty at the start of `seconds`. Returns when it gets an offer, if it does.
     async fn free_car_is_asked_after_s(
         &self,
         seconds: std::ops::Range<u64>,

@@ -2,8 +2,8 @@
 //! uploads no trail, or an invented one.
 //!
 //! The leader of a trip's partition keeps a list of the trips under way. Every two seconds it
-//! requests the positions of their drivers, and proposes the new ones as one command for each partition. A
-//! lost position only cuts a corner of the way.
+//! requests the positions of their drivers, and proposes the new ones as one command for each
+//! partition. A lost position only cuts a corner of the way.
 
 use super::Trips;
 use domain::pricing::meter::CLOCK_AHEAD_MAX_MS;
@@ -84,8 +84,9 @@ impl ActiveTrips {
         self.0.lock().iter().map(|(trip, car)| (*trip, car.driver)).collect()
     }
 
-    /// Returns when the phone of a trip sent a ping, as [`Car::pinged_at`] does. `None` if that ping
-    /// was taken before. A new ping with an old fix counts, because it shows that the phone is alive.
+    /// Returns when the phone of a trip sent a ping, as [`Car::pinged_at`] does. `None` if that
+    /// ping was taken before. A new ping with an old fix counts, because it shows that the phone is
+    /// alive.
     fn take_new_ping(&self, trip: TripId, at: WallMs, now: WallMs) -> Option<WallMs> {
         let mut cars = self.0.lock();
         let car = cars.get_mut(&trip)?;

@@ -1,4 +1,5 @@
-//! The trip actor commits a trip's state changes (*steps*) in order. Once the trip is over, it frees the driver, and retries until that succeeds.
+//! The trip actor commits a trip's state changes (*steps*) in order. Once the trip is over, it
+//! frees the driver, and retries until that succeeds.
 
 mod live_positions;
 mod progress;
@@ -47,7 +48,8 @@ pub(crate) enum Message {
         idempotency: Option<Idempotency>,
         reply: ReplySender<Trip>,
     },
-    /// Reload the trip and do its pending work. Sent when this node becomes the partition's leader, or when the outcome of a command is unknown.
+    /// Reload the trip and do its pending work. Sent when this node becomes the partition's leader,
+    /// or when the outcome of a command is unknown.
     Recover,
     /// The driver has been released.
     Released,
@@ -94,7 +96,9 @@ impl Actor for TripActor {
                     Err(refusal) if refusal.code.retryable() => {
                         ctx.send_after(RETRY_DELAY, Message::Recover);
                     }
-                    // The driver has not waited long enough at the pickup. This actor should be checking the car's position during that wait, but is not, for example after a change of leader. `Recover` starts the checks.
+                    // The driver has not waited long enough at the pickup. This actor should be
+                    // checking the car's position during that wait, but is not, for example after a
+                    // change of leader. `Recover` starts the checks.
                     Err(refusal) if refusal.code == Code::WaitLonger && !self.watch.is_active() => {
                         ctx.send(Message::Recover);
                     }
@@ -160,9 +164,11 @@ impl Actor for TripActor {
 }
 
 impl TripActor {
-    /// Starts the work that a trip's new state requires, such as releasing the driver and collecting the payment.
+    /// Starts the work that a trip's new state requires, such as releasing the driver and
+    /// collecting the payment.
     fn follow_up(&mut self, ctx: &Context<Self>, trip: &Trip) {
-        // `trip` may be stale, because a repeated request gets the stored first response. So read the current record.
+        // `trip` may be stale, because a repeated request gets the stored first response. So read
+        // the current record.
         match self.store.read_local::<Trip>(Key::Trip(self.id)) {
             Some(newest) => {
                 debug!(state = ?newest.state, "trip updated");
@@ -178,12 +184,14 @@ impl TripActor {
             self.payments.resume(PaymentId::of(trip.id));
         }
         if let Some(booking) = trip.replaced_by {
-            // Start the search of the replacement booking. If this node fails first, the next leader finds that booking and starts it.
+            // Start the search of the replacement booking. If this node fails first, the next
+            // leader finds that booking and starts it.
             self.dispatcher.recover(booking);
         }
     }
 
-    /// If the trip is over, repeats `ReleaseDriver` until the driver's actor has committed the release.
+    /// If the trip is over, repeats `ReleaseDriver` until the driver's actor has committed the
+    /// release.
     fn release_if_due(&mut self, ctx: &Context<Self>, trip: &Trip) {
         let Some(request) = release_request(trip).filter(|_| !self.releasing) else { return };
         self.releasing = true;
@@ -202,7 +210,8 @@ impl TripActor {
     }
 }
 
-/// Returns the request that frees the driver after a trip. `None` if no release is due, or if the driver must first report whether the rider paid in cash.
+/// Returns the request that frees the driver after a trip. `None` if no release is due, or if the
+/// driver must first report whether the rider paid in cash.
 pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
     if !trip.release_due || payment::awaits_cash(trip) {
         return None;
@@ -218,7 +227,8 @@ pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
 pub(crate) struct Trips {
     pub(crate) actors: Arc<Mailboxes<TripActor>>,
     trails: Arc<Mailboxes<TrailActor>>,
-    /// Limits concurrent uploads of trips' GPS points. Each upload waits up to a second for a batched commit, so many of them could crowd out other requests.
+    /// Limits concurrent uploads of trips' GPS points. Each upload waits up to a second for a
+    /// batched commit, so many of them could crowd out other requests.
     trail_permits: Semaphore,
     checks: Checks,
     live: Arc<ActiveTrips>,
@@ -274,7 +284,8 @@ impl Trips {
         })
     }
 
-    /// Starts any missing actors for an unfinished trip. A trip in progress needs no actor, but an ended trip needs one until its driver is released.
+    /// Starts any missing actors for an unfinished trip. A trip in progress needs no actor, but an
+    /// ended trip needs one until its driver is released.
     pub(crate) fn recover(&self, id: TripId) {
         let needs_actor = match self.store.read_local::<Trip>(Key::Trip(id)) {
             Some(trip) if trip.state == TripState::Assigned => {
@@ -289,7 +300,9 @@ impl Trips {
         }
     }
 
-    /// Returns true if recovery can skip a trip, because its running actor handles all pending work. Always false while the driver is on the way to the pickup, because the search for a better driver may need recovery too.
+    /// Returns true if recovery can skip a trip, because its running actor handles all pending
+    /// work. Always false while the driver is on the way to the pickup, because the search for a
+    /// better driver may need recovery too.
     pub(crate) fn is_attended(&self, id: TripId) -> bool {
         let is_assigned = |trip: Trip| trip.state == TripState::Assigned;
         self.actors.contains(id) && !self.store.read_local(Key::Trip(id)).is_some_and(is_assigned)
@@ -300,7 +313,8 @@ impl Trips {
         self.live.under_way().keys().map(|trip| now.since(trip.created_at())).max().unwrap_or(0)
     }
 
-    /// Drops the in-memory state of the matching trips, after their partition has got another leader.
+    /// Drops the in-memory state of the matching trips, after their partition has got another
+    /// leader.
     pub(crate) fn remove_where(&self, matches: impl Fn(&TripId) -> bool) {
         self.live.remove_where(|trip| matches(&trip));
         self.checks.remove_where(matches);

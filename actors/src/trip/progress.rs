@@ -16,8 +16,9 @@ use std::sync::Arc;
 const SEND_ATTEMPTS_MAX: usize = 30;
 
 impl TripActor {
-    /// Sends the progress of a trip to its driver's partition. That has it from the assignment until the
-    /// start, and learns of the end by the release, unless the release waits for the cash.
+    /// Sends the progress of a trip to its driver's partition. That has it from the assignment
+    /// until the start, and learns of the end by the release, unless the release waits for the
+    /// cash.
     pub(super) fn report_progress(&self, ctx: &Context<Self>, trip: &Trip) {
         let has_changed = match trip.progress().stage {
             Stage::ToPickup => trip.route.changes > 0,

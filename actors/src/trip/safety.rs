@@ -127,8 +127,8 @@ impl Trips {
         }
     }
 
-    /// Begins an incident for a rider who has not answered. After a failure, the next check tries it
-    /// again.
+    /// Begins an incident for a rider who has not answered. After a failure, the next check tries
+    /// it again.
     async fn alert_support(&self, trip: Trip, car: Option<LastPosition>, sign: Sign) {
         let id = trip.id;
         match self.raise(trip, car, Some(sign), false).await {

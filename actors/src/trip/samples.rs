@@ -10,8 +10,8 @@ use proto::record::{Booking, Key, Trip};
 use proto::{DriverId, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A node takes one trip of a driver in this time, in milliseconds. So a driver who makes up many short
-/// trips has no more weight than others.
+/// A node takes one trip of a driver in this time, in milliseconds. So a driver who makes up many
+/// short trips has no more weight than others.
 const WINDOW_MS: u64 = 3_600_000;
 /// The most samples of a city in a round. They take 6 KB, and fill the memory of an hour's factor.
 const SAMPLES_PER_CITY_MAX: usize = 256;

@@ -1,4 +1,5 @@
-//! Creates trips and prepares their steps. Lookups on other nodes happen here, so they never block the actor.
+//! Creates trips and prepares their steps. Lookups on other nodes happen here, so they never block
+//! the actor.
 
 use super::{Message, Trips};
 use crate::env::Env;
@@ -32,8 +33,8 @@ impl Trips {
         Ok(trip)
     }
 
-    /// Returns the settings that the trip of a booking keeps. This node leads the partition of the booking,
-    /// so its replica has the record.
+    /// Returns the settings that the trip of a booking keeps. This node leads the partition of the
+    /// booking, so its replica has the record.
     fn rules_for(&self, id: BookingId) -> TripRules {
         let Env { policy, rng, .. } = &*self.env;
         let digits = || rng.pin();
@@ -128,13 +129,15 @@ impl Trips {
     }
 }
 
-/// Returns where the car of a trip is. `None` if the driver was not seen lately, or is believed anyway.
+/// Returns where the car of a trip is. `None` if the driver was not seen lately, or is believed
+/// anyway.
 pub(super) async fn last_position(peers: &Peers, trip: &Trip) -> Option<LastPosition> {
     let driver = Some(trip.driver).filter(|_| trip.top_speed_kmh > 0)?;
     peers.last_position(driver).await
 }
 
-/// Returns the command for a step. If it leaves the rider without a driver, it names their next booking.
+/// Returns the command for a step. If it leaves the rider without a driver, it names their next
+/// booking.
 pub(super) fn step_command(
     env: &Env,
     trip: TripId,

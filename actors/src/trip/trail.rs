@@ -1,5 +1,6 @@
 //! The trail actor of a partition: collects what phones record on its trips, and proposes it as one
-//! batch a second, or sooner if the batch is full. A phone gets its response when its points are durable.
+//! batch a second, or sooner if the batch is full. A phone gets its response when its points are
+//! durable.
 
 use super::Trips;
 use crate::env::Env;
@@ -23,7 +24,8 @@ const FLUSH_INTERVAL_MS: u64 = 1_000;
 /// Maximum size of a batch, in bytes. It holds some 12,000 points of moving cars, and is below the
 /// log's limit for a command.
 const BATCH_BYTES_MAX: usize = 128 << 10;
-/// A batch with this many pieces does not wait for the interval, because each piece holds one of the node's permits.
+/// A batch with this many pieces does not wait for the interval, because each piece holds one of
+/// the node's permits.
 const FULL_BATCH_PIECES: usize = 128;
 /// Maximum size of a piece without its points, in bytes.
 const ENTRY_BYTES: usize = 40;
@@ -73,8 +75,8 @@ impl Actor for TrailActor {
                 } else if !self.is_flush_scheduled {
                     self.is_flush_scheduled = true;
                     let now = self.env.clock.mono();
-                    // Busy partitions, and all those of a busy node, flush at the same moment. So they share
-                    // frames and syncs.
+                    // Busy partitions, and all those of a busy node, flush at the same moment. So
+                    // they share frames and syncs.
                     let is_busy = !self.env.pace.interval().is_zero()
                         || self.flushed_at.is_some_and(|at| now.since(at) < FLUSH_INTERVAL_MS);
                     let wait = if is_busy {
@@ -142,8 +144,9 @@ impl Trips {
     /// Adds a piece to a trip's trail. The state machine decides whether a point counts. This
     /// function only rejects what can't count, to keep it out of the log.
     ///
-    /// A usual upload needs no read barrier: the leader's own state admits it, and the commit proves that the leader
-    /// was current. Any other response needs the barrier, because a deposed leader does not know a new trip.
+    /// A usual upload needs no read barrier: the leader's own state admits it, and the commit
+    /// proves that the leader was current. Any other response needs the barrier, because a deposed
+    /// leader does not know a new trip.
     pub(crate) async fn add_trail(&self, request: AddTrail) -> Result<Trip, Refusal> {
         let AddTrail { trip, driver, piece } = request;
         let may_count =

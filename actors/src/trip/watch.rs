@@ -1,8 +1,9 @@
 //! What the actor of a trip checks while nobody takes a step.
 //!
-//! * A next ride whose driver is still on the earlier trip long after the planned pickup is replaced.
-//! * The car of a driver who [waits](domain::rides::trip::waiting) is looked up twice a minute. This is soft
-//!   state: with a new leader, or after a step of the clock, the wait begins again.
+//! * A next ride whose driver is still on the earlier trip long after the planned pickup is
+//!   replaced.
+//! * The car of a driver who [waits](domain::rides::trip::waiting) is looked up twice a minute.
+//!   This is soft state: with a new leader, or after a step of the clock, the wait begins again.
 
 use super::steps::{last_position, step_command};
 use super::{Message, TripActor};

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The state of a cluster at one moment. The nodes keep it until nobody has read it for ten minutes.
+/// The state of a cluster at one moment. The nodes keep it until nobody has read it for ten
+/// minutes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BackupBegun {
     /// The name of the cluster among its nodes. It follows from `--cluster` and `--region`.
@@ -14,7 +15,8 @@ pub struct BackupBegun {
     /// The id of the cluster from which this one was restored or recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
-    /// Everything that was acknowledged before this time is in the backup (Unix time in milliseconds).
+    /// Everything that was acknowledged before this time is in the backup (Unix time in
+    /// milliseconds).
     pub at_ms: u64,
     /// The fingerprint of the storage key that encrypts the objects. Missing if they are in clear.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -26,7 +28,8 @@ pub struct BackupBegun {
 /// Names an object of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BackupLink {
-    /// A relative path. Objects with equal names are equal, so one that is stored need not be read again.
+    /// A relative path. Objects with equal names are equal, so one that is stored need not be read
+    /// again.
     pub name: String,
     /// Send it to read the object.
     pub handle: String,

@@ -212,8 +212,8 @@ pub struct Partition {
     /// The nodes that should have replicas, the preferred leader first.
     #[serde(with = "text::list")]
     pub wanted: Vec<NodeId>,
-    /// The current term. This field, `learners` and the fields after it are missing if the node has no
-    /// replica.
+    /// The current term. This field, `learners` and the fields after it are missing if the node has
+    /// no replica.
     pub term: Option<u64>,
     /// The nodes that vote, as the leader reports them. Missing if they are unknown.
     #[serde(default, with = "text::maybe_list")]

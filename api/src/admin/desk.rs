@@ -60,10 +60,10 @@ pub struct LiveJob {
     pub status: JobStatus,
     /// When the job got this status.
     pub since_ms: u64,
-    /// When a job that waits for a car becomes late: `booking_ttl_ms` after the start of its search, and at the
-    /// latest at the time of its pickup. A job is late at once if its promised driver refuses it.
-    /// An `ASSIGNED` job is late some minutes after the arrival that its driver has promised.
-    /// Absent in all later states.
+    /// When a job that waits for a car becomes late: `booking_ttl_ms` after the start of its
+    /// search, and at the latest at the time of its pickup. A job is late at once if its promised
+    /// driver refuses it. An `ASSIGNED` job is late some minutes after the arrival that its driver
+    /// has promised. Absent in all later states.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_at_ms: Option<u64>,
     /// When the rider booked.
@@ -84,7 +84,8 @@ pub struct LiveJob {
     /// The number to call: the passenger's, or else the rider's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phone: Option<String>,
-    /// True if the last SMS to the caller or passenger has failed, so that they may not know of their car.
+    /// True if the last SMS to the caller or passenger has failed, so that they may not know of
+    /// their car.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sms_failed: bool,
     /// The rider's own reference, such as the number of a room.
@@ -110,8 +111,8 @@ pub struct LiveJob {
     /// The car, once a driver has accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub car: Option<JobCar>,
-    /// The bill, or else the agreed or estimated price, in minor units of the currency. 0 if the job
-    /// has ended without a bill.
+    /// The bill, or else the agreed or estimated price, in minor units of the currency. 0 if the
+    /// job has ended without a bill.
     pub price_minor: u64,
     /// The currency (ISO 4217).
     pub currency: String,
@@ -124,7 +125,8 @@ pub struct LiveJob {
     /// The call sign of the car to which staff have promised the booking.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call_sign: Option<String>,
-    /// True if the car with that `call_sign` has refused the ride, or may no longer work. Any car may then get it.
+    /// True if the car with that `call_sign` has refused the ride, or may no longer work. Any car
+    /// may then get it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub promise_ended: bool,
     /// True if the passenger hailed the car in the street.

@@ -44,7 +44,8 @@ pub struct LiveCars {
     /// One letter for each car: `F` free, `O` has an offer, `P` on the way to a pickup, `R` with a
     /// rider.
     pub state: String,
-    /// Where each car is going. `null` for cars that are free, have an offer, or drive without a destination.
+    /// Where each car is going. `null` for cars that are free, have an offer, or drive without a
+    /// destination.
     #[schema(value_type = Vec<Option<Vec<i32>>>)]
     pub to: Vec<Option<BoxPoint>>,
 }
@@ -211,7 +212,8 @@ api_enum! {
         HealthUnknown,
         /// History on a node is damaged, or a replica has another state than its leader.
         Damage,
-        /// The cluster continued after a restore or `unsafe-recover`, and confirmed data may be lost.
+        /// The cluster continued after a restore or `unsafe-recover`, and confirmed data may be
+        /// lost.
         Lossy,
         /// A machine's clock is over 5 s off, or the time of a node is in doubt.
         Clock,

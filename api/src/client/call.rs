@@ -146,16 +146,17 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
         Self { request: Request { key, ..self.request }, ..self }
     }
 
-    /// Says that the driver took this step of a trip so many milliseconds before the call was created, for
-    /// example before a restart of the app. Each try adds the time since, so the bill does not depend on when
-    /// the step arrives. Other calls ignore it.
+    /// Says that the driver took this step of a trip so many milliseconds before the call was
+    /// created, for example before a restart of the app. Each try adds the time since, so the bill
+    /// does not depend on when the step arrives. Other calls ignore it.
     pub fn with_age_ms(self, ms: u64) -> Self {
         let age = self.request.age.map(|age| StepAge { ms, ..age });
         Self { request: Request { age, ..self.request }, ..self }
     }
 
-    /// Asks for the phone's copy of the trip in the response to a driver's step or acceptance. Store it with
-    /// [`store_copy`](super::store_copy) before the app shows the step as confirmed. Other calls ignore it.
+    /// Asks for the phone's copy of the trip in the response to a driver's step or acceptance.
+    /// Store it with [`store_copy`](super::store_copy) before the app shows the step as confirmed.
+    /// Other calls ignore it.
     pub fn with_backup(self, wants_backup: bool) -> Self {
         Self { request: Request { wants_backup, ..self.request }, ..self }
     }

@@ -52,8 +52,8 @@ impl Client {
         let path = url_path!("/v1/riders/{}/bookings", rider);
         self.call(Request::read(path.query("cursor", cursor)).of(rider.slot()))
     }
-    /// Cancels a booking. If it has a driver, this cancels its trip, which may cost a fee. Operators
-    /// name no rider.
+    /// Cancels a booking. If it has a driver, this cancels its trip, which may cost a fee.
+    /// Operators name no rider.
     pub fn cancel_booking(
         &self,
         rider: impl Into<Option<RiderId>>,
@@ -196,7 +196,8 @@ impl Client {
         let body = TripStart { otp: otp.map(Into::into), location: None };
         self.start_with(driver, trip, &body)
     }
-    /// Starts a trip with all details. Without `location`, the way before the first position is not billed.
+    /// Starts a trip with all details. Without `location`, the way before the first position is not
+    /// billed.
     pub fn start_with(&self, driver: DriverId, trip: TripId, start: &TripStart) -> Call<'_, Trip> {
         self.step(driver, trip, "start", start)
     }

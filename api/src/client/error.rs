@@ -80,9 +80,9 @@ pub struct Unreadable {
     pub detail: String,
 }
 
-/// The timeout of the client passed, or its token expired, before the response was definite. Unless nodes
-/// [refused](Self::refused) all tries or [received](Self::not_received) none, a change may have
-/// been made, or may still be made. To find out, repeat the same call under the same key.
+/// The timeout of the client passed, or its token expired, before the response was definite. Unless
+/// nodes [refused](Self::refused) all tries or [received](Self::not_received) none, a change may
+/// have been made, or may still be made. To find out, repeat the same call under the same key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{} after {tries} tries, the last: {last}; repeat the call with key {key}",

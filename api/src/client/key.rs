@@ -13,8 +13,9 @@ use std::str::FromStr;
 pub struct Key(pub u128);
 
 impl Key {
-    /// Returns the key of a client's `n`-th call. Keys appear in errors and logs, and a repeated key
-    /// gets the stored response. So the hash is cryptographic: one key does not reveal the others.
+    /// Returns the key of a client's `n`-th call. Keys appear in errors and logs, and a repeated
+    /// key gets the stored response. So the hash is cryptographic: one key does not reveal the
+    /// others.
     pub(super) fn derive(secret: u128, n: u64) -> Self {
         let hash = Sha256::digest([&secret.to_be_bytes()[..], &n.to_be_bytes()].concat());
         Self(u128::from_be_bytes(std::array::from_fn(|at| hash[at])))

@@ -337,8 +337,8 @@ impl Client {
             let (verdict, signal) = self.classify(&fleet, request, at, &mut came, &read, tell);
             let next = regions.tried(&mut turn, signal, now);
             let (base_ms, retry_after_ms, why, effect) = match verdict {
-                // A node checks the token before the idempotency key. So this refusal does not say what
-                // an earlier try has done.
+                // A node checks the token before the idempotency key. So this refusal does not say
+                // what an earlier try has done.
                 Verdict::Final(Err(failure))
                     if may_have_run
                         && !request.method.is_safe()

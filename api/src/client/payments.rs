@@ -28,8 +28,8 @@ impl Client {
     pub fn payment(&self, payment: PaymentId) -> Call<'_, Payment> {
         self.call(Request::read(url_path!("/v1/payments/{}", payment)).of(payment.slot()))
     }
-    /// Pays a waiting bill, or charges the rider's card again after a failure. If the response has a
-    /// `client_secret`, the rider must confirm the payment in the app.
+    /// Pays a waiting bill, or charges the rider's card again after a failure. If the response has
+    /// a `client_secret`, the rider must confirm the payment in the app.
     pub fn pay(&self, rider: RiderId, payment: PaymentId) -> Call<'_, Payment> {
         self.of_payer(rider, payment, "pay")
     }

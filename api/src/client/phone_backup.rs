@@ -2,8 +2,8 @@
 //! to a region that lacks it. The rules for all phones: `docs/guides/apps/phone-backup.md`.
 //!
 //! The phone starts each exchange. [`Client::back_up`] runs one when the app starts, after each
-//! change of the trip by others, at once in a new region, and every minute during a trip. The driver's own steps
-//! need none, because their responses bring the copy: see [`store_copy`].
+//! change of the trip by others, at once in a new region, and every minute during a trip. The
+//! driver's own steps need none, because their responses bring the copy: see [`store_copy`].
 
 mod files;
 
@@ -169,8 +169,8 @@ impl Exchange {
 }
 
 /// Stores the copy that came with the response to a step, which was sent
-/// [`with_backup`](super::Call::with_backup). Returns the keys that it set. `None` if the response has no copy, or
-/// the phone could not store it. Then run [`Client::back_up`].
+/// [`with_backup`](super::Call::with_backup). Returns the keys that it set. `None` if the response
+/// has no copy, or the phone could not store it. Then run [`Client::back_up`].
 pub fn store_copy(response: &Trip, store: &dyn Store) -> Option<Vec<BackupKey>> {
     Exchange::default().apply_orders(response.backup.as_deref()?.clone(), store).ok()
 }

@@ -1,14 +1,15 @@
 //! Finds numbers of payment cards in free text. The cluster may not store them (PCI DSS).
 //!
-//! A card number has 14 to 19 digits that pass the Luhn check (ISO/IEC 7812-1, annex B). But so does
-//! every tenth long phone number and pair of coordinates, and people write both into addresses. So a
-//! number must also look like a card's:
+//! A card number has 14 to 19 digits that pass the Luhn check (ISO/IEC 7812-1, annex B). But so
+//! does every tenth long phone number and pair of coordinates, and people write both into
+//! addresses. So a number must also look like a card's:
 //!
 //! * It begins with 2 to 9, as the numbers of all card networks do.
-//! * Its digits stand in one group, or in groups of which the first has four: `4111.1111.1111.1111`.
-//!   With spaces or dashes between them, 16 or more digits may have any groups.
-//! * It is no phone number. Those have at most 15 digits (ITU-T E.164). With 15 they begin with `+`,
-//!   and with 14 they are not in the groups 4-6-4 of Diners Club.
+//! * Its digits stand in one group, or in groups of which the first has four:
+//!   `4111.1111.1111.1111`. With spaces or dashes between them, 16 or more digits may have any
+//!   groups.
+//! * It is no phone number. Those have at most 15 digits (ITU-T E.164). With 15 they begin with
+//!   `+`, and with 14 they are not in the groups 4-6-4 of Diners Club.
 
 use crate::input::characters::{is_dash, is_invisible};
 use proto::digits::to_ascii;

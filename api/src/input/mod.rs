@@ -1,12 +1,12 @@
 //! Text that a person types, with one type for each kind.
 //!
-//! Keyboards and address books add things that nobody meant: a space after a suggested word, direction
-//! marks around a phone number, digits of another script. Each type holds the text as it was sent, and
-//! hands it out only in its normal form. So a handler cannot forget the check.
+//! Keyboards and address books add things that nobody meant: a space after a suggested word,
+//! direction marks around a phone number, digits of another script. Each type holds the text as it
+//! was sent, and hands it out only in its normal form. So a handler cannot forget the check.
 //!
-//! A client makes a value with `"Ada ".into()`, and a node reads `Ada` with [`Check::check`]. An emergency
-//! is never refused, so its texts have a method `normalize` instead, which cannot fail. `Debug` and
-//! errors never show the text, because it is personal data.
+//! A client makes a value with `"Ada ".into()`, and a node reads `Ada` with [`Check::check`]. An
+//! emergency is never refused, so its texts have a method `normalize` instead, which cannot fail.
+//! `Debug` and errors never show the text, because it is personal data.
 
 mod card_numbers;
 mod characters;
@@ -92,8 +92,8 @@ const NO_CONTROL_CHARACTERS: &str = "^[^\\x00-\\x1f\\x7f-\\x9f]*$";
 text_kinds! {
     /// The name of a person, of 1 to 128 characters. Links and card numbers are refused.
     Name(1..=128, NO_CONTROL_CHARACTERS) => check_name -> String;
-    /// The operator's key for a person, of 1 to 128 visible characters. It is never changed, because
-    /// the person's id is its hash.
+    /// The operator's key for a person, of 1 to 128 visible characters. It is never changed,
+    /// because the person's id is its hash.
     ExternalId(1..=128, NO_CONTROL_CHARACTERS) => check_external_id -> String;
     /// A phone number: 1 to 32 digits of any script, spaces and `+-().`.
     PhoneNumber(1..=32, "^[0-9+() .-]{1,32}$") => check_phone -> Phone;
@@ -144,8 +144,8 @@ impl SosDetail {
 }
 
 impl SosPhone {
-    /// Returns one line of at most 200 bytes, with ASCII digits. Nothing is masked: a long number with a
-    /// dialling prefix can look like a card's, and support must be able to call it.
+    /// Returns one line of at most 200 bytes, with ASCII digits. Nothing is masked: a long number
+    /// with a dialling prefix can look like a card's, and support must be able to call it.
     pub fn normalize(&self) -> Phone {
         Phone(cut(&to_ascii_number(&self.0), DETAIL_MAX).to_owned())
     }

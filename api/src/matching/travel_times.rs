@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The learned factors of a city. An estimate is multiplied by the factor of its hour, and by the mean
-/// factor of the cells at its two ends. The product stays between 0.25 and 6.
+/// The learned factors of a city. An estimate is multiplied by the factor of its hour, and by the
+/// mean factor of the cells at its two ends. The product stays between 0.25 and 6.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct TravelTimes {
     /// The number of the city.
@@ -13,8 +13,8 @@ pub struct TravelTimes {
     pub in_use: bool,
     /// Whether the factors correct the times of a road file, or else those of straight lines.
     pub by_road: bool,
-    /// The median of driving time over estimate, of the last 200 trips. It is the factor of the hours
-    /// that are not listed. Missing before 20 trips, and then no factor applies.
+    /// The median of driving time over estimate, of the last 200 trips. It is the factor of the
+    /// hours that are not listed. Missing before 20 trips, and then no factor applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub factor: Option<f64>,
     /// The number of trips behind `factor`, at most 200.

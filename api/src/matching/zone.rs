@@ -25,12 +25,13 @@ pub struct NewZone {
     #[serde(default = "refusals")]
     #[schema(minimum = 1)]
     pub refusals: u16,
-    /// True if drivers queue here, which is the default. A zone without a queue is for the conditions
-    /// `from` and `to` of rules, such as a fixed price to the airport, and may have any size.
+    /// True if drivers queue here, which is the default. A zone without a queue is for the
+    /// conditions `from` and `to` of rules, such as a fixed price to the airport, and may have any
+    /// size.
     #[serde(default = "has_queue")]
     pub queue: bool,
-    /// The name of the tenant whose drivers queue here. In a cluster with tenants, a zone with a queue
-    /// must have one.
+    /// The name of the tenant whose drivers queue here. In a cluster with tenants, a zone with a
+    /// queue must have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
 }
@@ -73,8 +74,9 @@ pub struct Zone {
     pub grace_s: u32,
     /// The number of declined or expired offers after which a driver moves to the end of the queue.
     pub refusals: u16,
-    /// True if drivers queue here, which is the default. A zone without a queue is for the conditions
-    /// `from` and `to` of rules, such as a fixed price to the airport, and may have any size.
+    /// True if drivers queue here, which is the default. A zone without a queue is for the
+    /// conditions `from` and `to` of rules, such as a fixed price to the airport, and may have any
+    /// size.
     #[serde(default = "has_queue")]
     pub queue: bool,
     /// The name of its tenant, if it has one.

@@ -5,8 +5,8 @@ use super::{Card, PaymentFailure, PaymentStatus, ReviewReason};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The bill that a payment link opens. It has no ids and names no person. All amounts are in minor units of the
-/// currency.
+/// The bill that a payment link opens. It has no ids and names no person. All amounts are in minor
+/// units of the currency.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LinkedBill {
     /// The status of its payment.
@@ -15,7 +15,8 @@ pub struct LinkedBill {
     pub reason: Option<PaymentFailure>,
     /// Why the bill was not charged at once.
     pub review_reason: Option<ReviewReason>,
-    /// The amount to pay, tax included. It is less than `billed_minor` if the office has reduced it.
+    /// The amount to pay, tax included. It is less than `billed_minor` if the office has reduced
+    /// it.
     pub total_minor: u64,
     /// The total of the bill.
     pub billed_minor: u64,
@@ -23,13 +24,15 @@ pub struct LinkedBill {
     pub quoted_minor: Option<u64>,
     /// The currency (ISO 4217).
     pub currency: String,
-    /// When the bill is charged unless the payer objects, in milliseconds since 1970. `null` without such a deadline.
+    /// When the bill is charged unless the payer objects, in milliseconds since 1970. `null`
+    /// without such a deadline.
     pub charge_at_ms: Option<u64>,
     /// True if the payer has objected, and the office has yet to decide.
     pub objected: bool,
     /// How the rider pays: `CARD` or `WALLET`, or `CASH` if the bill was paid at the office.
     pub payment_method: String,
-    /// The card of the booking, or of the last attempt. A card that the payer has saved since is charged in its place.
+    /// The card of the booking, or of the last attempt. A card that the payer has saved since is
+    /// charged in its place.
     pub card: Option<Card>,
     /// The bank's page, if the payer must confirm an attempt that began with a `return_url`.
     pub redirect_url: Option<String>,

@@ -28,7 +28,8 @@ api_enum! {
         Failed,
         /// The platform no longer asks for the amount.
         WrittenOff,
-        /// The bill was not charged at once. Its payer can pay it or object, and can book meanwhile.
+        /// The bill was not charged at once. Its payer can pay it or object, and can book
+        /// meanwhile.
         Waiting,
         /// A status that this version does not know.
         #[serde(other, skip_serializing)]
@@ -36,7 +37,8 @@ api_enum! {
     }
 }
 
-/// The payment of a trip's bill, or of a tip after the ride. All amounts are in minor units of the currency.
+/// The payment of a trip's bill, or of a tip after the ride. All amounts are in minor units of the
+/// currency.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Payment {
     /// The payment.
@@ -68,14 +70,16 @@ pub struct Payment {
     /// Why the ride was marked for the office, or `null`. It stays after the bill is paid.
     #[serde(default)]
     pub review_reason: Option<ReviewReason>,
-    /// When a `WAITING` bill will be charged unless its payer objects, in milliseconds since 1970. It is `null` if the
-    /// bill waits for the office, and in every other status.
+    /// When a `WAITING` bill will be charged unless its payer objects, in milliseconds since 1970.
+    /// It is `null` if the bill waits for the office, and in every other status.
     #[serde(default)]
     pub charge_at_ms: Option<u64>,
-    /// True if the payer has objected to a waiting or failed bill, and the office has yet to decide.
+    /// True if the payer has objected to a waiting or failed bill, and the office has yet to
+    /// decide.
     #[serde(default)]
     pub objected: bool,
-    /// The amount to pay, tax included. It is less than `billed_minor` if the office has reduced the bill.
+    /// The amount to pay, tax included. It is less than `billed_minor` if the office has reduced
+    /// the bill.
     pub total_minor: u64,
     /// The total of the bill when the ride ended.
     #[serde(default)]
@@ -121,7 +125,8 @@ pub struct NewSettlement {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewTip {
-    /// The amount, in minor units. It is cut so that all tips together are at most the price of the ride.
+    /// The amount, in minor units. It is cut so that all tips together are at most the price of the
+    /// ride.
     #[schema(minimum = 1)]
     pub amount_minor: u32,
 }
@@ -288,8 +293,8 @@ pub struct Hold {
     /// The total of the bill, in minor units.
     #[serde(default)]
     pub total_minor: u64,
-    /// How the rider pays. With `TERMINAL`, the hold waits for staff to confirm the slip, whose number is on the trip's
-    /// receipt. Any other hold ends when the rider pays.
+    /// How the rider pays. With `TERMINAL`, the hold waits for staff to confirm the slip, whose
+    /// number is on the trip's receipt. Any other hold ends when the rider pays.
     #[serde(default)]
     pub payment_method: String,
 }
@@ -317,12 +322,14 @@ pub struct PaymentList {
 }
 
 api_enum! {
-    /// Why a ride is marked for the office. With any reason but `LOW_PRICE`, a bill by card or wallet waits.
+    /// Why a ride is marked for the office. With any reason but `LOW_PRICE`, a bill by card or
+    /// wallet waits.
     #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
     pub enum ReviewReason {
         /// The bill is more than twice the quote.
         AboveQuote,
-        /// The car was not seen to drive half of the quoted distance, or it waited for the rider at a guessed pin.
+        /// The car was not seen to drive half of the quoted distance, or it waited for the rider at
+        /// a guessed pin.
         Unproven,
         /// The bill exceeds what is left of the payer's daily allowance.
         Allowance,
@@ -373,7 +380,8 @@ api_enum! {
         Release,
         /// The driver does not get the held earnings of a trip: the balance stays.
         Withhold,
-        /// The office has reduced a bill, so the held earnings of its trip fall. Only the cluster posts this.
+        /// The office has reduced a bill, so the held earnings of its trip fall. Only the cluster
+        /// posts this.
         Reduction,
         /// A tip after the ride was collected: the balance rises. Only the cluster posts this.
         Tip,
@@ -396,7 +404,8 @@ pub struct Adjustment {
     pub trip_id: Option<TripId>,
     /// When it was made, in milliseconds since 1970.
     pub at_ms: u64,
-    /// Who made it: the subject of their token. Drivers do not get it, and a `REDUCTION` or `TIP` has none.
+    /// Who made it: the subject of their token. Drivers do not get it, and a `REDUCTION` or `TIP`
+    /// has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
     /// Why; may be empty.

@@ -40,20 +40,20 @@ api_enum! {
         Refund,
         /// Staff have given up an unpaid amount.
         WriteOff,
-        /// The office has reduced the bill, or the payment service has reported a dispute or other refunds than the
-        /// cluster knew.
+        /// The office has reduced the bill, or the payment service has reported a dispute or other
+        /// refunds than the cluster knew.
         Correction,
         /// A tip after the ride was collected.
         Tip,
     }
 }
 
-/// A row of the daybook. Its amounts are in minor units, and never change. For a ride, `total_minor` is
-/// the sum of `tax_minor`, `platform_minor` and `driver_minor`.
+/// A row of the daybook. Its amounts are in minor units, and never change. For a ride,
+/// `total_minor` is the sum of `tax_minor`, `platform_minor` and `driver_minor`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DaybookRow {
-    /// When the row was written, in milliseconds since 1970. For a ride, that is a moment after its end,
-    /// or after the driver's report of the cash.
+    /// When the row was written, in milliseconds since 1970. For a ride, that is a moment after its
+    /// end, or after the driver's report of the cash.
     pub at_ms: u64,
     /// What the row records.
     pub outcome: DaybookOutcome,
@@ -72,12 +72,14 @@ pub struct DaybookRow {
     /// The class that was booked.
     #[serde(with = "text")]
     pub vehicle_type: VehicleType,
-    /// How the rider pays: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `TERMINAL`, or `EXTERNAL` if others collect the fare.
+    /// How the rider pays: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `TERMINAL`, or `EXTERNAL` if others
+    /// collect the fare.
     pub payment_method: String,
     /// For `CASH`: true if the driver got the fare, false if the rider did not pay them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cash_paid: Option<bool>,
-    /// The time from the booking, or from its `pickup_at_ms`, until the car arrived. Absent if none did.
+    /// The time from the booking, or from its `pickup_at_ms`, until the car arrived. Absent if none
+    /// did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_sec: Option<u32>,
     /// The billed distance of a completed ride.
@@ -95,7 +97,8 @@ pub struct DaybookRow {
     pub driver_minor: i64,
     /// The tip.
     pub tip_minor: i64,
-    /// The status of the ride's payment now, or that of the tip's in a `TIP` row. Absent if it has none.
+    /// The status of the ride's payment now, or that of the tip's in a `TIP` row. Absent if it has
+    /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_status: Option<PaymentStatus>,
     /// Why the ride was marked for the office when it ended. It stays after the bill is paid.
@@ -145,8 +148,8 @@ api_enum! {
     }
 }
 
-/// The sums of one group of rows in one currency. Amounts are in minor units. `total_minor` is the sum
-/// of `tax_minor`, `platform_minor`, `driver_minor` and `corrections_minor`.
+/// The sums of one group of rows in one currency. Amounts are in minor units. `total_minor` is the
+/// sum of `tax_minor`, `platform_minor`, `driver_minor` and `corrections_minor`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DaybookTotal {
     /// The date, such as `2026-12-20`, or the id of the driver or rider.
@@ -227,7 +230,8 @@ pub struct StatementEntry {
     /// The trip, if the entry is about one.
     #[serde(default, with = "text::maybe", skip_serializing_if = "Option::is_none")]
     pub trip_id: Option<TripId>,
-    /// For a ride: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `TERMINAL`, or `EXTERNAL` if others collect the fare and pay the driver.
+    /// For a ride: `CASH`, `CARD`, `WALLET`, `ACCOUNT`, `TERMINAL`, or `EXTERNAL` if others collect
+    /// the fare and pay the driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_method: Option<String>,
     /// For a ride: what the rider pays.
@@ -239,8 +243,8 @@ pub struct StatementEntry {
     /// The reason that staff have given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// By how much the balance has changed. A driver with cash owes the tax and the commission, so such a
-    /// ride lowers it.
+    /// By how much the balance has changed. A driver with cash owes the tax and the commission, so
+    /// such a ride lowers it.
     pub change_minor: i64,
     /// What the driver is owed after this entry, with held earnings. Below 0, they owe it.
     pub balance_minor: i64,

@@ -41,7 +41,8 @@ pub struct SignUpInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewSignUp {
-    /// The mobile number that gets the link. Without a country code, it has that of the SMS service.
+    /// The mobile number that gets the link. Without a country code, it has that of the SMS
+    /// service.
     pub phone: crate::input::PhoneNumber,
     /// The city whose firm the rider joins. It is needed only in a cluster with tenants.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,7 +97,8 @@ pub struct DeviceSecret {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewTrackerKey {
-    /// The secret of a device on which the driver is signed in. Only a cluster without tokens needs none.
+    /// The secret of a device on which the driver is signed in. Only a cluster without tokens needs
+    /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 32, max_length = 128)]
     pub secret: Option<String>,
@@ -164,12 +166,14 @@ impl fmt::Debug for SignUpRedemption {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewRevocation {
-    /// The `role` of the tokens. For staff and programs, those of the subject's other roles end too.
+    /// The `role` of the tokens. For staff and programs, those of the subject's other roles end
+    /// too.
     #[schema(example = "rider")]
     pub role: String,
     /// The `sub` of the tokens. A rider or driver may be named by id or by `external_id`.
     pub subject: String,
-    /// In a cluster with tenants, the name of theirs, or `*` for the platform. It is required there.
+    /// In a cluster with tenants, the name of theirs, or `*` for the platform. It is required
+    /// there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
 }

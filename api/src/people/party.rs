@@ -46,8 +46,8 @@ pub struct NewRider {
     /// True if the rider wants a ride without conversation. The driver of a trip sees it.
     #[serde(default)]
     pub quiet_ride: bool,
-    /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`, and gets
-    /// no strikes. Only operators set it.
+    /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`,
+    /// and gets no strikes. Only operators set it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub account: bool,
 }
@@ -78,11 +78,12 @@ pub struct RiderChanges {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0, maximum = 9)]
     pub tier: Option<u8>,
-    /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`, and gets
-    /// no strikes. Only operators set it.
+    /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`,
+    /// and gets no strikes. Only operators set it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub account: Option<bool>,
-    /// The rider's own daily allowance in minor units, in place of the tariff's. Only operators set it.
+    /// The rider's own daily allowance in minor units, in place of the tariff's. Only operators set
+    /// it.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u32>)]
     pub daily_allowance_minor: Option<Option<u32>>,
@@ -160,15 +161,15 @@ pub struct Rider {
     /// The bills that wait for the rider to pay or object, or for the office, oldest first.
     #[serde(default, with = "text::list")]
     pub waiting_payment_ids: Vec<PaymentId>,
-    /// How much is charged automatically in a UTC day beyond the prices that the rider has accepted, in minor units.
-    /// With `null`, the tariff's allowance applies.
+    /// How much is charged automatically in a UTC day beyond the prices that the rider has
+    /// accepted, in minor units. With `null`, the tariff's allowance applies.
     #[serde(default)]
     pub daily_allowance_minor: Option<u32>,
     /// What the rider has in their wallet, for each currency in use.
     #[serde(default)]
     pub balances: Vec<crate::WalletBalance>,
-    /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`, and gets
-    /// no strikes. Only operators set it.
+    /// True for a business, such as a hotel. It may have 50 open bookings, may pay by `ACCOUNT`,
+    /// and gets no strikes. Only operators set it.
     #[serde(default)]
     pub account: bool,
 }
@@ -330,8 +331,9 @@ pub struct Driver {
     /// True if the driver is online and verified, and has neither an offer nor a booking. Searches
     /// find such a driver only if their last position is new, see `GET /v1/drivers/{id}/meta`.
     pub can_accept_bookings: bool,
-    /// Since the driver has missed their last offer, others nearby are asked first until this time, in milliseconds
-    /// since 1970. Going online again, or answering an offer, ends that at once. Absent if it does not apply.
+    /// Since the driver has missed their last offer, others nearby are asked first until this time,
+    /// in milliseconds since 1970. Going online again, or answering an offer, ends that at once.
+    /// Absent if it does not apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_last_until_ms: Option<u64>,
     /// The offer that waits for the driver's answer.
@@ -426,7 +428,7 @@ pub struct NewBan {
 /// A person who was erased.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Erasure {
-    /// Where data of the person remains that this cluster cannot erase, or not at once. Each is a sentence
-    /// for the operator.
+    /// Where data of the person remains that this cluster cannot erase, or not at once. Each is a
+    /// sentence for the operator.
     pub remains: Vec<String>,
 }

@@ -27,8 +27,8 @@ pub struct VehicleClass {
     /// What people read.
     #[schema(min_length = 1, max_length = 40)]
     pub label: String,
-    /// Seats for riders: the most that a booking or a vehicle of this class can have. Without it, the policy's
-    /// `seats` limits bookings.
+    /// Seats for riders: the most that a booking or a vehicle of this class can have. Without it,
+    /// the policy's `seats` limits bookings.
     #[serde(default)]
     #[schema(minimum = 1, maximum = 64)]
     pub seats: Option<u8>,

@@ -24,25 +24,25 @@ pub struct NewQuote {
     #[serde(default)]
     #[schema(value_type = Vec<Capability>)]
     pub capabilities: Vec<String>,
-    /// True if the rider shares the car with others, for a lower, fixed price. At most 2 seats. It excludes
-    /// `stops`, `pickup_at` and `delivery`.
+    /// True if the rider shares the car with others, for a lower, fixed price. At most 2 seats. It
+    /// excludes `stops`, `pickup_at` and `delivery`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share: bool,
     /// Up to three stops between pickup and destination, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 3)]
     pub stops: Vec<NewPlace>,
-    /// The time of a ride for later, 15 minutes to 30 days ahead (RFC 3339). Without an offset, as in
-    /// `2030-05-17T06:30`, it is the local time of the city. A delivery of `hot_food` may be as near as now.
-    /// Staff may name any time in the next 366 days.
+    /// The time of a ride for later, 15 minutes to 30 days ahead (RFC 3339). Without an offset, as
+    /// in `2030-05-17T06:30`, it is the local time of the city. A delivery of `hot_food` may be as
+    /// near as now. Staff may name any time in the next 366 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub pickup_at: Option<String>,
     /// The goods, if the booking is a delivery. It excludes `stops` and `seats`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivery: Option<NewDelivery>,
-    /// True for the price of a booking `by_staff`; only staff may say so. Such a ride may exceed the city's
-    /// `ride_max_km`, and may begin outside a city with `to_anywhere` if it ends there.
+    /// True for the price of a booking `by_staff`; only staff may say so. Such a ride may exceed
+    /// the city's `ride_max_km`, and may begin outside a city with `to_anywhere` if it ends there.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_staff: bool,
     /// True adds the `route` to the response, for a map.
@@ -85,7 +85,8 @@ pub struct Quotes {
     pub distance_m: u32,
     /// Estimated driving time, in seconds.
     pub duration_s: u32,
-    /// True if distance and time are guessed from a straight line, because the node has no roads for a part of the way.
+    /// True if distance and time are guessed from a straight line, because the node has no roads
+    /// for a part of the way.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub guessed: bool,
     /// The time of a ride for later, in milliseconds since 1970.
@@ -118,11 +119,11 @@ pub struct RideQuote {
     pub high_minor: u64,
     /// The factor on the price because of high demand.
     pub surge: f64,
-    /// Time until the car that a booking would get now can be at the pickup, in seconds. `null` if the
-    /// booking would find none at once.
+    /// Time until the car that a booking would get now can be at the pickup, in seconds. `null` if
+    /// the booking would find none at once.
     pub pickup_s: Option<u32>,
-    /// True if it would find none because all fitting cars are busy. The booking would then wait for one. If neither
-    /// this nor `pickup_s` is set, no such car is on duty within reach.
+    /// True if it would find none because all fitting cars are busy. The booking would then wait
+    /// for one. If neither this nor `pickup_s` is set, no such car is on duty within reach.
     #[serde(default)]
     pub all_busy: bool,
     /// For how long a rider's booking for now waits for a busy car at most, in seconds.

@@ -19,12 +19,12 @@ use utoipa::ToSchema;
 pub struct NewBooking {
     /// The pickup.
     pub pickup: NewPlace,
-    /// The destination. A private ride `by_staff` without stops needs none. The tariff or the taximeter then decides
-    /// its price, without surge, and no card or wallet may pay it.
+    /// The destination. A private ride `by_staff` without stops needs none. The tariff or the
+    /// taximeter then decides its price, without surge, and no card or wallet may pay it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<NewPlace>,
-    /// One of the classes that the city offers. The default is `SEDAN`. If the city lacks that, or it has too
-    /// few seats, it is the first class that has enough.
+    /// One of the classes that the city offers. The default is `SEDAN`. If the city lacks that, or
+    /// it has too few seats, it is the first class that has enough.
     #[serde(default, with = "text::maybe")]
     pub vehicle_type: Option<VehicleType>,
     /// Seats that the rider needs; 1 by default, and at most those of the vehicle class.
@@ -38,8 +38,8 @@ pub struct NewBooking {
     /// The payment method: `CASH`, `CARD`, `WALLET` or `EXTERNAL`, in upper or lower case. The
     /// policy may allow only some of them, and then the first one is the default. For `CARD`, the
     /// cluster charges the rider's saved card. For `CASH`, the driver collects the fare. If the
-    /// policy names no method, the cluster collects nothing, and `EXTERNAL` is the default. A rider with an
-    /// `account` may also name `ACCOUNT`, and then gets an invoice from the firm.
+    /// policy names no method, the cluster collects nothing, and `EXTERNAL` is the default. A rider
+    /// with an `account` may also name `ACCOUNT`, and then gets an invoice from the firm.
     #[schema(
         pattern = "^([Aa][Cc][Cc][Oo][Uu][Nn][Tt]|[Cc][Aa][Ss][Hh]|[Cc][Aa][Rr][Dd]|[Ww][Aa][Ll][Ll][Ee][Tt]|[Ee][Xx][Tt][Ee][Rr][Nn][Aa][Ll])?$"
     )]
@@ -49,17 +49,17 @@ pub struct NewBooking {
     /// one, the current prices apply, or the response is `PRICE_CHANGED`.
     #[schema(max_length = 1024)]
     pub quote: Option<String>,
-    /// True if the rider shares the car with others, for a lower, fixed price. At most 2 seats. It excludes
-    /// `stops`, `pickup_at` and `delivery`.
+    /// True if the rider shares the car with others, for a lower, fixed price. At most 2 seats. It
+    /// excludes `stops`, `pickup_at` and `delivery`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share: bool,
     /// Up to three stops between pickup and destination, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 3)]
     pub stops: Vec<NewPlace>,
-    /// The time of a ride for later, 15 minutes to 30 days ahead (RFC 3339). Without an offset, as in
-    /// `2030-05-17T06:30`, it is the local time of the city. A delivery of `hot_food` may be as near as now.
-    /// Staff may name any time in the next 366 days.
+    /// The time of a ride for later, 15 minutes to 30 days ahead (RFC 3339). Without an offset, as
+    /// in `2030-05-17T06:30`, it is the local time of the city. A delivery of `hot_food` may be as
+    /// near as now. Staff may name any time in the next 366 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub pickup_at: Option<String>,
@@ -72,31 +72,37 @@ pub struct NewBooking {
     /// A note for the driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<Note>,
-    /// The rider's own reference, such as a room number. Reports have it, and drivers do not see it.
+    /// The rider's own reference, such as a room number. Reports have it, and drivers do not see
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<Reference>,
-    /// A price that replaces any other, tax included, in minor units. Only staff set it. It is at most ten
-    /// times the price by the tariff.
+    /// A price that replaces any other, tax included, in minor units. Only staff set it. It is at
+    /// most ten times the price by the tariff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agreed_minor: Option<u32>,
-    /// A tip for the driver, in minor units. Only the rider sets it. It is at most the estimated fare.
+    /// A tip for the driver, in minor units. Only the rider sets it. It is at most the estimated
+    /// fare.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tip_minor: Option<u32>,
-    /// True if staff take the booking for a caller; only they may say so. It searches for the policy's
-    /// `desk_ttl_ms`, may run beside the caller's other rides, and has no cancellation fee if it is paid in cash.
+    /// True if staff take the booking for a caller; only they may say so. It searches for the
+    /// policy's `desk_ttl_ms`, may run beside the caller's other rides, and has no cancellation fee
+    /// if it is paid in cash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_staff: bool,
-    /// A ride for later `by_staff` is confirmed by SMS. To confirm a series with one SMS, send 0 with each ride but
-    /// the last, and the number of rides with the last. The default is 1. Only staff set it.
+    /// A ride for later `by_staff` is confirmed by SMS. To confirm a series with one SMS, send 0
+    /// with each ride but the last, and the number of rides with the last. The default is 1. Only
+    /// staff set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 50)]
     pub confirm_rides: Option<u8>,
-    /// Promises the booking to the driver with this call sign, who may be off duty now. Only they get its offer, until
-    /// they decline or the booking is late. Only staff set it, and it implies `by_staff`.
+    /// Promises the booking to the driver with this call sign, who may be off duty now. Only they
+    /// get its offer, until they decline or the booking is late. Only staff set it, and it implies
+    /// `by_staff`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call_sign: Option<CallSign>,
-    /// How long before `pickup_at` the search begins, in milliseconds. The default is the policy's `schedule_lead_ms`, plus
-    /// the ride's own time if the pickup is outside the city. Only staff set it, and it implies `by_staff`.
+    /// How long before `pickup_at` the search begins, in milliseconds. The default is the policy's
+    /// `schedule_lead_ms`, plus the ride's own time if the pickup is outside the city. Only staff
+    /// set it, and it implies `by_staff`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 14_400_000)]
     pub lead_ms: Option<u32>,
@@ -182,16 +188,18 @@ pub struct BookingChanges {
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Note>)]
     pub note: Option<Option<Note>>,
-    /// The rider's own reference, such as a room number. Reports have it, and drivers do not see it.
+    /// The rider's own reference, such as a room number. Reports have it, and drivers do not see
+    /// it.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Reference>)]
     pub reference: Option<Option<Reference>>,
-    /// A price that replaces any other, tax included, in minor units. Only staff set it. It is at most ten
-    /// times the price by the tariff.
+    /// A price that replaces any other, tax included, in minor units. Only staff set it. It is at
+    /// most ten times the price by the tariff.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u32>)]
     pub agreed_minor: Option<Option<u32>>,
-    /// A tip for the driver, in minor units. Only the rider sets it. It is at most the estimated fare.
+    /// A tip for the driver, in minor units. Only the rider sets it. It is at most the estimated
+    /// fare.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u32>)]
     pub tip_minor: Option<Option<u32>>,
@@ -224,7 +232,8 @@ pub struct PromisedBooking {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BookingCancellation {
-    /// The reason, in your words. One that spells a reason of the cluster, such as `NO_SHOW`, is shown in lower case.
+    /// The reason, in your words. One that spells a reason of the cluster, such as `NO_SHOW`, is
+    /// shown in lower case.
     pub reason: Option<Line>,
 }
 
@@ -305,7 +314,8 @@ pub struct Booking {
     /// When the rider wants the car, in milliseconds since 1970. Absent if that is at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pickup_at_ms: Option<u64>,
-    /// The time zone in which to show that time, such as `Asia/Kolkata`. Events of streams do not have it.
+    /// The time zone in which to show that time, such as `Asia/Kolkata`. Events of streams do not
+    /// have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
     /// The goods, if the booking is a delivery.
@@ -365,15 +375,17 @@ pub struct Booking {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 280)]
     pub note: Option<String>,
-    /// The rider's own reference, such as a room number. Reports have it, and drivers do not see it.
+    /// The rider's own reference, such as a room number. Reports have it, and drivers do not see
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 40)]
     pub reference: Option<String>,
-    /// A price that replaces any other, tax included, in minor units. Only staff set it. It is at most ten
-    /// times the price by the tariff.
+    /// A price that replaces any other, tax included, in minor units. Only staff set it. It is at
+    /// most ten times the price by the tariff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agreed_minor: Option<u32>,
-    /// A tip for the driver, in minor units. Only the rider sets it. It is at most the estimated fare.
+    /// A tip for the driver, in minor units. Only the rider sets it. It is at most the estimated
+    /// fare.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tip_minor: Option<u32>,
     /// True if staff took the booking for a caller.
@@ -426,8 +438,8 @@ pub struct BookingOffer {
     pub rank: u16,
     /// The status.
     pub status: OfferStatus,
-    /// Straight-line distance from the driver to the pickup, in metres. Riders and other drivers get neither this
-    /// nor `eta_sec` and `score`, because three distances reveal where a car is.
+    /// Straight-line distance from the driver to the pickup, in metres. Riders and other drivers
+    /// get neither this nor `eta_sec` and `score`, because three distances reveal where a car is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub distance_m: Option<u32>,
     /// Estimated driving time to the pickup, in seconds.

@@ -29,12 +29,12 @@ pub struct ItineraryStop {
     pub place: Place,
     /// The seats or boxes of the booking.
     pub load: u8,
-    /// Estimated time from now to the arrival, in seconds, with the time at earlier stops. Absent if the driver
-    /// has sent no position for a minute.
+    /// Estimated time from now to the arrival, in seconds, with the time at earlier stops. Absent
+    /// if the driver has sent no position for a minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub eta_sec: Option<u32>,
-    /// The deadline of the arrival, in milliseconds since 1970. No later booking delays the stop beyond it, but
-    /// traffic may. Stops on the way and returns have none.
+    /// The deadline of the arrival, in milliseconds since 1970. No later booking delays the stop
+    /// beyond it, but traffic may. Stops on the way and returns have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u64>,
 }
@@ -72,13 +72,13 @@ pub struct NewRoute {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TripPause {
-    /// The stop on the way at which the car has arrived: its position in the trip's `stops`, from 1. Earlier
-    /// stops then count as skipped.
+    /// The stop on the way at which the car has arrived: its position in the trip's `stops`,
+    /// from 1. Earlier stops then count as skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 6)]
     pub stop: Option<u8>,
-    /// The `stops_version` of the trip that the driver saw. With it, the pause is refused if the rider has
-    /// changed the stops since.
+    /// The `stops_version` of the trip that the driver saw. With it, the pause is refused if the
+    /// rider has changed the stops since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stops_version: Option<u8>,
 }

@@ -92,7 +92,8 @@ pub struct City {
     pub decimals: u8,
     /// Languages by their tags, the default first.
     pub languages: Vec<String>,
-    /// The time zone in which to show the times of rides, by its IANA name. `null` if the cluster has no cities.
+    /// The time zone in which to show the times of rides, by its IANA name. `null` if the cluster
+    /// has no cities.
     #[serde(default)]
     pub time_zone: Option<String>,
     /// The firm, if the city names one.
@@ -101,7 +102,8 @@ pub struct City {
     /// How to write distances, times and dates. `null` if the city names no country.
     #[serde(default)]
     pub country: Option<Country>,
-    /// The number to dial in an emergency: the one that the operator has configured, or else that of the country.
+    /// The number to dial in an emergency: the one that the operator has configured, or else that
+    /// of the country.
     #[serde(default)]
     pub emergency_number: String,
 }
@@ -143,7 +145,8 @@ pub struct RideType {
     pub from_minor: u64,
     /// The factor on the price because of high demand.
     pub surge: f64,
-    /// Time until the car that a booking would get now can be here, in seconds. `null` if there is none.
+    /// Time until the car that a booking would get now can be here, in seconds. `null` if there is
+    /// none.
     pub pickup_s: Option<u32>,
     /// True if there is none because all fitting cars are busy. A booking would wait for one.
     #[serde(default)]

@@ -58,10 +58,12 @@ pub struct Offer {
     /// The address of the destination, if the booking has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination_address: Option<String>,
-    /// True if the position of the pickup is only a guess. Absent if the node could not read the booking in time.
+    /// True if the position of the pickup is only a guess. Absent if the node could not read the
+    /// booking in time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pickup_approximate: bool,
-    /// True if the position of the destination is only a guess. Absent if the node could not read the booking in time.
+    /// True if the position of the destination is only a guess. Absent if the node could not read
+    /// the booking in time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub destination_approximate: bool,
     /// When the offer was made, in milliseconds since 1970.
@@ -79,16 +81,19 @@ pub struct Offer {
     /// The stops between pickup and destination. Absent if the fare is.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stops: Vec<LatLng>,
-    /// When the rider wants the car, in milliseconds since 1970. Absent if that is at once, or if the fare is absent.
+    /// When the rider wants the car, in milliseconds since 1970. Absent if that is at once, or if
+    /// the fare is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pickup_at_ms: Option<u64>,
-    /// How much later the driver becomes free if they accept, in seconds. Only for a driver who has trips.
+    /// How much later the driver becomes free if they accept, in seconds. Only for a driver who has
+    /// trips.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adds_sec: Option<u32>,
     /// The itinerary that the driver has if they accept. Only for a driver who has trips.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub itinerary: Option<Itinerary>,
-    /// True if the ride has no destination. That field then repeats the pickup, and there are no estimates.
+    /// True if the ride has no destination. That field then repeats the pickup, and there are no
+    /// estimates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_destination: bool,
 }

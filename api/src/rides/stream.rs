@@ -332,8 +332,9 @@ pub struct DriverPosition {
     pub lng: f64,
     /// The time of the phone's last ping, in milliseconds since 1970.
     pub seen_at_ms: u64,
-    /// Estimated driving time to the next place of this trip, in seconds, without the stops of other riders.
-    /// `GET /v1/trips/{id}` has the time with them. Null during a ride without a destination.
+    /// Estimated driving time to the next place of this trip, in seconds, without the stops of
+    /// other riders. `GET /v1/trips/{id}` has the time with them. Null during a ride without a
+    /// destination.
     pub eta_sec: Option<u32>,
     /// Why the rider may need help. The app asks them whether they are safe, and shows the
     /// emergency button. It asks once for each trip, also if the event `SAFETY_CHECK` follows.

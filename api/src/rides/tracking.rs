@@ -38,8 +38,8 @@ api_enum! {
     }
 }
 
-/// What the holder of a tracking link may see. It has no id, price or person's phone number, and nothing of
-/// another booking. After the end of a ride, it has only the status and the firm.
+/// What the holder of a tracking link may see. It has no id, price or person's phone number, and
+/// nothing of another booking. After the end of a ride, it has only the status and the firm.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Tracking {
     /// The status.
@@ -58,10 +58,11 @@ pub struct Tracking {
     pub plate: Option<String>,
     /// The remaining stops of this ride.
     pub stops: Vec<TrackedStop>,
-    /// The last position of the car, or of the caller in an emergency. A car is hidden while it serves
-    /// others before the pickup.
+    /// The last position of the car, or of the caller in an emergency. A car is hidden while it
+    /// serves others before the pickup.
     pub position: Option<LatLng>,
-    /// The time since the car's last ping, or in an emergency since the position was measured, in seconds.
+    /// The time since the car's last ping, or in an emergency since the position was measured, in
+    /// seconds.
     pub position_age_sec: Option<u64>,
     /// The radius of uncertainty of a caller's position, in metres, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -140,7 +141,7 @@ pub struct TrackedPosition {
     pub position: LatLng,
     /// The time since the car's last ping, in seconds.
     pub position_age_sec: u64,
-    /// Estimated driving time to the next stop, in seconds, without the stops of other riders. Null during a ride
-    /// without a destination.
+    /// Estimated driving time to the next stop, in seconds, without the stops of other riders. Null
+    /// during a ride without a destination.
     pub eta_sec: Option<u32>,
 }

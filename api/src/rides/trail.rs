@@ -38,8 +38,8 @@ pub struct RecordedPosition {
     /// The direction of travel, in degrees clockwise from north. A value below 0 means unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bearing: Option<f64>,
-    /// When the position was measured by the phone's clock, in milliseconds since 1970. In its place,
-    /// you may send `recorded_at` with an RFC 3339 time.
+    /// When the position was measured by the phone's clock, in milliseconds since 1970. In its
+    /// place, you may send `recorded_at` with an RFC 3339 time.
     #[schema(minimum = 100_000_000_000_u64)]
     #[serde(alias = "recorded_at", deserialize_with = "crate::millis::or_rfc3339")]
     pub recorded_at_ms: u64,

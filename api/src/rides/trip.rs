@@ -64,23 +64,25 @@ pub struct TripEnd {
     pub dropoff: Option<LatLng>,
     /// The duration of the trip by the driver's clock, in seconds.
     pub actual_duration_sec: Option<u32>,
-    /// The four digits that the recipient told the driver. Required for a delivery with the proof `CODE`.
+    /// The four digits that the recipient told the driver. Required for a delivery with the proof
+    /// `CODE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub otp: Option<PinCode>,
     /// A text such as the address of a photo. Required for a delivery with the proof `REFERENCE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference: Option<ProofReference>,
     /// The reading of the taximeter, tax included, in minor units. It is the price if the trip has
-    /// `taximeter`, and is ignored otherwise. Above ten times both the quote and the measured price, it is refused as a
-    /// typing error.
+    /// `taximeter`, and is ignored otherwise. Above ten times both the quote and the measured
+    /// price, it is refused as a typing error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meter_minor: Option<u32>,
-    /// Tolls and surcharges, each at most once. `GET /v1/trips/{id}/extras` has those that are allowed.
+    /// Tolls and surcharges, each at most once. `GET /v1/trips/{id}/extras` has those that are
+    /// allowed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 8)]
     pub extras: Vec<Extra>,
-    /// True if the ride could not go on, for example after a breakdown. It then costs at most the measured price, even
-    /// with a fixed or agreed one.
+    /// True if the ride could not go on, for example after a breakdown. It then costs at most the
+    /// measured price, even with a fixed or agreed one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub broken_off: bool,
 }
@@ -117,11 +119,12 @@ pub struct AllowedExtras {
 pub struct TripCash {
     /// True if the driver got the whole fare, false if the rider did not pay.
     pub paid: bool,
-    /// The number of the slip, if the rider paid at the firm's card terminal instead. `paid` must then be true.
+    /// The number of the slip, if the rider paid at the firm's card terminal instead. `paid` must
+    /// then be true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terminal_slip: Option<crate::input::SlipNumber>,
-    /// What the rider has added at that terminal, in minor units. It needs `terminal_slip`, and is cut to the price of
-    /// the ride.
+    /// What the rider has added at that terminal, in minor units. It needs `terminal_slip`, and is
+    /// cut to the price of the ride.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tip_minor: Option<u32>,
 }
@@ -130,7 +133,8 @@ pub struct TripCash {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TripCancellation {
-    /// The reason, in your words. One that spells a reason of the cluster, such as `NO_SHOW`, is shown in lower case.
+    /// The reason, in your words. One that spells a reason of the cluster, such as `NO_SHOW`, is
+    /// shown in lower case.
     pub reason: Option<Line>,
     /// The party that cancels. It must agree with the headers.
     pub cancelled_by: Option<Initiator>,
@@ -154,7 +158,8 @@ pub struct Transition {
     pub reason: String,
     /// When the cluster stored the step, in milliseconds since 1970.
     pub at_ms: u64,
-    /// How long before `at_ms` the step counts for the bill, in milliseconds. Absent unless it arrived late.
+    /// How long before `at_ms` the step counts for the bill, in milliseconds. Absent unless it
+    /// arrived late.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub age_ms: Option<u32>,
     /// The region that made the step.
@@ -246,11 +251,12 @@ pub struct Trip {
     /// The currency.
     pub currency: String,
     /// The driver's last position. Only responses to `GET` have it, until the trip has ended, and
-    /// if there is a position from the last minute. A waiting rider does not get it while the car serves other riders.
+    /// if there is a position from the last minute. A waiting rider does not get it while the car
+    /// serves other riders.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_location: Option<LastPosition>,
-    /// Estimated time from there to the next place of this trip, in seconds: the pickup, a stop on the way, or the
-    /// destination. It includes the stops of other trips that come first.
+    /// Estimated time from there to the next place of this trip, in seconds: the pickup, a stop on
+    /// the way, or the destination. It includes the stops of other trips that come first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eta_sec: Option<u32>,
     /// Distance with the rider aboard so far, in metres, from the uploaded trail or live positions.
@@ -290,43 +296,47 @@ pub struct Trip {
     /// True if the rider shares the car with others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share: bool,
-    /// True if the driver accepted it during another trip, which must end before this one can begin.
+    /// True if the driver accepted it during another trip, which must end before this one can
+    /// begin.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub next_ride: bool,
-    /// How many stops of other trips come before the next place of this one. Only responses to `GET` have it, for
-    /// shared rides, deliveries and next rides.
+    /// How many stops of other trips come before the next place of this one. Only responses to
+    /// `GET` have it, for shared rides, deliveries and next rides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stops_before: Option<u8>,
-    /// The deadline of the drop-off of a shared ride or delivery, in milliseconds since 1970. No further booking
-    /// delays it beyond that, but traffic may.
+    /// The deadline of the drop-off of a shared ride or delivery, in milliseconds since 1970. No
+    /// further booking delays it beyond that, but traffic may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropoff_by_ms: Option<u64>,
-    /// When the ride was last edited since its last transition, for example with a new price or note, in milliseconds
-    /// since 1970. When this changes, a driver's app exchanges its backup.
+    /// When the ride was last edited since its last transition, for example with a new price or
+    /// note, in milliseconds since 1970. When this changes, a driver's app exchanges its backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub edited_at_ms: Option<u64>,
     /// The stops between pickup and destination. The first has the number 1.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stops: Vec<TripStop>,
-    /// The version of the stops and the destination. It increases when they change, and when a stop is reached.
+    /// The version of the stops and the destination. It increases when they change, and when a stop
+    /// is reached.
     #[serde(default)]
     pub stops_version: u8,
     /// When the rider wants the car, in milliseconds since 1970. Absent if that is at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pickup_at_ms: Option<u64>,
-    /// While the driver waits for the rider or the recipient: when they may give up at the earliest, in
-    /// milliseconds since 1970.
+    /// While the driver waits for the rider or the recipient: when they may give up at the
+    /// earliest, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_until_ms: Option<u64>,
     /// The goods, if the trip is a delivery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivery: Option<Delivery>,
-    /// The remaining stops of all trips of the driver. Only responses to the driver's steps have it, and not for a
-    /// private ride without stops. It is current also in the response to a repeated request.
+    /// The remaining stops of all trips of the driver. Only responses to the driver's steps have
+    /// it, and not for a private ride without stops. It is current also in the response to a
+    /// repeated request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub itinerary: Option<Itinerary>,
-    /// What the phone must store and delete, in the response to a driver's step with `X-Backup: true`. If it is missing
-    /// there, run an exchange with `POST /v1/drivers/{id}/backup`.
+    /// What the phone must store and delete, in the response to a driver's step with
+    /// `X-Backup: true`. If it is missing there, run an exchange with
+    /// `POST /v1/drivers/{id}/backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Box<BackupOrders>>,
     /// All steps of the trip, oldest first.
@@ -356,7 +366,8 @@ pub struct Trip {
     /// True if the taximeter decides the price. The driver then sends `meter_minor` with `end`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub taximeter: bool,
-    /// The fixed or agreed price, tax included, in minor units. Waiting, extras and tip are added to it.
+    /// The fixed or agreed price, tax included, in minor units. Waiting, extras and tip are added
+    /// to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fixed_minor: Option<u32>,
     /// The tip that the rider has promised, in minor units.
@@ -365,18 +376,18 @@ pub struct Trip {
     /// The extras on the bill.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extras: Vec<Extra>,
-    /// The prices of a private ride, until it has ended. With them, a phone without a network can calculate
-    /// the amount to collect.
+    /// The prices of a private ride, until it has ended. With them, a phone without a network can
+    /// calculate the amount to collect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Box<Rates>>,
-    /// True if the passenger has no record: they hailed the car, or called without a number. Nobody can rate them, and
-    /// their name is empty unless the desk has entered one.
+    /// True if the passenger has no record: they hailed the car, or called without a number. Nobody
+    /// can rate them, and their name is empty unless the desk has entered one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub street_rider: bool,
 }
 
-/// The prices that were fixed when a ride was booked, in minor units. Add base, distance, time and pauses, apply
-/// the surge, raise the sum to the minimum, and then add waiting and tax.
+/// The prices that were fixed when a ride was booked, in minor units. Add base, distance, time and
+/// pauses, apply the surge, raise the sum to the minimum, and then add waiting and tax.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Rates {
     /// The fixed amount for every ride.
@@ -397,8 +408,8 @@ pub struct Rates {
     pub waited_ms: u32,
     /// The tax to add, in basis points. It is 0 if the prices include the tax.
     pub added_tax_bp: u32,
-    /// Round the price with its tax to a multiple of this, half up but not to 0. Beside a fixed price,
-    /// round only the waiting. Missing if the tariff does not round.
+    /// Round the price with its tax to a multiple of this, half up but not to 0. Beside a fixed
+    /// price, round only the waiting. Missing if the tariff does not round.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round_to_minor: Option<u32>,
 }
@@ -472,12 +483,13 @@ pub struct TripSummary {
     /// The part of that distance which was only assumed, because the phone was silent, in metres.
     #[serde(default)]
     pub assumed_m: u32,
-    /// What the tariff asks for this distance and time, with surge, waiting and tax, in minor units. A fixed, agreed or
-    /// taximeter price replaces it on the bill.
+    /// What the tariff asks for this distance and time, with surge, waiting and tax, in minor
+    /// units. A fixed, agreed or taximeter price replaces it on the bill.
     #[serde(default)]
     pub measured_minor: u64,
-    /// The price that the bill was compared with before it was charged, in minor units: that of the booking, or of the
-    /// payer's own latest change. `null` if the ride had neither a destination nor an agreed price.
+    /// The price that the bill was compared with before it was charged, in minor units: that of the
+    /// booking, or of the payer's own latest change. `null` if the ride had neither a destination
+    /// nor an agreed price.
     #[serde(default)]
     pub quoted_minor: Option<u64>,
     /// The distance of that quote, in metres. `null` if the ride had no destination.
@@ -496,7 +508,8 @@ pub struct TripSummary {
     pub odometer_doubted: bool,
     /// True if there is a `review_reason`.
     pub for_review: bool,
-    /// Why the ride is marked for the office. Drivers do not see `ALLOWANCE`, which depends on the payer's other rides.
+    /// Why the ride is marked for the office. Drivers do not see `ALLOWANCE`, which depends on the
+    /// payer's other rides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review_reason: Option<ReviewReason>,
 }
@@ -551,13 +564,15 @@ pub struct Receipt {
     /// trips.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancellation_fee_minor: Option<u64>,
-    /// The amount that the rider pays, in minor units: the total of the bill, or else `settled_minor`.
+    /// The amount that the rider pays, in minor units: the total of the bill, or else
+    /// `settled_minor`.
     pub total_minor: u64,
-    /// The amount to which the office has reduced the bill, or `null` if it has not. The driver's share falls with it,
-    /// while `fare` and `platform_fee_minor` stay as billed.
+    /// The amount to which the office has reduced the bill, or `null` if it has not. The driver's
+    /// share falls with it, while `fare` and `platform_fee_minor` stay as billed.
     #[serde(default)]
     pub settled_minor: Option<u64>,
-    /// The tip that was added after the ride, or `null`. No other amount includes it. Drivers see it once it is paid.
+    /// The tip that was added after the ride, or `null`. No other amount includes it. Drivers see
+    /// it once it is paid.
     #[serde(default)]
     pub late_tip: Option<LateTip>,
     /// What the rider has got back of that amount, in minor units. Drivers get 0.

@@ -92,7 +92,8 @@ pub struct SosPosition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0)]
     pub accuracy_m: Option<f64>,
-    /// How long before the entry's `at_ms` the position was measured, in milliseconds. 0 if it is missing.
+    /// How long before the entry's `at_ms` the position was measured, in milliseconds. 0 if it is
+    /// missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix_age_ms: Option<f64>,
 }
@@ -122,7 +123,8 @@ pub struct SosRaised {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0)]
     pub accuracy_m: Option<f64>,
-    /// How long before the entry's `at_ms` the position was measured, in milliseconds. 0 if it is missing.
+    /// How long before the entry's `at_ms` the position was measured, in milliseconds. 0 if it is
+    /// missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix_age_ms: Option<f64>,
     /// The charge of the battery, in percent.
@@ -314,8 +316,8 @@ pub struct IncidentCar {
 pub struct AnonymousClosing {
     /// The reason. Each of the incidents gets it.
     pub reason: SosDetail,
-    /// Only those that this node has known for so many seconds, so that none is closed unseen; 10 by
-    /// default.
+    /// Only those that this node has known for so many seconds, so that none is closed unseen; 10
+    /// by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub older_than_s: Option<u32>,
 }
@@ -361,8 +363,8 @@ pub struct IncidentDetails {
     /// incident is closed, or the node has no `public_url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<String>,
-    /// Only in messages to a dispatch centre: 0 in the first one, and higher in each update. Numbers
-    /// can be skipped, and begin again at 0 if a closed incident is reopened.
+    /// Only in messages to a dispatch centre: 0 in the first one, and higher in each update.
+    /// Numbers can be skipped, and begin again at 0 if a closed incident is reopened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<u32>,
 }

@@ -47,8 +47,8 @@ impl UrlPath {
     #[doc(hidden)]
     pub fn encode_segment(segment: &impl Display) -> String {
         match segment.to_string().as_str() {
-            // URL parsers and proxies resolve these, also as `%2E`. In quotes they stay one segment,
-            // which the server refuses like any unknown id.
+            // URL parsers and proxies resolve these, also as `%2E`. In quotes they stay one
+            // segment, which the server refuses like any unknown id.
             dots @ ("" | "." | "..") => format!("%22{dots}%22"),
             text => encode(text),
         }

@@ -19,7 +19,8 @@ const UNREAD_MAX = 256;
 /** The messages to a driver's app, for one `for await` loop, and the way back for positions. */
 export interface DriverStream extends AsyncIterable<Message> {
     /**
-     * Sends a position. Call it at least every 4 s: ten seconds after their last position, a driver gets no offers.
+     * Sends a position. Call it at least every 4 s: ten seconds after their last position, a driver gets no
+     * offers.
      *
      * @returns false if no socket is open, or it is congested. The position is then dropped, because the
      * next one replaces it.

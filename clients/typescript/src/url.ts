@@ -2,8 +2,8 @@
 export type Values = Record<string, string | number | boolean | null | undefined>;
 
 /**
- * URL parsers and proxies resolve empty and dot segments, also as `%2E`: the removal of the device `..` would go to
- * the path of its rider. In quotes they stay one segment, which the node refuses like any unknown id.
+ * URL parsers and proxies resolve empty and dot segments, also as `%2E`: the removal of the device `..` would
+ * go to the path of its rider. In quotes they stay one segment, which the node refuses like any unknown id.
  */
 function encodeSegment(text: string): string {
     return encodeURIComponent(/^\.{0,2}$/.test(text) ? `"${text}"` : text);

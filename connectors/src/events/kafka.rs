@@ -3,8 +3,9 @@
 //! The Kafka partition follows from the partition of the cluster, so that the messages of one log
 //! stay in order. The key is the booking, or the driver of a position.
 //!
-//! One delivery may have two dozen topics, and the client library opens a connection for each, which takes some ten
-//! round trips. So all topics are served concurrently, and a failure costs only the connection that has failed.
+//! One delivery may have two dozen topics, and the client library opens a connection for each,
+//! which takes some ten round trips. So all topics are served concurrently, and a failure costs
+//! only the connection that has failed.
 
 use super::{DRIVER_LOCATION, Sink, SinkError, failed};
 use crate::secret::Secret;
@@ -28,13 +29,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The time limit of each step, because the client library waits for ever for a broker that no longer responds.
+/// The time limit of each step, because the client library waits for ever for a broker that no
+/// longer responds.
 const STEP_TIMEOUT: Duration = Duration::from_secs(9);
-/// Brokers close idle connections, which shows only at their next use. So a delivery that fails within this time is
-/// repeated once, with new connections.
+/// Brokers close idle connections, which shows only at their next use. So a delivery that fails
+/// within this time is repeated once, with new connections.
 const QUICK_FAILURE: Duration = Duration::from_secs(2);
-/// Longer than a quick failure and the three steps of a first delivery: to find the brokers, to connect to a partition's
-/// leader, and to produce.
+/// Longer than a quick failure and the three steps of a first delivery: to find the brokers, to
+/// connect to a partition's leader, and to produce.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of records of one delivery.
 const MESSAGES_PER_BATCH_MAX: usize = 256;
@@ -72,13 +74,14 @@ pub struct Kafka {
     state: Mutex<State>,
 }
 
-/// A connection that is open or being opened. All deliveries that need it share one attempt, and its error.
+/// A connection that is open or being opened. All deliveries that need it share one attempt, and
+/// its error.
 type Connecting<T> = Shared<BoxFuture<'static, Result<Arc<T>, SinkError>>>;
 
 #[derive(Default)]
 struct State {
-    /// `None` after any error, because the library never tries the configured addresses again, and all brokers
-    /// may have moved.
+    /// `None` after any error, because the library never tries the configured addresses again, and
+    /// all brokers may have moved.
     cluster: Option<Connecting<Cluster>>,
     /// The number of partitions of each topic, as last read. An error in a topic removes its entry.
     partition_counts: BTreeMap<String, usize>,
@@ -89,7 +92,8 @@ struct State {
 
 struct FailedDelivery {
     first: Mark,
-    /// The last message that each topic without an error has stored. The repeat leaves those messages out.
+    /// The last message that each topic without an error has stored. The repeat leaves those
+    /// messages out.
     stored: BTreeMap<String, Mark>,
 }
 
@@ -103,8 +107,8 @@ async fn step<T>(work: impl Future<Output = Result<T, impl Display>>) -> Result<
     timeout(STEP_TIMEOUT, work).await.map_err(late)?.map_err(failed)
 }
 
-/// Connects to one of the brokers. Fails unless all topics exist, because the first message of a missing topic would
-/// block all later ones, perhaps weeks after the sink was set up.
+/// Connects to one of the brokers. Fails unless all topics exist, because the first message of a
+/// missing topic would block all later ones, perhaps weeks after the sink was set up.
 async fn connect(builder: ClientBuilder, topics: BTreeSet<String>) -> Result<Cluster, String> {
     let client = builder.build().await.map_err(|error| error.to_string())?;
     let found = client.list_topics().await.map_err(|error| error.to_string())?;
@@ -123,8 +127,8 @@ async fn connect(builder: ClientBuilder, topics: BTreeSet<String>) -> Result<Clu
 }
 
 impl Kafka {
-    /// Names some brokers of a cluster, and the topics that it must have. Without `tls`, connections are not encrypted.
-    /// Without `sasl`, the brokers must accept every client.
+    /// Names some brokers of a cluster, and the topics that it must have. Without `tls`,
+    /// connections are not encrypted. Without `sasl`, the brokers must accept every client.
     pub fn new(
         brokers: Vec<String>,
         topics: BTreeSet<String>,
@@ -136,7 +140,8 @@ impl Kafka {
 
     fn cluster(&self, cluster: &mut Option<Connecting<Cluster>>) -> Connecting<Cluster> {
         let connecting = || {
-            // The sender repeats failed deliveries. Retries in the library would only hide the broker's reason behind a timeout.
+            // The sender repeats failed deliveries. Retries in the library would only hide the
+            // broker's reason behind a timeout.
             let backoff =
                 BackoffConfig { deadline: Some(Duration::ZERO), ..BackoffConfig::default() };
             let mut builder = ClientBuilder::new(self.brokers.clone())

@@ -19,7 +19,8 @@ pub const MAIL: &str = "mail";
 /// The topic of live positions. It is in no event log.
 pub const DRIVER_LOCATION: &str = "driver.location";
 
-/// The topics that only consumers get who name them. They are large, and two have positions of people.
+/// The topics that only consumers get who name them. They are large, and two have positions of
+/// people.
 pub const OPT_IN_TOPICS: [&str; 3] = [DRIVER_LOCATION, "supply.snapshot", "trip.location_updated"];
 
 /// Stores messages outside the cluster.
@@ -86,8 +87,8 @@ pub struct ConfiguredSink {
 pub struct LocationSink {
     /// The time between two positions of a driver. Not zero.
     pub interval: Duration,
-    /// A second client of the sink. It shares no connection, lock or pause with that of the events, so
-    /// that positions cannot delay them.
+    /// A second client of the sink. It shares no connection, lock or pause with that of the events,
+    /// so that positions cannot delay them.
     pub sink: Arc<dyn Sink>,
 }
 

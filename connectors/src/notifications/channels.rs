@@ -119,7 +119,8 @@ impl Adapters {
         })
     }
 
-    /// Returns the adapters of a tenant if they have a service, and otherwise those of the platform.
+    /// Returns the adapters of a tenant if they have a service, and otherwise those of the
+    /// platform.
     fn of(&self, tenant: Option<&str>, service: Service) -> &Self {
         tenant
             .and_then(|name| self.tenants.get(name))
@@ -226,8 +227,9 @@ impl Channels {
         self.adapters.load().has_for_any(service)
     }
 
-    /// Refuses the subscription of a browser at a push service that nodes do not call. A device whose kind of service is
-    /// not set up passes, because its app would not register it again when that changes.
+    /// Refuses the subscription of a browser at a push service that nodes do not call. A device
+    /// whose kind of service is not set up passes, because its app would not register it again when
+    /// that changes.
     pub fn check_device(&self, tenant: Option<&str>, device: &Device) -> Result<(), BadDevice> {
         let adapters = self.adapters.load();
         let web_push = adapters.of(tenant, Service::WebPush).web_push.as_ref();
@@ -259,7 +261,8 @@ impl Channels {
         self.with_sms(tenant, Sms::takes_sign_ups) == Some(true)
     }
 
-    /// Counts a sign-up link against the budgets of its number, of the address `source`, and of all sign-ups.
+    /// Counts a sign-up link against the budgets of its number, of the address `source`, and of all
+    /// sign-ups.
     ///
     /// # Errors
     /// `BAD_REQUEST` for a number that gets no link, and `RATE_LIMITED` beyond a budget.
@@ -272,8 +275,8 @@ impl Channels {
         self.with_sms(tenant, |sms| sms.admit_sign_up(phone, source)).ok_or(Code::Forbidden)?
     }
 
-    /// Reads Twilio's webhook. Returns the SMS, and the tenant whose account has signed it. `None` if no
-    /// account that takes bookings has.
+    /// Reads Twilio's webhook. Returns the SMS, and the tenant whose account has signed it. `None`
+    /// if no account that takes bookings has.
     pub fn receive_sms(
         &self,
         tenants: &Tenants,

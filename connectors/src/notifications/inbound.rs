@@ -1,5 +1,5 @@
-//! An SMS that Twilio passes on with a webhook. Its header `X-Twilio-Signature` is the HMAC-SHA1, in
-//! base64, of the webhook's URL followed by each parameter's name and value, sorted by name
+//! An SMS that Twilio passes on with a webhook. Its header `X-Twilio-Signature` is the HMAC-SHA1,
+//! in base64, of the webhook's URL followed by each parameter's name and value, sorted by name
 //! (<https://www.twilio.com/docs/usage/security#validating-requests>).
 
 use crate::secret::Secret;
@@ -13,7 +13,8 @@ use std::collections::BTreeSet;
 pub struct InboundSms {
     /// Twilio's id of the message, which a repeated webhook has too.
     pub id: String,
-    /// The sender's number in international form. The signature does not prove it: senders can forge it.
+    /// The sender's number in international form. The signature does not prove it: senders can
+    /// forge it.
     pub from: String,
     /// What the sender has written.
     pub text: String,
@@ -38,8 +39,8 @@ impl Form {
         self.0.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value)
     }
 
-    /// Returns true if the owner of the token has sent these parameters to the URL. Twilio signs it with or without its
-    /// port, so both count, as in Twilio's own libraries.
+    /// Returns true if the owner of the token has sent these parameters to the URL. Twilio signs it
+    /// with or without its port, so both count, as in Twilio's own libraries.
     pub(super) fn is_signed(&self, url: &str, signature: &str, token: &Secret) -> bool {
         let Ok(tag) = STANDARD.decode(signature) else { return false };
         let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, token.0.as_bytes());
@@ -52,7 +53,8 @@ impl Form {
     }
 }
 
-/// Returns a URL without its port, or with the scheme's default port if it has none. A parser would hide the difference.
+/// Returns a URL without its port, or with the scheme's default port if it has none. A parser would
+/// hide the difference.
 fn with_port_toggled(url: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
     let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));

@@ -110,17 +110,18 @@ pub enum Recipient {
 pub enum Budget {
     /// Messages about the rides of a rider or driver.
     Rides(Party),
-    /// Messages with a payment link. A payer who misses one is charged or blocked without notice, so
-    /// messages about rides must not use up their budget.
+    /// Messages with a payment link. A payer who misses one is charged or blocked without notice,
+    /// so messages about rides must not use up their budget.
     Bills(Party),
-    /// Messages that a holder causes to other people, such as the passengers of a hotel. Each number
-    /// also has the budget of a rider.
+    /// Messages that a holder causes to other people, such as the passengers of a hotel. Each
+    /// number also has the budget of a rider.
     ThirdParties(Holder),
     /// Messages to the emergency contacts in a caller's record.
     StoredContacts(Holder),
     /// Messages to emergency contacts that only a request has named.
     ClaimedContacts(Holder),
-    /// The link of a sign-up, which [`Channels::admit_sign_up`] has counted before the link was made.
+    /// The link of a sign-up, which [`Channels::admit_sign_up`] has counted before the link was
+    /// made.
     SignUp,
     /// Messages to the people whom the node's configuration names. No client chooses their numbers.
     Unlimited,

@@ -88,7 +88,8 @@ pub(super) struct SmsSettings {
     pub(super) per_hour: Option<NonZeroU32>,
     /// Maximum number of SMS to emergency contacts that this node sends in an hour.
     pub(super) contacts_per_hour: Option<NonZeroU32>,
-    /// Maximum number of sign-up links that this node sends in an hour. With 0, riders cannot sign up.
+    /// Maximum number of sign-up links that this node sends in an hour. With 0, riders cannot sign
+    /// up.
     pub(super) sign_ups_per_hour: Option<u16>,
     /// `None` if riders cannot book by SMS.
     pub(super) bookings: Option<SmsBookings>,

@@ -38,7 +38,8 @@ const PER_HOUR: NonZeroU32 = NonZeroU32::new(3_600).expect("it is not zero");
 /// The default budget of a node for emergency contacts in an hour: 120 callers with five each.
 /// Stored contacts and those that only a request names each have a budget of this size.
 const CONTACTS_PER_HOUR: NonZeroU32 = NonZeroU32::new(600).expect("it is not zero");
-/// The default budget of a node for sign-ups in an hour. Strangers request these, so no other SMS shares it.
+/// The default budget of a node for sign-ups in an hour. Strangers request these, so no other SMS
+/// shares it.
 const SIGN_UPS_PER_HOUR: u16 = 120;
 /// Sign-ups of one number in an hour: a first try, and two for an SMS that is slow.
 const SIGN_UPS_PER_NUMBER: NonZeroU32 = NonZeroU32::new(3).expect("it is not zero");
@@ -47,8 +48,9 @@ const SIGN_UPS_PER_ADDRESS: usize = 10;
 /// The longest pause after `Retry-After`. Messages about emergencies wait for it too.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 
-/// Replaces typographic signs by those of the GSM alphabet (3GPP TS 23.038). A single other character makes a whole SMS
-/// UCS-2, in which a part holds 67 characters instead of 153. Letters stay, because names must be right.
+/// Replaces typographic signs by those of the GSM alphabet (3GPP TS 23.038). A single other
+/// character makes a whole SMS UCS-2, in which a part holds 67 characters instead of 153. Letters
+/// stay, because names must be right.
 pub fn with_gsm_punctuation(text: &str) -> String {
     let plain = |sign| match sign {
         '‘' | '’' | '‚' | '‛' | '′' | 'ʼ' | '´' | '`' | '‹' | '›' => '\'',
@@ -109,10 +111,12 @@ impl Sms {
         let bookings = settings.bookings.map(|SmsBookings { url, near }| {
             near.point().map(|near| (url, near)).map_err(|_| "bookings.near is not on the globe")
         });
-        // Without a list of countries, strangers could have links sent to the dearest numbers in the world.
+        // Without a list of countries, strangers could have links sent to the dearest numbers in
+        // the world.
         let sign_ups = settings.sign_ups_per_hour.unwrap_or(SIGN_UPS_PER_HOUR);
         let sign_ups = (sign_ups > 0 && countries.is_some()).then(|| {
-            // All strangers together get three quarters of a pool, and here they are its only users.
+            // All strangers together get three quarters of a pool, and here they are its only
+            // users.
             let pool = Shares::new((usize::from(sign_ups) * 4).div_ceil(3));
             let by_address = FairRate::new(pool.per_person_max(SIGN_UPS_PER_ADDRESS), HOUR_MS);
             (Mutex::new(by_address), Limiter::new(Quota::per_hour(SIGN_UPS_PER_NUMBER), clock))
@@ -143,7 +147,8 @@ impl Sms {
         self.sign_ups.is_some()
     }
 
-    /// Returns the number that gets a sign-up link, and counts the SMS. `source` is the address of the request.
+    /// Returns the number that gets a sign-up link, and counts the SMS. `source` is the address of
+    /// the request.
     pub(super) fn admit_sign_up(
         &self,
         phone: &Phone,

@@ -71,14 +71,16 @@ pub(super) fn is_subscription(text: &str) -> bool {
     Browser::read(text).is_some()
 }
 
-/// Returns a new public and private VAPID key, in base64url. `None` if the system has no randomness.
+/// Returns a new public and private VAPID key, in base64url. `None` if the system has no
+/// randomness.
 pub fn new_vapid_keys() -> Option<[String; 2]> {
     let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
     let random = SystemRandom::new();
     let document = EcdsaKeyPair::generate_pkcs8(algorithm, &random).ok()?;
     let pair = EcdsaKeyPair::from_pkcs8(algorithm, document.as_ref(), &random).ok()?;
     let public = pair.public_key().as_ref();
-    // ring gives out a private key only inside PKCS #8. It is the 32 bytes there that fit the public key.
+    // ring gives out a private key only inside PKCS #8. It is the 32 bytes there that fit the
+    // public key.
     let private = document.as_ref().windows(32).find(|bytes| {
         EcdsaKeyPair::from_private_key_and_public_key(algorithm, bytes, public, &random).is_ok()
     })?;

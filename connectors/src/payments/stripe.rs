@@ -37,14 +37,17 @@ const RESPONSE_MAX: usize = 4 << 20;
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 /// How many characters of Stripe's error message are logged.
 const REASON_MAX: usize = 200;
-/// The version of the API that the bodies below describe. Each request names it, or Stripe would use the account's default version.
+/// The version of the API that the bodies below describe. Each request names it, or Stripe would
+/// use the account's default version.
 const API_VERSION: &str = "2024-06-20";
 /// Each error of the service has one of these types (<https://docs.stripe.com/api/errors>).
 const ERROR_TYPES: [&str; 4] =
     ["api_error", "card_error", "idempotency_error", "invalid_request_error"];
 /// Number of objects in a page, the most that Stripe allows.
 const PAGE_SIZE: &str = "100";
-/// The statuses of a dispute whose amount has left the merchant's account. Any other status means that the dispute is only an inquiry, or that the merchant has won (<https://docs.stripe.com/api/disputes/object>).
+/// The statuses of a dispute whose amount has left the merchant's account. Any other status means
+/// that the dispute is only an inquiry, or that the merchant has won
+/// (<https://docs.stripe.com/api/disputes/object>).
 const WITHDRAWN_STATUSES: [&str; 3] = ["needs_response", "under_review", "lost"];
 /// Stripe counts these currencies in hundredths, although they no longer have a minor unit.
 const CURRENCIES_IN_HUNDREDTHS: [&str; 2] = ["ISK", "UGX"];
@@ -149,7 +152,8 @@ struct SessionBody {
     setup_intent: Option<String>,
 }
 
-/// A setup intent whose `payment_method` is a whole object instead of an id, as requested with `expand[]`.
+/// A setup intent whose `payment_method` is a whole object instead of an id, as requested with
+/// `expand[]`.
 #[derive(Deserialize)]
 struct ExpandedSetupBody {
     payment_method: MethodBody,
@@ -185,7 +189,8 @@ impl MovementBody {
     }
 }
 
-/// The payment intent of a charge, refund or dispute. Stripe sends its id, or the whole object if we ask with `expand[]`.
+/// The payment intent of a charge, refund or dispute. Stripe sends its id, or the whole object if
+/// we ask with `expand[]`.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum ExpandableIntent {
@@ -341,7 +346,9 @@ impl Stripe {
         Err(StripeError { error, status, intent: body.payment_intent, key_reused, is_missing })
     }
 
-    /// Sends a request that changes a payment intent, and returns the intent. Stripe's error may include the intent too. If the intent's state explains the error (for example, it has already succeeded), the intent is returned as a success.
+    /// Sends a request that changes a payment intent, and returns the intent. Stripe's error may
+    /// include the intent too. If the intent's state explains the error (for example, it has
+    /// already succeeded), the intent is returned as a success.
     async fn update_intent(
         &self,
         request: RequestBuilder,
@@ -371,14 +378,15 @@ impl Stripe {
         let request = self.post("payment_intents", &form).header("Idempotency-Key", &new.key);
         match self.send(request).await {
             Ok(body) => parse_intent(&self.settings, body),
-            // Another region has ended the trip before, with another amount. Use that region's intent,
-            // because a second one would charge the rider again.
+            // Another region has ended the trip before, with another amount. Use that region's
+            // intent, because a second one would charge the rider again.
             Err(StripeError { key_reused: true, error, .. }) => self.find(new).await?.ok_or(error),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Searches the customer's last 100 payment intents for the newest one that belongs to `new.payment`.
+    /// Searches the customer's last 100 payment intents for the newest one that belongs to
+    /// `new.payment`.
     pub(super) async fn find(&self, new: &NewIntent) -> Result<Option<Intent>, ProviderError> {
         let query = [("customer", new.card.customer.clone()), ("limit", PAGE_SIZE.to_owned())];
         let all: ListBody<IntentBody> = self.send(self.get("payment_intents", &query)).await?;
@@ -408,7 +416,8 @@ impl Stripe {
         let request = self.post(url_path!("payment_intents/{}/confirm", id), form.as_slice());
         match self.update_intent(request, |state| *state != IntentState::Ready).await {
             Ok(intent) => Ok(intent),
-            // The card was declined. Some Stripe-compatible services omit the intent from that error, so fetch it.
+            // The card was declined. Some Stripe-compatible services omit the intent from that
+            // error, so fetch it.
             Err(StripeError { status: Some(StatusCode::PAYMENT_REQUIRED), .. }) => {
                 self.look_up(id).await
             }
@@ -455,7 +464,8 @@ impl Stripe {
         number: u16,
     ) -> Result<Option<RefundState>, ProviderError> {
         let query = [("payment_intent", id.to_owned()), ("limit", PAGE_SIZE.to_owned())];
-        // One page is enough: Stripe lists the newest refunds first, and we are looking for a recent refund.
+        // One page is enough: Stripe lists the newest refunds first, and we are looking for a
+        // recent refund.
         let refunds: ListBody<MovementBody> = self.send(self.get("refunds", &query)).await?;
         let names = (Some(payment.to_string()), Some(number.to_string()));
         let own = refunds.data.into_iter().find(|refund| {
@@ -475,7 +485,8 @@ impl Stripe {
         Ok(Returned { refunded_minor, disputed_minor })
     }
 
-    /// Sums a payment intent's refunds or disputes, as `list` selects. Only those with one of the `statuses` count.
+    /// Sums a payment intent's refunds or disputes, as `list` selects. Only those with one of the
+    /// `statuses` count.
     async fn sum(
         &self,
         list: &'static str,
@@ -501,7 +512,8 @@ impl Stripe {
         }
     }
 
-    /// Posts a form with the rider's Stripe customer id. Creates a Stripe customer if the id is missing or unknown to Stripe, as after the change from test keys to live keys.
+    /// Posts a form with the rider's Stripe customer id. Creates a Stripe customer if the id is
+    /// missing or unknown to Stripe, as after the change from test keys to live keys.
     async fn post_for_customer<T: DeserializeOwned>(
         &self,
         path: &'static str,
@@ -517,7 +529,8 @@ impl Stripe {
                 response => return Ok(response?),
             }
         }
-        // Send no idempotency key, because the service would repeat a 500 response for a day. A retry may thus create a duplicate customer, which is harmless.
+        // Send no idempotency key, because the service would repeat a 500 response for a day. A
+        // retry may thus create a duplicate customer, which is harmless.
         let request = self.post("customers", &[("metadata[rider]", rider.to_string())]);
         let new: CustomerBody = self.send(request).await?;
         Ok(post(validate_id(new.id)?).await?)
@@ -545,7 +558,8 @@ impl Stripe {
         Ok(Checkout { reference: validate_id(session.id)?, url })
     }
 
-    /// Resolves `reference`, which names a setup intent or a Checkout session, to the setup intent's id. `None` if the reference is invalid, or leads to no setup intent.
+    /// Resolves `reference`, which names a setup intent or a Checkout session, to the setup
+    /// intent's id. `None` if the reference is invalid, or leads to no setup intent.
     async fn setup_intent(&self, reference: &str) -> Result<Option<String>, ProviderError> {
         if !is_reference(reference) {
             return Ok(None);
@@ -581,7 +595,8 @@ impl Stripe {
         })
     }
 
-    /// Returns the card that a setup intent has saved. `None` if the setup has not succeeded, or belongs to another rider.
+    /// Returns the card that a setup intent has saved. `None` if the setup has not succeeded, or
+    /// belongs to another rider.
     pub(super) async fn finish_setup(
         &self,
         rider: RiderId,
@@ -622,7 +637,8 @@ impl Stripe {
         ];
         query.extend(wanted.after.iter().map(|after| ("starting_after", after.clone())));
         query.push(("expand[]", "data.payment_intent".to_owned()));
-        // List charges rather than payment intents. Stripe filters by creation time, and an intent can be days older than its charge.
+        // List charges rather than payment intents. Stripe filters by creation time, and an intent
+        // can be days older than its charge.
         let (list, statuses): (_, &[&str]) = match wanted.of {
             StatementKind::Charges => ("charges", &["succeeded"]),
             StatementKind::Refunds => ("refunds", &["succeeded"]),
@@ -646,7 +662,8 @@ fn statement_line(movement: MovementBody) -> StatementLine {
         Some(ExpandableIntent::Id(id)) => (id, Metadata::default()),
         None => Default::default(),
     };
-    // A refund made in Stripe's dashboard lacks our metadata, so take the payment id from its payment intent.
+    // A refund made in Stripe's dashboard lacks our metadata, so take the payment id from its
+    // payment intent.
     let named = if metadata.payment.is_some() { metadata } else { charged };
     let payment = named.payment.and_then(|payment| payment.parse().ok());
     let currency = currency.to_ascii_uppercase();

@@ -1,5 +1,5 @@
-//! The jobs of the dispatch desk: which bookings it shows, and in which order. Each partition selects
-//! its own most urgent ones, and the node of the desk merges them in the same order.
+//! The jobs of the dispatch desk: which bookings it shows, and in which order. Each partition
+//! selects its own most urgent ones, and the node of the desk merges them in the same order.
 
 use super::listing::{PAGE_BYTES, READ_MAX, booking_since, within};
 use crate::rides::history::ARCHIVE_AFTER_MS;
@@ -60,8 +60,8 @@ pub fn first_key() -> Key {
     Key::Booking(BookingId::from_raw(0))
 }
 
-/// Returns the most urgent jobs of a partition. `records` are its keys and values from [`first_key`]
-/// on, in order. `find` returns the values of other keys.
+/// Returns the most urgent jobs of a partition. `records` are its keys and values from
+/// [`first_key`] on, in order. `find` returns the values of other keys.
 pub fn page<'a>(
     query: JobQuery,
     now: WallMs,

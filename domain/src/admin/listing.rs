@@ -18,8 +18,8 @@ use serde::de::DeserializeOwned;
 /// Maximum number of records that one page reads. At a few microseconds each, a page occupies its
 /// thread for some milliseconds.
 pub const READ_MAX: usize = 4_096;
-/// A page ends after this many bytes of jobs, so that it fits into one response between nodes. A job has
-/// one or two kilobytes.
+/// A page ends after this many bytes of jobs, so that it fits into one response between nodes. A
+/// job has one or two kilobytes.
 pub(super) const PAGE_BYTES: usize = 512 << 10;
 
 /// Returns the first key of a page.

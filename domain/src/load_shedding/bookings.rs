@@ -1,12 +1,12 @@
 //! The adaptive concurrency limit for new bookings.
 //!
-//! A booking holds a permit until its first offer is out, or until it begins to wait for a car. That
-//! takes the claim window and about a dozen waits in task queues, on several nodes. So when any of
-//! those nodes slows down, fewer bookings are admitted at once (Little's law), without an estimate of
-//! the capacity. A shortage of cars holds no permits.
+//! A booking holds a permit until its first offer is out, or until it begins to wait for a car.
+//! That takes the claim window and about a dozen waits in task queues, on several nodes. So when
+//! any of those nodes slows down, fewer bookings are admitted at once (Little's law), without an
+//! estimate of the capacity. A shortage of cars holds no permits.
 //!
-//! The limit itself follows the lag slowly. Most of a ride's cost comes seconds after its admission,
-//! so a fast controller would oscillate.
+//! The limit itself follows the lag slowly. Most of a ride's cost comes seconds after its
+//! admission, so a fast controller would oscillate.
 
 use super::TokenBucket;
 use proto::MonoMs;
@@ -21,8 +21,8 @@ const DECREASE_MAX_PCT: u64 = 50;
 /// The limit is removed when the node has neither refused a booking nor been far behind for this
 /// long, in milliseconds. All refused riders have retried by then.
 const REMOVAL_DELAY_MS: u64 = 10_000;
-/// If the lag falls below a tenth of the target this soon, the limit came from a pause of the machine.
-/// It is removed at once, because regrowing it would refuse riders on a calm node.
+/// If the lag falls below a tenth of the target this soon, the limit came from a pause of the
+/// machine. It is removed at once, because regrowing it would refuse riders on a calm node.
 const FALSE_ALARM_MS: u64 = 1_000;
 /// Bookings that are admitted whatever the limit, in thousandths per second. Five a second take a
 /// tenth of a core, so they are not what overloads a node.

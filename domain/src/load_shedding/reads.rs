@@ -1,7 +1,8 @@
-//! The adaptive concurrency limit for reads that can wait: polls, routes, tiles and searches for places.
+//! The adaptive concurrency limit for reads that can wait: polls, routes, tiles and searches for
+//! places.
 //!
-//! It limits the reads in progress, and not their rate. So it needs no estimate of what a read costs, and
-//! a client that sends one request after the other is not refused on a slow machine.
+//! It limits the reads in progress, and not their rate. So it needs no estimate of what a read
+//! costs, and a client that sends one request after the other is not refused on a slow machine.
 
 use super::OVERLOAD_LAG_US;
 use proto::MonoMs;
@@ -10,10 +11,12 @@ use proto::MonoMs;
 const LIMIT_MIN: u64 = 16;
 /// The limit is removed when it has grown to this.
 const LIMIT_MAX: u64 = 1_024;
-/// In each step without overload, the limit grows by itself divided by this. It doubles in about a second.
+/// In each step without overload, the limit grows by itself divided by this. It doubles in about a
+/// second.
 const GROWTH_DIVISOR: u64 = 16;
-/// One read in this many milliseconds is admitted whatever the limit. A hundred a second do not overload a node. If
-/// it lags with so few, its machine is busy with something else, and refusing them would not help.
+/// One read in this many milliseconds is admitted whatever the limit. A hundred a second do not
+/// overload a node. If it lags with so few, its machine is busy with something else, and refusing
+/// them would not help.
 const ALLOWANCE_INTERVAL_MS: u64 = 10;
 /// For how long that allowance is saved, in milliseconds: a burst of 1,000 reads.
 const ALLOWANCE_BURST_MS: u64 = 10_000;
@@ -54,9 +57,9 @@ impl ReadLimit {
         self.in_progress = self.in_progress.saturating_sub(1);
     }
 
-    /// Ends a window of `steps` steps, given its mean lag and that of the window before. One slow window
-    /// changes nothing, because the machine may have paused. After two at twice the acceptable lag, half as
-    /// many reads are admitted.
+    /// Ends a window of `steps` steps, given its mean lag and that of the window before. One slow
+    /// window changes nothing, because the machine may have paused. After two at twice the
+    /// acceptable lag, half as many reads are admitted.
     pub(super) fn adapt(&mut self, lag_us: u64, previous_lag_us: u64, steps: u64) {
         let peak = std::mem::replace(&mut self.peak, self.in_progress);
         let lasting_lag_us = lag_us.min(previous_lag_us);
@@ -75,7 +78,8 @@ mod tests {
     use crate::load_shedding::Overload;
     use proto::MonoMs;
 
-    /// A node that works in rounds. Each serves the reads that arrived during the one before, at 0.5 ms each.
+    /// A node that works in rounds. Each serves the reads that arrived during the one before, at
+    /// 0.5 ms each.
     #[derive(Default)]
     struct Node {
         now: MonoMs,
@@ -84,8 +88,8 @@ mod tests {
     }
 
     impl Node {
-        /// Runs for 20 s, while other programs delay each round by `stolen_ms`. Returns the numbers of served
-        /// and refused reads, and whether new bookings were limited.
+        /// Runs for 20 s, while other programs delay each round by `stolen_ms`. Returns the numbers
+        /// of served and refused reads, and whether new bookings were limited.
         fn serve(&mut self, reads_per_s: u64, stolen_ms: u64) -> (u64, u64, bool) {
             let until = self.now.plus_ms(20_000);
             let (mut served, mut refused, mut limited_bookings) = (0, 0, false);

@@ -36,8 +36,8 @@ pub struct Answers<'a> {
 pub enum Choice {
     /// The person has identified themselves as this rider.
     Open(RiderId),
-    /// The number's holder books by phone as this rider. The record gets the name that they entered,
-    /// which identifies them from now on.
+    /// The number's holder books by phone as this rider. The record gets the name that they
+    /// entered, which identifies them from now on.
     OpenCaller(RiderId),
     /// The person gets a new record, and the previous holders of the number lose it.
     Register {
@@ -134,8 +134,8 @@ struct Record<'a> {
 }
 
 impl Record<'_> {
-    /// Returns false for a business account, and for a rider who signs in with an identity provider.
-    /// A sign-up leaves those alone, so that their owners can also ride privately.
+    /// Returns false for a business account, and for a rider who signs in with an identity
+    /// provider. A sign-up leaves those alone, so that their owners can also ride privately.
     fn is_private(&self) -> bool {
         !self.rider.profile.account && self.rider.external_id.is_none()
     }

@@ -1,4 +1,6 @@
-//! Applies each command to a partition's state. Short commands are applied here, by calling the pure function that checks their preconditions. Longer commands have a method in a sibling module.
+//! Applies each command to a partition's state. Short commands are applied here, by calling the
+//! pure function that checks their preconditions. Longer commands have a method in a sibling
+//! module.
 
 use super::rides::{Assign, CancelBooking, StepTrip};
 use super::{Effects, Machine};

@@ -1,5 +1,6 @@
-//! When a wrong clock is corrected, all that measures a duration moves with the time. For example, a ride that
-//! started a minute ago "tomorrow" has then started a minute ago today, and its meter goes on.
+//! When a wrong clock is corrected, all that measures a duration moves with the time. For example,
+//! a ride that started a minute ago "tomorrow" has then started a minute ago today, and its meter
+//! goes on.
 //!
 //! What has ended keeps its dates. So do times that a person has chosen, such as that of a pickup.
 

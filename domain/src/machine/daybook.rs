@@ -1,5 +1,5 @@
-//! Writes the rows of the daybook. The log entry that causes a row also writes it, so a row costs no
-//! entry of its own, and no crash can separate the two.
+//! Writes the rows of the daybook. The log entry that causes a row also writes it, so a row costs
+//! no entry of its own, and no crash can separate the two.
 
 use super::{Effects, Machine};
 use crate::payments::daybook;
@@ -40,7 +40,8 @@ impl Machine {
         }
     }
 
-    /// Notes that the driver of a trip is free. For a booking with a driver, that is its last change.
+    /// Notes that the driver of a trip is free. For a booking with a driver, that is its last
+    /// change.
     pub(super) fn released(&mut self, at: WallMs, id: TripId, effects: &mut Effects) -> Outcome {
         let booking = self.trips.get(&id).ok_or(Code::TripNotFound)?.booking;
         let was_final = self.final_ride(booking).is_some();

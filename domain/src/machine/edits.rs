@@ -1,8 +1,10 @@
-//! Gives a trip a new version when a person edits its ride, so that the driver's phone replaces its copy.
+//! Gives a trip a new version when a person edits its ride, so that the driver's phone replaces its
+//! copy.
 //!
-//! The copies are compared before and after the command. So a new field needs no code here, and a request that changes
-//! nothing makes no version. Changes that are merged from another region make none either: this region may have an
-//! outdated record of the trip, which would then outrank the other region's edits.
+//! The copies are compared before and after the command. So a new field needs no code here, and a
+//! request that changes nothing makes no version. Changes that are merged from another region make
+//! none either: this region may have an outdated record of the trip, which would then outrank the
+//! other region's edits.
 
 use super::Machine;
 use crate::phone_backup::ride_copy;
@@ -40,7 +42,8 @@ impl Machine {
         }
     }
 
-    /// Returns the copy of a ride under way, without the time that each command on its booking sets.
+    /// Returns the copy of a ride under way, without the time that each command on its booking
+    /// sets.
     fn comparable_copy(&self, id: BookingId) -> Option<RideCopy> {
         let booking = self.bookings.get(&id)?;
         let BookingState::Assigned { trip, .. } = booking.state else { return None };

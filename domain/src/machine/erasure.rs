@@ -43,8 +43,8 @@ impl Machine {
         self.tombstones.get(&party).is_some_and(|tombstone| time <= tombstone.erased_at)
     }
 
-    /// Returns key and value of a record as the archive stores it. `None` if its owner was erased, and
-    /// the books need nothing of it.
+    /// Returns key and value of a record as the archive stores it. `None` if its owner was erased,
+    /// and the books need nothing of it.
     pub(super) fn sealed(&self, record: Archived) -> Option<(Vec<u8>, Vec<u8>)> {
         let Archived { owner, key, value, anonymous } = record;
         let key = key.to_bytes();
@@ -65,7 +65,8 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let known = self.tombstones.get(&party);
-        // A hybrid clock: between regions the later erasure wins, whichever clock has dated the last one.
+        // A hybrid clock: between regions the later erasure wins, whichever clock has dated the
+        // last one.
         let erased_at = known.map_or(at, |known| at.max(known.erased_at.plus_ms(1)));
         match repeats {
             Some(repeated) if known == Some(&repeated) => return Ok(Entity::Nothing),
@@ -117,7 +118,8 @@ impl Machine {
         history::has_ended(booking, |id| self.trips.get(&id))
     }
 
-    /// Removes all obstacles: cancels the rides of a rider, and posts debts and balances to the losses.
+    /// Removes all obstacles: cancels the rides of a rider, and posts debts and balances to the
+    /// losses.
     fn clear_erasure_obstacles(
         &mut self,
         at: WallMs,

@@ -6,9 +6,9 @@
 //! trips. Their keys are counted separately, so a driver cannot displace the rider's keys.
 //!
 //! The table has the newest [`RESPONSES_MAX`] responses of its partition. Older ones move to the
-//! archive, which deletes them after a day. A state machine cannot read the archive, so the proposer
-//! of a command searches it first. The proposal says up to which position it has searched. If a later
-//! response has left the table since, the command is refused with `RETRY`.
+//! archive, which deletes them after a day. A state machine cannot read the archive, so the
+//! proposer of a command searches it first. The proposal says up to which position it has searched.
+//! If a later response has left the table since, the command is refused with `RETRY`.
 
 use super::tracked::{ChangeSet, Tracked};
 use proto::record::Key;
@@ -80,8 +80,8 @@ impl EncodedResponse {
     }
 }
 
-/// Returns what a stored response means for a request with its key: the first outcome, or an error if
-/// the key was used with another body. `None` if the response is too old to count.
+/// Returns what a stored response means for a request with its key: the first outcome, or an error
+/// if the key was used with another body. `None` if the response is too old to count.
 pub fn replay_response(
     response: &StoredResponse,
     idempotency: Idempotency,
@@ -105,7 +105,8 @@ pub struct Evicted {
 }
 
 impl IdempotencyTable {
-    /// Returns the outcome of a repeated request; see [`replay_response`]. `None` if the key is new.
+    /// Returns the outcome of a repeated request; see [`replay_response`]. `None` if the key is
+    /// new.
     pub fn known(&self, party: Party, idempotency: Idempotency, now: WallMs) -> Option<Outcome> {
         replay_response(&self.by_key.get(&(party, idempotency.key))?.decode(), idempotency, now)
     }
@@ -131,7 +132,8 @@ impl IdempotencyTable {
         self.by_key.insert((party, key), EncodedResponse::new(&response));
         let keys = self.order.entry((party, is_driver_key(key))).or_default();
         keys.push_back(key);
-        // All drivers of a city share its street rider, so only the size of the table limits those keys.
+        // All drivers of a city share its street rider, so only the size of the table limits those
+        // keys.
         let is_shared = matches!(party, Party::Rider(id) if id.is_street());
         let surplus = keys.front().copied().filter(|_| keys.len() > KEYS_MAX && !is_shared);
         if let Some(oldest) = surplus {

@@ -89,8 +89,8 @@ impl Machine {
         }
     }
 
-    /// The account `wallets` of each slot has the balances of its riders, and only open bookings set
-    /// money aside.
+    /// The account `wallets` of each slot has the balances of its riders, and only open bookings
+    /// set money aside.
     fn check_wallets(&self) {
         let mut unexplained: BTreeMap<(Slot, Currency), i64> = BTreeMap::new();
         for (slot, accounts) in self.accounts.iter() {
@@ -108,8 +108,9 @@ impl Machine {
         assert!(unexplained.values().all(|minor| *minor == 0), "wallets differ: {unexplained:?}");
     }
 
-    /// The accounts of each slot are balanced, and its riders owe what is unpaid. A waiting bill has a deadline
-    /// that the leader will find, or else stays among the live payments, which are the office's list.
+    /// The accounts of each slot are balanced, and its riders owe what is unpaid. A waiting bill
+    /// has a deadline that the leader will find, or else stays among the live payments, which are
+    /// the office's list.
     fn check_payments(&self) {
         let due = self.payments.values().filter_map(|it| Some((payment::deadline(it)?, it.id)));
         assert_eq!(

@@ -10,8 +10,8 @@ use proto::record::{Booking, Rider};
 use proto::{BookingId, Code, RiderId, WallMs};
 
 impl Machine {
-    /// Changes the logins of a person. A member of staff has no other record, so the proposer checks
-    /// that they exist.
+    /// Changes the logins of a person. A member of staff has no other record, so the proposer
+    /// checks that they exist.
     pub(super) fn change_logins(
         &mut self,
         at: WallMs,
@@ -69,8 +69,8 @@ impl Machine {
         }
     }
 
-    /// Ends all that was sent to a person's previous phone number, which may have been a stranger's. A person who
-    /// was never invited signs in elsewhere, and stays signed in.
+    /// Ends all that was sent to a person's previous phone number, which may have been a
+    /// stranger's. A person who was never invited signs in elsewhere, and stays signed in.
     pub(super) fn revoke_old_phone(
         &mut self,
         at: WallMs,
@@ -92,8 +92,8 @@ impl Machine {
         self.logins.insert(person, logins).phone_changed_at = Some(at);
     }
 
-    /// Ends all tracking links of a rider's open bookings, and not only their own: a stolen phone also has those
-    /// that came in messages.
+    /// Ends all tracking links of a rider's open bookings, and not only their own: a stolen phone
+    /// also has those that came in messages.
     fn revoke_all_links(&mut self, party: Party) {
         let Party::Rider(id) = party else { return };
         let open: Vec<_> =
@@ -103,8 +103,9 @@ impl Machine {
         }
     }
 
-    /// Removes the passengers' phone numbers from a rider's open bookings. A thief may have entered their own,
-    /// and would get an SMS with a new link. A business keeps them, because its guests depend on those messages.
+    /// Removes the passengers' phone numbers from a rider's open bookings. A thief may have entered
+    /// their own, and would get an SMS with a new link. A business keeps them, because its guests
+    /// depend on those messages.
     fn remove_passenger_phones(&mut self, party: Party, effects: &mut Effects) {
         let Party::Rider(id) = party else { return };
         let rider = self.riders.get(&id).filter(|rider| !rider.profile.account);
@@ -121,8 +122,8 @@ impl Machine {
         }
     }
 
-    /// Ends the open invitation of a person whose phone number another region has changed. That region does not
-    /// know of the invitation.
+    /// Ends the open invitation of a person whose phone number another region has changed. That
+    /// region does not know of the invitation.
     pub(super) fn end_invitation(&mut self, party: Party) {
         if let Some(logins) = self.logins.edit(&Person::Party(party)) {
             logins.code = None;

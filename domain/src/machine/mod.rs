@@ -1,8 +1,9 @@
 //! The replicated state of a partition: its riders, drivers, bookings and trips.
 //!
 //! This module is the one place where a command becomes a change. Each core evaluates its own
-//! guards. This module only finds the entities, and keeps related ones consistent. The maps that hold
-//! the entities track which keys have changed, and storage, indexes and streams follow from those keys.
+//! guards. This module only finds the entities, and keeps related ones consistent. The maps that
+//! hold the entities track which keys have changed, and storage, indexes and streams follow from
+//! those keys.
 //!
 //! A refused command changes nothing, and only its outcome shows the refusal. The one exception is
 //! a wrong start code, which uses up one try.
@@ -97,7 +98,8 @@ pub struct Machine {
     /// The secret of each person, which seals their archived records.
     secrets: Table<Secret>,
     tombstones: Tracked<Party, Tombstone>,
-    /// When the parts of each person were changed. Those who were erased are here with their tombstone.
+    /// When the parts of each person were changed. Those who were erased are here with their
+    /// tombstone.
     stamps: Table<Stamps>,
     /// The change feed: the people of `stamps`, in the order of their last changes.
     changes: BTreeSet<(u64, Person)>,
@@ -112,8 +114,8 @@ pub struct Machine {
     /// Ended bookings in the order in which they move to the archive. This follows from the other
     /// fields too.
     ended: TimeIndex<BookingId>,
-    /// Bookings for later, in the order in which the leader must attend to them. This too follows from
-    /// the other fields.
+    /// Bookings for later, in the order in which the leader must attend to them. This too follows
+    /// from the other fields.
     due: TimeIndex<BookingId>,
     /// The payments that have a [deadline](payment::deadline), in its order.
     payments_due: TimeIndex<PaymentId>,
@@ -151,7 +153,8 @@ impl Effects {
         self.archived.push(Archived { owner: owner.into(), key, value, anonymous: None });
     }
 
-    /// Notes a change of a derived key, such as `RiderBooking`. It has no record, so no map tracks it.
+    /// Notes a change of a derived key, such as `RiderBooking`. It has no record, so no map tracks
+    /// it.
     fn touch_derived(&mut self, key: Key) {
         self.changes.edited_quietly.insert(key);
     }
@@ -213,7 +216,8 @@ impl Machine {
         outcome
     }
 
-    /// Adds the keys that have changed since the last call to `all`, and updates the indexes for them.
+    /// Adds the keys that have changed since the last call to `all`, and updates the indexes for
+    /// them.
     fn collect_changes(&mut self, all: &mut ChangeSet) {
         // The pattern has no `..`, so a new field does not compile until it is handled here.
         let Self {
@@ -272,8 +276,8 @@ impl Machine {
         all.edited_quietly.append(&mut new.edited_quietly);
     }
 
-    /// Does what depends on time alone, also in a partition without commands: cancels abandoned trips,
-    /// deletes old tombstones, and archives all that is due.
+    /// Does what depends on time alone, also in a partition without commands: cancels abandoned
+    /// trips, deletes old tombstones, and archives all that is due.
     fn sweep_expired(&mut self, effects: &mut Effects) {
         let LogTime { at, trusted, .. } = effects.time;
         let abandoned = self.trips.values().filter(|trip| trip::is_abandoned(trip, trusted));
@@ -370,8 +374,8 @@ impl Machine {
         {
             rider::finish(rider, booking.id);
             rider::promote(rider, |id| self.bookings.get(id));
-            // It is no strike to give up a driver who does not come, a booking for later that has none, or
-            // the wait for a busy car.
+            // It is no strike to give up a driver who does not come, a booking for later that has
+            // none, or the wait for a busy car.
             let has_waited = booking.updated_at.since(booking.opened_at) >= strikes::FREE_AFTER_MS;
             let is_excused = has_waited || schedule::is_booked_ahead(booking);
             if !trip.map_or(is_excused, |trip| fare::was_driver_late(trip, booking)) {

@@ -26,8 +26,8 @@ use proto::record::{Ban, BookingState, Driver, Key, Payment, Refunds, Trip};
 use proto::{Code, DriverId, PaymentId, Slot, TripId, WallMs, codec};
 
 impl Machine {
-    /// Decides about the bill of a trip that has just ended, marks the trip, and counts the bill against its payer's
-    /// allowance. `None` if the trip has no bill.
+    /// Decides about the bill of a trip that has just ended, marks the trip, and counts the bill
+    /// against its payer's allowance. `None` if the trip has no bill.
     pub(super) fn decide_collection(&mut self, at: WallMs, id: TripId) -> Option<Action> {
         let trip = self.trips.edit(&id)?;
         let bill = trip.bill?;
@@ -127,8 +127,8 @@ impl Machine {
         Ok(Entity::Payment(Box::new(payment)))
     }
 
-    /// Stores a payment that is new or has changed. One that is paid or written off moves to the archive.
-    /// `is_receivable` is false for a fare that was paid in the car or goes on an invoice.
+    /// Stores a payment that is new or has changed. One that is paid or written off moves to the
+    /// archive. `is_receivable` is false for a fare that was paid in the car or goes on an invoice.
     fn store_payment(&mut self, payment: &Payment, is_receivable: bool, effects: &mut Effects) {
         let Payment { id, state, total_minor, .. } = *payment;
         effects.emit(Key::Payment(id), [EventKind::PaymentChanged { state, total_minor }]);
@@ -204,8 +204,8 @@ impl Machine {
         }
     }
 
-    /// Begins a refund. A wallet gets the money at once. Cash and invoices are the firm's own matter, so
-    /// their refunds are only recorded.
+    /// Begins a refund. A wallet gets the money at once. Cash and invoices are the firm's own
+    /// matter, so their refunds are only recorded.
     pub(super) fn start_refund(
         &mut self,
         at: WallMs,
@@ -225,7 +225,8 @@ impl Machine {
         if payment.collection == Collection::Wallet
             && let Some(payer) = self.riders.edit(&payment.payer)
         {
-            // The refund may end the debt that this trip caused. That pays no driver, so staff decide about the hold.
+            // The refund may end the debt that this trip caused. That pays no driver, so staff
+            // decide about the hold.
             payer.wallet.overdrawn.retain(|overdraft| overdraft.payment != id);
         }
         if payment.card.is_none() {
@@ -330,7 +331,8 @@ impl Machine {
         }
     }
 
-    /// Applies a message from a payer's outbox. A hold ends when its fare is collected, or when nothing is left of it.
+    /// Applies a message from a payer's outbox. A hold ends when its fare is collected, or when
+    /// nothing is left of it.
     pub(super) fn apply_earning(
         &mut self,
         at: WallMs,

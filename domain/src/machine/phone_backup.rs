@@ -1,4 +1,6 @@
-//! Commands that restore a trip from the copy on its driver's phone, or end a trip that another region has ended. First `Readmit` reserves the driver, and then `Restore` decides, in the rider's partition, whether the trip goes on.
+//! Commands that restore a trip from the copy on its driver's phone, or end a trip that another
+//! region has ended. First `Readmit` reserves the driver, and then `Restore` decides, in the
+//! rider's partition, whether the trip goes on.
 //!
 //! | `Restore`: the trip is | the rider | effect |
 //! |---|---|---|
@@ -10,9 +12,12 @@
 //! | unknown and too old | | the trip is stored as cancelled |
 //! | unknown | was erased since | the trip is stored as cancelled, without their data |
 //!
-//! A customer may have many deliveries at once, so their other bookings go on when a delivery is restored.
+//! A customer may have many deliveries at once, so their other bookings go on when a delivery is
+//! restored.
 //!
-//! A trip that cannot be restored is stored as cancelled. That makes the leader release its driver, and prevents a later retry from succeeding. Commands cannot read the archive, so the leader must look for the trip there before it proposes `Restore`.
+//! A trip that cannot be restored is stored as cancelled. That makes the leader release its driver,
+//! and prevents a later retry from succeeding. Commands cannot read the archive, so the leader must
+//! look for the trip there before it proposes `Restore`.
 
 use super::{Effects, Machine};
 use crate::people::erasure;
@@ -48,7 +53,8 @@ impl Machine {
         if self.was_erased_after(Party::Driver(id), offer.created_at) {
             return Err(Code::UnauthorizedDriver);
         }
-        // A refused command must change nothing. Inserting first is safe, because the reservation below always succeeds for a new driver.
+        // A refused command must change nothing. Inserting first is safe, because the reservation
+        // below always succeeds for a new driver.
         if !self.drivers.contains_key(&id) {
             self.drivers.insert(id, phone_backup::driver_copy(copy));
             effects.emit(Key::Driver(id), [EventKind::Registered]);
@@ -58,7 +64,8 @@ impl Machine {
         })
     }
 
-    /// Restores a trip from a phone's copy. If the trip is already under way here, merges the two versions.
+    /// Restores a trip from a phone's copy. If the trip is already under way here, merges the two
+    /// versions.
     pub(super) fn restore_ride(
         &mut self,
         at: WallMs,
@@ -98,7 +105,8 @@ impl Machine {
         self.store_restored_trip(stamp, booking, trip, effects)
     }
 
-    /// Merges the phone's version into a trip that is under way here. `copy` is the phone's version of the booking.
+    /// Merges the phone's version into a trip that is under way here. `copy` is the phone's version
+    /// of the booking.
     fn merge_trip(
         &mut self,
         at: WallMs,
@@ -131,7 +139,8 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip)))
     }
 
-    /// Returns true if it is too late to restore a trip: it is too old, its booking has ended, or a later trip has superseded it.
+    /// Returns true if it is too late to restore a trip: it is too old, its booking has ended, or a
+    /// later trip has superseded it.
     fn is_outdated(&self, at: WallMs, copy: &Booking, trip: &Trip) -> bool {
         let rider = self.riders.get(&trip.rider);
         let current = self.self_booked_ride(trip.rider).and_then(|booking| booking.trip);
@@ -139,7 +148,8 @@ impl Machine {
         let last = rider.as_ref().and_then(|rider| rider.last_trip).map(|last| last.trip);
         let last = last.filter(|last| !booking_of(*last).is_some_and(Booking::is_by_dispatcher));
         let known = self.bookings.get(&trip.booking);
-        // Some rides, such as deliveries, may run concurrently. Only a later trip of the same booking supersedes such a ride.
+        // Some rides, such as deliveries, may run concurrently. Only a later trip of the same
+        // booking supersedes such a ride.
         let allows_concurrent_rides = rider.is_some_and(|rider| !rider::is_exclusive(&rider, copy));
         let others = if allows_concurrent_rides {
             [known.and_then(|booking| booking.trip), None]
@@ -150,7 +160,8 @@ impl Machine {
             || phone_backup::is_outdated(trip.id, others.into_iter().flatten(), at)
     }
 
-    /// Handles a trip that cannot be restored: stores it as cancelled, so that its driver is released.
+    /// Handles a trip that cannot be restored: stores it as cancelled, so that its driver is
+    /// released.
     fn store_as_cancelled(
         &mut self,
         stamp: Stamp,
@@ -158,7 +169,8 @@ impl Machine {
         mut trip: Trip,
         effects: &mut Effects,
     ) -> Outcome {
-        // Discard this transition's event. The trip is new here, so `add_trip` emits its first event.
+        // Discard this transition's event. The trip is new here, so `add_trip` emits its first
+        // event.
         trip::close(&mut trip, TripState::Cancelled, Reason::Outdated, stamp, &mut Vec::new());
         if self.seeded_bugs.has(SeededBug::RefusalNotStored) {
             return Ok(Entity::Trip(Box::new(trip)));
@@ -179,7 +191,8 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip)))
     }
 
-    /// Stores a restored trip as under way. If the rider has booked again or got another driver meanwhile, that booking or trip is cancelled.
+    /// Stores a restored trip as under way. If the rider has booked again or got another driver
+    /// meanwhile, that booking or trip is cancelled.
     fn store_restored_trip(
         &mut self,
         stamp: Stamp,
@@ -257,7 +270,8 @@ impl Machine {
         })
     }
 
-    /// Ends the local copy of a trip that another region has ended. There is no bill, because the other region has charged the rider.
+    /// Ends the local copy of a trip that another region has ended. There is no bill, because the
+    /// other region has charged the rider.
     pub(super) fn settle_trip(
         &mut self,
         at: WallMs,
@@ -284,7 +298,9 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip)))
     }
 
-    /// Applies a `Readmit` or `Restore` to an empty partition, and returns the outcome without storing anything. Failover drills use this instead of the log, so that they store no personal data.
+    /// Applies a `Readmit` or `Restore` to an empty partition, and returns the outcome without
+    /// storing anything. Failover drills use this instead of the log, so that they store no
+    /// personal data.
     pub fn dry_run(at: WallMs, command: Command) -> Outcome {
         Self::default().command(at, command, &mut Effects::default())
     }

@@ -1,8 +1,10 @@
-//! Stamps the changes of people, and merges those of other regions by the rules of [`crate::regions`].
+//! Stamps the changes of people, and merges those of other regions by the rules of
+//! [`crate::regions`].
 //!
-//! No command stamps for itself. The parts of its subject are compared before and after it, so a new
-//! command cannot forget to. Each changed person moves to the end of the partition's *change feed*, from
-//! which the leader sends them. The feed has each person once, so it also is the list of all of them.
+//! No command stamps for itself. The parts of its subject are compared before and after it, so a
+//! new command cannot forget to. Each changed person moves to the end of the partition's *change
+//! feed*, from which the leader sends them. The feed has each person once, so it also is the list
+//! of all of them.
 
 use super::{Effects, Machine};
 use crate::people::profile::replaces_phone;
@@ -30,8 +32,8 @@ pub(super) struct PersonBefore {
 }
 
 impl Machine {
-    /// Returns the copy of a person, from a function that reads the records of their partition. `None`
-    /// if there is nothing to copy.
+    /// Returns the copy of a person, from a function that reads the records of their partition.
+    /// `None` if there is nothing to copy.
     ///
     /// # Errors
     /// If a record cannot be decoded.
@@ -84,8 +86,8 @@ impl Machine {
 
     /// Stamps the parts that a command has changed, each above its previous stamp.
     ///
-    /// A registration gets the stamp 0, and a change by a rule the least stamp that is new. So neither
-    /// undoes what staff have decided in a region that is cut off, such as a long ban.
+    /// A registration gets the stamp 0, and a change by a rule the least stamp that is new. So
+    /// neither undoes what staff have decided in a region that is cut off, such as a long ban.
     pub(super) fn stamp(&mut self, at: WallMs, before: PersonBefore, effects: &mut Effects) {
         let PersonBefore { person, parts: old, is_requested } = before;
         let new = self.parts(person);
@@ -136,14 +138,15 @@ impl Machine {
         }
     }
 
-    /// Returns true if a person has parts with stamps. During their registration they have none yet.
+    /// Returns true if a person has parts with stamps. During their registration they have none
+    /// yet.
     pub(super) fn has_stamps(&self, party: Party) -> bool {
         self.stamps.get(&Person::Party(party)).is_some_and(|stamps| !stamps.parts.is_empty())
     }
 
-    /// Merges the copy of another region. What a ride prevents is stored as *waiting*, and the leader
-    /// proposes it again. The outcome for a driver is their record, also if this has erased it, because
-    /// their actor must take them off the map.
+    /// Merges the copy of another region. What a ride prevents is stored as *waiting*, and the
+    /// leader proposes it again. The outcome for a driver is their record, also if this has erased
+    /// it, because their actor must take them off the map.
     pub(super) fn merge_person(
         &mut self,
         at: WallMs,
@@ -180,8 +183,8 @@ impl Machine {
         Ok(driver.or(erased).unwrap_or(Entity::Nothing))
     }
 
-    /// Erases a person, unless they are on a ride. A driver loses their verification first, so that they
-    /// get no further one. Returns the last record of a driver.
+    /// Erases a person, unless they are on a ride. A driver loses their verification first, so that
+    /// they get no further one. Returns the last record of a driver.
     ///
     /// A new registration in `goal` waits for the next command, which brings a new secret.
     fn apply_erasure(
@@ -208,7 +211,8 @@ impl Machine {
         last
     }
 
-    /// Returns true until the rides of a person have ended, and their charges and refunds have results.
+    /// Returns true until the rides of a person have ended, and their charges and refunds have
+    /// results.
     fn is_riding(&self, party: Party) -> bool {
         let id = match party {
             Party::Rider(id) => id,
@@ -290,7 +294,8 @@ impl Machine {
         effects.emit(Key::of_party(party), [EventKind::Registered]);
     }
 
-    /// Sets a part as a local change would. Returns false for the vehicle of a driver who has a job.
+    /// Sets a part as a local change would. Returns false for the vehicle of a driver who has a
+    /// job.
     fn set_part(&mut self, at: WallMs, person: Person, part: Part, effects: &mut Effects) -> bool {
         let party = match (person, &part) {
             (_, Part::Logins { generation, devices }) => {

@@ -92,7 +92,8 @@ impl Machine {
         Ok(Entity::Booking(Box::new(booking)))
     }
 
-    /// Cancels a booking before the pickup, and creates a new booking in its place. All checks come first, so a refusal changes nothing. The outcome is the new booking.
+    /// Cancels a booking before the pickup, and creates a new booking in its place. All checks come
+    /// first, so a refusal changes nothing. The outcome is the new booking.
     pub(super) fn replace_booking(
         &mut self,
         at: WallMs,
@@ -147,7 +148,8 @@ impl Machine {
         Ok(Entity::Booking(Box::new(next)))
     }
 
-    /// Cancels a booking. If a driver is already assigned, this also cancels the trip, which may cost a fee.
+    /// Cancels a booking. If a driver is already assigned, this also cancels the trip, which may
+    /// cost a fee.
     pub(super) fn cancel_booking(
         &mut self,
         at: WallMs,
@@ -171,7 +173,9 @@ impl Machine {
         Ok(Entity::Booking(Box::new(self.bookings[&id].clone())))
     }
 
-    /// Emits a single confirmation for a series of rides that a dispatcher has booked during one phone call. The series is the rider's newest bookings on the same route as `booking`, up to `rides` of them.
+    /// Emits a single confirmation for a series of rides that a dispatcher has booked during one
+    /// phone call. The series is the rider's newest bookings on the same route as `booking`, up to
+    /// `rides` of them.
     fn emit_confirmation(&self, booking: &Booking, rides: u8, effects: &mut Effects) {
         let Some(rider) = self.riders.get(&booking.rider).filter(|_| rides > 0) else {
             return;
@@ -188,7 +192,8 @@ impl Machine {
         effects.emit(Key::Rider(rider.id), [confirmed]);
     }
 
-    /// Returns a copy of a rider's record. Street hails are booked under a placeholder rider for each city, which is created here on first use.
+    /// Returns a copy of a rider's record. Street hails are booked under a placeholder rider for
+    /// each city, which is created here on first use.
     pub(super) fn rider_or_street(&self, id: RiderId) -> Result<Rider, Code> {
         let new = || rider::new_rider(id, None, street::NAME.into(), Profile::default());
         self.riders.cloned(&id).or_else(|| id.is_street().then(new)).ok_or(Code::RiderNotFound)
@@ -208,7 +213,8 @@ impl Machine {
         self.bookings.get(&active).filter(|booking| !booking.is_by_dispatcher())
     }
 
-    /// Handles the timer of a booking that is scheduled or is moving between regions. If the search for a driver begins, the same log entry updates the rider's record.
+    /// Handles the timer of a booking that is scheduled or is moving between regions. If the search
+    /// for a driver begins, the same log entry updates the rider's record.
     pub(super) fn open_booking(
         &mut self,
         at: WallMs,
@@ -315,7 +321,8 @@ impl Machine {
         }
     }
 
-    /// Applies a step, such as the start or a cancellation, to a trip, and updates its booking and rider. If the driver has cancelled, the same log entry also creates a replacement booking.
+    /// Applies a step, such as the start or a cancellation, to a trip, and updates its booking and
+    /// rider. If the driver has cancelled, the same log entry also creates a replacement booking.
     pub(super) fn step_trip(
         &mut self,
         at: WallMs,
@@ -440,7 +447,9 @@ impl Machine {
         Ok(changed)
     }
 
-    /// Records whether an SMS has reached a caller or passenger. A rider who booked by phone gets the PIN that starts the trip by SMS. If the SMS fails, as on a landline, the trip may start without the PIN.
+    /// Records whether an SMS has reached a caller or passenger. A rider who booked by phone gets
+    /// the PIN that starts the trip by SMS. If the SMS fails, as on a landline, the trip may start
+    /// without the PIN.
     pub(super) fn set_sms_failed(&mut self, id: BookingId, has_failed: bool) -> Outcome {
         let booking = self.bookings.edit(&id).ok_or(Code::BookingNotFound)?;
         booking.sms_failed = has_failed;
@@ -463,7 +472,8 @@ impl Machine {
         Ok(Entity::Nothing)
     }
 
-    /// Restarts the search for a driver, by replacing an unassigned booking with a new one. The outcome is the new booking.
+    /// Restarts the search for a driver, by replacing an unassigned booking with a new one. The
+    /// outcome is the new booking.
     pub(super) fn search_again(
         &mut self,
         at: WallMs,
@@ -476,7 +486,8 @@ impl Machine {
         let has_expired = old.state == BookingState::Expired;
         let mut events = Vec::new();
         let next = desk::search_again(&mut old, replacement, attempts, at, &mut events)?;
-        // A missing rider means that the booking came from the archive, which loads no rider. It is then too late to search again.
+        // A missing rider means that the booking came from the archive, which loads no rider. It is
+        // then too late to search again.
         let rider = self.riders.edit(&next.rider).ok_or(Code::BookingEnded)?;
         if has_expired {
             // The rider may have booked the same ride again, or have been banned.
@@ -504,7 +515,9 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip.clone())))
     }
 
-    /// Adds GPS points that drivers' phones have uploaded to each trip's trail and distance. Points are silently skipped unless their trip is under way, so the proposer must read the trip to learn the result.
+    /// Adds GPS points that drivers' phones have uploaded to each trip's trail and distance. Points
+    /// are silently skipped unless their trip is under way, so the proposer must read the trip to
+    /// learn the result.
     pub(super) fn trail_batch(
         &mut self,
         at: WallMs,
@@ -523,7 +536,8 @@ impl Machine {
                 *newest = TrailPiece::pack(&[newest.points(), new].concat());
                 let extended = EventKind::TrailExtended { skip, count };
                 effects.emit(Key::TripTrail(id, since), [extended]);
-                // A piece's key contains its start time. So archive only a piece from an earlier batch, or the next piece could get the same key.
+                // A piece's key contains its start time. So archive only a piece from an earlier
+                // batch, or the next piece could get the same key.
                 if since != at && newest.len() >= history::TRAIL_POINTS {
                     self.archive_trail(id, rider, effects);
                 }
@@ -532,7 +546,8 @@ impl Machine {
         Ok(Entity::Nothing)
     }
 
-    /// A trip's recorded positions are archived in pieces. Returns the start time of the current piece, which is part of the piece's key.
+    /// A trip's recorded positions are archived in pieces. Returns the start time of the current
+    /// piece, which is part of the piece's key.
     pub(super) fn trail_since(&self, trip: TripId) -> Option<WallMs> {
         let mut keys = self.trails.keys_in((trip, WallMs(0))..=(trip, WallMs(u64::MAX)));
         keys.next().map(|(_, since)| since)

@@ -16,8 +16,8 @@ use proto::{Code, WallMs};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// How many bookings for later, and how many payments with a deadline, are among the open work: the first ones. The
-/// machine has no clock, so the leader decides which of them are due.
+/// How many bookings for later, and how many payments with a deadline, are among the open work: the
+/// first ones. The machine has no clock, so the leader decides which of them are due.
 const DUE_MAX: usize = 256;
 
 impl Machine {

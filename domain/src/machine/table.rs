@@ -1,8 +1,10 @@
-//! The records that every registered person has. A firm collects riders for years, so these must be small.
+//! The records that every registered person has. A firm collects riders for years, so these must be
+//! small.
 //!
-//! The ledger keeps every record encoded, for its snapshots, and shares that copy with the machine. A table
-//! is a write-back cache over it: it holds only the records that have changed since, and decodes the others
-//! when they are read. A rider takes about 70 bytes encoded, and ten times as much decoded.
+//! The ledger keeps every record encoded, for its snapshots, and shares that copy with the machine.
+//! A table is a write-back cache over it: it holds only the records that have changed since, and
+//! decodes the others when they are read. A rider takes about 70 bytes encoded, and ten times as
+//! much decoded.
 
 use super::tracked::ChangeSet;
 use proto::cipher::Secret;
@@ -44,7 +46,8 @@ macro_rules! records {
 
 records!(Rider: RiderId, Secret: Party, Stamps: Person, Logins: Person, Contacts: Party);
 
-/// The records of one kind. It behaves like a [`Tracked`](super::tracked::Tracked) map, whenever the ledger writes back.
+/// The records of one kind. It behaves like a [`Tracked`](super::tracked::Tracked) map, whenever
+/// the ledger writes back.
 #[derive(Debug)]
 pub(super) struct Table<R: Record> {
     /// What may differ from `stored`. `None` is a removed record.
@@ -130,7 +133,8 @@ impl<R: Record> Table<R> {
         self.ids().filter_map(|id| self.get(&id))
     }
 
-    /// Drops the records that the ledger now has. A record that differs from the ledger's copy stays.
+    /// Drops the records that the ledger now has. A record that differs from the ledger's copy
+    /// stays.
     pub(super) fn evict_stored(&mut self, stored: &Arc<dyn StoredValues>) {
         self.dirty.retain(|id, record| {
             record.as_deref().map(codec::encode).as_deref() != stored.value(&R::key(*id).to_bytes())

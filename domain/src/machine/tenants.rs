@@ -1,5 +1,5 @@
-//! The guard that no ride joins a rider of one tenant and a driver of another. Searches never propose
-//! such a pair, but they read soft state, and staff and phones name drivers too.
+//! The guard that no ride joins a rider of one tenant and a driver of another. Searches never
+//! propose such a pair, but they read soft state, and staff and phones name drivers too.
 
 use super::Machine;
 use proto::record::command::Command;

@@ -3,7 +3,8 @@
 use proto::WallMs;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Ids in the order of their times. The index remembers each id's time, so an update needs only the new one.
+/// Ids in the order of their times. The index remembers each id's time, so an update needs only the
+/// new one.
 #[derive(Debug)]
 pub(super) struct TimeIndex<Id> {
     by_time: BTreeSet<(WallMs, Id)>,

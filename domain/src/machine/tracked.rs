@@ -1,7 +1,8 @@
 //! A map that tracks which of its records a command has changed.
 //!
-//! The ledger writes only changed records to its next snapshot, so a change that is not reported would be lost at a
-//! restart. This map therefore has no way to change a record that does not also note its key.
+//! The ledger writes only changed records to its next snapshot, so a change that is not reported
+//! would be lost at a restart. This map therefore has no way to change a record that does not also
+//! note its key.
 
 use proto::record::Key;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,10 +18,12 @@ pub(super) struct ChangeSet {
     pub(super) edited_quietly: BTreeSet<Key>,
 }
 
-/// An ordered map with change tracking. A key counts as changed once its record was borrowed mutably.
+/// An ordered map with change tracking. A key counts as changed once its record was borrowed
+/// mutably.
 #[derive(Debug)]
 pub(super) struct Tracked<K, V> {
-    /// The nodes of a `BTreeMap` are little more than half full, so an unboxed trip of 1.2 KB would take over 2 KB.
+    /// The nodes of a `BTreeMap` are little more than half full, so an unboxed trip of 1.2 KB would
+    /// take over 2 KB.
     records: BTreeMap<K, Box<V>>,
     touched: BTreeSet<K>,
     touched_quietly: BTreeSet<K>,
@@ -67,8 +70,8 @@ impl<K: Ord + Copy, V> Tracked<K, V> {
         Some(record)
     }
 
-    /// Like [`Self::edit`], for a change that concerns neither streams nor indexes. The meters of a trip change every
-    /// few seconds, and would wake its streams each time.
+    /// Like [`Self::edit`], for a change that concerns neither streams nor indexes. The meters of a
+    /// trip change every few seconds, and would wake its streams each time.
     pub(super) fn edit_quietly(&mut self, key: &K) -> Option<&mut V> {
         let record = self.records.get_mut(key)?;
         self.touched_quietly.insert(*key);

@@ -11,8 +11,8 @@ use proto::{BookingId, Code, RegionId, WallMs};
 use std::mem::take;
 
 impl Machine {
-    /// Refuses a client's change of a booking that is leaving, because the other region may have it already. The
-    /// next try is sent there.
+    /// Refuses a client's change of a booking that is leaving, because the other region may have it
+    /// already. The next try is sent there.
     pub(super) fn check_not_leaving(&self, command: &Command) -> Result<(), Code> {
         let (Command::CancelBooking { booking, .. }
         | Command::ChangeBooking { booking, .. }
@@ -84,7 +84,8 @@ impl Machine {
         Ok(Entity::Nothing)
     }
 
-    /// Removes the record of a booking that another region has served meanwhile, because a phone brings back its trip.
+    /// Removes the record of a booking that another region has served meanwhile, because a phone
+    /// brings back its trip.
     pub(super) fn forget_transferred(&mut self, id: BookingId, effects: &mut Effects) {
         let Some(known) = self.bookings.get(&id).filter(|known| known.transfer.is_some()) else {
             return;
@@ -95,7 +96,8 @@ impl Machine {
         }
     }
 
-    /// Puts a scheduled booking into its rider's record. If it was their active ride, the next one takes its place.
+    /// Puts a scheduled booking into its rider's record. If it was their active ride, the next one
+    /// takes its place.
     fn list_with_rider(&mut self, id: BookingId) {
         if let Some(booking) = self.bookings.get(&id)
             && let Some(rider) = self.riders.edit(&booking.rider)

@@ -1,5 +1,5 @@
-//! Wallets and split fares. A balance changes in one place, which also posts the amount and writes the
-//! statement. So the account `wallets` always equals the riders' balances.
+//! Wallets and split fares. A balance changes in one place, which also posts the amount and writes
+//! the statement. So the account `wallets` always equals the riders' balances.
 
 use super::{Effects, Machine};
 use crate::payments::accounts::Posting;
@@ -30,7 +30,8 @@ impl Machine {
         self.update_rider(id, |_| Ok(()))
     }
 
-    /// Changes a balance. A command calls this at most once, because its time and position are the key in the statement.
+    /// Changes a balance. A command calls this at most once, because its time and position are the
+    /// key in the statement.
     pub(super) fn move_money(&mut self, at: WallMs, movement: Movement, effects: &mut Effects) {
         let other = movement.account();
         let Movement { rider: id, cause, change_minor, currency } = movement;
@@ -49,7 +50,8 @@ impl Machine {
         );
     }
 
-    /// Applies [`wallet::choose_local_method`] to a booking that arrives. Its rider and driver are told of a change.
+    /// Applies [`wallet::choose_local_method`] to a booking that arrives. Its rider and driver are
+    /// told of a change.
     pub(super) fn choose_local_method(
         &self,
         at: WallMs,

@@ -1,9 +1,9 @@
-//! Advice to idle drivers where to wait. Rides take cars to places where few rides begin. So a booking
-//! that finds no near car calls one long-idle car to its area, for the next rider there.
+//! Advice to idle drivers where to wait. Rides take cars to places where few rides begin. So a
+//! booking that finds no near car calls one long-idle car to its area, for the next rider there.
 //!
 //! This is the rebalancing of Alonso-Mora et al., *On-demand high-capacity ride-sharing via dynamic
-//! trip-vehicle assignment* (2017), with slow pickups counted as misses. It needs no forecast, and is
-//! silent while service is good.
+//! trip-vehicle assignment* (2017), with slow pickups counted as misses. It needs no forecast, and
+//! is silent while service is good.
 
 use crate::geo::{cell_of, center_of};
 use crate::policy::Policy;
@@ -21,15 +21,15 @@ pub const DRIVE_MAX_MS: u64 = 20 * 60_000;
 /// Maximum number of drivers that one booking tries to reach.
 const DRIVERS_TRIED_MAX: usize = 3;
 
-/// Returns true if a booking calls a car. `pickup_s` is the time that its first choice needs, or `None`
-/// if it has found no driver.
+/// Returns true if a booking calls a car. `pickup_s` is the time that its first choice needs, or
+/// `None` if it has found no driver.
 pub fn is_due(policy: &Policy, pickup_s: Option<u32>) -> bool {
     let is_slow = |pickup_s: u32| pickup_s.saturating_mul(1_000) >= policy.advice_pickup_ms;
     policy.advice_pickup_ms > 0 && pickup_s.is_none_or(is_slow)
 }
 
-/// Returns the middle of a pickup's area. The advised driver has no offer, so they must not learn where
-/// the rider is.
+/// Returns the middle of a pickup's area. The advised driver has no offer, so they must not learn
+/// where the rider is.
 pub fn area_center(pickup: Point) -> Point {
     center_of(cell_of(pickup))
 }
@@ -51,8 +51,8 @@ pub struct Call {
 }
 
 impl Call {
-    /// Returns the drivers to try until one has the advice, the nearest first. `rested` has each car
-    /// with its driving time to the place, in milliseconds.
+    /// Returns the drivers to try until one has the advice, the nearest first. `rested` has each
+    /// car with its driving time to the place, in milliseconds.
     pub fn choose(
         &self,
         policy: &Policy,
@@ -80,8 +80,8 @@ impl Call {
 
 /// When riders last called a car, so that nobody can herd the fleet by booking and cancelling.
 ///
-/// Riders of one slot count as one. That bounds the table at 65,536 entries, and no tenant can use up
-/// those of another.
+/// Riders of one slot count as one. That bounds the table at 65,536 entries, and no tenant can use
+/// up those of another.
 #[derive(Debug, Default)]
 pub struct CallLimiter(BTreeMap<Slot, WallMs>);
 

@@ -1,29 +1,39 @@
-//! Decides between bookings that want the same driver. A booking sends a *claim* to the driver's actor before it makes an offer. Claims are kept only in memory: if they are lost, the bookings claim again.
+//! Decides between bookings that want the same driver. A booking sends a *claim* to the driver's
+//! actor before it makes an offer. Claims are kept only in memory: if they are lost, the bookings
+//! claim again.
 //!
-//! A claim on a free driver is granted at once if no other booking waits nearby. Otherwise claims are collected for a short window, and the lowest score (cost minus priority) wins. The older booking wins a tie. A
-//! booking that is outbid gets its response at once, and claims its next candidate, whose window is
-//! still open. So a burst of bookings is distributed among its drivers within one window. This is
-//! deferred acceptance (Gale and Shapley, College admissions and the stability of marriage, 1962).
-//! The driver is reserved for the winner until the offer is stored in the driver's record, or the reservation expires.
+//! A claim on a free driver is granted at once if no other booking waits nearby. Otherwise claims
+//! are collected for a short window, and the lowest score (cost minus priority) wins. The older
+//! booking wins a tie. A booking that is outbid gets its response at once, and claims its next
+//! candidate, whose window is still open. So a burst of bookings is distributed among its drivers
+//! within one window. This is deferred acceptance (Gale and Shapley, College admissions and the
+//! stability of marriage, 1962). The driver is reserved for the winner until the offer is stored in
+//! the driver's record, or the reservation expires.
 //!
-//! In a burst of bookings, a driver who accepts none would get one offer after the other, and delay each
-//! rider. So claims are refused if the driver has declined or missed `offers_per_minute_max` offers in the last minute.
+//! In a burst of bookings, a driver who accepts none would get one offer after the other, and delay
+//! each rider. So claims are refused if the driver has declined or missed `offers_per_minute_max`
+//! offers in the last minute.
 
 use crate::policy::Policy;
 use proto::rpc::ClaimResponse;
 use proto::{BookingId, MonoMs};
 use std::collections::VecDeque;
 
-/// Maximum number of pending claims from the booking that is currently winning. A booking repeats its claim when a response was lost. Repeats beyond this limit get `Lost`.
+/// Maximum number of pending claims from the booking that is currently winning. A booking repeats
+/// its claim when a response was lost. Repeats beyond this limit get `Lost`.
 pub const REPEATED_CLAIMS_MAX: usize = 4;
 
-/// How long a booking still waits for a response after the claim window has closed, in milliseconds. With the default policy, the reservation then lasts another 200 ms, in which the offer can be stored.
+/// How long a booking still waits for a response after the claim window has closed, in
+/// milliseconds. With the default policy, the reservation then lasts another 200 ms, in which the
+/// offer can be stored.
 const RESPONSE_GRACE_MS: u32 = 300;
 
 /// How long an unaccepted offer counts against `offers_per_minute_max`, in milliseconds.
 const UNACCEPTED_OFFER_TTL_MS: u64 = 60_000;
 
-/// Returns how long a booking waits for the response to a claim, in milliseconds. After that it skips the driver as unreachable. The timeout is generous, because a claim that is granted too late reserves the driver for nothing.
+/// Returns how long a booking waits for the response to a claim, in milliseconds. After that it
+/// skips the driver as unreachable. The timeout is generous, because a claim that is granted too
+/// late reserves the driver for nothing.
 pub const fn timeout_ms(policy: &Policy) -> u32 {
     policy.claim_window_ms.saturating_add(RESPONSE_GRACE_MS)
 }
@@ -34,7 +44,8 @@ pub struct Claim {
     /// Identifies the waiting caller.
     pub ticket: u64,
     pub booking: BookingId,
-    /// The cost of sending this driver minus the booking's priority, in milliseconds. The lowest score wins.
+    /// The cost of sending this driver minus the booking's priority, in milliseconds. The lowest
+    /// score wins.
     pub score_ms: i64,
     /// True if other bookings wait nearby.
     pub contended: bool,
@@ -52,7 +63,8 @@ pub enum Effect {
 /// The claims on one driver.
 #[derive(Debug, Default)]
 pub struct Claims {
-    /// While competing claims are being collected, the best claim so far and its retries. Otherwise empty.
+    /// While competing claims are being collected, the best claim so far and its retries. Otherwise
+    /// empty.
     best_claims: Vec<Claim>,
     closes_at: MonoMs,
     reserved: Option<(BookingId, MonoMs)>,
@@ -89,7 +101,8 @@ impl Claims {
         }
     }
 
-    /// Responds to the best claim, once the window for competing claims has passed. Early or late calls are harmless.
+    /// Responds to the best claim, once the window for competing claims has passed. Early or late
+    /// calls are harmless.
     pub fn tick(&mut self, now: MonoMs, free: bool, policy: &Policy, out: &mut Vec<Effect>) {
         if self.best_claims.is_empty() || now < self.closes_at {
             return;
@@ -126,7 +139,8 @@ impl Claims {
         self.unaccepted.iter().filter(|at| now.since(**at) < UNACCEPTED_OFFER_TTL_MS).count()
     }
 
-    /// Returns true if this state can be dropped: all claims are answered, any reservation has ended, and all unaccepted offers are at least a minute old.
+    /// Returns true if this state can be dropped: all claims are answered, any reservation has
+    /// ended, and all unaccepted offers are at least a minute old.
     pub fn is_idle(&self, now: MonoMs) -> bool {
         self.best_claims.is_empty()
             && self.holder(now).is_none()
@@ -260,7 +274,8 @@ mod tests {
             let mut tickets: Vec<u64> = responses.iter().map(|(ticket, _)| *ticket).collect();
             tickets.sort_unstable();
             prop_assert_eq!(tickets, (1..=bids.len() as u64).collect::<Vec<_>>());
-            // A claim loses only to a better claim, and the granted claim has the lowest score in its window.
+            // A claim loses only to a better claim, and the granted claim has the lowest score in
+            // its window.
             let of = |id: BookingId| window.iter().find(|claim| claim.booking == id).copied();
             let mine = |ticket: u64| window.iter().find(|claim| claim.ticket == ticket).copied();
             let mut outbid = Vec::new();

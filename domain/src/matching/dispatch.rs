@@ -1,6 +1,9 @@
-//! The state machine that finds a driver for one booking. It takes events and returns effects, and the dispatch actor does the I/O.
+//! The state machine that finds a driver for one booking. It takes events and returns effects, and
+//! the dispatch actor does the I/O.
 //!
-//! An offer takes three requests. A *claim* asks for a short reservation of the driver, which is kept only in memory. The offer is then *recorded* in the booking. Finally a *hold* stores the offer in the driver's record, and sends it to their phone.
+//! An offer takes three requests. A *claim* asks for a short reservation of the driver, which is
+//! kept only in memory. The offer is then *recorded* in the booking. Finally a *hold* stores the
+//! offer in the driver's record, and sends it to their phone.
 //!
 //! ```text
 //! search the cells -> rank by estimated pickup time, drop drivers who are too far
@@ -12,10 +15,14 @@
 //!   no suitable car on duty for a minute, or the rider's wait is over -> expire
 //! ```
 //!
-//! Each cell has a *demand board*, on which searches post the bookings that wait nearby. When a car becomes free, the board notifies those bookings. So a waiting booking needs to search only to renew its posts and to notice cars that drive into range, and backs off to one search in 20 s. [`cost`] says which cars a booking accepts.
+//! Each cell has a *demand board*, on which searches post the bookings that wait nearby. When a car
+//! becomes free, the board notifies those bookings. So a waiting booking needs to search only to
+//! renew its posts and to notice cars that drive into range, and backs off to one search in 20 s.
+//! [`cost`] says which cars a booking accepts.
 //!
-//! The policy sets how many offers are pending at once, one by default. The requests for different offers run concurrently, up to [`IN_FLIGHT_MAX`]. The first driver that accepts gets
-//! the booking, and the others are released. An operator may offer the booking to further drivers.
+//! The policy sets how many offers are pending at once, one by default. The requests for different
+//! offers run concurrently, up to [`IN_FLIGHT_MAX`]. The first driver that accepts gets the
+//! booking, and the others are released. An operator may offer the booking to further drivers.
 //!
 //! Each effect that is a request gets exactly one event as its response, even after a timeout. So
 //! at most one search is under way, and one claim, record or hold per driver.
@@ -59,13 +66,17 @@ use trace::Trace;
 
 /// The first pause between searches of a booking that found no driver, in milliseconds.
 pub const SEARCH_BACKOFF_MS: u64 = 1_000;
-/// The pause between searches in a booking's first minute, in milliseconds. It also applies later if the booking cannot rely on being notified when a car becomes free.
+/// The pause between searches in a booking's first minute, in milliseconds. It also applies later
+/// if the booking cannot rely on being notified when a car becomes free.
 pub const POLL_INTERVAL_MS: u64 = 2_000;
-/// How old a booking must be before its searches back off further, in milliseconds. Most bookings have a driver by then.
+/// How old a booking must be before its searches back off further, in milliseconds. Most bookings
+/// have a driver by then.
 pub const BACKOFF_FROM_AGE_MS: u64 = 60_000;
-/// The longest pause between searches, in milliseconds. At this rate, 3,000 waiting bookings make 150 searches a second.
+/// The longest pause between searches, in milliseconds. At this rate, 3,000 waiting bookings make
+/// 150 searches a second.
 pub const SEARCH_BACKOFF_MAX_MS: u64 = 20_000;
-/// How long the candidates from a search may be used, in milliseconds. After that, other bookings have probably taken them.
+/// How long the candidates from a search may be used, in milliseconds. After that, other bookings
+/// have probably taken them.
 pub const CANDIDATES_TTL_MS: u64 = 1_200;
 /// Number of candidates that one search returns if few offers are pending at once.
 pub const CANDIDATES: u16 = 32;
@@ -75,21 +86,30 @@ pub const CANDIDATES: u16 = 32;
 /// 3,500 cars, some riders got no driver. For half of their searches a free car was in reach, but
 /// not among the first 32. At some 60 bytes each, a response stays below 8 KB.
 pub const CANDIDATES_MAX: u16 = 128;
-/// How often a booking may lose a driver to a competing booking before it pauses. The limit is multiplied by the number of simultaneous offers.
+/// How often a booking may lose a driver to a competing booking before it pauses. The limit is
+/// multiplied by the number of simultaneous offers.
 pub const CLAIM_ROUNDS: u32 = 8;
-/// Maximum number of concurrent requests that one booking sends to make its offers. The largest fan-out that a policy allows needs two such batches. They take some 20 ms on an idle node, and half a second if the drivers wait for competing claims.
+/// Maximum number of concurrent requests that one booking sends to make its offers. The largest
+/// fan-out that a policy allows needs two such batches. They take some 20 ms on an idle node, and
+/// half a second if the drivers wait for competing claims.
 pub const IN_FLIGHT_MAX: usize = 32;
-/// Both the booking and the driver actor time an offer out. The booking waits this much longer, in milliseconds, so that even a last-moment response normally arrives first.
+/// Both the booking and the driver actor time an offer out. The booking waits this much longer, in
+/// milliseconds, so that even a last-moment response normally arrives first.
 pub const OFFER_GRACE_MS: u64 = 2_000;
-/// The priority of a claim on a driver whom staff have chosen, in milliseconds. It is one day, which outranks every waiting booking.
+/// The priority of a claim on a driver whom staff have chosen, in milliseconds. It is one day,
+/// which outranks every waiting booking.
 pub const MANUAL_PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
 
-/// When a booking runs out of nearby drivers, it makes a *far search*, which queries all nodes. That is expensive, so a booking's far searches are at least this many milliseconds apart.
+/// When a booking runs out of nearby drivers, it makes a *far search*, which queries all nodes.
+/// That is expensive, so a booking's far searches are at least this many milliseconds apart.
 const FAR_SEARCH_INTERVAL_MS: u32 = 5_000;
-/// Replaces [`FAR_SEARCH_INTERVAL_MS`] during a shortage of cars, when thousands of bookings may wait.
+/// Replaces [`FAR_SEARCH_INTERVAL_MS`] during a shortage of cars, when thousands of bookings may
+/// wait.
 const SHORTAGE_FAR_SEARCH_INTERVAL_MS: u32 = 60_000;
 
-/// Returns how many candidates a search of this radius returns under a policy. At the smallest radius, that is twice the number of simultaneous offers, but at least [`CANDIDATES`]. Wider searches return [`CANDIDATES_MAX`].
+/// Returns how many candidates a search of this radius returns under a policy. At the smallest
+/// radius, that is twice the number of simultaneous offers, but at least [`CANDIDATES`]. Wider
+/// searches return [`CANDIDATES_MAX`].
 pub fn candidates_max(policy: &Policy, radius_m: u32) -> u16 {
     if radius_m >= SEARCH_RADII_M[1] {
         return CANDIDATES_MAX;
@@ -110,7 +130,9 @@ pub enum Outlook {
 }
 
 impl Outlook {
-    /// Filters and ranks a search result as a booking would, so that a quote shows only a car that the booking would get. `attempt` selects the search radius. Below the widest radius, any result but `Pickup` means that the booking would search further.
+    /// Filters and ranks a search result as a booking would, so that a quote shows only a car that
+    /// the booking would get. `attempt` selects the search radius. Below the widest radius, any
+    /// result but `Pickup` means that the booking would search further.
     pub fn of(policy: &Policy, attempt: u16, findings: Findings) -> Self {
         let now = MonoMs(0);
         let start = InitialState { attempt, ..InitialState::default() };
@@ -129,7 +151,8 @@ impl Outlook {
     }
 }
 
-/// The request in flight that concerns the whole booking, rather than one offer. There is at most one at a time.
+/// The request in flight that concerns the whole booking, rather than one offer. There is at most
+/// one at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Idle,
@@ -150,7 +173,8 @@ pub struct Dispatch {
     options: DispatchOptions,
     /// When the search ends at the latest.
     deadline: MonoMs,
-    /// `None` while a suitable car is on duty within reach. Otherwise, the time since which such a car has been missing.
+    /// `None` while a suitable car is on duty within reach. Otherwise, the time since which such a
+    /// car has been missing.
     no_cars_since: Option<MonoMs>,
     steps: Steps,
     phase: Phase,
@@ -163,21 +187,25 @@ pub struct Dispatch {
     market: Market,
     /// True if the last search took its candidates from a queue of drivers, such as an airport's.
     uses_queue: bool,
-    /// True if the search has reached its widest radius, and every suitable free driver in it has already had an offer.
+    /// True if the search has reached its widest radius, and every suitable free driver in it has
+    /// already had an offer.
     nearby_exhausted: bool,
     /// The booking's age when it last searched all nodes, in milliseconds.
     far_search_age_ms: Option<u32>,
     claims_lost: u32,
-    /// Counts the searches that were empty or had the widest radius, to determine the backoff. An offer resets the count.
+    /// Counts the searches that were empty or had the widest radius, to determine the backoff. An
+    /// offer resets the count.
     failed_searches: u32,
     /// Whether load shedding has deferred the last search.
     was_deferred: bool,
     next_search_at: MonoMs,
     in_flight: InFlight,
     asked: AskedDrivers,
-    /// Drivers whose actor did not respond to a claim. Their node is probably down, though searches still return them. They are skipped as long as there are other candidates.
+    /// Drivers whose actor did not respond to a claim. Their node is probably down, though searches
+    /// still return them. They are skipped as long as there are other candidates.
     unresponsive: BTreeSet<DriverId>,
-    /// A booking gets one chance to advise an idle driver to move towards its pickup. True until that decision is made.
+    /// A booking gets one chance to advise an idle driver to move towards its pickup. True until
+    /// that decision is made.
     may_advise: bool,
     trace: Trace,
 }
@@ -260,7 +288,8 @@ impl Dispatch {
             Event::BookingResolved(winner) => {
                 self.phase = Phase::Done;
                 for (offer, PendingOffer { driver, .. }) in self.in_flight.take_offers() {
-                    // Release only the losing offers. Releasing the winning offer would free its driver in mid-trip.
+                    // Release only the losing offers. Releasing the winning offer would free its
+                    // driver in mid-trip.
                     if winner != Some(offer) {
                         out.push(Effect::Release(driver, offer));
                     }
@@ -281,7 +310,8 @@ impl Dispatch {
         u32::try_from(age_ms).unwrap_or(u32::MAX)
     }
 
-    /// Returns this booking's entry for the demand boards, which list the waiting bookings of each cell.
+    /// Returns this booking's entry for the demand boards, which list the waiting bookings of each
+    /// cell.
     pub fn demand(
         &self,
         now: MonoMs,
@@ -308,14 +338,16 @@ impl Dispatch {
         BookingFactors { age_ms: self.age_ms(now), ride_ms, options, market }
     }
 
-    /// Returns when the booking gives up: at its deadline, or earlier if no suitable car is on duty.
+    /// Returns when the booking gives up: at its deadline, or earlier if no suitable car is on
+    /// duty.
     fn expires_at(&self) -> MonoMs {
         let without_cars = self.no_cars_since.filter(|_| self.options.promise.is_none());
         let ends_at = without_cars.map(|since| since.plus_ms(self.policy.booking_ttl_ms.into()));
         ends_at.map_or(self.deadline, |at| at.min(self.deadline))
     }
 
-    /// Returns the current search radius, in metres. The cells within this radius list the booking as waiting.
+    /// Returns the current search radius, in metres. The cells within this radius list the booking
+    /// as waiting.
     pub fn radius_m(&self) -> u32 {
         self.steps.current().radius_m
     }
@@ -330,13 +362,16 @@ impl Dispatch {
         self.trace.searches()
     }
 
-    /// Returns the drivers to skip in a queue, such as an airport's, because this booking has already asked them. A driver who let the offer expire gets another turn only if no other driver is left.
+    /// Returns the drivers to skip in a queue, such as an airport's, because this booking has
+    /// already asked them. A driver who let the offer expire gets another turn only if no other
+    /// driver is left.
     pub fn passed_over(&self, now: MonoMs) -> Vec<DriverId> {
         let has_turn = |driver| self.nearby_exhausted && self.asked.may_ask(now, driver);
         self.asked.drivers().filter(|driver| !has_turn(*driver)).collect()
     }
 
-    /// Returns true if the rider was promised a car, and still waits after the usual search time. See [`BookingFactors::is_late`].
+    /// Returns true if the rider was promised a car, and still waits after the usual search time.
+    /// See [`BookingFactors::is_late`].
     pub fn is_late(&self, now: MonoMs) -> bool {
         self.booking_factors(now).is_late()
     }
@@ -427,7 +462,9 @@ impl Dispatch {
         CLAIM_ROUNDS * u32::from(self.policy.max_offers_per_attempt.max(1))
     }
 
-    /// Sets a timer for the next deadline. While a request is in flight, only the deadlines of offers count, because the response advances the dispatch anyway. A timer for an overdue search would otherwise fire in a loop until the response arrives.
+    /// Sets a timer for the next deadline. While a request is in flight, only the deadlines of
+    /// offers count, because the response advances the dispatch anyway. A timer for an overdue
+    /// search would otherwise fire in a loop until the response arrives.
     fn schedule_wake_up(&self, out: &mut Vec<Effect>) {
         let idle = self.is_idle();
         let expires_at = self.expires_at();
@@ -445,15 +482,17 @@ impl Dispatch {
         self.phase == Phase::Idle && self.in_flight.pending_requests() == 0
     }
 
-    /// Returns true if all candidates of the last search have been tried, and their offers have ended. It does so only once per search.
+    /// Returns true if all candidates of the last search have been tried, and their offers have
+    /// ended. It does so only once per search.
     fn take_candidates_exhausted(&mut self) -> bool {
         self.in_flight.has_no_offers()
             && self.claims_lost < self.lost_claims_max()
             && std::mem::take(&mut self.found_candidates)
     }
 
-    /// Drops candidates that are older than [`CANDIDATES_TTL_MS`]. Under load, a driver who was found a second ago usually has another booking's offer by now. At 250 rides a second on
-    /// two cores, bookings claimed such drivers 20 times for each ride.
+    /// Drops candidates that are older than [`CANDIDATES_TTL_MS`]. Under load, a driver who was
+    /// found a second ago usually has another booking's offer by now. At 250 rides a second on two
+    /// cores, bookings claimed such drivers 20 times for each ride.
     fn forget_old_candidates(&mut self, now: MonoMs) {
         if !self.uses_queue && now.since(self.found_at) >= CANDIDATES_TTL_MS {
             self.candidates.clear();
@@ -461,7 +500,8 @@ impl Dispatch {
         }
     }
 
-    /// Schedules a new search after an offer has ended, because the remaining candidates went stale while the offer was pending.
+    /// Schedules a new search after an offer has ended, because the remaining candidates went stale
+    /// while the offer was pending.
     fn search_again(&mut self, now: MonoMs) {
         if self.is_idle() {
             self.candidates.clear();

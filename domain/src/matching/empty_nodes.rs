@@ -1,9 +1,9 @@
 //! A negative cache for the far searches of quotes.
 //!
-//! A quote without a near car of some class searches all nodes. In a city without vans, each quote would
-//! do so. So a node that had no such car twice in a row is skipped for the rest of ten seconds. Meanwhile a
-//! quote can miss a far van that has just become free. Near cars, and the searches of bookings, never
-//! depend on this cache.
+//! A quote without a near car of some class searches all nodes. In a city without vans, each quote
+//! would do so. So a node that had no such car twice in a row is skipped for the rest of ten
+//! seconds. Meanwhile a quote can miss a far van that has just become free. Near cars, and the
+//! searches of bookings, never depend on this cache.
 
 use crate::geo::cell_of;
 use h3o::Resolution;
@@ -19,7 +19,8 @@ const EMPTY_RESPONSES_MIN: u8 = 2;
 /// Maximum number of entries, at about 40 bytes each.
 const ENTRIES_MAX: usize = 16_384;
 
-/// Equal for searches with the same requirements and radius, from one H3 cell of resolution 6 (36 km²).
+/// Equal for searches with the same requirements and radius, from one H3 cell of resolution 6 (36
+/// km²).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SearchKey(u64);
 

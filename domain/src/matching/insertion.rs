@@ -1,15 +1,15 @@
-//! Fits a shared ride into the itinerary of a car, by *cheapest insertion*. All places for the pickup
-//! and the drop-off are tried, at most 27 pairs, and the other stops keep their order. Source: Jaw et
-//! al., *A heuristic algorithm for the multi-vehicle advance request dial-a-ride problem with time
-//! windows* (1986).
+//! Fits a shared ride into the itinerary of a car, by *cheapest insertion*. All places for the
+//! pickup and the drop-off are tried, at most 27 pairs, and the other stops keep their order.
+//! Source: Jaw et al., *A heuristic algorithm for the multi-vehicle advance request dial-a-ride
+//! problem with time windows* (1986).
 //!
 //! ```text
 //! before   car -------------> a ---------------> b
 //! after    car --> pickup --> a --> drop-off --> b
 //! ```
 //!
-//! The pickup must come before the car's last stop, or the ride would not be shared. It may come before
-//! the first one. Without such turns, sharing loses 30 to 80 % of its gain.
+//! The pickup must come before the car's last stop, or the ride would not be shared. It may come
+//! before the first one. Without such turns, sharing loses 30 to 80 % of its gain.
 //!
 //! The cost weighs the fleet's time and the riders' time equally:
 //!
@@ -18,8 +18,8 @@
 //!      + (wait and detour of this rider + delay of the others) / 2
 //! ```
 //!
-//! For a free car, the same formula gives the pickup time. So free and shared cars compete in the same
-//! [claims](super::claim).
+//! For a free car, the same formula gives the pickup time. So free and shared cars compete in the
+//! same [claims](super::claim).
 
 use crate::policy::Policy;
 use proto::record::positions::cell::Sharing;
@@ -70,12 +70,13 @@ pub struct BestInsertion {
     pub insertion: Insertion,
     /// The time from now to the pickup, in milliseconds.
     pub wait_ms: u32,
-    /// The cost of the module's formula, in milliseconds. It is below 0 if the car goes that way anyway.
+    /// The cost of the module's formula, in milliseconds. It is below 0 if the car goes that way
+    /// anyway.
     pub cost_ms: i32,
 }
 
-/// The times at one stop before the insertion, in milliseconds. They are signed, because estimates need
-/// not obey the triangle inequality.
+/// The times at one stop before the insertion, in milliseconds. They are signed, because estimates
+/// need not obey the triangle inequality.
 #[derive(Debug, Clone, Copy, Default)]
 struct PlannedStopTimes {
     /// The arrival, counted from now.
@@ -87,11 +88,12 @@ struct PlannedStopTimes {
     is_dropoff: bool,
 }
 
-/// Returns the cheapest insertion of a booking into the remaining `stops` of a car. Returns `None` if
-/// each one would break the booking's limits, plan a stop after its deadline, or delay a stop that is late.
+/// Returns the cheapest insertion of a booking into the remaining `stops` of a car. Returns `None`
+/// if each one would break the booking's limits, plan a stop after its deadline, or delay a stop
+/// that is late.
 ///
-/// The car can leave its position in `leaves_in_ms`. `drive_ms` returns the time from one waypoint to
-/// another, and is called at most five times for each stop, and once more.
+/// The car can leave its position in `leaves_in_ms`. `drive_ms` returns the time from one waypoint
+/// to another, and is called at most five times for each stop, and once more.
 pub fn cheapest(
     now: WallMs,
     leaves_in_ms: u64,
@@ -175,9 +177,9 @@ pub fn cheapest(
 
 /// Returns the [`cheapest`] insertion of a ride into each of some cars.
 ///
-/// `times` is called once. It gets places, and pairs of their indices, and returns the driving time for
-/// each pair in milliseconds. Four fifths of the pairs have the pickup or the destination at one end, so
-/// a router needs four searches for all of these.
+/// `times` is called once. It gets places, and pairs of their indices, and returns the driving time
+/// for each pair in milliseconds. Four fifths of the pairs have the pickup or the destination at
+/// one end, so a router needs four searches for all of these.
 pub fn cheapest_of_each(
     now: WallMs,
     pickup: Point,
@@ -234,8 +236,8 @@ fn to_signed_ms(ms: u64) -> i64 {
     u32::try_from(ms).unwrap_or(u32::MAX).into()
 }
 
-/// Returns the deadlines for the pickup and the drop-off of a shared ride that is offered `now`, with a
-/// planned pickup in `wait_ms` and a direct ride of `direct_ms`.
+/// Returns the deadlines for the pickup and the drop-off of a shared ride that is offered `now`,
+/// with a planned pickup in `wait_ms` and a direct ride of `direct_ms`.
 pub fn deadlines(now: WallMs, wait_ms: u64, direct_ms: u64, limits: Limits) -> (WallMs, WallMs) {
     let pickup_ms = (wait_ms + limits.pickup_slack_ms).min(limits.wait_max_ms).max(wait_ms);
     let dropoff_ms = wait_ms + limits.stop_ms + direct_ms + limits.detour_max_ms;
@@ -304,7 +306,8 @@ mod tests {
         assert_eq!([60, 250, 301].map(seconds), [(180, 890), (300, 1_080), (301, 1_131)]);
     }
 
-    /// Drives along waypoints. Returns each with its arrival, and the driving time of the whole way.
+    /// Drives along waypoints. Returns each with its arrival, and the driving time of the whole
+    /// way.
     fn drive_along(
         leaves_in_ms: u64,
         way: &[Waypoint],
@@ -321,7 +324,8 @@ mod tests {
     }
 
     proptest! {
-        /// The driving times are random: they are neither symmetric, nor is the direct way the shortest.
+        /// The driving times are random: they are neither symmetric, nor is the direct way the
+        /// shortest.
         #[test]
         fn the_cheapest_insertion_is_what_driving_every_order_finds(
             stops in prop::collection::vec((any::<bool>(), 900_u64..3_000), 0..=6),

@@ -1,8 +1,8 @@
 //! Changes of a booking's driver before the pickup.
 //!
 //! A booking changes to a free driver who would arrive much sooner than the assigned one. The rider
-//! already sees a car coming, so the gain must be worth the change. And drivers are not paid for the
-//! way to a pickup, so a driver can lose a ride in only three cases:
+//! already sees a car coming, so the gain must be worth the change. And drivers are not paid for
+//! the way to a pickup, so a driver can lose a ride in only three cases:
 //!
 //! | the assigned driver | for how long |
 //! |---|---|
@@ -52,15 +52,15 @@ const fn changes_max(policy: &Policy, has_stalled: bool) -> u16 {
     }
 }
 
-/// Returns for how much longer a booking may ask another driver, in milliseconds. Its own has been on the way for
-/// `driven_ms`, unpaid, and must not lose the ride after `reassign_within_ms`.
+/// Returns for how much longer a booking may ask another driver, in milliseconds. Its own has been
+/// on the way for `driven_ms`, unpaid, and must not lose the ride after `reassign_within_ms`.
 pub fn window_ms(policy: &Policy, driven_ms: u64) -> u64 {
     u64::from(policy.reassign_within_ms.saturating_sub(policy.offer_ttl_ms))
         .saturating_sub(driven_ms)
 }
 
-/// Returns true if the driver of an accepted offer is never replaced: staff chose them, or they may have given up a
-/// place in a queue. `scope` is that of the booking.
+/// Returns true if the driver of an accepted offer is never replaced: staff chose them, or they may
+/// have given up a place in a queue. `scope` is that of the booking.
 fn is_protected(policy: &Policy, scope: Scope, booking: &Booking, offer: &Offer) -> bool {
     let zones = &policy.queue_zones;
     let age_ms = offer.created_at.since(booking.opened_at);

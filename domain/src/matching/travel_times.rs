@@ -1,5 +1,6 @@
-//! Learns how much longer drives take than their plain estimates. Each trip gives a ratio of the two,
-//! and each level below explains only what the level above it has left, so no delay counts twice.
+//! Learns how much longer drives take than their plain estimates. Each trip gives a ratio of the
+//! two, and each level below explains only what the level above it has left, so no delay counts
+//! twice.
 //!
 //! | level | value |
 //! |---|---|
@@ -11,8 +12,8 @@
 //! two ends. Shrinking means that a mean begins with ten imaginary trips. The cells are fitted by
 //! backfitting (Buja, Hastie and Tibshirani, *Linear Smoothers and Additive Models*, 1989).
 //!
-//! Times from speed limits are also [bent](Basis::SpeedLimits) before the factors apply, and begin with
-//! the factor of a typical city.
+//! Times from speed limits are also [bent](Basis::SpeedLimits) before the factors apply, and begin
+//! with the factor of a typical city.
 //!
 //! Drivers can lie. A minority can't move a median beyond the honest values, and the other levels
 //! take a ratio only within half and twice that median (winsorizing).
@@ -35,11 +36,12 @@ pub const HOURS_PER_WEEK: u8 = 168;
 const LOG_UNITS: f64 = 10_000.0;
 /// The factor 2.
 const DOUBLE: LogFactor = 6_931;
-/// The bounds of a ratio, and of the product of all factors: 0.25 and 6. The upper one leaves room for
-/// the rush hour on a map that is three times too fast.
+/// The bounds of a ratio, and of the product of all factors: 0.25 and 6. The upper one leaves room
+/// for the rush hour on a map that is three times too fast.
 const RATIO_MIN: LogFactor = -2 * DOUBLE;
 const RATIO_MAX: LogFactor = 17_917;
-/// The factor 1.7, by which a typical city is slower than its speed limits on a ride of median length.
+/// The factor 1.7, by which a typical city is slower than its speed limits on a ride of median
+/// length.
 const TYPICAL_CITY: LogFactor = 5_306;
 /// The time of that ride at the speed limits, in milliseconds.
 const MEDIAN_RIDE_MS: u64 = 300_000;
@@ -55,8 +57,9 @@ const CELLS_PER_CITY_MAX: usize = 4_096;
 /// A shorter ride says more about getting in and out than about the traffic, in milliseconds.
 const RIDE_MIN_MS: u64 = 120_000;
 
-/// Returns the driving time of a trip in milliseconds, if the trip may be learned from. That is an unmarked private
-/// ride without stops, long gaps or a large detour, which its driver has ended at its destination.
+/// Returns the driving time of a trip in milliseconds, if the trip may be learned from. That is an
+/// unmarked private ride without stops, long gaps or a large detour, which its driver has ended at
+/// its destination.
 pub fn driving_ms(trip: &Trip) -> Option<u64> {
     let ride = measure::measure(trip, End::of(trip)?);
     let is_direct = trip.spec.sharing == SharingMode::Private
@@ -78,8 +81,9 @@ pub fn area_of(place: Point) -> u64 {
 /// What a plain estimate is based on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Basis {
-    /// The speed limits of a map. Junctions and kerbs delay a short ride much more than a long one, so
-    /// real times grow with the map's time to the power of 0.75. No estimate is below the map's time.
+    /// The speed limits of a map. Junctions and kerbs delay a short ride much more than a long one,
+    /// so real times grow with the map's time to the power of 0.75. No estimate is below the map's
+    /// time.
     SpeedLimits,
     /// Speeds that an operator has chosen or measured. Real times are proportional to the estimate.
     MeanSpeeds,
@@ -226,7 +230,8 @@ mod tests {
         assert_eq!(minutes(Basis::MeanSpeeds), [10, 50, 200, 900]);
     }
 
-    /// Real times are twice the map's for a median ride, grow with its power of 0.75, and scatter by a factor of 1.5.
+    /// Real times are twice the map's for a median ride, grow with its power of 0.75, and scatter
+    /// by a factor of 1.5.
     #[test]
     fn neither_short_nor_long_rides_are_estimated_with_a_bias() {
         let (place, mut table) = (samples::point(), TravelTimes::default());
@@ -277,8 +282,8 @@ mod tests {
         assert_eq!(factor_bp(&table, 8, [1, 2]), 10_000);
     }
 
-    /// The trips take between 20 % less and 20 % more than is usual. They fall into one hour and cell,
-    /// or into many.
+    /// The trips take between 20 % less and 20 % more than is usual. They fall into one hour and
+    /// cell, or into many.
     #[test]
     fn a_map_that_is_three_times_too_fast_is_within_15_pct_after_200_trips() {
         let mut random = (0_u64..).map(|n| frozen_hash(&n.to_be_bytes()));

@@ -24,7 +24,8 @@
 //! | the payment of a bill has failed, or the office has reduced that bill | the rider | push |
 //! | the ride was paid by card or in cash, or was refunded | the rider | receipt by mail |
 //!
-//! If a booking names a passenger, they get the rider's SMS, except those that only concern the payer: see [`to_passenger`].
+//! If a booking names a passenger, they get the rider's SMS, except those that only concern the
+//! payer: see [`to_passenger`].
 
 pub mod contact;
 
@@ -51,8 +52,8 @@ const OFFER_TAKEN_TTL_MS: u64 = 10_000;
 const RIDE_TTL_MS: u64 = 60_000;
 /// How long a notification about the end of a booking is valid, in milliseconds.
 const END_TTL_MS: u64 = 5 * 60_000;
-/// How long the confirmation or cancellation of a ride for later is valid, in milliseconds. A phone that is
-/// switched off for a while still gets it.
+/// How long the confirmation or cancellation of a ride for later is valid, in milliseconds. A phone
+/// that is switched off for a while still gets it.
 const DIARY_TTL_MS: u64 = 60 * 60_000;
 /// How long the request for a rating is valid, in milliseconds.
 const RATING_TTL_MS: u64 = 60 * 60_000;
@@ -96,11 +97,12 @@ macro_rules! messages {
     };
 }
 
-/// The values of each mail about money. The node adds the date and the seller, which depend on the city.
+/// The values of each mail about money. The node adds the date and the seller, which depend on the
+/// city.
 const SALE_VALUES: &[&str] =
     &["rider", "total", "trip", "date", "seller", "seller_address", "seller_tax_number"];
-/// The values of each mail about a completed ride. Those from `fare` on are the lines of its fare, and
-/// are missing if they are 0.
+/// The values of each mail about a completed ride. Those from `fare` on are the lines of its fare,
+/// and are missing if they are 0.
 const RIDE_VALUES: &[&str] = &[
     "destination",
     "driver",
@@ -193,7 +195,8 @@ messages! {
     SmsCancelled = "sms_cancelled", [];
     /// The reply to an SMS whose booking or cancellation is refused.
     SmsRefused = "sms_refused", [];
-    /// A dispatcher has booked a ride for later. The node adds date and time, which depend on the city.
+    /// A dispatcher has booked a ride for later. The node adds date and time, which depend on the
+    /// city.
     Booked = "booked", ["date", "time", "pickup"];
     /// A dispatcher has booked the same ride for several days. `date` is the last one.
     BookedSeries = "booked_series", ["rides", "first_date", "date", "time", "pickup"];
@@ -205,7 +208,8 @@ messages! {
     CancelledLater = "cancelled_later", ["date", "time"];
     /// Staff have cancelled a ride for later, and the rest of its series.
     CancelledSeries = "cancelled_series", ["date", "time"];
-    /// A bill will be charged unless its payer objects. The node adds the deadline in the city's time.
+    /// A bill will be charged unless its payer objects. The node adds the deadline in the city's
+    /// time.
     BillWaiting = "bill_waiting", ["total", "deadline"];
     /// A bill waits for its payer or the office, and has no deadline.
     BillReferred = "bill_referred", ["total"];
@@ -231,7 +235,8 @@ impl Message {
         matches!(self, Self::BillWaiting | Self::BillReferred | Self::PaymentDue)
     }
 
-    /// Returns true if it is about the payer's money or safety, so that no passenger may get it in their place.
+    /// Returns true if it is about the payer's money or safety, so that no passenger may get it in
+    /// their place.
     const fn is_for_payer(self) -> bool {
         self.has_payment_link()
             || matches!(
@@ -373,7 +378,8 @@ pub const fn may_notify(command: &Command) -> bool {
 /// Returns the events of one command that lead to notifications. Each has its number within the
 /// command and the record that its notifications need.
 pub fn sources(events: &[Event]) -> Vec<(usize, Source)> {
-    // Drivers know an offer that is accepted at once, because their phone has brought back its trip.
+    // Drivers know an offer that is accepted at once, because their phone has brought back its
+    // trip.
     let knows = |event: &Event| matches!(event.what, EventKind::OfferAccepted { .. });
     let is_known = |offer: &Event| {
         matches!(offer.what, EventKind::OfferPut { .. })
@@ -441,7 +447,8 @@ fn source(event: &Event) -> Option<Source> {
     }
 }
 
-/// Returns the notifications of an event, with the record that [`sources`] has named. `country` is that of the ride.
+/// Returns the notifications of an event, with the record that [`sources`] has named. `country` is
+/// that of the ride.
 pub fn notifications(event: &Event, records: &Records, country: Country) -> Vec<Draft> {
     match (event.subject, &event.what, records) {
         (_, _, Records::Booking(booking)) if booking.is_hail() => Vec::new(),
@@ -598,9 +605,9 @@ pub fn may_go_to_passenger(draft: &Draft) -> bool {
         && !draft.message.is_for_payer()
 }
 
-/// Addresses an SMS of the rider to the person who waits for the car: the passenger if the booking has
-/// their number, or the caller for whom staff have booked. Neither has an app, so no push replaces it.
-/// An SMS that names the car also gets the start code of the trip in `records`.
+/// Addresses an SMS of the rider to the person who waits for the car: the passenger if the booking
+/// has their number, or the caller for whom staff have booked. Neither has an app, so no push
+/// replaces it. An SMS that names the car also gets the start code of the trip in `records`.
 /// Returns false, and changes nothing, for all other drafts and bookings.
 pub fn to_passenger(draft: &mut Draft, booking: &Booking, records: &Records) -> bool {
     let phone = booking.passenger().and_then(|passenger| passenger.phone.clone());
@@ -660,8 +667,8 @@ fn confirmation(booking: &Booking, series: Option<(u8, WallMs)>) -> Draft {
     Draft { valid_ms: DIARY_TTL_MS, ..draft }
 }
 
-/// Returns the push about a cancelled ride for later. It has no address, because a rider could write anything
-/// there, and have it sent to a stranger as the passenger.
+/// Returns the push about a cancelled ride for later. It has no address, because a rider could
+/// write anything there, and have it sent to a stranger as the passenger.
 fn cancelled_later(booking: &Booking) -> Option<Draft> {
     let BookingState::Cancelled { reason, .. } = &booking.state else { return None };
     let message = match reason {
@@ -672,8 +679,8 @@ fn cancelled_later(booking: &Booking) -> Option<Draft> {
     Some(Draft { valid_ms: DIARY_TTL_MS, ..about_search(booking, message) })
 }
 
-/// Returns the SMS with the code of a delivery. It is sent only after the pickup, so that nobody can
-/// send messages to strangers without paying for a ride.
+/// Returns the SMS with the code of a delivery. It is sent only after the pickup, so that nobody
+/// can send messages to strangers without paying for a ride.
 fn to_recipient(trip: &Trip) -> Option<Draft> {
     let delivery = &trip.handover.as_ref()?.delivery;
     let ProofRule::Code(code) = delivery.proof else { return None };
@@ -750,7 +757,8 @@ fn cancellation_notifications(trip: &Trip, by: Initiator) -> Vec<Draft> {
     }
 }
 
-/// Returns the notifications after a step that has kept the trip's state, if that step has changed the route.
+/// Returns the notifications after a step that has kept the trip's state, if that step has changed
+/// the route.
 fn on_route_change(trip: &Trip, by: Initiator) -> Vec<Draft> {
     let step = trip.transitions.iter().rfind(|step| step.from == Some(step.to) && step.by == by);
     if step.is_none_or(|step| step.reason != Some(Reason::StopsChanged)) {
@@ -771,12 +779,14 @@ fn route_change_to_rider(trip: &Trip) -> Vec<Draft> {
         ("destination", address(destination)),
         ("total", amount(trip.quote.total_minor, trip.quote.tariff.currency)),
     ]);
-    // With an SMS for each change, a driver could use up the rider's SMS budget, and so suppress the notice of the bill.
+    // With an SMS for each change, a driver could use up the rider's SMS budget, and so suppress
+    // the notice of the bill.
     let is_first = trip.transitions.iter().filter(is_change).count() == 1;
     if is_first { with_sms_if_away(push) } else { vec![push] }
 }
 
-/// Returns the notifications about a ride that its wallet no longer pays. A later driver reads that in their offer.
+/// Returns the notifications about a ride that its wallet no longer pays. A later driver reads that
+/// in their offer.
 fn on_method_change(booking: &Booking) -> Vec<Draft> {
     let message = match booking.method {
         Method::Card => Message::PaidByCardInstead,
@@ -830,8 +840,9 @@ fn on_payment_change(trip: &Trip, payment: &Payment, country: Country) -> Vec<Dr
     }
 }
 
-/// Returns the mail with the charge for a trip. `None` if the trip cost nothing. If the office has reduced the bill,
-/// the total is what was `paid`. The lines and the tax stay as billed, as on the printed receipt and in the accounts.
+/// Returns the mail with the charge for a trip. `None` if the trip cost nothing. If the office has
+/// reduced the bill, the total is what was `paid`. The lines and the tax stay as billed, as on the
+/// printed receipt and in the accounts.
 fn bill(trip: &Trip, paid: Option<&Payment>, country: Country) -> Option<Draft> {
     let currency = trip.quote.tariff.currency;
     let bill = trip.bill.as_ref().filter(|bill| bill.total_minor() > 0)?;

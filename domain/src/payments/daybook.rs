@@ -13,8 +13,9 @@ use std::cmp::Reverse;
 /// the archive.
 pub const READ_MAX: u16 = 4_096;
 
-/// Returns true if nothing in a booking's row can change any more. `trip` is its last trip. The driver of
-/// a ride in cash is released only after their report, so the row says whether the rider has paid.
+/// Returns true if nothing in a booking's row can change any more. `trip` is its last trip. The
+/// driver of a ride in cash is released only after their report, so the row says whether the rider
+/// has paid.
 ///
 /// Unlike `rides::history::has_ended`, this ignores earlier trips, which have no
 /// bill. So it stays true if a phone brings back one of them, and no second row is written.
@@ -63,8 +64,8 @@ pub fn booking_row(booking: &Booking, trip: Option<&Trip>) -> Row {
     row
 }
 
-/// Returns the time from the booking, or from the booked time of a ride for later, to the arrival of the
-/// car. A driver may start a ride without reporting their arrival.
+/// Returns the time from the booking, or from the booked time of a ride for later, to the arrival
+/// of the car. A driver may start a ride without reporting their arrival.
 fn wait_s(booking: &Booking, trip: &Trip) -> Option<u32> {
     let mut steps = trip.transitions.iter();
     let came = steps.find(|step| matches!(step.to, TripState::Arrived | TripState::InProgress))?;
@@ -78,7 +79,8 @@ pub fn correction_row(ride: Ride, kind: RowKind, change_minor: i64) -> Row {
     Row { ride, kind, amounts, wait_s: None, distance_m: None, review: None }
 }
 
-/// Returns the row of a bill that the office has reduced by `minor`, of which its driver bears `driver_minor`.
+/// Returns the row of a bill that the office has reduced by `minor`, of which its driver bears
+/// `driver_minor`.
 pub fn reduction_row(ride: Ride, minor: u64, driver_minor: u64) -> Row {
     let mut row = correction_row(ride, RowKind::Correction, -signed(minor));
     row.amounts.driver_minor = -signed(driver_minor);
@@ -105,8 +107,9 @@ pub fn matches(filter: &Filter, Row { ride, kind, review, .. }: &Row) -> bool {
 
 /// Merges one page of each partition into a page of at most `max` lines (a k-way merge).
 ///
-/// A partition that stopped early may have more rows right behind its `next`. So the page ends at the
-/// latest of these positions, and older lines of other partitions are read again for the next page.
+/// A partition that stopped early may have more rows right behind its `next`. So the page ends at
+/// the latest of these positions, and older lines of other partitions are read again for the next
+/// page.
 pub fn merge(pages: Vec<DaybookRows>, max: usize) -> DaybookRows {
     let mut next = pages.iter().filter_map(|page| page.next).max();
     let mut lines: Vec<_> = pages.into_iter().flat_map(|page| page.lines).collect();
@@ -189,8 +192,8 @@ mod tests {
     }
 
     proptest! {
-        /// Each row has a time, a partition, and whether the filter matches it. Each partition reads a
-        /// few rows for a page.
+        /// Each row has a time, a partition, and whether the filter matches it. Each partition
+        /// reads a few rows for a page.
         #[test]
         fn paging_returns_each_row_once_wherever_partitions_stop(
             rows in btree_map(0..500_u64, (0..4_usize, any::<bool>()), 0..60),

@@ -1,9 +1,10 @@
 //! A driver's money: what they can be paid out, and what is held.
 //!
 //! A driver reports their own rides, so a ride alone must not create money that can be paid out.
-//! The earnings of each ride that the firm collects begin as a [`Hold`], and move to the balance when the fare is
-//! collected. For a plain ride by card, that takes a second. Staff release a hold when they have seen the slip of a card
-//! terminal, or if the firm guarantees an unpaid fare. They can also withhold it for good.
+//! The earnings of each ride that the firm collects begin as a [`Hold`], and move to the balance
+//! when the fare is collected. For a plain ride by card, that takes a second. Staff release a hold
+//! when they have seen the slip of a card terminal, or if the firm guarantees an unpaid fare. They
+//! can also withhold it for good.
 //!
 //! Each function returns the posting that the caller adds to the accounts.
 
@@ -14,7 +15,8 @@ use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::Earned;
 use proto::{Code, TripId, WallMs};
 
-/// How many late tips a driver remembers. An outbox repeats a tip for seconds, or while its partition is down.
+/// How many late tips a driver remembers. An outbox repeats a tip for seconds, or while its
+/// partition is down.
 const TIPPED_MAX: usize = 32;
 
 /// Holds what a trip has earned, or subtracts what the driver owes of its cash. `None` if others
@@ -30,8 +32,8 @@ pub fn earn(driver: &mut Driver, trip: TripId, earned: Earned, at: WallMs) -> Op
     Some(posting)
 }
 
-/// Credits a late tip, or lowers a hold to the driver's part of a reduced bill. `None` if the earning is a repeat, or
-/// changes no amount.
+/// Credits a late tip, or lowers a hold to the driver's part of a reduced bill. `None` if the
+/// earning is a repeat, or changes no amount.
 pub fn revise(driver: &mut Driver, earning: Earning) -> Option<(Adjustment, Posting)> {
     let Earning { payment, minor, currency, .. } = earning;
     let (kind, minor) = if payment.is_tip() {
@@ -85,8 +87,8 @@ fn post(driver: &mut Driver, adjustment: Adjustment) -> (Adjustment, Posting) {
     (adjustment, posting)
 }
 
-/// Returns a driver's balance together with their held earnings. A statement shows this sum, because the
-/// end of a hold does not change it, and so needs no entry.
+/// Returns a driver's balance together with their held earnings. A statement shows this sum,
+/// because the end of a hold does not change it, and so needs no entry.
 pub fn balance_with_held_earnings(driver: &Driver, currency: Currency) -> i64 {
     let held = driver.holds.iter().filter(|hold| hold.currency == currency);
     let balance = driver.balances.get(&currency).copied().unwrap_or(0);

@@ -1,7 +1,7 @@
 //! Money after the ride. [`payment`] decides charges and refunds, [`accounts`] is the double-entry
 //! bookkeeping, [`earnings`] has what drivers are owed, [`daybook`] lists the rides by date, and
-//! [`provider`] is the interface of a payment service. [`wallet`] has prepaid money, and [`split`] the
-//! shares that riders pay each other.
+//! [`provider`] is the interface of a payment service. [`wallet`] has prepaid money, and [`split`]
+//! the shares that riders pay each other.
 
 pub mod accounts;
 pub mod daybook;

@@ -1,4 +1,5 @@
-//! The state machines of payments and refunds. Each charged trip has one payment. In the table, rows are states and columns are events.
+//! The state machines of payments and refunds. Each charged trip has one payment. In the table,
+//! rows are states and columns are events.
 //!
 //! | state | charged | declined, current attempt | payer pays | office settles | deadline | write off |
 //! |---|---|---|---|---|---|---|
@@ -6,11 +7,18 @@
 //! | processing | paid | failed | next attempt | refused | | written off |
 //! | failed | paid | | processing, next attempt | failed, for its amount | | written off |
 //!
-//! [`collect`](crate::pricing::collect) decides which bills wait for approval instead of being charged at once. The payer, the office and the deadline can race to end that wait. The first command in the log wins, because a payment never returns to "waiting". A wallet pays at once, so it skips "processing".
+//! [`collect`](crate::pricing::collect) decides which bills wait for approval instead of being
+//! charged at once. The payer, the office and the deadline can race to end that wait. The first
+//! command in the log wins, because a payment never returns to "waiting". A wallet pays at once, so
+//! it skips "processing".
 //!
-//! A successful charge is accepted even if it belongs to an earlier attempt, because a payment intent succeeds only once. A payment that is paid or written off moves to the archive, and never changes again.
+//! A successful charge is accepted even if it belongs to an earlier attempt, because a payment
+//! intent succeeds only once. A payment that is paid or written off moves to the archive, and never
+//! changes again.
 //!
-//! For a cash ride, the driver reports whether the rider has paid, and that report creates the payment as paid or failed. The driver is released only afterwards, so that `Release` can also update the driver's balance.
+//! For a cash ride, the driver reports whether the rider has paid, and that report creates the
+//! payment as paid or failed. The driver is released only afterwards, so that `Release` can also
+//! update the driver's balance.
 
 use crate::payments::wallet;
 use crate::pricing::collect::Action;
@@ -25,10 +33,11 @@ use proto::record::{Booking, Rider, Trip};
 use proto::time::LogTime;
 use proto::{Code, PaymentId, WallMs};
 
-/// How long a payment can be refunded, in milliseconds: 120 days, the usual deadline for chargebacks.
+/// How long a payment can be refunded, in milliseconds: 120 days, the usual deadline for
+/// chargebacks.
 pub const REFUNDABLE_MS: u64 = 120 * 24 * 60 * 60 * 1_000;
-/// A rider with this many bills that await approval can't book by card or wallet. Otherwise they could ride on an empty wallet, by
-/// booking short rides and going far.
+/// A rider with this many bills that await approval can't book by card or wallet. Otherwise they
+/// could ride on an empty wallet, by booking short rides and going far.
 const WAITING_BILLS_MAX: usize = 3;
 /// How long the payer can try a failed tip again, in milliseconds.
 const FAILED_TIP_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -56,7 +65,8 @@ pub fn report_cash(trip: &mut Trip, paid: bool) -> Result<(), Code> {
     Ok(())
 }
 
-/// Stores the driver's report that the firm's card terminal has taken the fare in place of cash. It is final.
+/// Stores the driver's report that the firm's card terminal has taken the fare in place of cash. It
+/// is final.
 pub fn report_terminal(trip: &mut Trip, slip: &str, tip_minor: u32) -> Result<(), Code> {
     check_round(trip.quote.tariff.currency, tip_minor.into())?;
     report_cash(trip, true)?;
@@ -77,7 +87,8 @@ pub fn open(
     at: WallMs,
 ) -> Option<Payment> {
     let bill = trip.bill.filter(|_| is_charged(trip))?;
-    // If a driver reports unpaid cash, the card is not charged on their word alone. The rider must start that payment.
+    // If a driver reports unpaid cash, the card is not charged on their word alone. The rider must
+    // start that payment.
     let card = card.filter(|_| trip.collection == Collection::Card);
     let charge_at = at.plus_ms(trip.quote.tariff.notice_ms.into());
     let state = match action {
@@ -132,7 +143,8 @@ pub(super) fn begin_collection(payment: &mut Payment, at: WallMs) {
     (payment.tried_at, payment.settled_at) = (at, payment.state.is_settled().then_some(at));
 }
 
-/// Begins to collect a bill that was awaiting approval. It uses the payer's current card, which may have changed since the ride.
+/// Begins to collect a bill that was awaiting approval. It uses the payer's current card, which may
+/// have changed since the ride.
 fn end_wait(payment: &mut Payment, saved_card: Option<&Card>, at: WallMs) {
     if payment.collection == Collection::Card && saved_card.is_some() {
         payment.card = saved_card.cloned();
@@ -140,7 +152,8 @@ fn end_wait(payment: &mut Payment, saved_card: Option<&Card>, at: WallMs) {
     begin_collection(payment, at);
 }
 
-/// Returns when the leader must act for a payment: to charge a bill whose notice period has ended, or to write off a failed tip.
+/// Returns when the leader must act for a payment: to charge a bill whose notice period has ended,
+/// or to write off a failed tip.
 pub fn deadline(payment: &Payment) -> Option<WallMs> {
     if let PaymentState::Waiting(Wait::Notice { charge_at }) = payment.state {
         return Some(charge_at);
@@ -149,7 +162,8 @@ pub fn deadline(payment: &Payment) -> Option<WallMs> {
     is_failed_tip.then(|| payment.tried_at.plus_ms(FAILED_TIP_TTL_MS))
 }
 
-/// Begins to collect a bill once the payer's time to object is over. It uses the log's trusted time, which stands still while the clock may be wrong.
+/// Begins to collect a bill once the payer's time to object is over. It uses the log's trusted
+/// time, which stands still while the clock may be wrong.
 pub fn charge_after_notice(payment: &mut Payment, saved_card: Option<&Card>, time: LogTime) {
     if let PaymentState::Waiting(Wait::Notice { charge_at }) = payment.state
         && charge_at <= time.trusted
@@ -158,8 +172,9 @@ pub fn charge_after_notice(payment: &mut Payment, saved_card: Option<&Card>, tim
     }
 }
 
-/// Records the payer's objection to a waiting or failed bill, for staff to review. Other bills get `BILL_DECIDED`. A failed bill remains
-/// a debt, because otherwise any debtor could ride again by objecting.
+/// Records the payer's objection to a waiting or failed bill, for staff to review. Other bills get
+/// `BILL_DECIDED`. A failed bill remains a debt, because otherwise any debtor could ride again by
+/// objecting.
 pub fn object_to_bill(payment: &mut Payment, level: Level, at: WallMs) -> Result<(), Code> {
     match &mut payment.state {
         PaymentState::Waiting(wait) => *wait = Wait::Objected,
@@ -177,7 +192,8 @@ pub fn object_to_bill(payment: &mut Payment, level: Level, at: WallMs) -> Result
 /// Checks that staff may reduce a bill to this amount.
 ///
 /// # Errors
-/// `BILL_DECIDED` unless it is a waiting or failed bill, `SETTLEMENT_TOO_LARGE` above the amount due, and `AMOUNT_NOT_ROUND`.
+/// `BILL_DECIDED` unless it is a waiting or failed bill, `SETTLEMENT_TOO_LARGE` above the amount
+/// due, and `AMOUNT_NOT_ROUND`.
 pub fn check_settlement(payment: &Payment, minor: u64) -> Result<(), Code> {
     let is_open = matches!(payment.state, PaymentState::Waiting(_) | PaymentState::Failed(_));
     if !is_open || payment.id.is_tip() {
@@ -189,7 +205,9 @@ pub fn check_settlement(payment: &Payment, minor: u64) -> Result<(), Code> {
     check_round(payment.currency, minor)
 }
 
-/// Sets what the payer is to pay, and reduces the driver's part in proportion. A bill that awaited approval is then collected, and a failed bill remains a debt. An amount of 0 writes the bill off. `intent` is as for [`write_off`].
+/// Sets what the payer is to pay, and reduces the driver's part in proportion. A bill that awaited
+/// approval is then collected, and a failed bill remains a debt. An amount of 0 writes the bill
+/// off. `intent` is as for [`write_off`].
 pub fn settle_bill(
     payment: &mut Payment,
     minor: u64,
@@ -220,15 +238,16 @@ pub(super) fn check_round(currency: Currency, minor: u64) -> Result<(), Code> {
     minor.is_multiple_of(rounding_step(currency).into()).then_some(()).ok_or(Code::AmountNotRound)
 }
 
-/// Stores the id of the provider's payment intent, as a compare-and-swap: the stored id must equal `replaces`.
+/// Stores the id of the provider's payment intent, as a compare-and-swap: the stored id must equal
+/// `replaces`.
 pub fn set_intent(payment: &mut Payment, intent: String, replaces: Option<&str>) {
     if payment.intent.as_deref() == replaces {
         payment.intent = Some(intent);
     }
 }
 
-/// Stores the result of an attempt to charge the card. A late result of an earlier attempt counts only if the card was
-/// charged.
+/// Stores the result of an attempt to charge the card. A late result of an earlier attempt counts
+/// only if the card was charged.
 pub fn record_charge(payment: &mut Payment, result: Charge, at: WallMs) {
     match (payment.state, result) {
         (PaymentState::Processing | PaymentState::Failed(_), Charge::Paid) => {
@@ -249,7 +268,8 @@ pub fn can_share_intent(one: &Card, other: &Card) -> bool {
     one.provider == other.provider && one.customer == other.customer
 }
 
-/// Pays a bill that awaits approval, or retries a payment with the saved card. If that card needs a new payment intent, the caller must first cancel the old intent, and pass it as `cancelled`.
+/// Pays a bill that awaits approval, or retries a payment with the saved card. If that card needs a
+/// new payment intent, the caller must first cancel the old intent, and pass it as `cancelled`.
 pub fn pay_again(
     payment: &mut Payment,
     card: Option<&Card>,
@@ -280,7 +300,9 @@ pub fn pay_again(
     Ok(())
 }
 
-/// Writes off an unpaid amount. `intent` is the payment intent that the caller has cancelled at the provider. If the payment has a different intent by now, this returns `RETRY`, and the caller must cancel that intent too.
+/// Writes off an unpaid amount. `intent` is the payment intent that the caller has cancelled at the
+/// provider. If the payment has a different intent by now, this returns `RETRY`, and the caller
+/// must cancel that intent too.
 pub fn write_off(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Result<(), Code> {
     if payment.intent.as_deref() != intent {
         return Err(Code::Retry);
@@ -289,8 +311,8 @@ pub fn write_off(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Res
     Ok(())
 }
 
-/// Marks a payment as paid in cash at the office. `intent` is as for [`write_off`]. The payment forgets
-/// its card, so that a refund is in cash too.
+/// Marks a payment as paid in cash at the office. `intent` is as for [`write_off`]. The payment
+/// forgets its card, so that a refund is in cash too.
 pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Result<(), Code> {
     if payment.intent.as_deref() != intent {
         return Err(Code::Retry);
@@ -300,7 +322,8 @@ pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> R
     Ok(())
 }
 
-/// Updates the rider's list of unpaid payments after `payment` has changed. A failed payment remains a debt while it is retried, so a retry alone does not let the rider book again.
+/// Updates the rider's list of unpaid payments after `payment` has changed. A failed payment
+/// remains a debt while it is retried, so a retry alone does not let the rider book again.
 pub fn update_unpaid(rider: &mut Rider, payment: &Payment) {
     let id = payment.id;
     let known = rider.unpaid.iter_mut().find(|unpaid| unpaid.payment == id);
@@ -320,8 +343,8 @@ pub fn update_unpaid(rider: &mut Rider, payment: &Payment) {
     }
 }
 
-/// Returns true if a rider owes a fare. A payment whose result is unknown counts only after `grace_ms`, so that riders
-/// can book while the provider is down.
+/// Returns true if a rider owes a fare. A payment whose result is unknown counts only after
+/// `grace_ms`, so that riders can book while the provider is down.
 pub fn has_debt(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     let is_overdue = |unpaid: &Unpaid| match unpaid.standing {
         Standing::Debt => true,
@@ -392,7 +415,9 @@ pub fn no_refunds(payment: &Payment) -> Refunds {
     }
 }
 
-/// Corrects a refund record with the provider's totals. `at_lookup` is the record as it was before the provider was queried. If a refund was in flight then or has begun since, the provider's total may or may not include it, so only the disputed amount is updated.
+/// Corrects a refund record with the provider's totals. `at_lookup` is the record as it was before
+/// the provider was queried. If a refund was in flight then or has begun since, the provider's
+/// total may or may not include it, so only the disputed amount is updated.
 pub fn reconcile_refunds(current: Refunds, at_lookup: &Refunds, returned: Returned) -> Refunds {
     let is_comparable = current == *at_lookup && at_lookup.state != RefundState::Processing;
     let refunded_minor =
@@ -400,7 +425,8 @@ pub fn reconcile_refunds(current: Refunds, at_lookup: &Refunds, returned: Return
     Refunds { refunded_minor, disputed_minor: returned.disputed_minor, ..current }
 }
 
-/// Stores the provider's decision about a refund. Returns true if this call has completed the refund.
+/// Stores the provider's decision about a refund. Returns true if this call has completed the
+/// refund.
 pub fn settle_refund(refunds: &mut Refunds, number: u16, refunded: bool) -> bool {
     if refunds.number != number || refunds.state != RefundState::Processing {
         return false;

@@ -1,5 +1,6 @@
-//! Split fares. The booker pays the whole fare, and friends pay them back from wallet to wallet. So a friend
-//! who never pays costs the firm nothing, and no rider is charged without a request of their own.
+//! Split fares. The booker pays the whole fare, and friends pay them back from wallet to wallet. So
+//! a friend who never pays costs the firm nothing, and no rider is charged without a request of
+//! their own.
 //!
 //! The two wallets are in different partitions, so a share is a saga:
 //!
@@ -37,8 +38,8 @@ pub fn are_friends(booker: RiderId, friends: &[RiderId]) -> bool {
 /// Splits what the booker has paid and not got back. Shares are equal, and rounded down.
 ///
 /// # Errors
-/// `SPLIT_CLOSED` if the fare is unpaid, too old, split already or too small, or if the wallet has too many
-/// splits.
+/// `SPLIT_CLOSED` if the fare is unpaid, too old, split already or too small, or if the wallet has
+/// too many splits.
 pub fn open(
     wallet: &mut Wallet,
     payment: &Payment,
@@ -88,8 +89,8 @@ pub fn unsent(wallet: &Wallet) -> impl Iterator<Item = Share> {
     wallet.shares.iter().filter(|paid| !paid.is_acknowledged).map(|paid| paid.share)
 }
 
-/// Puts a share into the friend's outbox. `None` if they have paid it before. A share is forgotten only
-/// when it can no longer be paid.
+/// Puts a share into the friend's outbox. `None` if they have paid it before. A share is forgotten
+/// only when it can no longer be paid.
 ///
 /// # Errors
 /// `SPLIT_CLOSED` if its time is over or the friend has paid too many lately, and `WALLET_TOO_LOW`.
@@ -113,7 +114,8 @@ pub fn pay(friend: &mut Rider, share: Share, now: WallMs) -> Result<Option<Movem
 /// Marks a friend as paid in the booker's split. `None` if they were before.
 ///
 /// # Errors
-/// `SPLIT_NOT_FOUND` if the booker has no such split, because they were erased and have registered again.
+/// `SPLIT_NOT_FOUND` if the booker has no such split, because they were erased and have registered
+/// again.
 pub fn credit(booker: &mut Rider, share: Share) -> Result<Option<Movement>, Code> {
     let split = booker.wallet.splits.iter_mut().find(|split| split.trip == share.trip);
     let named = split.and_then(|it| it.friends.iter_mut().find(|it| it.rider == share.friend));

@@ -1,7 +1,7 @@
 //! A tip after the ride. It is a payment of its own, so that no fare waits for a tip.
 //!
-//! Nobody owes a tip. So it enters the accounts only when it is collected, and a failed one prevents no booking. The
-//! payer can try that one again for a day, after which it is written off.
+//! Nobody owes a tip. So it enters the accounts only when it is collected, and a failed one
+//! prevents no booking. The payer can try that one again for a day, after which it is written off.
 
 use crate::payments::{payment, wallet};
 use crate::pricing::fare;
@@ -13,8 +13,8 @@ use proto::{Code, PaymentId, WallMs};
 /// How long after a ride its payer can add a tip, in milliseconds.
 pub const TIPPABLE_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Returns the payment of a tip, which is cut to the price of the ride. It comes from the wallet if the fare did, and
-/// from the saved card otherwise. `ride` is the payment of that fare.
+/// Returns the payment of a tip, which is cut to the price of the ride. It comes from the wallet if
+/// the fare did, and from the saved card otherwise. `ride` is the payment of that fare.
 ///
 /// # Errors
 /// * `TIP_CLOSED` if the ride is too old, or has a late tip or the largest possible one already.

@@ -28,7 +28,8 @@ impl Days {
         Self::starting(first, count, &zone)
     }
 
-    /// Returns a day and those after it, `count` in all. `None` if one is before 1970 or after 9999.
+    /// Returns a day and those after it, `count` in all. `None` if one is before 1970 or
+    /// after 9999.
     pub fn starting(mut date: Date, count: u16, zone: &TimeZone) -> Option<Self> {
         let mut days = Self { dates: Vec::new(), bounds: vec![midnight(date, zone)?] };
         for _ in 0..count {

@@ -1,9 +1,10 @@
 //! A rider's prepaid money.
 //!
-//! A booking sets its highest quoted price aside, so that no other booking, share or debit can spend that
-//! amount. The bill is taken whatever the balance is, because the ride has happened. A negative balance is
-//! a debt: the rider cannot book, and the earnings of the trips that caused it stay held, as after a
-//! declined card. Otherwise a rider and a driver could turn an empty wallet into a payout with a large tip.
+//! A booking sets its highest quoted price aside, so that no other booking, share or debit can
+//! spend that amount. The bill is taken whatever the balance is, because the ride has happened. A
+//! negative balance is a debt: the rider cannot book, and the earnings of the trips that caused it
+//! stay held, as after a declined card. Otherwise a rider and a driver could turn an empty wallet
+//! into a payout with a large tip.
 
 use crate::payments::accounts::signed;
 use crate::pricing::collect;
@@ -13,8 +14,8 @@ use proto::record::wallet::{Cause, Wallet, WalletChange};
 use proto::record::{Booking, Payment, Rider};
 use proto::{Code, RiderId, WallMs};
 
-/// How many idempotency keys of credits and debits a wallet keeps. The rider's own requests can push a key
-/// out of the idempotency table, and a gateway's retry would then credit them twice.
+/// How many idempotency keys of credits and debits a wallet keeps. The rider's own requests can
+/// push a key out of the idempotency table, and a gateway's retry would then credit them twice.
 const IDEMPOTENCY_KEYS_MAX: usize = 32;
 
 /// A change of a balance, which the caller posts to the accounts and enters in the statement.
@@ -71,8 +72,8 @@ pub fn has_debt(wallet: &Wallet) -> bool {
     wallet.balances.values().any(|minor| *minor < 0)
 }
 
-/// Decides about a change by staff or a gateway, and notes its key. `None` if it moves nothing: it is a
-/// repeat, or there is no debt to write off.
+/// Decides about a change by staff or a gateway, and notes its key. `None` if it moves nothing: it
+/// is a repeat, or there is no debt to write off.
 ///
 /// # Errors
 /// `WALLET_TOO_LOW` if a debit is not covered.
@@ -106,8 +107,8 @@ pub fn fund(
     Ok((change_minor != 0).then_some(Movement { rider: rider.id, cause, change_minor, currency }))
 }
 
-/// Notes a trip as overdrawn, and returns the movement that pays it. If the balance covers the bill,
-/// [`apply`] passes the trip on to the outbox at once.
+/// Notes a trip as overdrawn, and returns the movement that pays it. If the balance covers the
+/// bill, [`apply`] passes the trip on to the outbox at once.
 pub fn bill(wallet: &mut Wallet, payment: &Payment) -> Movement {
     let Payment { id, payer, total_minor, currency, .. } = *payment;
     wallet.overdrawn.push(payment.earning());
@@ -115,9 +116,9 @@ pub fn bill(wallet: &mut Wallet, payment: &Payment) -> Movement {
     Movement { rider: payer, cause, change_minor: -signed(total_minor), currency }
 }
 
-/// Chooses how a wallet ride is paid that comes from another region or from a phone, because balances stay in their
-/// region: by the wallet here if that covers it, then by a saved card within the allowance, then in cash. Returns true
-/// if the method has changed.
+/// Chooses how a wallet ride is paid that comes from another region or from a phone, because
+/// balances stay in their region: by the wallet here if that covers it, then by a saved card within
+/// the allowance, then in cash. Returns true if the method has changed.
 pub fn choose_local_method(booking: &mut Booking, rider: &Rider, now: WallMs) -> bool {
     let quote = &mut booking.quote;
     let is_reserved = rider.wallet.reserved.iter().any(|it| it.booking == booking.id);
@@ -132,8 +133,8 @@ pub fn choose_local_method(booking: &mut Booking, rider: &Rider, now: WallMs) ->
     true
 }
 
-/// Changes a balance, and returns the new one. Unless that is a debt, all trips in its currency are paid,
-/// and enter the rider's outbox for their drivers.
+/// Changes a balance, and returns the new one. Unless that is a debt, all trips in its currency are
+/// paid, and enter the rider's outbox for their drivers.
 pub fn apply(rider: &mut Rider, currency: Currency, change_minor: i64) -> i64 {
     let wallet = &mut rider.wallet;
     let balance_minor = balance(wallet, currency).wrapping_add(change_minor);

@@ -1,7 +1,8 @@
 //! The rules of an erasure (GDPR, Article 17): what prevents it, and what remains.
 //!
 //! Live records are deleted. Archived ones are in segments, which never change, so they are
-//! *crypto-shredded*: each is sealed with a secret of its person, and the erasure deletes the secret.
+//! *crypto-shredded*: each is sealed with a secret of its person, and the erasure deletes the
+//! secret.
 
 use crate::rides::history::coarsen;
 use proto::cipher::Secret;
@@ -14,7 +15,8 @@ use proto::{WallMs, codec};
 
 /// How long a tombstone stays, in milliseconds: 90 days, the longest life of a backup.
 pub const TOMBSTONE_TTL_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
-/// The first byte of a [`SealedRecord`]. All other values begin with [`codec::VERSION`], or are empty.
+/// The first byte of a [`SealedRecord`]. All other values begin with [`codec::VERSION`], or are
+/// empty.
 const SEALED: u8 = 0xe2;
 
 /// Returns what in a rider's record prevents their erasure, as a sentence for the operator.

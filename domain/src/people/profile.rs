@@ -18,8 +18,8 @@ pub fn is_same_phone(one: Option<&Phone>, other: Option<&Phone>) -> bool {
 
 /// Returns true if `international` is `national` with its calling code, as `+44 20…` is for `020…`.
 ///
-/// SMS to the national number went to the country `home`, so another code corrects a wrong recipient. Without a
-/// `home`, no SMS could be sent to that number, and any code fits.
+/// SMS to the national number went to the country `home`, so another code corrects a wrong
+/// recipient. Without a `home`, no SMS could be sent to that number, and any code fits.
 fn is_with_calling_code(international: &Phone, national: &Phone, home: Option<u16>) -> bool {
     let international = dialled(international);
     let national = dialled(national);
@@ -37,8 +37,8 @@ fn is_with_calling_code(international: &Phone, national: &Phone, home: Option<u1
         || forms.iter().any(|form| digits.strip_suffix(form).is_some_and(is_code))
 }
 
-/// Returns true if `new` deletes a phone number, or replaces it with one that reaches another phone. `home` is the
-/// calling code that the SMS service gives to numbers without one.
+/// Returns true if `new` deletes a phone number, or replaces it with one that reaches another
+/// phone. `home` is the calling code that the SMS service gives to numbers without one.
 pub fn replaces_phone(old: Option<&Phone>, new: Option<&Phone>, home: Option<u16>) -> bool {
     let Some(old) = old else { return false };
     new.is_none_or(|new| {
@@ -75,8 +75,8 @@ pub fn change_rider(rider: &mut Rider, changes: RiderChanges) {
 /// Changes the named details of a driver.
 ///
 /// An offer and a trip show the vehicle to the rider, so vehicle and city stay as they are until
-/// both have ended. A driver who changes their name, or the vehicle's type, seats, capabilities or plate, has
-/// to be verified again, because the verification covers them.
+/// both have ended. A driver who changes their name, or the vehicle's type, seats, capabilities or
+/// plate, has to be verified again, because the verification covers them.
 pub fn change_driver(
     driver: &mut Driver,
     changes: DriverChanges,

@@ -59,8 +59,8 @@ pub fn is_for_driver(steps: &[Transition], was_away: bool) -> bool {
     last.to == TripState::Cancelled && last.by == Initiator::Driver && (was_away || !has_waited)
 }
 
-/// Returns true if a driver who ends a trip cannot have waited for its rider: their car was elsewhere, or they have
-/// cancelled a ride for later before the wait after its time was over.
+/// Returns true if a driver who ends a trip cannot have waited for its rider: their car was
+/// elsewhere, or they have cancelled a ride for later before the wait after its time was over.
 pub fn has_not_waited(trip: &Trip) -> bool {
     let is_early = |(at, last): (_, &Transition)| {
         last.at.since(at) < WAIT_MS && last.reason != Some(Reason::NoShow)

@@ -3,8 +3,9 @@
 /// Maximum number of apps with a lowest version.
 const APPS_MAX: usize = 32;
 
-/// Returns the app and the numbers of a text such as `rider-ios/4.2`. Missing numbers are 0. What follows
-/// a hyphen, a plus or a space is ignored, as in `4.2.1-beta`. `None` if the text has another form.
+/// Returns the app and the numbers of a text such as `rider-ios/4.2`. Missing numbers are 0. What
+/// follows a hyphen, a plus or a space is ignored, as in `4.2.1-beta`. `None` if the text has
+/// another form.
 fn parse(text: &str) -> Option<(&str, [u64; 4])> {
     let (app, version) = text.split_once('/').filter(|(app, _)| !app.is_empty())?;
     let mut numbers = [0; 4];
@@ -19,8 +20,8 @@ pub(super) fn are_valid(lowest: &[String]) -> bool {
     lowest.len() <= APPS_MAX && lowest.iter().all(|text| parse(text).is_some())
 }
 
-/// Returns the entry of `lowest` that a version is below. `None` if it is new enough, of another app, or
-/// unreadable.
+/// Returns the entry of `lowest` that a version is below. `None` if it is new enough, of another
+/// app, or unreadable.
 pub fn find_unmet_minimum<'a>(lowest: &'a [String], version: &str) -> Option<&'a str> {
     let (app, numbers) = parse(version)?;
     let is_above = |text: &&str| parse(text).is_some_and(|it| it.0 == app && it.1 > numbers);

@@ -1,7 +1,7 @@
 //! Cities: where each one is, and which rides it serves.
 //!
-//! Without any city document there is one city, number 1, which is the whole globe. In a
-//! cluster with tenants there is none, and each city belongs to one tenant for ever. Only a city's own
+//! Without any city document there is one city, number 1, which is the whole globe. In a cluster
+//! with tenants there is none, and each city belongs to one tenant for ever. Only a city's own
 //! drivers serve its bookings, so cities of two tenants may have the same border.
 
 use super::country::Country;
@@ -49,8 +49,8 @@ pub struct City {
     /// and rings that overlap are both served. A side
     /// goes the shorter way around the globe, so it may cross 180 degrees.
     pub rings: Vec<Vec<(f64, f64)>>,
-    /// The country, by its two capital letters (ISO 3166-1). It decides units, clock, dates, the order of
-    /// addresses and the emergency number.
+    /// The country, by its two capital letters (ISO 3166-1). It decides units, clock, dates, the
+    /// order of addresses and the emergency number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub country: Option<String>,
     /// The unit for which `per_distance_minor` is the price. Without it, the country decides.
@@ -68,8 +68,8 @@ pub struct City {
     /// Other cities where a ride may end.
     #[serde(default)]
     pub to: Vec<u16>,
-    /// Whether a ride may end anywhere, as long as it is within `ride_max_km`. Staff may then also book rides from
-    /// anywhere into the city.
+    /// Whether a ride may end anywhere, as long as it is within `ride_max_km`. Staff may then also
+    /// book rides from anywhere into the city.
     #[serde(default)]
     pub to_anywhere: bool,
     /// The vehicle classes that the city offers. Without any, it offers all.
@@ -429,8 +429,8 @@ impl Cities {
         if ends { Ok(id) } else { Err(Code::NotServed) }
     }
 
-    /// Returns the city that fetches a passenger from outside all cities, which only staff may book. It is the city of
-    /// the destination, if that lets rides end anywhere.
+    /// Returns the city that fetches a passenger from outside all cities, which only staff may
+    /// book. It is the city of the destination, if that lets rides end anywhere.
     pub fn fetching(&self, scope: Scope, from: Point, to: Point) -> Option<CityId> {
         if self.at(scope, from).is_some() {
             return None;
@@ -438,7 +438,8 @@ impl Cities {
         self.at(scope, to).filter(|id| self.by_id.get(id).is_some_and(|city| city.to_anywhere))
     }
 
-    /// Returns the city of a ride that was booked: that of its pickup, or else that of its destination.
+    /// Returns the city of a ride that was booked: that of its pickup, or else that of its
+    /// destination.
     pub fn of_ride(&self, scope: Scope, from: Point, to: Option<Point>) -> Option<CityId> {
         self.at(scope, from).or_else(|| self.at(scope, to?))
     }
@@ -450,7 +451,8 @@ impl Cities {
             .is_none_or(|city| city.classes.is_empty() || city.classes.contains(&kind))
     }
 
-    /// Refuses a ride that is longer by road than its city allows. Staff may book up to 500 km in any city.
+    /// Refuses a ride that is longer by road than its city allows. Staff may book up to 500 km in
+    /// any city.
     pub fn allows(&self, id: CityId, road_m: u32, by_dispatcher: bool) -> Result<(), Code> {
         let city = self.by_id.get(&id).filter(|_| !by_dispatcher);
         let most_km = city.map_or(RIDE_LIMIT_KM, |city| city.ride_max_km);
@@ -476,7 +478,8 @@ impl Cities {
         self.by_id.get(&id)?.country
     }
 
-    /// Returns the unit of a city's prices. `None` if its document names neither a unit nor a country.
+    /// Returns the unit of a city's prices. `None` if its document names neither a unit nor a
+    /// country.
     pub fn price_unit(&self, id: CityId) -> Option<DistanceUnit> {
         let city = self.by_id.get(&id)?;
         city.distance_unit.or(city.country.map(|country| country.distance_unit))
@@ -487,7 +490,8 @@ impl Cities {
         self.named_country(id).unwrap_or(Country::UNKNOWN)
     }
 
-    /// Returns the conventions at a place: those of its city, or else those of the scope's first city.
+    /// Returns the conventions at a place: those of its city, or else those of the scope's first
+    /// city.
     pub fn country_at(&self, scope: Scope, point: Option<Point>) -> Country {
         let city = point.and_then(|point| self.at(scope, point));
         let first = || self.of(scope).next().map(|(id, _)| *id);

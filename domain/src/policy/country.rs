@@ -1,5 +1,5 @@
-//! The conventions of each country: units, clock, dates, addresses and the emergency number. They are rows of
-//! `countries.txt`, so a new country needs no code.
+//! The conventions of each country: units, clock, dates, addresses and the emergency number. They
+//! are rows of `countries.txt`, so a new country needs no code.
 
 use jiff::civil::DateTime;
 use proto::record::pricing::fare::DistanceUnit;
@@ -58,7 +58,8 @@ impl Country {
         })
     }
 
-    /// Returns a date in digits, such as `01/31/2030`. It needs no words, so it suits each language.
+    /// Returns a date in digits, such as `01/31/2030`. It needs no words, so it suits each
+    /// language.
     pub fn date(self, at: DateTime) -> String {
         let format = self.date_pattern.replace('d', "%d").replace('m', "%m").replace('y', "%Y");
         at.strftime(&format).to_string()

@@ -301,8 +301,8 @@ impl Flags {
         Some(flag.evaluate(subject, person))
     }
 
-    /// Returns the experiments of a booking: the flags that a share decides for it, with their variants.
-    /// Of more than eight, these are the first by key.
+    /// Returns the experiments of a booking: the flags that a share decides for it, with their
+    /// variants. Of more than eight, these are the first by key.
     pub fn variants(&self, subject: &RuleInput, person: u64) -> Variants {
         let drawn = |key: &str| {
             let found = self.evaluate(key, subject, Some(person))?.ok()?;

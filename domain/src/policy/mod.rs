@@ -52,10 +52,11 @@ const EXTRA_NAME_MAX: usize = 32;
 pub struct Policy {
     /// How long a driver has to respond to an offer, in milliseconds.
     pub offer_ttl_ms: u32,
-    /// How long the driver's phone shows an offer, in milliseconds. At most `offer_ttl_ms`. It is also the
-    /// first backoff before a driver who missed an offer is asked again.
+    /// How long the driver's phone shows an offer, in milliseconds. At most `offer_ttl_ms`. It is
+    /// also the first backoff before a driver who missed an offer is asked again.
     pub offer_shown_ms: u32,
-    /// An offer is shown for at least this long if only a push notification reaches its driver, in milliseconds.
+    /// An offer is shown for at least this long if only a push notification reaches its driver, in
+    /// milliseconds.
     pub pushed_offer_ms: u32,
     /// How long riders wait for their car, from the booking to the pickup, in milliseconds. While
     /// fitting cars are on duty, a booking searches for so long. With 0, it ends after
@@ -88,8 +89,8 @@ pub struct Policy {
     /// Drivers whose trip ends within this time, in milliseconds, are offered the booking as their
     /// next ride if they would arrive first, except in a shortage. 0 turns this off.
     pub next_within_ms: u32,
-    /// The surcharge for such a driver, in milliseconds: they must reach the pickup this much sooner
-    /// than a free one, because the end of their trip is only an estimate.
+    /// The surcharge for such a driver, in milliseconds: they must reach the pickup this much
+    /// sooner than a free one, because the end of their trip is only an estimate.
     pub next_gain_ms: u32,
     /// How long after its planned pickup a next ride waits for the driver's earlier trip to end, in
     /// milliseconds. Then another booking replaces it, for free drivers only. It is also the
@@ -115,8 +116,8 @@ pub struct Policy {
     /// Addition to the cost of a driver with five ratings or more, for each star that their mean is
     /// below five, in milliseconds.
     pub rating_weight_ms: u32,
-    /// A driver who has declined or missed this many offers within a minute gets none until the first
-    /// of them is a minute old. 0 turns this off.
+    /// A driver who has declined or missed this many offers within a minute gets none until the
+    /// first of them is a minute old. 0 turns this off.
     pub offers_per_minute_max: u16,
     /// The lowest version of each app that may launch, book and go online, as in `rider-ios/4.2`.
     pub app_versions_min: Vec<String>,
@@ -152,10 +153,11 @@ pub struct Policy {
     /// A booking whose first choice needs this long to the pickup calls an idle car to its area, in
     /// milliseconds. So does one that finds no car. 0 turns [advice](crate::matching::advice) off.
     pub advice_pickup_ms: u32,
-    /// How long a driver must have waited without advice to get some, in milliseconds. A rider calls
-    /// at most one car in this time.
+    /// How long a driver must have waited without advice to get some, in milliseconds. A rider
+    /// calls at most one car in this time.
     pub advice_rest_ms: u32,
-    /// The prices of rides. The currency is that of the city, and the unit of distance that of its country.
+    /// The prices of rides. The currency is that of the city, and the unit of distance that of its
+    /// country.
     pub tariff: Tariff,
     /// The tolls and surcharges that a driver may add to a private ride, at most eight.
     pub extras: Vec<AllowedExtra>,
@@ -359,7 +361,8 @@ impl Policy {
         let drive = straight_drive(from, to, self.speed_cms, self.detour_pct);
         crate::pricing::fare::quote(self.tariff, ONE_BP, drive.road_m, drive.seconds())
     }
-    /// Returns how much longer a pushed offer lasts than any other, in milliseconds. Its driver must unlock the phone.
+    /// Returns how much longer a pushed offer lasts than any other, in milliseconds. Its driver
+    /// must unlock the phone.
     pub const fn pushed_offer_extra_ms(&self) -> u32 {
         self.pushed_offer_ms.saturating_sub(self.offer_shown_ms)
     }

@@ -1,5 +1,5 @@
-//! Named areas: queue zones, and those that only rules of the policy name. All arithmetic uses integers, so that every node gets the same
-//! result for a point.
+//! Named areas: queue zones, and those that only rules of the policy name. All arithmetic uses
+//! integers, so that every node gets the same result for a point.
 
 use crate::geo::{distance_m, surrounds};
 use proto::{Point, Scope, Tenant, ZoneId};
@@ -214,8 +214,8 @@ impl QueueZones {
         self.queues().find(|zone| zone.id() == id)
     }
 
-    /// Returns the queue zone of a tenant that contains a point. If several overlap there, it is the
-    /// first in the list.
+    /// Returns the queue zone of a tenant that contains a point. If several overlap there, it is
+    /// the first in the list.
     pub fn at(&self, scope: Scope, point: Point) -> Option<&QueueZone> {
         let around = self.zones.iter().filter(|(zone, frame)| zone.queue && frame.holds(point));
         around.map(|(zone, _)| zone).find(|zone| zone.scope() == scope && zone.surrounds(point))
@@ -227,8 +227,8 @@ impl QueueZones {
         Some((frame.middle, frame.radius_m))
     }
 
-    /// Returns the queue zones of a tenant that a circle may touch, nearest first. The distance is that
-    /// of the circle around the zone, and 0 inside of it.
+    /// Returns the queue zones of a tenant that a circle may touch, nearest first. The distance is
+    /// that of the circle around the zone, and 0 inside of it.
     pub fn near(&self, scope: Scope, center: Point, radius_m: u32) -> Vec<&QueueZone> {
         let mut near: Vec<(u32, &QueueZone)> = Vec::new();
         for (zone, frame) in self.zones.iter() {

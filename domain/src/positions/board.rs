@@ -1,7 +1,7 @@
 //! The demand board of one ring key: bookings that wait for a car nearby.
 //!
-//! Each search posts its booking on the boards of its circle. A post that is not renewed expires, so
-//! a crashed node leaves nothing to clean up.
+//! Each search posts its booking on the boards of its circle. A post that is not renewed expires,
+//! so a crashed node leaves nothing to clean up.
 //!
 //! When a driver becomes free, the board wakes the few bookings that fit best, and they claim the
 //! driver. The driver's actor decides which booking gets the driver. If none of them does, the next
@@ -99,8 +99,8 @@ impl Board {
     /// Returns how many other bookings than `booking` wait within `radius_m` of `center`, at most
     /// `max`.
     ///
-    /// Only those count that any car for these `requirements` could serve too. All others together count as
-    /// one, because they may still claim the same driver.
+    /// Only those count that any car for these `requirements` could serve too. All others together
+    /// count as one, because they may still claim the same driver.
     pub fn waiting_near(
         &self,
         center: Point,
@@ -126,10 +126,10 @@ impl Board {
     /// Returns the bookings to wake for a car that became free, at most `max`.
     ///
     /// These are the bookings whose circle contains the car and whose need it meets. They are
-    /// ordered by driving time minus priority, then by id. Those that the car seems to reach too late
-    /// come last, and are not left out because roads may be faster than `eta_ms`, which converts
-    /// straight metres into milliseconds. Each booking comes with the car as seen from its pickup. A
-    /// driver that is not free wakes no booking.
+    /// ordered by driving time minus priority, then by id. Those that the car seems to reach too
+    /// late come last, and are not left out because roads may be faster than `eta_ms`, which
+    /// converts straight metres into milliseconds. Each booking comes with the car as seen from its
+    /// pickup. A driver that is not free wakes no booking.
     pub fn wake(
         &self,
         car: &Candidate,

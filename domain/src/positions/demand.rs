@@ -71,8 +71,8 @@ impl DemandCounts {
     }
 }
 
-/// The new bookings for which a car might be kept from a rider: those for the same vehicle type in a
-/// circle around the pickup.
+/// The new bookings for which a car might be kept from a rider: those for the same vehicle type in
+/// a circle around the pickup.
 ///
 /// The rider's neighbours count less, because a car that drives to this rider is as near to them
 /// afterwards. So a group that leaves a village inn holds back no car, but a busy little town does.

@@ -1,21 +1,32 @@
-//! The in-memory index of the drivers in one *ring key*, which is the large H3 cell that the hash ring assigns to a node. Drivers are grouped in *buckets*, one for each H3 cell of resolution 8 (r8). A *ping* is a position update from a phone, and its *fix* is the GPS reading in it.
+//! The in-memory index of the drivers in one *ring key*, which is the large H3 cell that the hash
+//! ring assigns to a node. Drivers are grouped in *buckets*, one for each H3 cell of resolution 8
+//! (r8). A *ping* is a position update from a phone, and its *fix* is the GPS reading in it.
 //!
 //! A ping costs one lookup by driver and, nearly always, one multiplication that shows that the
-//! driver is still in the same cell. Then only the position and the time of receipt change. H3 is called only when that quick test ([`CellShape`]) fails for all known cells, for about one ping in thirty. Among pings that arrive within [`REORDER_WINDOW_MS`], the newest phone timestamp wins. [`quality::keep`] decides whether its fix replaces the known one.
+//! driver is still in the same cell. Then only the position and the time of receipt change. H3 is
+//! called only when that quick test ([`CellShape`]) fails for all known cells, for about one ping
+//! in thirty. Among pings that arrive within [`REORDER_WINDOW_MS`], the newest phone timestamp
+//! wins. [`quality::keep`] decides whether its fix replaces the known one.
 //!
-//! A driver is in exactly one bucket. A driver who has moved to another ring key, or is not registered, leaves a tombstone until [`Supply::expire`] removes it. Searches skip tombstones. The tombstone keeps the phone's last timestamp, so that a late ping from before the move does not add the driver again.
+//! A driver is in exactly one bucket. A driver who has moved to another ring key, or is not
+//! registered, leaves a tombstone until [`Supply::expire`] removes it. Searches skip tombstones.
+//! The tombstone keeps the phone's last timestamp, so that a late ping from before the move does
+//! not add the driver again.
 //!
 //! Freshness depends on the time of receipt on this node's monotonic clock. A phone's clock only
 //! orders that phone's own positions, and only for a few seconds, because it may be corrected at
 //! any time. A position that is not newer does not move the driver, but it proves that the driver
 //! is there: a parked phone repeats its last position.
 //!
-//! A search returns a driver only after the driver's partition has reported their availability: see `availability.rs`. The search is in `search.rs`, the search for shared rides in `sharing.rs`, and the counts per r7 cell are in `areas.rs`. `silent.rs` handles phones that stop sending pings, and later resume.
+//! A search returns a driver only after the driver's partition has reported their availability: see
+//! `availability.rs`. The search is in `search.rs`, the search for shared rides in `sharing.rs`,
+//! and the counts per r7 cell are in `areas.rs`. `silent.rs` handles phones that stop sending
+//! pings, and later resume.
 //!
 //! # Memory
-//! An entry takes 64 bytes, and 12 more in parallel vectors. The expiry heap takes 16, the bucket 4, and the map by
-//! driver 19 to 37. That is some 125 bytes a driver, and up to 231 just after the vectors have
-//! doubled. A test checks the sum. An accepted ride adds 20 to 39 bytes.
+//! An entry takes 64 bytes, and 12 more in parallel vectors. The expiry heap takes 16, the bucket
+//! 4, and the map by driver 19 to 37. That is some 125 bytes a driver, and up to 231 just after the
+//! vectors have doubled. A test checks the sum. An accepted ride adds 20 to 39 bytes.
 //!
 //! # Not done
 //! * The speed is dropped, so the future position of a car is not known.
@@ -63,14 +74,18 @@ pub const DRIVERS_MAX: usize = 131_072;
 /// The bucket number of a tombstone.
 const NO_BUCKET: u16 = u16::MAX;
 
-/// Pings that arrive within this time of each other are ordered by the phone's timestamps, in milliseconds. If an older timestamp arrives later than that, we assume that the phone's clock was changed.
+/// Pings that arrive within this time of each other are ordered by the phone's timestamps, in
+/// milliseconds. If an older timestamp arrives later than that, we assume that the phone's clock
+/// was changed.
 pub const REORDER_WINDOW_MS: u64 = 3_000;
 
-/// The minimum time for which searches use a position from a GPS tracker app, in milliseconds. Such an app sends a position every
-/// 5 s, and a locked phone may delay several.
+/// The minimum time for which searches use a position from a GPS tracker app, in milliseconds. Such
+/// an app sends a position every 5 s, and a locked phone may delay several.
 pub const TRACKER_FRESH_MS: u64 = 30_000;
 
-/// A sentinel in [`Entry::reorder_ms`]: the last ping came from a GPS tracker app. The next ping then never counts as reordered, which is right because such an app sends its pings one at a time, seconds apart.
+/// A sentinel in [`Entry::reorder_ms`]: the last ping came from a GPS tracker app. The next ping
+/// then never counts as reordered, which is right because such an app sends its pings one at a
+/// time, seconds apart.
 const FROM_TRACKER: u16 = u16::MAX;
 
 /// Below this speed, the heading of a phone is mostly noise, in centimetres a second: 10 km/h.
@@ -88,7 +103,8 @@ pub enum PingOutcome {
         /// every [`RETRY_AFTER_MS`]. [`Supply::drivers_to_verify`] repeats the request.
         needs_availability: bool,
     },
-    /// The stored position is kept, because the ping arrived out of order, or its GPS fix is older or inaccurate.
+    /// The stored position is kept, because the ping arrived out of order, or its GPS fix is older
+    /// or inaccurate.
     Stale {
         /// True if the driver is in this index, so that their last-seen time was refreshed.
         refreshed: bool,
@@ -118,7 +134,8 @@ pub struct Counts {
     pub cells_touched: u64,
 }
 
-/// One driver's position and availability. It is aligned to a cache line, so that one cache miss loads the whole entry.
+/// One driver's position and availability. It is aligned to a cache line, so that one cache miss
+/// loads the whole entry.
 #[derive(Debug, Clone, Copy)]
 #[repr(align(64))]
 struct Entry {
@@ -131,7 +148,8 @@ struct Entry {
     /// `None` until the driver's partition has reported their availability.
     known: Option<IndexedAvailability>,
     quality: Quality,
-    /// How long before `seen` the last in-order ping arrived, in milliseconds, or [`FROM_TRACKER`]. Out-of-order pings advance `seen`, and so raise this above 0.
+    /// How long before `seen` the last in-order ping arrived, in milliseconds, or [`FROM_TRACKER`].
+    /// Out-of-order pings advance `seen`, and so raise this above 0.
     reorder_ms: u16,
     /// Index in `buckets`, or [`NO_BUCKET`].
     bucket: u16,
@@ -148,21 +166,27 @@ struct Bucket {
     slots: Vec<u32>,
     /// Index in `areas` of this cell's parent at H3 resolution 7.
     area: u32,
-    /// The work in this cell since the last [`Supply::take_load`], as a weighted sum of pings and searches.
+    /// The work in this cell since the last [`Supply::take_load`], as a weighted sum of pings and
+    /// searches.
     load: u64,
 }
 
-/// The position index for the drivers in one ring key, which is a large H3 cell that the hash ring assigns to a node.
+/// The position index for the drivers in one ring key, which is a large H3 cell that the hash ring
+/// assigns to a node.
 #[derive(Debug)]
 pub struct Supply {
-    /// How long a driver's availability is cached before it is requested again from their partition, in milliseconds.
+    /// How long a driver's availability is cached before it is requested again from their
+    /// partition, in milliseconds.
     verify_ms: u64,
     /// See [`Supply::keep_courses`].
     keeps_courses: bool,
-    /// Each driver's index in `entries`. An unkeyed hash is safe here: ids are hashes themselves, and a client that invents ids fills one ring key at most. No code iterates over the map, so its order cannot break determinism.
+    /// Each driver's index in `entries`. An unkeyed hash is safe here: ids are hashes themselves,
+    /// and a client that invents ids fills one ring key at most. No code iterates over the map, so
+    /// its order cannot break determinism.
     slot_of: FxHashMap<DriverId, u32>,
     entries: Vec<Entry>,
-    /// When each driver became idle, in seconds since 1970. Few searches read this, so it is kept outside `Entry`, whose cache line is full.
+    /// When each driver became idle, in seconds since 1970. Few searches read this, so it is kept
+    /// outside `Entry`, whose cache line is full.
     idle_since_s: Vec<u32>,
     /// When each driver became idle or was last advised to move, whichever is later.
     rests_since_s: Vec<u32>,
@@ -174,20 +198,25 @@ pub struct Supply {
     bucket_of: BTreeMap<CellIndex, u16>,
     buckets: Vec<Bucket>,
     areas: Vec<Area>,
-    /// The expiry heap. It holds each entry's last-seen time, which is updated lazily, when the item reaches the top.
+    /// The expiry heap. It holds each entry's last-seen time, which is updated lazily, when the
+    /// item reaches the top.
     by_seen: BinaryHeap<Reverse<(MonoMs, u32)>>,
-    /// Where drivers with a ride are going, by slot. This is kept outside `Entry`, whose cache line is full. No code iterates over the map.
+    /// Where drivers with a ride are going, by slot. This is kept outside `Entry`, whose cache line
+    /// is full. No code iterates over the map.
     stops: FxHashMap<u32, NextStop>,
-    /// The itineraries of cars that have room for a further booking, by slot. No code iterates over the
-    /// map.
+    /// The itineraries of cars that have room for a further booking, by slot. No code iterates over
+    /// the map.
     itineraries: FxHashMap<u32, Itinerary>,
     /// The r7 cell and the vehicle type of drivers who went off duty.
     went_off_duty: Recent<DriverId, (CellIndex, VehicleType)>,
-    /// Drivers who are on a ride, but whose entries expired because their phones stopped sending pings.
+    /// Drivers who are on a ride, but whose entries expired because their phones stopped sending
+    /// pings.
     silent: SilentCars,
-    /// The slots of drivers whose phones have resumed sending pings since the last [`Supply::take_returned`].
+    /// The slots of drivers whose phones have resumed sending pings since the last
+    /// [`Supply::take_returned`].
     returned: BTreeSet<u32>,
-    /// The vehicle types that were seen here, the built-in ones first. An entry stores its type as an index into this list.
+    /// The vehicle types that were seen here, the built-in ones first. An entry stores its type as
+    /// an index into this list.
     kinds: Vec<VehicleType>,
     /// The slot that [`Supply::drivers_to_verify`] checks next.
     verify_cursor: usize,
@@ -224,12 +253,15 @@ impl Supply {
         }
     }
 
-    /// From now on, stores the heading of each moving car and returns it with the position. Call this only once the cluster has reached feature level 2, because a node of release 0.1.0 cannot decode such a response.
+    /// From now on, stores the heading of each moving car and returns it with the position. Call
+    /// this only once the cluster has reached feature level 2, because a node of release 0.1.0
+    /// cannot decode such a response.
     pub const fn keep_courses(&mut self) {
         self.keeps_courses = true;
     }
 
-    /// Applies a position update that was received at `now`. The position must lie in this index's area.
+    /// Applies a position update that was received at `now`. The position must lie in this index's
+    /// area.
     pub fn ping(&mut self, ping: &Ping, now: MonoMs) -> PingOutcome {
         self.apply_ping_to_slot(self.slot_of.get(&ping.driver).copied(), ping, now)
     }
@@ -245,7 +277,8 @@ impl Supply {
         }
     }
 
-    /// Returns the cell of a point. It first tries a quick test against the known cells, and falls back to H3.
+    /// Returns the cell of a point. It first tries a quick test against the known cells, and falls
+    /// back to H3.
     fn cell_containing(&mut self, point: Point) -> CellIndex {
         let known = self.buckets.iter().find(|bucket| bucket.shape.certainly_contains(point));
         if let Some(bucket) = known {
@@ -255,7 +288,9 @@ impl Supply {
         cell_of(point)
     }
 
-    /// Removes a driver who is unregistered, or who moved to another index's area at phone time `at`. A tombstone keeps older pings from adding the driver again. Returns false if the driver is absent, or has a newer position here.
+    /// Removes a driver who is unregistered, or who moved to another index's area at phone time
+    /// `at`. A tombstone keeps older pings from adding the driver again. Returns false if the
+    /// driver is absent, or has a newer position here.
     pub fn forget(&mut self, driver: DriverId, at: Option<WallMs>) -> bool {
         self.silent.remove(driver);
         let Some(slot) = self.slot_of.get(&driver).copied() else { return false };
@@ -267,7 +302,8 @@ impl Supply {
         self.make_tombstone(slot)
     }
 
-    /// Handles a ping from another index's area, whose GPS fix is too old or inaccurate to move the driver there. The ping still shows that the driver is online.
+    /// Handles a ping from another index's area, whose GPS fix is too old or inaccurate to move the
+    /// driver there. The ping still shows that the driver is online.
     pub fn ping_elsewhere(&mut self, sighting: &Sighting, now: MonoMs) {
         let Some(slot) = self.slot_of.get(&sighting.driver).copied() else { return };
         let entry = &self.entries[slot as usize];
@@ -277,7 +313,8 @@ impl Supply {
     }
 
     /// Removes drivers without a ping for more than `older_than_ms`, the longest silent first, and
-    /// returns them. Checks at most `max` entries. A removed driver who was free counts as having gone off duty, because an app may be closed without notice.
+    /// returns them. Checks at most `max` entries. A removed driver who was free counts as having
+    /// gone off duty, because an app may be closed without notice.
     pub fn expire(&mut self, now: MonoMs, older_than_ms: u64, max: usize) -> Vec<DriverId> {
         self.went_off_duty.expire(now);
         self.silent.expire(now);
@@ -322,13 +359,15 @@ impl Supply {
         (entry.bucket != NO_BUCKET).then(|| entry.last_position())
     }
 
-    /// Returns true if a driver's position in this index is recent enough for a search with this `fresh_ms`.
+    /// Returns true if a driver's position in this index is recent enough for a search with this
+    /// `fresh_ms`.
     pub fn is_fresh(&self, driver: DriverId, now: MonoMs, fresh_ms: u64) -> bool {
         let entry = self.slot_of.get(&driver).map(|slot| &self.entries[*slot as usize]);
         entry.is_some_and(|entry| entry.bucket != NO_BUCKET && entry.is_fresh(now, fresh_ms))
     }
 
-    /// Returns the newest positions of drivers with a ping within `fresh_ms`, as pings that another node can replay to take over this index. Each ping comes with the driver's last-seen time.
+    /// Returns the newest positions of drivers with a ping within `fresh_ms`, as pings that another
+    /// node can replay to take over this index. Each ping comes with the driver's last-seen time.
     pub fn positions(&self, now: MonoMs, fresh_ms: u64) -> Vec<(Ping, MonoMs)> {
         let here = self.buckets.iter().flat_map(|bucket| &bucket.slots);
         let fresh = here
@@ -342,7 +381,8 @@ impl Supply {
         self.len
     }
 
-    /// Returns true if the index has no drivers. A driver on a ride still counts after their phone has stopped sending pings.
+    /// Returns true if the index has no drivers. A driver on a ride still counts after their phone
+    /// has stopped sending pings.
     pub fn is_empty(&self) -> bool {
         self.len == 0 && self.silent.is_empty()
     }
@@ -363,7 +403,9 @@ impl Supply {
         let slot = slot?;
         let entry = &self.entries[slot as usize];
         let here = entry.bucket != NO_BUCKET;
-        // A tombstone accepts a ping with an equal timestamp. The cell that the driver moved to may be merged into this index, and its old owner then hands over the very ping that caused the tombstone.
+        // A tombstone accepts a ping with an equal timestamp. The cell that the driver moved to may
+        // be merged into this index, and its old owner then hands over the very ping that caused
+        // the tombstone.
         let stale = if here {
             ping.at <= entry.at && entry.ping_age_ms(now) < REORDER_WINDOW_MS
         } else {
@@ -385,7 +427,8 @@ impl Supply {
         bucket.shape.certainly_contains(ping.point).then(|| self.update_in_place(slot, ping, now))
     }
 
-    /// If a newer ping has a worse fix than the stored one, records the ping's time, keeps the stored fix and returns true. Otherwise changes nothing.
+    /// If a newer ping has a worse fix than the stored one, records the ping's time, keeps the
+    /// stored fix and returns true. Otherwise changes nothing.
     fn try_keep_fix(&mut self, slot: u32, new: &Sighting, from_tracker: bool, now: MonoMs) -> bool {
         let Entry { at, quality, .. } = self.entries[slot as usize];
         let Some(kept) = quality::keep(quality, new.quality, new.at.since(at)) else {
@@ -396,12 +439,15 @@ impl Supply {
         true
     }
 
-    /// Stores a ping's GPS fix. The caller must have updated `seen`. Returns true if the caller should request the driver's missing availability, which happens at most once every [`RETRY_AFTER_MS`].
+    /// Stores a ping's GPS fix. The caller must have updated `seen`. Returns true if the caller
+    /// should request the driver's missing availability, which happens at most once every
+    /// [`RETRY_AFTER_MS`].
     fn replace_fix(&mut self, slot: u32, ping: &Ping) -> bool {
         let entry = &mut self.entries[slot as usize];
         let request_at = &mut self.request_at[slot as usize];
         if is_coarse(entry.quality.accuracy_m) && !is_coarse(ping.accuracy_m) {
-            // Tell the driver's partition of the accurate fix now, so that an inaccurate ping in another cell does not move the driver there.
+            // Tell the driver's partition of the accurate fix now, so that an inaccurate ping in
+            // another cell does not move the driver there.
             *request_at = entry.seen;
         }
         entry.point = ping.point;
@@ -470,7 +516,8 @@ impl Supply {
         PingOutcome::Applied { moved: true, needs_availability: self.replace_fix(slot, ping) }
     }
 
-    /// Allocates an entry for a new driver, and returns its slot. The entry is a tombstone until it enters a bucket. `None` if the index is full.
+    /// Allocates an entry for a new driver, and returns its slot. The entry is a tombstone until it
+    /// enters a bucket. `None` if the index is full.
     fn allocate_slot(&mut self, ping: &Ping, now: MonoMs) -> Option<u32> {
         let Ping { driver, point, at, .. } = *ping;
         let bucket = NO_BUCKET;
@@ -508,7 +555,8 @@ impl Supply {
         Some(slot)
     }
 
-    /// Turns the driver in `slot` into a tombstone. Returns false if the entry was already a tombstone.
+    /// Turns the driver in `slot` into a tombstone. Returns false if the entry was already a
+    /// tombstone.
     fn make_tombstone(&mut self, slot: u32) -> bool {
         if self.entries[slot as usize].bucket == NO_BUCKET {
             return false;
@@ -586,7 +634,8 @@ impl Entry {
         self.reorder_ms == FROM_TRACKER
     }
 
-    /// Returns the time since the last ping was received, in milliseconds. Out-of-order pings are ignored.
+    /// Returns the time since the last ping was received, in milliseconds. Out-of-order pings are
+    /// ignored.
     fn ping_age_ms(&self, now: MonoMs) -> u64 {
         now.since(self.seen) + u64::from(self.reorder_ms)
     }
@@ -610,7 +659,8 @@ impl Entry {
         }
     }
 
-    /// Returns the pings from which another replica can rebuild this entry. The first has the stored fix. If inaccurate fixes have been ignored since, a second ping stands for them.
+    /// Returns the pings from which another replica can rebuild this entry. The first has the
+    /// stored fix. If inaccurate fixes have been ignored since, a second ping stands for them.
     fn as_pings(&self) -> impl Iterator<Item = Ping> {
         let Self { driver, point, at, quality: Quality { age_ms, accuracy_m, held_ms }, .. } =
             *self;

@@ -21,8 +21,8 @@ pub mod quality;
 pub mod recent;
 pub mod validate;
 
-/// Returns true if a driver with this availability can serve `requirements`, busy or not. The driver works
-/// in the city of the booking, and their vehicle has one of the accepted types.
+/// Returns true if a driver with this availability can serve `requirements`, busy or not. The
+/// driver works in the city of the booking, and their vehicle has one of the accepted types.
 pub fn meets(availability: &DriverAvailability, requirements: &Requirements) -> bool {
     unmet_requirement(availability, requirements).is_none()
 }

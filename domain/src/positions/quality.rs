@@ -1,9 +1,9 @@
 //! Which of two fixes counts.
 //!
 //! A ping proves that a phone is online. The fix in it says where the phone was, when, and how
-//! accurately. An older fix never replaces a newer one, and a [coarse](is_coarse) fix replaces a good
-//! one only after a minute of nothing but coarse pings. So a car that loses GPS under a bridge does
-//! not jump to the nearest cell tower.
+//! accurately. An older fix never replaces a newer one, and a [coarse](is_coarse) fix replaces a
+//! good one only after a minute of nothing but coarse pings. So a car that loses GPS under a bridge
+//! does not jump to the nearest cell tower.
 
 use proto::record::positions::cell::Quality;
 use proto::record::positions::is_coarse;

@@ -72,8 +72,8 @@ pub struct Rider {
 pub type RecentRiders = Recent<Slot, Rider>;
 
 impl RecentRiders {
-    /// Counts the rider of a waiting booking with its pickup in this area, for [`WINDOW_MS`] from now.
-    /// Of several bookings, the newest one counts.
+    /// Counts the rider of a waiting booking with its pickup in this area, for [`WINDOW_MS`] from
+    /// now. Of several bookings, the newest one counts.
     pub fn record_booking(&mut self, demand: &Demand, area: CellIndex, now: MonoMs) {
         let Demand { booking, requirements, age_ms, .. } = *demand;
         let booked_at = MonoMs(now.0.saturating_sub(age_ms.into()));

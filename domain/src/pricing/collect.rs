@@ -1,17 +1,21 @@
 //! Decides how a bill is collected from a card or a wallet.
 //!
-//! Drivers and dispatchers enter parts of a bill, and either may lie. Honest rides also differ from their quotes, so
-//! no rule here lowers a bill. The rules only bound what is taken without anyone's approval:
+//! Drivers and dispatchers enter parts of a bill, and either may lie. Honest rides also differ from
+//! their quotes, so no rule here lowers a bill. The rules only bound what is taken without anyone's
+//! approval:
 //!
-//! 1. A bill is charged at once if it is at most twice the quote, and the car drove at least half the quoted distance.
+//! 1. A bill is charged at once if it is at most twice the quote, and the car drove at least half
+//!    the quoted distance.
 //! 2. Any other bill waits, and its payer is asked to pay or object.
-//! 3. Without an answer, it is charged after the notice period if it is at most twice the measured price.
-//! 4. These automatic charges never take more than a daily allowance beyond the prices that the payer accepted.
+//! 3. Without an answer, it is charged after the notice period if it is at most twice the measured
+//!    price.
+//! 4. These automatic charges never take more than a daily allowance beyond the prices that the
+//!    payer accepted.
 //! 5. The office settles what remains.
 //!
-//! "The quote" is the payer's [baseline](proto::record::pricing::fare::Quote::baseline), and their tip counts in no
-//! rule. For example, a rider books 1 km for 6.42 and rides 15 km for 25.38. That bill waits, uses 18.96 of the
-//! allowance, and is charged when the rider taps or after three days.
+//! "The quote" is the payer's [baseline](proto::record::pricing::fare::Quote::baseline), and their
+//! tip counts in no rule. For example, a rider books 1 km for 6.42 and rides 15 km for 25.38. That
+//! bill waits, uses 18.96 of the allowance, and is charged when the rider taps or after three days.
 
 use crate::pricing::fare;
 use proto::WallMs;
@@ -39,8 +43,9 @@ pub struct Decision {
     pub allowance_minor: u64,
 }
 
-/// Applies the five rules to the bill of an ended trip. `left_minor` is [what is left](allowance_left) of its payer's
-/// allowance. Only cards and wallets wait, so a ride that is paid in another way is at most marked.
+/// Applies the five rules to the bill of an ended trip. `left_minor` is
+/// [what is left](allowance_left) of its payer's allowance. Only cards and wallets wait, so a ride
+/// that is paid in another way is at most marked.
 pub fn decide(trip: &Trip, bill: Bill, left_minor: u64) -> Decision {
     let (action, review) = compare_with_quote(trip, bill);
     if !trip.collection.is_by_cluster() {
@@ -97,7 +102,8 @@ fn unaccepted_minor(trip: &Trip, bill: Bill) -> u64 {
     billed_minor.saturating_sub(accepted_minor.unwrap_or(0))
 }
 
-/// Returns what is left of a payer's allowance on the UTC day of `now`, in minor units of the tariff's currency.
+/// Returns what is left of a payer's allowance on the UTC day of `now`, in minor units of the
+/// tariff's currency.
 pub fn allowance_left(payer: &Rider, tariff: &Tariff, now: WallMs) -> u64 {
     let AllowanceUsed { day, minor } = &payer.allowance_used;
     let used_minor = minor.get(&tariff.currency).filter(|_| *day == now.0 / DAY_MS);

@@ -1,4 +1,5 @@
-//! The price of a ride, in integer arithmetic. Each line item is rounded half up once, so the items add up exactly.
+//! The price of a ride, in integer arithmetic. Each line item is rounded half up once, so the items
+//! add up exactly.
 //!
 //! ```text
 //! base + distance + time + pauses   as the tariff has them
@@ -9,11 +10,15 @@
 //!      = subtotal;  + tax on it + extras + tip = total
 //! ```
 //!
-//! That is the *measured price*. Some rides have a *set price* instead, wherever they end: an agreed or fixed price, a taximeter reading, or the quote of a shared ride or delivery. A delivery that returns to its sender costs twice its quote. A ride that is cut short costs the lower of the measured and the set price. The tip is capped at the price of the ride.
+//! That is the *measured price*. Some rides have a *set price* instead, wherever they end: an
+//! agreed or fixed price, a taximeter reading, or the quote of a shared ride or delivery. A
+//! delivery that returns to its sender costs twice its quote. A ride that is cut short costs the
+//! lower of the measured and the set price. The tip is capped at the price of the ride.
 //!
 //! If the prices include the tax, the line items add up to the subtotal plus the tax.
 //!
-//! A tariff can round the price including tax to an amount that coins can pay. Subtotal and tax are then derived from the rounded amount. With a set price, only the waiting charge is rounded.
+//! A tariff can round the price including tax to an amount that coins can pay. Subtotal and tax are
+//! then derived from the rounded amount. With a set price, only the waiting charge is rounded.
 //!
 //! In currencies with three decimals, lines are rounded to ten minor units. Payment services refuse
 //! to charge other amounts. [`chargeable`] does the same to the fixed prices of a tariff.
@@ -39,11 +44,14 @@ pub(crate) const fn rounding_step(currency: Currency) -> u32 {
     if currency.decimals() == 3 { 10 } else { 1 }
 }
 
-/// Rounds a tariff's fixed amounts so that they can be charged in its currency. Operators set prices without a currency, which comes from the city. The limit from [`daily_allowance_minor`] is also frozen here, so that a later change of the destination cannot raise it.
+/// Rounds a tariff's fixed amounts so that they can be charged in its currency. Operators set
+/// prices without a currency, which comes from the city. The limit from [`daily_allowance_minor`]
+/// is also frozen here, so that a later change of the destination cannot raise it.
 pub fn chargeable(tariff: Tariff) -> Tariff {
     let step = rounding_step(tariff.currency);
     let rounded = |minor: u32| minor.saturating_add(step / 2) / step * step;
-    // A price must be a multiple of both the tariff's and the currency's rounding step, so use their least common multiple.
+    // A price must be a multiple of both the tariff's and the currency's rounding step, so use
+    // their least common multiple.
     let common_step =
         |minor: u32| (1..=step).map(|n| minor.saturating_mul(n)).find(|it| it.is_multiple_of(step));
     Tariff {
@@ -57,7 +65,9 @@ pub fn chargeable(tariff: Tariff) -> Tariff {
     }
 }
 
-/// Returns the daily limit on automatic charges above the prices that a payer has accepted. It defaults to the greater of ten minimum fares and the fare for a one-hour, 30 km ride (60.00 with the default tariff). Deriving it from fares makes it fit any currency.
+/// Returns the daily limit on automatic charges above the prices that a payer has accepted. It
+/// defaults to the greater of ten minimum fares and the fare for a one-hour, 30 km ride (60.00 with
+/// the default tariff). Deriving it from fares makes it fit any currency.
 pub fn daily_allowance_minor(tariff: &Tariff) -> u32 {
     tariff.daily_allowance_minor.unwrap_or_else(|| {
         let long_ride_minor = fare(tariff, ONE_BP, 30 * KM_MM, 60 * MINUTE_MS, 0).lines_minor();
@@ -65,9 +75,12 @@ pub fn daily_allowance_minor(tariff: &Tariff) -> u32 {
     })
 }
 
-/// Returns the tariff for a ride with a stop or a detour, to which a fixed price does not apply. The fixed price becomes the minimum fare, because a rider could otherwise avoid it by adding a stop.
+/// Returns the tariff for a ride with a stop or a detour, to which a fixed price does not apply.
+/// The fixed price becomes the minimum fare, because a rider could otherwise avoid it by adding a
+/// stop.
 pub fn without_fixed_price(tariff: Tariff) -> Tariff {
-    // Round the fixed price up to the tariff's step, so that the final fare cannot be rounded down below it.
+    // Round the fixed price up to the tariff's step, so that the final fare cannot be rounded down
+    // below it.
     let rounded_up =
         tariff.round_to_minor.and_then(|step| tariff.fixed_minor.checked_next_multiple_of(step));
     let fixed = fare_from_total(&tariff, rounded_up.unwrap_or(tariff.fixed_minor), 0);
@@ -110,7 +123,8 @@ pub fn quoted_fare(quote: &Quote) -> Fare {
     }
 }
 
-/// Breaks a fixed, agreed or taximeter price down into a fare. Such a total includes tax, whatever the tariff says.
+/// Breaks a fixed, agreed or taximeter price down into a fare. Such a total includes tax, whatever
+/// the tariff says.
 fn fare_from_total(tariff: &Tariff, minor: u32, moving_ms: u64) -> Fare {
     let lines = Fare { agreed_minor: minor.into(), tax_included: true, ..Fare::default() };
     with_totals(tariff, lines, Some(minor.into()), moving_ms)
@@ -153,7 +167,8 @@ fn fare_with_discount(
     with_totals(tariff, lines, None, moving_ms)
 }
 
-/// Computes a fare's subtotal, tax, total and platform share from its line items. `set_minor` is the price including tax, if it is set (by agreement, for example) instead of measured.
+/// Computes a fare's subtotal, tax, total and platform share from its line items. `set_minor` is
+/// the price including tax, if it is set (by agreement, for example) instead of measured.
 fn with_totals(tariff: &Tariff, lines: Fare, set_minor: Option<u64>, moving_ms: u64) -> Fare {
     let step = u64::from(rounding_step(tariff.currency));
     let added_tax_bp = if lines.tax_included { 0 } else { tariff.tax_bp };
@@ -244,7 +259,8 @@ pub fn is_no_show(trip: &Trip) -> bool {
     trip.last_reason() == Some(&Reason::NoShow)
 }
 
-/// Returns true if the driver has entered a wrong PIN too often when starting the trip. The rider then pays no fee.
+/// Returns true if the driver has entered a wrong PIN too often when starting the trip. The rider
+/// then pays no fee.
 fn is_start_code_locked(trip: &Trip) -> bool {
     trip.code.is_some_and(|code| code.wrong >= CODE_ATTEMPTS_MAX)
 }
@@ -275,7 +291,8 @@ fn price(trip: &Trip, ending: &Ending, ride: Measurement) -> Bill {
     }
 }
 
-/// Returns what a ride and its wait at the pickup cost by the rates of a tariff, without regard to a fixed price.
+/// Returns what a ride and its wait at the pickup cost by the rates of a tariff, without regard to
+/// a fixed price.
 pub(super) fn metered_fare(trip: &Trip, tariff: Tariff, ride: Measurement) -> Fare {
     let Quote { surge_bp, discount_bp, .. } = trip.quote;
     let Measurement { distance_mm, moving_ms, paused_ms, .. } = ride;
@@ -284,7 +301,8 @@ pub(super) fn metered_fare(trip: &Trip, tariff: Tariff, ride: Measurement) -> Fa
     with_waiting(trip, fare, None, moving_ms)
 }
 
-/// Returns the fare of a ride whose price is fixed, agreed, quoted or read from a taximeter, including the wait at the pickup. `None` if the ride is priced by measured distance and time.
+/// Returns the fare of a ride whose price is fixed, agreed, quoted or read from a taximeter,
+/// including the wait at the pickup. `None` if the ride is priced by measured distance and time.
 fn set_price_fare(trip: &Trip, ending: &Ending, moving_ms: u64) -> Option<Fare> {
     let quote = &trip.quote;
     if trip.spec.sharing == SharingMode::Private && quote.set_price_minor().is_none() {
@@ -306,7 +324,8 @@ fn with_waiting(trip: &Trip, fare: Fare, set_minor: Option<u64>, moving_ms: u64)
     }
 }
 
-/// Adds a tip to a fare, and returns the amount added. The sum of all tips is capped at the price of the ride.
+/// Adds a tip to a fare, and returns the amount added. The sum of all tips is capped at the price
+/// of the ride.
 pub fn add_tip(fare: &mut Fare, minor: u32) -> u64 {
     let added_minor = fare.price_minor().saturating_sub(fare.tip_minor).min(minor.into());
     fare.tip_minor += added_minor;
@@ -342,9 +361,13 @@ pub fn cancellation_fee(tariff: &Tariff, by: Initiator, since_assigned_ms: u64) 
     }
 }
 
-/// Returns true if a trip was cancelled while its driver was long overdue, so that the rider pays no fee.
+/// Returns true if a trip was cancelled while its driver was long overdue, so that the rider pays
+/// no fee.
 ///
-/// A driver is overdue `DRIVER_LATE_MS` after both the offer's estimated arrival and the pickup deadline, which is later for shared and scheduled rides. A reported arrival counts only if the car is at the pickup. A driver who had to finish another trip first counts as late until they arrive.
+/// A driver is overdue `DRIVER_LATE_MS` after both the offer's estimated arrival and the pickup
+/// deadline, which is later for shared and scheduled rides. A reported arrival counts only if the
+/// car is at the pickup. A driver who had to finish another trip first counts as late until they
+/// arrive.
 pub fn was_driver_late(trip: &Trip, booking: &Booking) -> bool {
     let accepted = booking.offers.iter().find(|(offer, _)| offer.id == trip.offer);
     let Some((offer, _)) = accepted else { return false };

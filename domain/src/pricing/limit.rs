@@ -1,5 +1,5 @@
-//! Limits on the amounts that people type. They only catch typing errors, such as a slip of the decimal point.
-//! [`collect`](super::collect) protects the payer.
+//! Limits on the amounts that people type. They only catch typing errors, such as a slip of the
+//! decimal point. [`collect`](super::collect) protects the payer.
 
 use crate::pricing::fare;
 use crate::pricing::measure::{self, End};

@@ -1,8 +1,8 @@
 //! The distance and the time of a ride, from the position at its start to the position at its end.
 //!
-//! A trip has two trails: the one that the phone uploads, and its live positions. The one with less time in gaps
-//! counts, and a straight line bridges each gap. The quote matters only if the phone was *silent*, which means that it
-//! sent neither pings nor points:
+//! A trip has two trails: the one that the phone uploads, and its live positions. The one with less
+//! time in gaps counts, and a straight line bridges each gap. The quote matters only if the phone
+//! was *silent*, which means that it sent neither pings nor points:
 //!
 //! | situation | assumption |
 //! |---|---|
@@ -13,8 +13,8 @@
 //!
 //! No distance is assumed for a ride that was broken off.
 //!
-//! Unpaused time ends five minutes after the car's final stop, so a late press of the button earns nothing. The only cap
-//! on the distance is the top speed times the duration.
+//! Unpaused time ends five minutes after the car's final stop, so a late press of the button earns
+//! nothing. The only cap on the distance is the top speed times the duration.
 
 use crate::pricing::meter::{self, BLACKOUT_MS, GAP_MS, Setup, distance_mm, is_at};
 use proto::record::positions::is_coarse;
@@ -24,7 +24,8 @@ use proto::record::{Trip, TripState};
 use proto::{Point, WallMs};
 use std::cmp::{Reverse, min_by_key};
 
-/// How long unpaused time runs on after the final stop, in milliseconds. Riders need that to pay and get out.
+/// How long unpaused time runs on after the final stop, in milliseconds. Riders need that to pay
+/// and get out.
 const FINAL_STOP_MS: u64 = 300_000;
 
 /// When and where a ride ends.
@@ -33,7 +34,8 @@ pub struct End {
     /// When the button was pressed.
     pub at: WallMs,
     pub point: Option<Point>,
-    /// Whether the step arrived late. If it did not, a fix with a later time only shows that the phone's clock is ahead.
+    /// Whether the step arrived late. If it did not, a fix with a later time only shows that the
+    /// phone's clock is ahead.
     pub is_late: bool,
 }
 
@@ -116,8 +118,8 @@ pub fn measure(trip: &Trip, end: End) -> Measurement {
     }
 }
 
-/// Returns when the time of a ride stops counting. A driver whose phone has died ends the ride hours later, so a long
-/// silence at the end counts only up to the quoted time.
+/// Returns when the time of a ride stops counting. A driver whose phone has died ends the ride
+/// hours later, so a long silence at the end counts only up to the quoted time.
 fn billed_until(
     trip: &Trip,
     started_at: WallMs,
@@ -173,7 +175,8 @@ fn quoted_mm(trip: &Trip) -> Option<u64> {
     trip.quote.estimate.map(|it| u64::from(it.distance_m) * 1_000)
 }
 
-/// Returns the part of the quoted distance that leads to the drop-off, and at least the straight line there.
+/// Returns the part of the quoted distance that leads to the drop-off, and at least the straight
+/// line there.
 fn quoted_mm_up_to(trip: &Trip, dropoff: Option<Point>) -> Option<u64> {
     let rest_mm = dropoff.zip(trip.destination_point()).map_or(0, |(a, b)| distance_mm(a, b));
     let straight_mm = dropoff.map(|dropoff| distance_mm(trip.pickup.point, dropoff));
@@ -186,7 +189,8 @@ pub fn driven_m(trip: &Trip) -> u32 {
     metres(meter_setup(trip).map_or(0, read))
 }
 
-/// Returns how far a ride under way has come, in metres. If its phone is silent, it is assumed to go as quoted.
+/// Returns how far a ride under way has come, in metres. If its phone is silent, it is assumed to
+/// go as quoted.
 pub fn progress_m(trip: &Trip, now: WallMs) -> u32 {
     let so_far = measure(trip, End { at: now, point: None, is_late: false });
     let quoted = trip.quote.estimate.unwrap_or_default();
@@ -210,8 +214,8 @@ pub fn started_at(trip: &Trip) -> Option<WallMs> {
     trip.transitions.iter().find(|step| step.to == TripState::InProgress).map(Transition::taken_at)
 }
 
-/// Returns the transitions without the changes of the stops. A rider may make those while the driver's earlier
-/// step is still on its way.
+/// Returns the transitions without the changes of the stops. A rider may make those while the
+/// driver's earlier step is still on its way.
 pub(crate) fn state_changes(trip: &Trip) -> impl DoubleEndedIterator<Item = &Transition> {
     trip.transitions.iter().filter(|step| step.from != Some(step.to))
 }

@@ -2,13 +2,13 @@
 //! arrive late, twice or out of order, and some are wrong. The time of recording counts, not the
 //! time of arrival.
 //!
-//! The newest [`REORDER_BUFFER_MAX`] points wait in order of time. When another one arrives, the oldest of
-//! them is processed. So the distance does not depend on the order of arrival, unless a point arrives
-//! after that many newer ones.
+//! The newest [`REORDER_BUFFER_MAX`] points wait in order of time. When another one arrives, the
+//! oldest of them is processed. So the distance does not depend on the order of arrival, unless a
+//! point arrives after that many newer ones.
 //!
-//! Coarse fixes and exact repeats of the previous coordinates show only that the phone is alive. Any other fix is
-//! settled one step late, because only its successor can expose it as wrong: if no car gets from one to the other in
-//! time, the one that is nearer to the trail so far stays.
+//! Coarse fixes and exact repeats of the previous coordinates show only that the phone is alive.
+//! Any other fix is settled one step late, because only its successor can expose it as wrong: if no
+//! car gets from one to the other in time, the one that is nearer to the trail so far stays.
 //!
 //! Distances are on a sphere that is treated as flat between two points. They are computed in
 //! integers, so that replicas on different processors agree to the millimetre. Compared with the
@@ -30,7 +30,8 @@ const POINTS_MAX: u32 = 43_200;
 /// The shortest step that counts, in millimetres, because the position of a parked car drifts. A
 /// step also does not count if the accuracies of both positions explain it.
 const STEP_MIN_MM: u64 = 10_000;
-/// A longer time without a usable fix is a gap, and a longer time without any message is silence, in milliseconds.
+/// A longer time without a usable fix is a gap, and a longer time without any message is silence,
+/// in milliseconds.
 pub(super) const GAP_MS: u64 = 30_000;
 /// A longer silence is a [`Blackout`], in milliseconds.
 pub(super) const BLACKOUT_MS: u64 = 600_000;
@@ -108,7 +109,8 @@ pub(crate) fn flush(meter: &mut Meter, until: Option<WallMs>, setup: Setup) {
     }
 }
 
-/// Extends a flushed trail to the time and the place at which the ride ends, and settles its last fix.
+/// Extends a flushed trail to the time and the place at which the ride ends, and settles its last
+/// fix.
 pub(super) fn close(meter: &mut Meter, at: WallMs, point: Option<Point>, setup: Setup) {
     hear(meter, at, setup);
     let last = point.map(|point| TrailPoint { point, recorded_at: at, accuracy_m: 0 });
@@ -162,7 +164,8 @@ fn process(meter: &mut Meter, fix: TrailPoint, setup: Setup) {
     }
 }
 
-/// Extends the trail to the pending fix. A trail whose first fix comes after a gap begins at the pickup, if that is exact.
+/// Extends the trail to the pending fix. A trail whose first fix comes after a gap begins at the
+/// pickup, if that is exact.
 fn settle_pending(meter: &mut Meter, setup: Setup) {
     let Some(fix) = meter.pending.take() else { return };
     let pickup = TrailPoint { point: setup.pickup, recorded_at: setup.started_at, accuracy_m: 0 };
@@ -240,7 +243,8 @@ fn cos(lat_e7: i64) -> i64 {
     sum.max(0)
 }
 
-/// Returns true if a phone's time belongs to a trip with this start: it is not earlier, and not far ahead of `now`.
+/// Returns true if a phone's time belongs to a trip with this start: it is not earlier, and not far
+/// ahead of `now`.
 pub fn is_within_trip(at: WallMs, started_at: WallMs, now: WallMs) -> bool {
     at >= started_at && at.since(now) <= CLOCK_AHEAD_MAX_MS
 }

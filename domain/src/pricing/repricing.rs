@@ -1,25 +1,27 @@
 //! The price of a ride whose stops or destination change.
 //!
-//! A change is priced as a new booking would be, no matter who makes it. But the destination selects the tariff, so anyone
-//! could choose their price at the door. Therefore, **once the car has driven half of a quoted distance, the rates are
-//! locked, and that quote's fixed price becomes the minimum**.
+//! A change is priced as a new booking would be, no matter who makes it. But the destination
+//! selects the tariff, so anyone could choose their price at the door. Therefore, **once the car
+//! has driven half of a quoted distance, the rates are locked, and that quote's fixed price becomes
+//! the minimum**.
 //!
-//! For example, a ride to the airport costs a fixed 25.00. A rider who names it by mistake and corrects that pays
-//! nothing for it. One who moves the pin out of its zone at the terminal still pays 25.00.
+//! For example, a ride to the airport costs a fixed 25.00. A rider who names it by mistake and
+//! corrects that pays nothing for it. One who moves the pin out of its zone at the terminal still
+//! pays 25.00.
 
 use crate::pricing::fare;
 use proto::record::pricing::fare::{Quote, Tariff};
 use proto::record::{Initiator, Trip};
 
-/// Returns true if a fixed price covers a way: it is at most a quarter and a kilometre longer than the direct one.
-/// Otherwise a rider could tour the city, and then name the airport.
+/// Returns true if a fixed price covers a way: it is at most a quarter and a kilometre longer than
+/// the direct one. Otherwise a rider could tour the city, and then name the airport.
 pub const fn is_direct(distance_m: u32, direct_m: u32) -> bool {
     distance_m.saturating_sub(direct_m) <= direct_m / 4 + 1_000
 }
 
-/// Returns a quote with the tariff for its new way. `old` and `new` are what the policy gives today to bookings to the
-/// old and the new destination. If they are equal, the booked tariff stays, so that a change of prices does not
-/// affect a promised ride.
+/// Returns a quote with the tariff for its new way. `old` and `new` are what the policy gives today
+/// to bookings to the old and the new destination. If they are equal, the booked tariff stays, so
+/// that a change of prices does not affect a promised ride.
 pub fn with_new_tariff(booked: Quote, [old, new]: [Tariff; 2], is_direct: bool) -> Quote {
     let Tariff { currency, cancel_free_ms, cancel_fee_minor, daily_allowance_minor, .. } =
         booked.tariff;
@@ -35,7 +37,8 @@ pub fn with_new_tariff(booked: Quote, [old, new]: [Tariff; 2], is_direct: bool) 
     })
 }
 
-/// Gives a trip the quote for its new way, after `progress_m` metres. Only the tariff and the estimate come from `new`.
+/// Gives a trip the quote for its new way, after `progress_m` metres. Only the tariff and the
+/// estimate come from `new`.
 pub(crate) fn reprice(trip: &mut Trip, new: &Quote, by: Initiator, progress_m: u32) {
     let old = trip.quote;
     if old.estimate.is_some_and(|it| progress_m > 0 && progress_m >= it.distance_m.div_ceil(2)) {

@@ -1,5 +1,5 @@
-//! The state machine of a booking. It decides which driver gets the ride. An accepted offer counts only once
-//! the booking has assigned its driver, and that decision never changes.
+//! The state machine of a booking. It decides which driver gets the ride. An accepted offer counts
+//! only once the booking has assigned its driver, and that decision never changes.
 //!
 //! ```text
 //!          OfferStart                Assign
@@ -9,9 +9,10 @@
 //!                          +--- Expire ---> expired
 //! ```
 //!
-//! A booking for later is *scheduled* before it is open: see [`schedule`]. Before the pickup, an assigned
-//! booking may change to a better driver: see [`reassign`]. After an outage, a trip can be restored from the driver's phone: see
-//! [`restore`]. When another region takes over a city, the scheduled bookings move there: see [`transfer`].
+//! A booking for later is *scheduled* before it is open: see [`schedule`]. Before the pickup, an
+//! assigned booking may change to a better driver: see [`reassign`]. After an outage, a trip can be
+//! restored from the driver's phone: see [`restore`]. When another region takes over a city, the
+//! scheduled bookings move there: see [`transfer`].
 
 pub mod attempts;
 pub mod desk;
@@ -35,13 +36,17 @@ pub const REPLACEMENTS_MAX: u8 = 5;
 /// The result of assigning a booking to a driver who has accepted its offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
-    /// The driver is now assigned. The caller must create `trip`, and cancel `former_trip` if the booking had another driver.
+    /// The driver is now assigned. The caller must create `trip`, and cancel `former_trip` if the
+    /// booking had another driver.
     Assigned { trip: TripId, former_trip: Option<TripId> },
     /// This is a retry: the offer was assigned earlier, and became this trip.
     AlreadyAssigned(TripId),
 }
 
-/// Records an offer before it is sent to the driver. Refused if the search has ended, the offer comes from an earlier search radius, the driver already has a pending offer, or [`OFFERS_MAX`] other drivers were asked. Only staff may offer the booking again to a driver who has declined it.
+/// Records an offer before it is sent to the driver. Refused if the search has ended, the offer
+/// comes from an earlier search radius, the driver already has a pending offer, or [`OFFERS_MAX`]
+/// other drivers were asked. Only staff may offer the booking again to a driver who has declined
+/// it.
 pub fn offer_start(
     booking: &mut Booking,
     offer: &Offer,
@@ -79,7 +84,8 @@ pub fn offer_start(
     Ok(())
 }
 
-/// Adds a pending offer. If the list is full, it drops the oldest offer to a driver who also has a later offer. So asking the same drivers again never exhausts the list.
+/// Adds a pending offer. If the list is full, it drops the oldest offer to a driver who also has a
+/// later offer. So asking the same drivers again never exhausts the list.
 fn add_offer(booking: &mut Booking, offer: &Offer) -> Result<(), Code> {
     if street::hailed_driver(booking).is_some_and(|driver| driver != offer.driver) {
         return Err(Code::DriverUnsuitable);
@@ -165,7 +171,8 @@ pub fn assign(
     Ok(Decision::Assigned { trip, former_trip })
 }
 
-/// Returns the trip that was created for an offer, even if the booking has changed its driver since.
+/// Returns the trip that was created for an offer, even if the booking has changed its driver
+/// since.
 pub fn trip_of_offer(booking: &Booking, offer: OfferId) -> Option<TripId> {
     let current = accepted_offer(booking).map(|offer| offer.id).zip(booking.trip);
     let mut trips = reassign::former(booking).chain(current);
@@ -205,7 +212,8 @@ pub fn cancel(
 /// Ends the search without a driver. A booking that has a driver or has ended does not change.
 pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<EventKind>) {
     if booking.is_hail() {
-        // Cancel a failed street hail instead. Expiry would alert the dispatchers, although nobody is waiting for a car.
+        // Cancel a failed street hail instead. Expiry would alert the dispatchers, although nobody
+        // is waiting for a car.
         let _is_settled =
             cancel(booking, Initiator::System, Some(Reason::HailNotTaken), attempts, events);
     } else if booking.state.is_searching() {
@@ -217,8 +225,8 @@ pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<Even
     }
 }
 
-/// Updates a booking after its trip has changed. Any pending offer to reassign the booking to a better driver ends, because a
-/// booking keeps its driver from the pickup on.
+/// Updates a booking after its trip has changed. Any pending offer to reassign the booking to a
+/// better driver ends, because a booking keeps its driver from the pickup on.
 pub fn sync_with_trip(booking: &mut Booking, trip: &Trip, events: &mut Vec<EventKind>) {
     let why = match trip.state {
         TripState::Cancelled => OfferCloseReason::Cancelled,
@@ -244,14 +252,17 @@ pub fn sync_with_trip(booking: &mut Booking, trip: &Trip, events: &mut Vec<Event
     }
 }
 
-/// Copies the trip's stops, destination and quote to the booking, so that a replacement driver gets the current route.
+/// Copies the trip's stops, destination and quote to the booking, so that a replacement driver gets
+/// the current route.
 pub fn copy_route(booking: &mut Booking, trip: &Trip) {
     booking.stops = trip.route.stops.iter().map(|(place, _)| place.clone()).collect();
     booking.destination = trip.destination.clone();
     booking.quote = trip.quote;
 }
 
-/// After a driver has cancelled, returns a replacement booking for the same ride, which is not offered to that driver. Returns `None` after [`REPLACEMENTS_MAX`] replacements, and for a street hail.
+/// After a driver has cancelled, returns a replacement booking for the same ride, which is not
+/// offered to that driver. Returns `None` after [`REPLACEMENTS_MAX`] replacements, and for a street
+/// hail.
 pub fn replace(
     booking: &mut Booking,
     id: BookingId,

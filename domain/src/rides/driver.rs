@@ -1,8 +1,15 @@
-//! The state machine of a driver. It is the system's only lock: it keeps two bookings from taking the same driver.
+//! The state machine of a driver. It is the system's only lock: it keeps two bookings from taking
+//! the same driver.
 //!
-//! A driver has up to four *jobs*. A job is an offer that awaits the driver's answer, or that they have accepted. Only one job at a time may be waiting to become a trip, and [`itinerary::are_compatible`] says which jobs can be combined. A job is removed only after its trip has ended, so the limits on jobs also apply to trips.
+//! A driver has up to four *jobs*. A job is an offer that awaits the driver's answer, or that they
+//! have accepted. Only one job at a time may be waiting to become a trip, and
+//! [`itinerary::are_compatible`] says which jobs can be combined. A job is removed only after its
+//! trip has ended, so the limits on jobs also apply to trips.
 //!
-//! An *offered* job can time out. An *accepted* job ends only when the booking refuses it or its trip ends: a timeout would be unsafe, because the booking may already have created the trip. Every command names its offer, and `outcomes` remembers the offers that have ended. So late, duplicate and reordered commands change nothing.
+//! An *offered* job can time out. An *accepted* job ends only when the booking refuses it or its
+//! trip ends: a timeout would be unsafe, because the booking may already have created the trip.
+//! Every command names its offer, and `outcomes` remembers the offers that have ended. So late,
+//! duplicate and reordered commands change nothing.
 //!
 //! ```text
 //!            Hold               Accept             Confirm
@@ -13,7 +20,8 @@
 //!     +-- Release ------+------ Release -----+----- Release -----+
 //! ```
 //!
-//! When a trip is restored from a phone after the loss of a region, [`reserve_for_restored_trip`] goes straight to the last state.
+//! When a trip is restored from a phone after the loss of a region, [`reserve_for_restored_trip`]
+//! goes straight to the last state.
 
 mod idle;
 
@@ -106,8 +114,9 @@ pub fn is_ineligible(driver: &Driver, now: WallMs) -> bool {
     is_banned(driver.ban.as_ref(), now) || !is_verified(driver, now)
 }
 
-/// Puts a driver on or off duty. Going off duty declines an unanswered offer, and is refused while an
-/// accepted offer or a trip is open. A driver who let an offer expire can repeat the request to go on duty, which clears `has_missed_offer`.
+/// Puts a driver on or off duty. Going off duty declines an unanswered offer, and is refused while
+/// an accepted offer or a trip is open. A driver who let an offer expire can repeat the request to
+/// go on duty, which clears `has_missed_offer`.
 pub fn set_duty(
     driver: &mut Driver,
     online: bool,
@@ -135,7 +144,9 @@ pub fn set_duty(
 
 /// Bans a driver, or lifts the ban.
 ///
-/// A ban declines the driver's open offer. The driver goes off duty at once, or when their trips have ended. If a ride is queued behind the current trip, the driver actor has that ride rebooked.
+/// A ban declines the driver's open offer. The driver goes off duty at once, or when their trips
+/// have ended. If a ride is queued behind the current trip, the driver actor has that ride
+/// rebooked.
 pub fn ban(driver: &mut Driver, ban: Option<Ban>, now: WallMs, events: &mut Vec<EventKind>) {
     driver.ban = ban;
     go_offline_if_ineligible(driver, now, events);
@@ -181,7 +192,8 @@ fn day_of(at: WallMs) -> u32 {
 /// Reserves an on-duty driver for an offer, by adding the offer to their jobs.
 ///
 /// # Errors
-/// `DRIVER_BUSY` if another offer is still waiting to become a trip, if the driver's jobs have changed since the offer's stops were planned, or if the car has no room.
+/// `DRIVER_BUSY` if another offer is still waiting to become a trip, if the driver's jobs have
+/// changed since the offer's stops were planned, or if the car has no room.
 pub fn hold(
     driver: &mut Driver,
     offer: &Offer,
@@ -301,14 +313,17 @@ pub fn confirm(driver: &mut Driver, offer: OfferId, trip: TripId) {
         && let JobState::Accepted { trip: stored @ None, .. } = &mut job.state
     {
         *stored = Some(trip);
-        // If the car has room for another job, raise the version, so that the position index accepts the new availability.
+        // If the car has room for another job, raise the version, so that the position index
+        // accepts the new availability.
         driver.version += u64::from(itinerary::spare_capacity(driver).is_some());
     }
 }
 
-/// Reserves a driver for a trip that is being restored from their phone, and ends any unanswered offer. The phone's backup lacks the order of the stops, so they are sorted by deadline.
+/// Reserves a driver for a trip that is being restored from their phone, and ends any unanswered
+/// offer. The phone's backup lacks the order of the stops, so they are sorted by deadline.
 ///
-/// Refused if the driver has already finished the trip, or if it is incompatible with their accepted jobs.
+/// Refused if the driver has already finished the trip, or if it is incompatible with their
+/// accepted jobs.
 pub fn reserve_for_restored_trip(
     driver: &mut Driver,
     offer: &Offer,
@@ -342,7 +357,8 @@ pub fn reserve_for_restored_trip(
     Ok(())
 }
 
-/// Returns the stops of all jobs, the most urgent first. A ride that is queued behind another trip comes last.
+/// Returns the stops of all jobs, the most urgent first. A ride that is queued behind another trip
+/// comes last.
 fn stops_by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
     let mut stops = Vec::new();
     for job in &driver.jobs {
@@ -357,9 +373,11 @@ fn stops_by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
     stops.into_iter().map(|(_, stop)| stop).collect()
 }
 
-/// Frees the driver from an offer, whether or not they have accepted it. Returns the offer, or `None` if the driver did not have it.
+/// Frees the driver from an offer, whether or not they have accepted it. Returns the offer, or
+/// `None` if the driver did not have it.
 ///
-/// `Release` can overtake `Hold`. So an unknown offer is recorded as ended, and its late `Hold` is refused.
+/// `Release` can overtake `Hold`. So an unknown offer is recorded as ended, and its late `Hold` is
+/// refused.
 pub fn release(
     driver: &mut Driver,
     offer: OfferId,
@@ -385,7 +403,8 @@ pub fn release(
     Some(released)
 }
 
-/// Returns true if the driver's actor has work left: an offer has yet to become a trip, or a ride is queued behind the current trip.
+/// Returns true if the driver's actor has work left: an offer has yet to become a trip, or a ride
+/// is queued behind the current trip.
 pub fn has_open_work(driver: &Driver) -> bool {
     driver.jobs.iter().any(|job| job.trip().is_none() || driver.is_next(job))
 }

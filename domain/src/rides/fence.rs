@@ -4,9 +4,10 @@
 //! bring their trips there. When the first region returns, its records still show those riders as
 //! waiting. If it acted on them, it would send second cars and charge for no-shows.
 //!
-//! So each move of a city to another region has an epoch, which is a fencing token (Kleppmann, *Designing Data-Intensive Applications*,
-//! chapter 8). A region's [`Fence`] is the epoch of the last move that it missed. Its rides from
-//! before that epoch are *stale*, and [`decide`] says what becomes of each request about them.
+//! So each move of a city to another region has an epoch, which is a fencing token (Kleppmann,
+//! *Designing Data-Intensive Applications*, chapter 8). A region's [`Fence`] is the epoch of the
+//! last move that it missed. Its rides from before that epoch are *stale*, and [`decide`] says what
+//! becomes of each request about them.
 
 use super::booking::{schedule, transfer};
 use crate::policy::Policy;
@@ -14,7 +15,9 @@ use proto::record::rides::trip::Ended;
 use proto::record::{Booking, BookingState, Reason};
 use proto::{RegionId, TripId, WallMs};
 
-/// When another region last took over a city while this region was unreachable. Rides from before then are stale. This epoch is a wall-clock time, so it can be compared with the creation times in ids.
+/// When another region last took over a city while this region was unreachable. Rides from before
+/// then are stale. This epoch is a wall-clock time, so it can be compared with the creation times
+/// in ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fence(pub WallMs);
 
@@ -24,7 +27,8 @@ impl Fence {
         trip.created_at() < self.0
     }
 
-    /// Returns true if a booking was made before the fence. For a booking that was transferred between regions, the time of the transfer counts.
+    /// Returns true if a booking was made before the fence. For a booking that was transferred
+    /// between regions, the time of the transfer counts.
     pub fn covers_booking(self, booking: &Booking) -> bool {
         booking.id.created_at().max(WallMs(transfer::version(booking))) < self.0
     }
@@ -35,7 +39,8 @@ impl Fence {
 pub enum StaleRide {
     /// An immediate booking that has no driver. By now, its rider has booked again or given up.
     Search,
-    /// An unassigned booking that is scheduled, or was already being transferred. It must move to the city's new region, which may have served it by now.
+    /// An unassigned booking that is scheduled, or was already being transferred. It must move to
+    /// the city's new region, which may have served it by now.
     Transfer,
     /// A trip, with what other regions say about it.
     Trip(RemoteStatus),
@@ -44,7 +49,8 @@ pub enum StaleRide {
 impl StaleRide {
     /// Classifies a booking without a driver. `is_served` is true if this region serves its city.
     ///
-    /// Returns `None` for a booking that goes on here as usual. That includes a scheduled booking whose city this region serves again, because a short outage must not cancel future rides.
+    /// Returns `None` for a booking that goes on here as usual. That includes a scheduled booking
+    /// whose city this region serves again, because a short outage must not cancel future rides.
     pub fn of_booking(booking: &Booking, fence: Fence, is_served: bool) -> Option<Self> {
         let waits = booking.state == BookingState::Scheduled || booking.state.is_searching();
         if !waits || !fence.covers_booking(booking) {
@@ -59,14 +65,16 @@ impl StaleRide {
     }
 }
 
-/// The status of a stale trip in the other regions. Only regions with an older fence, or with no fence, are asked.
+/// The status of a stale trip in the other regions. Only regions with an older fence, or with no
+/// fence, are asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RemoteStatus {
     /// The given region has restored the trip from the driver's phone.
     UnderWay(RegionId),
     /// The given region has ended and billed the trip.
     Over(Ended, RegionId),
-    /// No other region has the trip. The takeover may have been a false alarm, so the phone may still use this region.
+    /// No other region has the trip. The takeover may have been a false alarm, so the phone may
+    /// still use this region.
     Unknown,
     /// A region did not respond, and the others do not have the trip.
     NoResponse,
@@ -97,7 +105,8 @@ pub enum Verdict {
     Cancel,
     /// End the offer, so that the booking refuses it for good and the driver becomes free.
     EndOffer,
-    /// Change nothing, and respond with `WRONG_REGION`. The local copy must stay open: its end would be reported to the given region, which would then stop the real ride.
+    /// Change nothing, and respond with `WRONG_REGION`. The local copy must stay open: its end
+    /// would be reported to the given region, which would then stop the real ride.
     Redirect(RegionId),
     /// End the local copy as the given region has ended the trip, without a second bill.
     Settle(Ended, RegionId),
@@ -108,26 +117,30 @@ pub const fn decide(ride: StaleRide, action: Action) -> Verdict {
     use {Action::*, RemoteStatus::*, StaleRide::*};
     match (ride, action) {
         (Search, Dispatch | Assign) => Verdict::Cancel,
-        // A booking cannot be transferred while an offer is pending, so `Assign` must get a response.
+        // A booking cannot be transferred while an offer is pending, so `Assign` must get a
+        // response.
         (Search | Transfer, Read | DriverStep | Change) | (Transfer, Assign) => Verdict::Serve,
         (Transfer | Trip(_), Dispatch) => Verdict::Defer,
         (Trip(_), Assign) => Verdict::EndOffer,
         (Trip(UnderWay(region)), _) => Verdict::Redirect(region),
         (Trip(Over(ended, region)), _) => Verdict::Settle(ended, region),
-        // A driver whose phone uses this region must be able to finish the trip, even if the other region has failed since.
+        // A driver whose phone uses this region must be able to finish the trip, even if the other
+        // region has failed since.
         (Trip(Unknown), _) | (Trip(NoResponse), Read | DriverStep) => Verdict::Serve,
         (Trip(NoResponse), Change) => Verdict::Defer,
     }
 }
 
-/// Returns true if a region that came back from an outage has cancelled this unassigned booking as stale.
+/// Returns true if a region that came back from an outage has cancelled this unassigned booking as
+/// stale.
 pub fn was_cancelled_as_stale(booking: &Booking) -> bool {
     let is_outdated =
         matches!(booking.state, BookingState::Cancelled { reason: Some(Reason::Outdated), .. });
     is_outdated && booking.trip.is_none()
 }
 
-/// Returns true if the search for a booking could have lasted until `at`. After that the rider has stopped waiting, so a message about the lost booking would only confuse them.
+/// Returns true if the search for a booking could have lasted until `at`. After that the rider has
+/// stopped waiting, so a message about the lost booking would only confuse them.
 pub fn may_still_wait(usual: &Policy, booking: &Booking, at: WallMs) -> bool {
     let policy = schedule::policy_of(usual, booking);
     at.since(booking.opened_at) < u64::from(policy.booking_ttl_ms.max(policy.rider_wait_ms))

@@ -4,8 +4,8 @@
 //! The last few ended bookings stay in the state, because phones request them and actors still
 //! finish work on them. After that they never change, and are read from the archive.
 //!
-//! An archived record is sealed with the secret of the person in whose partition it lies. So it holds
-//! little of the other person, whose erasure could not reach it.
+//! An archived record is sealed with the secret of the person in whose partition it lies. So it
+//! holds little of the other person, whose erasure could not reach it.
 
 use crate::payments::earnings;
 use crate::rides::booking::reassign;
@@ -20,8 +20,8 @@ pub const ARCHIVE_AFTER_MS: u64 = 10 * 60 * 1000;
 /// Maximum number of bookings that one command archives. One command ends at most one booking, so
 /// two are enough to keep up.
 pub const ARCHIVE_BATCH_MAX: usize = 2;
-/// The points of a trail that collect in the state before they become one record: four minutes at one
-/// point a second. A record for each upload would take more space than its points.
+/// The points of a trail that collect in the state before they become one record: four minutes at
+/// one point a second. A record for each upload would take more space than its points.
 pub const TRAIL_POINTS: usize = 256;
 /// Rough places are multiples of this many 1e-7 degrees: 0.01 degrees, about a kilometre.
 const COARSE_GRID_E7: i32 = 100_000;
@@ -66,7 +66,8 @@ pub fn records(booking: &Booking, trips: &[Trip]) -> Vec<(Key, Vec<u8>)> {
     records
 }
 
-/// Returns the archive record of a trip in its driver's partition. `driver` has its earnings already.
+/// Returns the archive record of a trip in its driver's partition. `driver` has its earnings
+/// already.
 pub fn past_trip_record(
     driver: &Driver,
     offer: &Offer,

@@ -1,6 +1,9 @@
-//! The itinerary of a driver: which jobs (offered or accepted rides) can share a car, and which of their stops remain.
+//! The itinerary of a driver: which jobs (offered or accepted rides) can share a car, and which of
+//! their stops remain.
 //!
-//! The driver's record stores the jobs and the order of their stops. The state of each trip is stored in its rider's partition, which reports it to the leader of the driver's partition as [`Progress`]. Those reports are kept only in memory.
+//! The driver's record stores the jobs and the order of their stops. The state of each trip is
+//! stored in its rider's partition, which reports it to the leader of the driver's partition as
+//! [`Progress`]. Those reports are kept only in memory.
 
 use proto::OfferId;
 use proto::record::rides::driver::{DriverAvailability, NextStop};
@@ -15,7 +18,8 @@ use proto::record::{Driver, Job, Vehicle};
 /// * two jobs, if one is queued behind the other, and
 /// * up to [`JOBS_MAX`] shared rides, or as many deliveries, whose loads fit into the car together.
 ///
-/// A job occupies its seats from the offer until the release, so the car cannot be overfilled in any order of the stops.
+/// A job occupies its seats from the offer until the release, so the car cannot be overfilled in
+/// any order of the stops.
 pub fn are_compatible(vehicle: &Vehicle, jobs: &[Job]) -> bool {
     let follows = |one: &Job, other: &Job| one.after.is_some() && one.after == other.trip();
     match jobs {
@@ -25,7 +29,8 @@ pub fn are_compatible(vehicle: &Vehicle, jobs: &[Job]) -> bool {
     }
 }
 
-/// Returns the sharing mode that the jobs have in common, and how many seats or boxes remain free. Returns `None` if the jobs cannot share a car, or exceed its capacity.
+/// Returns the sharing mode that the jobs have in common, and how many seats or boxes remain free.
+/// Returns `None` if the jobs cannot share a car, or exceed its capacity.
 fn remaining_capacity(vehicle: &Vehicle, jobs: &[Job]) -> Option<(SharingMode, u8)> {
     let sharing = jobs.first()?.offer.spec.sharing;
     let left = jobs.iter().try_fold(vehicle.capacity(sharing), |left, job| {
@@ -35,14 +40,18 @@ fn remaining_capacity(vehicle: &Vehicle, jobs: &[Job]) -> Option<(SharingMode, u
     (sharing != SharingMode::Private).then_some((sharing, left))
 }
 
-/// Returns the sharing mode and the free seats or boxes of a driver who can take another shared job. Returns `None` until every job has become a trip, because a driver gets one offer at a time.
+/// Returns the sharing mode and the free seats or boxes of a driver who can take another shared
+/// job. Returns `None` until every job has become a trip, because a driver gets one offer at a
+/// time.
 pub fn spare_capacity(driver: &Driver) -> Option<(SharingMode, u8)> {
     let is_under_way = |job: &Job| job.trip().is_some() && !driver.is_next(job);
     let can_add_job = driver.jobs.len() < JOBS_MAX && driver.jobs.iter().all(is_under_way);
     remaining_capacity(&driver.vehicle, &driver.jobs).filter(|(_, left)| can_add_job && *left > 0)
 }
 
-/// Returns the pickups and drop-offs that are still ahead, in order, including those of an unanswered offer. If a job's progress is unknown, both its stops count as ahead. The [`Stop`] is `None` for a drop-off whose place is unknown.
+/// Returns the pickups and drop-offs that are still ahead, in order, including those of an
+/// unanswered offer. If a job's progress is unknown, both its stops count as ahead. The [`Stop`] is
+/// `None` for a drop-off whose place is unknown.
 pub fn remaining(
     driver: &Driver,
     progress: impl Fn(OfferId) -> Option<Progress>,
@@ -61,7 +70,8 @@ pub fn remaining(
         Some((job, point.map(|point| Stop { action: *action, point, by })))
     };
     let mut stops: Vec<(&Job, Option<Stop>)> = driver.order.iter().filter_map(ahead).collect();
-    // Undeliverable goods are returned after the other stops, but before a ride that is queued behind them.
+    // Undeliverable goods are returned after the other stops, but before a ride that is queued
+    // behind them.
     let is_returning = |job: &Job| progress(job.offer.id).is_some_and(|it| it.is_returning);
     stops.sort_by_key(|(job, _)| (driver.is_next(job), is_returning(job)));
     stops
@@ -73,7 +83,8 @@ const fn initial_progress(job: &Job) -> Progress {
     Progress { sequence: 0, stage: Stage::ToPickup, via: None, dropoff, is_returning: false }
 }
 
-/// Returns a driver's availability for the position index, including the next stop and, for a shared car, the itinerary.
+/// Returns a driver's availability for the position index, including the next stop and, for a
+/// shared car, the itinerary.
 pub fn availability(
     driver: &Driver,
     progress: impl Fn(OfferId) -> Option<Progress>,

@@ -1,13 +1,14 @@
-//! The state machine of a rider: one active ride at a time, and beside it rides for later and deliveries.
-//! An account, such as a hotel, has no active ride: all its bookings run beside each other.
+//! The state machine of a rider: one active ride at a time, and beside it rides for later and
+//! deliveries. An account, such as a hotel, has no active ride: all its bookings run beside each
+//! other.
 //!
-//! A dispatcher may book further rides, such as a family's second car. The active ride is then the one that the
-//! rider has booked themselves, by app or SMS, or else one of the dispatcher's. So a rider with any ride under
-//! way has an active one, and cannot book another themselves.
+//! A dispatcher may book further rides, such as a family's second car. The active ride is then the
+//! one that the rider has booked themselves, by app or SMS, or else one of the dispatcher's. So a
+//! rider with any ride under way has an active one, and cannot book another themselves.
 //!
-//! Money is checked once, when a ride is booked. People rely on a confirmed ride, so no debt, removed card or empty
-//! wallet stops it from opening, from getting another time, or from searching again. If its fare then cannot be
-//! collected, that fare becomes a debt too.
+//! Money is checked once, when a ride is booked. People rely on a confirmed ride, so no debt,
+//! removed card or empty wallet stops it from opening, from getting another time, or from searching
+//! again. If its fare then cannot be collected, that fare becomes a debt too.
 
 use crate::payments::{payment, wallet};
 use crate::rides::street;
@@ -68,7 +69,8 @@ pub fn register(
     }
 }
 
-/// Returns true if a booking of this rider runs beside their others, and is never their active ride.
+/// Returns true if a booking of this rider runs beside their others, and is never their active
+/// ride.
 pub const fn is_concurrent(rider: &Rider, booking: &Booking) -> bool {
     booking.delivery.is_some() || rider.profile.account || rider.id.is_street()
 }
@@ -88,8 +90,8 @@ pub fn can_book(rider: &Rider, terms: PaymentTerms, now: WallMs) -> Result<(), C
     check_credit(rider, BookingOrigin::App, terms, now)
 }
 
-/// Returns an error if a booking for later may not open now. `own` is the active ride, unless a dispatcher has
-/// booked it.
+/// Returns an error if a booking for later may not open now. `own` is the active ride, unless a
+/// dispatcher has booked it.
 pub fn can_open(
     rider: &Rider,
     booking: &Booking,
@@ -104,7 +106,8 @@ fn check_not_banned(rider: &Rider, now: WallMs) -> Result<(), Code> {
     if is_banned(rider.ban.as_ref(), now) { Err(Code::RiderBanned) } else { Ok(()) }
 }
 
-/// Checks that a rider is not banned, and that their record has room for a further booking of this kind.
+/// Checks that a rider is not banned, and that their record has room for a further booking of this
+/// kind.
 pub fn check_admission(rider: &Rider, booking: &Booking, now: WallMs) -> Result<(), Code> {
     if rider.id.is_street() {
         return street::admit(booking, rider.beside.len());
@@ -125,7 +128,8 @@ pub fn check_admission(rider: &Rider, booking: &Booking, now: WallMs) -> Result<
 /// Checks that a rider can pay for a new booking.
 ///
 /// # Errors
-/// `WALLET_TOO_LOW`, `CARD_MISSING`, `PAYMENT_DUE`, `BILLS_WAITING`, and `UNAUTHORIZED` for an invoice without an account.
+/// `WALLET_TOO_LOW`, `CARD_MISSING`, `PAYMENT_DUE`, `BILLS_WAITING`, and `UNAUTHORIZED` for an
+/// invoice without an account.
 pub fn check_money(
     rider: &Rider,
     booking: &Booking,
@@ -139,8 +143,8 @@ pub fn check_money(
     check_credit(rider, booking.origin, terms, now)
 }
 
-/// Checks what does not depend on the price. A dispatcher sees a caller's debt, and may still send a car if neither
-/// their card nor their wallet pays for it.
+/// Checks what does not depend on the price. A dispatcher sees a caller's debt, and may still send
+/// a car if neither their card nor their wallet pays for it.
 fn check_credit(
     rider: &Rider,
     origin: BookingOrigin,
@@ -158,7 +162,8 @@ fn check_credit(
     }
 }
 
-/// Adds a booking to those of its rider, or moves it among them. A new one must pass [`check_admission`] first.
+/// Adds a booking to those of its rider, or moves it among them. A new one must pass
+/// [`check_admission`] first.
 pub fn add_unchecked(rider: &mut Rider, booking: &Booking) {
     finish(rider, booking.id);
     if booking.method == Method::Wallet {

@@ -1,11 +1,12 @@
 //! Street hails, and the *street rider*.
 //!
-//! Every booking needs a rider, but a passenger who hails a car, or calls without a number, has no record. So each
-//! city has one built-in rider for all of them, which its first such booking creates. They are strangers to each
-//! other, so that rider has no debts, strikes, ratings, contacts or login.
+//! Every booking needs a rider, but a passenger who hails a car, or calls without a number, has no
+//! record. So each city has one built-in rider for all of them, which its first such booking
+//! creates. They are strangers to each other, so that rider has no debts, strikes, ratings,
+//! contacts or login.
 //!
-//! A hail is a booking of that rider which a driver makes for their own car. It reaches them as an ordinary
-//! offer, so their record still decides between it and any other job.
+//! A hail is a booking of that rider which a driver makes for their own car. It reaches them as an
+//! ordinary offer, so their record still decides between it and any other job.
 
 use proto::record::command::Command;
 use proto::record::logins::Person;
@@ -18,7 +19,8 @@ use proto::{Code, DriverId};
 pub const NAME: &str = "Street customer";
 /// Maximum number of open bookings of a street rider. Each adds 17 bytes to their record.
 const BOOKINGS_MAX: usize = 2_048;
-/// How long a hail waits for its driver's accept, in milliseconds. That covers the election of a leader.
+/// How long a hail waits for its driver's accept, in milliseconds. That covers the election of a
+/// leader.
 pub const HAIL_TTL_MS: u32 = 15_000;
 
 /// Checks a new booking of a street rider who has `open` others. Only the car can collect its fare.
@@ -44,8 +46,8 @@ pub fn hailed_driver(booking: &Booking) -> Option<DriverId> {
     booking.promised_driver().filter(|_| booking.is_hail())
 }
 
-/// Refuses a command that treats a street rider as a person. With their phone number or login, for example, one
-/// could follow the rides of all these passengers.
+/// Refuses a command that treats a street rider as a person. With their phone number or login, for
+/// example, one could follow the rides of all these passengers.
 pub fn check_command(command: &Command) -> Result<(), Code> {
     let is_personal = matches!(
         command,

@@ -1,13 +1,16 @@
 //! The terms of a new booking: its city, vehicle class, payment method, schedule and price.
 //!
-//! The node that receives a booking decides these, because the rider's partition does not have the configuration.
-//! Some inputs need I/O, and which ones depends on the city and the class. So the rules have two pure stages:
+//! The node that receives a booking decides these, because the rider's partition does not have the
+//! configuration. Some inputs need I/O, and which ones depends on the city and the class. So the
+//! rules have two pure stages:
 //!
 //! 1. [`plan`] chooses the city, the class and the payment method.
-//! 2. The node looks up the [`Facts`] for that plan: the route's distance and duration, the surge, the rider's quote and any preassigned driver.
+//! 2. The node looks up the [`Facts`] for that plan: the route's distance and duration, the surge,
+//!    the rider's quote and any preassigned driver.
 //! 3. [`decide`] sets the schedule and the price.
 //!
-//! Quotes use the same [`Ride`] and [`RideOption`], so a quote and its booking cannot follow different rules.
+//! Quotes use the same [`Ride`] and [`RideOption`], so a quote and its booking cannot follow
+//! different rules.
 
 mod pickup_time;
 mod ride;
@@ -44,7 +47,8 @@ pub struct BookingRequest {
     pub class: Option<VehicleType>,
     /// `None` leaves the choice to [`plan`].
     pub method: Option<Method>,
-    /// The pickup time of a scheduled ride. It is still text, because parsing it needs the city's time zone.
+    /// The pickup time of a scheduled ride. It is still text, because parsing it needs the city's
+    /// time zone.
     pub pickup_at: Option<String>,
     pub driver: Option<NamedDriver>,
     pub agreed_minor: Option<u32>,
@@ -56,7 +60,8 @@ pub struct BookingRequest {
 pub enum NamedDriver {
     /// Staff have chosen the driver with this call sign.
     CallSign(String),
-    /// A driver books their own car for a passenger who has hailed it. `city` is where the driver works.
+    /// A driver books their own car for a passenger who has hailed it. `city` is where the driver
+    /// works.
     Hailed { id: DriverId, city: CityId },
 }
 
@@ -78,7 +83,8 @@ impl BookingRequest {
         }
     }
 
-    /// Returns the booking request for a passenger who has hailed `driver` in the street. `car` is where that car is now.
+    /// Returns the booking request for a passenger who has hailed `driver` in the street. `car` is
+    /// where that car is now.
     ///
     /// # Errors
     /// Those of [`driver::can_accept`], and `NOT_AT_PLACE` if the car has no current position.
@@ -108,7 +114,8 @@ impl BookingRequest {
     }
 }
 
-/// A booking request with its city, vehicle class and payment method, which are chosen from the configuration alone.
+/// A booking request with its city, vehicle class and payment method, which are chosen from the
+/// configuration alone.
 #[derive(Debug)]
 pub struct Plan {
     pub request: BookingRequest,
@@ -135,7 +142,8 @@ pub struct Facts {
 /// Chooses the city, the class and the payment method of a booking.
 ///
 /// # Errors
-/// Those of [`Ride::plan`], and `BAD_REQUEST` for a class, a number of seats or a method that the ride cannot have.
+/// Those of [`Ride::plan`], and `BAD_REQUEST` for a class, a number of seats or a method that the
+/// ride cannot have.
 pub fn plan(
     request: BookingRequest,
     settings: &impl Settings,
@@ -161,7 +169,8 @@ pub fn plan(
     Ok(Plan { request, ride, option, method, external_method })
 }
 
-/// Returns the payment method. If another system collects the fare, that is `External`, and the second value is the method that the client asked for.
+/// Returns the payment method. If another system collects the fare, that is `External`, and the
+/// second value is the method that the client asked for.
 fn choose_method(
     policy: &Policy,
     request: &BookingRequest,
@@ -198,13 +207,14 @@ pub fn decide(plan: &Plan, facts: &Facts) -> Result<BookingDraft, Refusal> {
     facts.drive.map_or(Ok(()), |drive| ride.check_length(drive))?;
     let origin = request.details.origin;
     let mut quote = plan.accepted_quote(facts)?;
-    // Phone and street customers have no card to charge a cancellation fee to, and a debt would block their next booking.
+    // Phone and street customers have no card to charge a cancellation fee to, and a debt would
+    // block their next booking.
     if origin.is_call() && *method == Method::Cash || request.rider.is_street() {
         quote.tariff.cancel_fee_minor = 0;
     }
     quote.is_accepted = origin == BookingOrigin::App && !request.is_sent_by_staff;
-    // Any invalid field of a new booking is a `BAD_REQUEST`. The error code is stored in the Raft log, so
-    // older nodes must be able to decode it.
+    // Any invalid field of a new booking is a `BAD_REQUEST`. The error code is stored in the Raft
+    // log, so older nodes must be able to decode it.
     let quote = desk::reprice_quote(quote, Some(request.agreed_minor), Some(request.tip_minor))
         .map_err(|refusal| Refusal { code: Code::BadRequest, ..refusal })?;
     // A wallet sets aside the highest price that the rider was shown, and the tip.
@@ -234,8 +244,8 @@ impl Plan {
         self.option.quote(facts.drive, facts.surge_bp)
     }
 
-    /// Returns the current quote with the tariff, surge and discount that the rider has agreed to. Its total is not
-    /// updated yet. The first row that applies decides:
+    /// Returns the current quote with the tariff, surge and discount that the rider has agreed to.
+    /// Its total is not updated yet. The first row that applies decides:
     ///
     /// | the booking has | result |
     /// |---|---|

@@ -9,7 +9,8 @@
 //! | completed | already ended | already ended | already ended | already ended | already ended | already completed |
 //! | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled |
 //!
-//! After a completed cash ride, the driver reports the payment. That step leaves the state as it is.
+//! After a completed cash ride, the driver reports the payment. That step leaves the state as it
+//! is.
 //!
 //! Each remaining step behaves like a step of the table above, with an additional condition:
 //!
@@ -54,7 +55,9 @@ pub const TRANSITIONS_MAX: usize = 208;
 /// How long a trip may go without a transition before it counts as abandoned, in milliseconds.
 const ABANDONED_AFTER_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Returns true if an open trip has had no transition for a day. That happens if the phones are lost, or if a backup has restored a trip that had since ended. Such a trip is cancelled without a charge, so that its rider and driver are free.
+/// Returns true if an open trip has had no transition for a day. That happens if the phones are
+/// lost, or if a backup has restored a trip that had since ended. Such a trip is cancelled without
+/// a charge, so that its rider and driver are free.
 pub fn is_abandoned(trip: &Trip, now: WallMs) -> bool {
     let is_old = |last: &Transition| now.since(last.at) > ABANDONED_AFTER_MS;
     !trip.state.is_over() && trip.transitions.last().is_some_and(is_old)
@@ -151,7 +154,8 @@ pub fn create(
     Some(trip)
 }
 
-/// Returns the state after a step, or the error if the step is invalid in this state. See the module's tables.
+/// Returns the state after a step, or the error if the step is invalid in this state. See the
+/// module's tables.
 pub fn next_state(from: TripState, step: &TripStep) -> Result<TripState, Code> {
     use TripState::{Arrived, Assigned, Cancelled, Completed, InProgress, Paused};
     use TripStep::{
@@ -208,7 +212,8 @@ pub struct Stamp {
     pub region: RegionId,
 }
 
-/// Applies a step to a trip. The trip's rider may only change the route or cancel. Its driver may take every step except `Replace`, and staff may take all steps.
+/// Applies a step to a trip. The trip's rider may only change the route or cancel. Its driver may
+/// take every step except `Replace`, and staff may take all steps.
 ///
 /// A refused step changes nothing, except that a wrong PIN counts towards [`CODE_ATTEMPTS_MAX`].
 pub fn step(
@@ -273,12 +278,14 @@ fn authorize(trip: &Trip, step: &TripStep, initiator: StepInitiator) -> Result<(
     }
 }
 
-/// Returns true if an optional transition, such as a pause, leaves enough of [`TRANSITIONS_MAX`] to end the trip.
+/// Returns true if an optional transition, such as a pause, leaves enough of [`TRANSITIONS_MAX`] to
+/// end the trip.
 fn has_spare_transitions(trip: &Trip) -> bool {
     trip.transitions.len() + 4 <= TRANSITIONS_MAX
 }
 
-/// Checks the conditions that are specific to a step, such as the PIN at the start, and stores the step's data. Returns the reason to record with the transition.
+/// Checks the conditions that are specific to a step, such as the PIN at the start, and stores the
+/// step's data. Returns the reason to record with the transition.
 fn apply_step(
     trip: &mut Trip,
     step: &TripStep,
@@ -346,7 +353,8 @@ fn apply_step(
     Ok(None)
 }
 
-/// Checks the proof that ends a delivery. Goods that were returned to the sender need no proof. Returns the reason to record with the transition.
+/// Checks the proof that ends a delivery. Goods that were returned to the sender need no proof.
+/// Returns the reason to record with the transition.
 fn check_delivery_proof(
     trip: &mut Trip,
     proof: Option<&Proof>,
@@ -387,7 +395,8 @@ pub fn close(
     record_transition(trip, Some(from), Initiator::System, Some(reason), stamp, events);
 }
 
-/// Raises a trip's version after an edit, such as a new price, so that the driver's phone refreshes its backup.
+/// Raises a trip's version after an edit, such as a new price, so that the driver's phone refreshes
+/// its backup.
 pub fn mark_edited(trip: &mut Trip, now: WallMs) {
     let at = trip.last_edit.map_or(now, |last| now.max(last.at.plus_ms(1)));
     trip.last_edit = Some(Edit { at, region: trip.region });
@@ -410,7 +419,9 @@ fn check_pin(pin: Pin, given: Option<Pin>, wrong: &mut u8) -> Result<(), Code> {
     Err(Code::InvalidOtp)
 }
 
-/// Adds the positions that the driver's phone recorded to a trip's distance. Returns the positions that were added. Positions count only from the trip's start, and only while the trip is under way.
+/// Adds the positions that the driver's phone recorded to a trip's distance. Returns the positions
+/// that were added. Positions count only from the trip's start, and only while the trip is under
+/// way.
 pub fn add_trail(
     trip: &mut Trip,
     driver: DriverId,
@@ -439,7 +450,8 @@ pub fn add_live_position(trip: &mut Trip, seen: LivePosition, at: WallMs) {
     }
 }
 
-/// Returns what it would cost the rider to cancel a trip now, in minor units. If the cancellation would be refused, returns its error.
+/// Returns what it would cost the rider to cancel a trip now, in minor units. If the cancellation
+/// would be refused, returns its error.
 pub fn cancellation_fee(
     mut trip: Trip,
     booking: &Booking,

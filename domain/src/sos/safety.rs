@@ -61,7 +61,8 @@ pub fn sign(trip: &Trip, car: Point, left_s: u32, at: WallMs) -> Option<Sign> {
     compare(trip.state, away_m, takes_s, expected_distance_and_time(trip))
 }
 
-/// Returns the way and the time that are normal for a trip. A shared ride may take until its deadline.
+/// Returns the way and the time that are normal for a trip. A shared ride may take until its
+/// deadline.
 fn expected_distance_and_time(trip: &Trip) -> Estimate {
     // By default, the car may be this much earlier than the deadline of the pickup.
     const PICKUP_SLACK_MS: u64 = 120_000;

@@ -1,4 +1,5 @@
-//! Bills from the booking to the driver's pay, played through the state machine with the default tariff.
+//! Bills from the booking to the driver's pay, played through the state machine with the default
+//! tariff.
 
 mod attacks;
 mod honest;

@@ -1,5 +1,5 @@
-//! The daybook of one partition: each ended booking has one row, rows never change, and they agree with
-//! the accounts. A driver's history ends at their balance.
+//! The daybook of one partition: each ended booking has one row, rows never change, and they agree
+//! with the accounts. A driver's history ends at their balance.
 
 use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};

@@ -1,4 +1,5 @@
-//! Golden scripts and property tests for the pure rules. They are one program, so that they are linked once.
+//! Golden scripts and property tests for the pure rules. They are one program, so that they are
+//! linked once.
 #![expect(clippy::unwrap_used, reason = "an unreadable record or script must fail its test")]
 
 mod bills;

@@ -133,8 +133,8 @@ impl Town {
         }
     }
 
-    /// Returns the car with an estimate from the straight distance. It has been idle since the start, so its reach in a
-    /// shortage grows as time passes.
+    /// Returns the car with an estimate from the straight distance. It has been idle since the
+    /// start, so its reach in a shortage grows as time passes.
     fn prospect(&self, car: Candidate) -> Prospect {
         let Policy { speed_cms, detour_pct, .. } = self.policy;
         let eta_ms = geo::eta_ms(car.distance_m, speed_cms, detour_pct);

@@ -1,4 +1,5 @@
-//! Honest rides whose phone loses its network or its GPS. The bill is for the way that the passenger rode.
+//! Honest rides whose phone loses its network or its GPS. The bill is for the way that the
+//! passenger rode.
 
 use domain::machine::{Machine, system};
 use domain::pricing::fare;
@@ -16,7 +17,8 @@ use proto::{Point, WallMs, codec};
 use samples::{ada, dee, trip_id};
 use std::ops::Range;
 
-/// When the driver presses "start", in seconds after they have accepted. All times are such seconds.
+/// When the driver presses "start", in seconds after they have accepted. All times are such
+/// seconds.
 const START_S: u32 = 60;
 
 /// A car that drives north and east in turns, and after the end back the same way.
@@ -118,7 +120,8 @@ impl Ride {
         [samples::register(ada(), dee()), [book, samples::start_offer(&offer), assign]].concat()
     }
 
-    /// Plays the ride second by second. The phone records every other one, and sends what waits when it can.
+    /// Plays the ride second by second. The phone records every other one, and sends what waits
+    /// when it can.
     fn play(&self, seeded_bugs: SeededBugs) -> Trip {
         let mut machine = Machine::with_seeded_bugs(seeded_bugs);
         let mut apply =

@@ -141,7 +141,8 @@ impl Model {
         Ok(())
     }
 
-    /// Starts a region that is down. Without its disks, it is bootstrapped again under a new number.
+    /// Starts a region that is down. Without its disks, it is bootstrapped again under a new
+    /// number.
     fn bring_back(&mut self, place: usize) {
         if self.regions[place].is_up {
             return;

@@ -1,5 +1,5 @@
-//! One partition in each of three regions. Whatever changes they make, and in whatever order their copies
-//! arrive, they end with the same people.
+//! One partition in each of three regions. Whatever changes they make, and in whatever order their
+//! copies arrive, they end with the same people.
 
 use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};

@@ -60,8 +60,8 @@ fn a_booking_opens_once_however_many_leaders_propose_it() {
 
 #[test]
 fn in_any_order_only_a_dispatcher_adds_a_ride_to_those_under_way() {
-    // Each digit in base 5 is a step: a booking by app, by SMS or by a dispatcher, or the cancellation of the
-    // oldest or the newest.
+    // Each digit in base 5 is a step: a booking by app, by SMS or by a dispatcher, or the
+    // cancellation of the oldest or the newest.
     for steps in 0..5_u64.pow(5) {
         let machine = &mut Machine::default();
         apply(machine, 0, register_rider(samples::rider(ada(), "ada")));

@@ -1,4 +1,5 @@
-//! A booking without a driver follows its city between two regions, over a link that repeats, delays and loses messages.
+//! A booking without a driver follows its city between two regions, over a link that repeats,
+//! delays and loses messages.
 
 use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};

@@ -1,5 +1,5 @@
-//! Wallets and split fares in one machine that plays all partitions. It checks after each command that the
-//! accounts sum to 0, and that `wallets` equals the riders' balances.
+//! Wallets and split fares in one machine that plays all partitions. It checks after each command
+//! that the accounts sum to 0, and that `wallets` equals the riders' balances.
 
 use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};
@@ -28,7 +28,8 @@ fn euros() -> Currency {
     samples::quote().tariff.currency
 }
 
-/// Returns the booker. They have the slot of the sample trips, as a real rider has that of their own.
+/// Returns the booker. They have the slot of the sample trips, as a real rider has that of their
+/// own.
 pub(crate) fn ada() -> RiderId {
     static ADA: LazyLock<RiderId> = LazyLock::new(|| {
         (0..u64::MAX).map(RiderId::from_raw).find(|id| id.slot() == trip_id(1).slot()).unwrap()
@@ -241,7 +242,8 @@ fn a_phone_has_no_balance_and_another_region_uses_its_wallet_then_the_card_then_
     let copy = ride_copy(home.rider(ada()), home.read(Key::Booking(booking_id(1))), trip);
     assert_eq!(copy.rider.wallet, Wallet::default());
 
-    // The balance there, whether a card is saved, and the allowance => who collects the fare, the balance after it
+    // The balance there, whether a card is saved, and the allowance => who collects the fare, the
+    // balance after it
     for (funds, has_card, allowance, collection, balance) in [
         (5_000, true, None, Collection::Wallet, 5_000 - FARE),
         (100, true, None, Collection::Card, 100),

@@ -1,24 +1,27 @@
-//! Online backups. A backup is a state that a power cut of all nodes could have left, so everything above
-//! the ledger survives it without a rule of its own. Snapshots from different moments would not do: they
-//! can credit a driver for a trip that is still under way, and then credit them again.
+//! Online backups. A backup is a state that a power cut of all nodes could have left, so everything
+//! above the ledger survives it without a rule of its own. Snapshots from different moments would
+//! not do: they can credit a driver for a trip that is still under way, and then credit them again.
 //!
 //! # The cut
 //!
-//! It needs no clock and no log entry. One node sends two rounds of requests to the leaders of all groups.
+//! It needs no clock and no log entry. One node sends two rounds of requests to the leaders of all
+//! groups.
 //!
-//! 1. Each leader holds new proposals back, and lets those in flight apply. It keeps an *image* of its state,
-//!    which takes constant time, and replies with the index of the last command.
-//! 2. After all have replied, each has a quorum confirm that it still leads, replies with that index
-//!    again, and lets the proposals go on.
+//! 1. Each leader holds new proposals back, and lets those in flight apply. It keeps an *image* of
+//!    its state, which takes constant time, and replies with the index of the last command.
+//! 2. After all have replied, each has a quorum confirm that it still leads, replies with that
+//!    index again, and lets the proposals go on.
 //!
-//! If no index has changed, all images were the committed state at one moment between the rounds. If one
-//! has, the cut is repeated. Holding only makes success likely; the comparison gives the safety.
+//! If no index has changed, all images were the committed state at one moment between the rounds.
+//! If one has, the cut is repeated. Holding only makes success likely; the comparison gives the
+//! safety.
 //!
 //! # The objects
 //!
-//! An image is read as objects of at most some 500 KB: chunks of its snapshot, and its segments. Each object
-//! names further ones, so a reader starts from [`Cut::roots`] and needs no knowledge of their content. A
-//! segment has the same name in every backup, and need not be read twice. [`Restore`] takes the objects back.
+//! An image is read as objects of at most some 500 KB: chunks of its snapshot, and its segments.
+//! Each object names further ones, so a reader starts from [`Cut::roots`] and needs no knowledge of
+//! their content. A segment has the same name in every backup, and need not be read twice.
+//! [`Restore`] takes the objects back.
 
 mod restore;
 
@@ -50,7 +53,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const CUT_ATTEMPTS_MAX: usize = 5;
 /// The pause between two tries, in which the waiting proposals pass.
 const RETRY_DELAY: Duration = Duration::from_millis(2 * HOLD_TIMEOUT_MS);
-/// Approximate size of a chunk, in bytes. The ids of the segments that it lists must fit the frame too.
+/// Approximate size of a chunk, in bytes. The ids of the segments that it lists must fit the frame
+/// too.
 const CHUNK_BYTES: usize = 192 << 10;
 
 /// The images of all groups at one moment.
@@ -80,7 +84,8 @@ pub(super) enum Content {
 }
 
 impl Replicated {
-    /// Has the leaders of all groups keep images of one moment. Works on every node. `id` must be random.
+    /// Has the leaders of all groups keep images of one moment. Works on every node. `id` must be
+    /// random.
     pub async fn cut(&self, id: u64) -> Result<Cut, CutError> {
         let mut cut = self.try_cut(id).await;
         for _ in 1..CUT_ATTEMPTS_MAX {
@@ -173,8 +178,8 @@ impl Replicated {
         confirmed.map(|_| index)
     }
 
-    /// Returns an object of a cut. Works on every node. `None` if the image is gone: it was not read for
-    /// ten minutes, or its node has restarted.
+    /// Returns an object of a cut. Works on every node. `None` if the image is gone: it was not
+    /// read for ten minutes, or its node has restarted.
     pub async fn object(&self, id: &ObjectId) -> Result<Option<Object>, Refused> {
         match self.request(id.node, Lane::Snapshots, Body::GetObject(id.clone())).await {
             Ok(LedgerResponse::Object(object)) => Ok(object),

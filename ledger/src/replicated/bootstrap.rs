@@ -1,6 +1,6 @@
 //! Decides what a node with an empty data directory does: join a cluster, bootstrap one together
-//! with the other seeds, or wait. These are pure rules; `forwarding::peer::discovery` queries the seeds
-//! and carries the steps out. Redpanda bootstraps from equal seed lists in a similar way.
+//! with the other seeds, or wait. These are pure rules; `forwarding::peer::discovery` queries the
+//! seeds and carries the steps out. Redpanda bootstraps from equal seed lists in a similar way.
 //!
 //! # The protocol
 //!

@@ -1,7 +1,8 @@
 //! The agreed clock, from which all parts of a node read the time of day.
 //!
-//! It is the monotonic clock plus an offset, so a jump of the machine's clock changes nothing by itself.
-//! Only a comparison with the other members moves the offset. The first row that applies decides:
+//! It is the monotonic clock plus an offset, so a jump of the machine's clock changes nothing by
+//! itself. Only a comparison with the other members moves the offset. The first row that applies
+//! decides:
 //!
 //! | if | the node uses |
 //! |---|---|
@@ -11,8 +12,8 @@
 //! | a machine has neither jumped, nor started before or hours after its stored time | that time |
 //! | otherwise | its machine's time, or the stored time if that is later |
 //!
-//! Without a majority, the time is *in doubt* while the node distrusts its own machine or finds no machine to follow.
-//! It distrusts its machine for five minutes, or until the clock returns.
+//! Without a majority, the time is *in doubt* while the node distrusts its own machine or finds no
+//! machine to follow. It distrusts its machine for five minutes, or until the clock returns.
 //!
 //! # Not done
 //!
@@ -29,10 +30,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 /// How long a machine's clock must be steady before it is trusted again, in milliseconds.
 const DOUBT_TIMEOUT_MS: u64 = 5 * 60 * 1_000;
-/// The plausible time of a start, in milliseconds after the stored time. Any other needs a confirmation.
-/// An idle partition stores its time once an hour, and a busy one may run seconds ahead.
+/// The plausible time of a start, in milliseconds after the stored time. Any other needs a
+/// confirmation. An idle partition stores its time once an hour, and a busy one may run seconds
+/// ahead.
 const START_GAP_MS: Range<i64> = -60_000..2 * 60 * 60 * 1_000;
-/// A smaller difference from the node's own machine is not corrected, in milliseconds, so that the time does not jitter.
+/// A smaller difference from the node's own machine is not corrected, in milliseconds, so that the
+/// time does not jitter.
 const OWN_STEP_MIN_MS: u64 = 20;
 /// The same for the time of another member, whose reading includes the delays of the network.
 const PEER_STEP_MIN_MS: u64 = 1_000;
@@ -58,8 +61,8 @@ fn tolerance_range(first: i64, last: i64) -> RangeInclusive<i64> {
         ..=last.saturating_add_unsigned(CLOCK_SKEW_TOLERANCE_MS)
 }
 
-/// Returns the [`offset`] of a machine's clock. A pause of the process between reading its two clocks would
-/// look like a jump ahead, so the least of several counts.
+/// Returns the [`offset`] of a machine's clock. A pause of the process between reading its two
+/// clocks would look like a jump ahead, so the least of several counts.
 fn sample_offset(machine: &dyn Clock) -> i64 {
     let read = |_| {
         let mono = machine.mono();
@@ -146,7 +149,8 @@ impl ClockState {
 
         let majority = majority_offset(&votes, members);
         let held = self.agreed.or_else(|| votes.iter().find_map(|vote| vote.agreed));
-        // A node that has just started has agreed on nothing, but its machine may show the agreed time.
+        // A node that has just started has agreed on nothing, but its machine may show the agreed
+        // time.
         for vote in votes.iter_mut().filter(|vote| vote.trust > Trust::Jumped) {
             if held.is_some_and(|held| offsets_agree(held, vote.machine)) {
                 vote.trust = Trust::Confirmed;
@@ -170,8 +174,9 @@ impl ClockState {
         self.is_trusted = majority.is_some()
             || self.distrust.is_none() && (source.is_some() || self.agreed.is_none());
 
-        // A right clock is not blamed for differing from one that its own node distrusts. If two trusted
-        // ones are in the middle, the one that differs more counts, so each of two nodes sees a difference.
+        // A right clock is not blamed for differing from one that its own node distrusts. If two
+        // trusted ones are in the middle, the one that differs more counts, so each of two nodes
+        // sees a difference.
         votes.retain(|vote| vote.trust >= Trust::Plausible);
         let middles = [votes.len().saturating_sub(1) / 2, votes.len() / 2];
         let middles = middles.into_iter().filter_map(|n| Some(votes.get(n)?.machine));
@@ -180,7 +185,8 @@ impl ClockState {
         self.machine_ahead_ms = differences.max_by_key(|ms| ms.unsigned_abs()).unwrap_or(0);
     }
 
-    /// Agrees on a time. If the machine's clock is close to it, the node uses that, because NTP is more precise.
+    /// Agrees on a time. If the machine's clock is close to it, the node uses that, because NTP is
+    /// more precise.
     fn adopt_offset(&mut self, mut time: i64, now: MonoMs) {
         let before = self.offset();
         let mut step_min_ms = PEER_STEP_MIN_MS;
@@ -204,8 +210,8 @@ impl ClockState {
     }
 }
 
-/// Returns the median of the machines that have not jumped, if a majority of the members agree with it.
-/// `votes` are sorted by time.
+/// Returns the median of the machines that have not jumped, if a majority of the members agree with
+/// it. `votes` are sorted by time.
 fn majority_offset(votes: &[ClockVote], members: usize) -> Option<i64> {
     // A node cannot confirm its own start.
     let least = if members > 1 { Trust::Unconfirmed } else { Trust::Plausible };
@@ -214,13 +220,14 @@ fn majority_offset(votes: &[ClockVote], members: usize) -> Option<i64> {
     (steady().filter(|time| offsets_agree(*time, median)).count() > members / 2).then_some(median)
 }
 
-/// The clock of a node. The ledger that gets it keeps it in agreement with the other members. Until that
-/// ledger is open, it shows the machine's time, in doubt.
+/// The clock of a node. The ledger that gets it keeps it in agreement with the other members. Until
+/// that ledger is open, it shows the machine's time, in doubt.
 #[derive(Debug)]
 pub struct AgreedClock {
     machine: Arc<dyn Clock>,
     state: Mutex<ClockState>,
-    /// A copy of [`ClockState::offset`], so that reading the time takes no lock. Or [`Self::NOT_OPEN`].
+    /// A copy of [`ClockState::offset`], so that reading the time takes no lock. Or
+    /// [`Self::NOT_OPEN`].
     offset: AtomicI64,
 }
 

@@ -59,8 +59,8 @@ pub struct Cluster {
     pub backed_up_at: Option<WallMs>,
     /// Where the replicas should be. The leader of each group moves them there, one at a time.
     pub placement: ReplicaPlacement,
-    /// The placement before its last change. If that change was the loss or the drain of a node, the node gets its
-    /// partitions back when it returns, because it may still have their data.
+    /// The placement before its last change. If that change was the loss or the drain of a node,
+    /// the node gets its partitions back when it returns, because it may still have their data.
     pub previous_placement: ReplicaPlacement,
 }
 
@@ -103,7 +103,8 @@ pub(crate) enum Change {
     /// Set the status of a known node. From feature level 2, `SetDraining` and `SetDead` replace
     /// it.
     SetStatus(NodeId, NodeStatus),
-    /// An operator made this node continue alone, on this disk. Entries that it does not have are lost.
+    /// An operator made this node continue alone, on this disk. Entries that it does not have are
+    /// lost.
     Recover(NodeId, DiskId, Recovery),
     /// The highest feature level that a node's build supports.
     Know(NodeId, Level),

@@ -1,8 +1,9 @@
 //! Detects a disk that is slow or hangs, as CockroachDB detects disk stalls.
 //!
-//! A node whose disk hangs still answers heartbeats, so it looks healthy until a second node stops and nothing can be
-//! committed. An idle node would not even notice, because it writes nothing. So each node sends a small *probe* through
-//! its write-ahead log, and times it. The probe waits behind all earlier writes, so it also shows the age of the oldest.
+//! A node whose disk hangs still answers heartbeats, so it looks healthy until a second node stops
+//! and nothing can be committed. An idle node would not even notice, because it writes nothing. So
+//! each node sends a small *probe* through its write-ahead log, and times it. The probe waits
+//! behind all earlier writes, so it also shows the age of the oldest.
 //!
 //! While the disk of its log is *stalled*, a node neither sends nor accepts Raft messages. The
 //! other replicas then elect new leaders, as they do when its links are cut. The node does not
@@ -20,7 +21,8 @@ use tokio::time::{sleep, timeout};
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// A disk is stalled when a probe has waited this long, in milliseconds.
 const STALL_THRESHOLD_MS: u64 = 5_000;
-/// A probe's wait is counted in steps of at most this many milliseconds. So a paused machine does not look like a stall.
+/// A probe's wait is counted in steps of at most this many milliseconds. So a paused machine does
+/// not look like a stall.
 const TICK_MS: u64 = 100;
 /// A disk is slow when this many probes in a row were.
 const SLOW_PROBES: usize = 3;
@@ -47,7 +49,8 @@ impl DiskMonitor {
     /// The row that probes write in the journal's store.
     pub const PROBE_KEY: &[u8] = b"iprobe";
 
-    /// Returns how long a write takes to become durable, in milliseconds. It keeps growing while the disk hangs.
+    /// Returns how long a write takes to become durable, in milliseconds. It keeps growing while
+    /// the disk hangs.
     pub fn latency_ms(&self) -> u64 {
         self.0.lock().latency_ms()
     }

@@ -33,8 +33,9 @@ pub(super) enum Part {
 }
 
 impl ObjectId {
-    /// Returns the name of the object. It begins with `states/` for a chunk, and with `segments/` for a
-    /// segment. Objects with equal names are equal, in all backups. The chunks of a group sort in their order.
+    /// Returns the name of the object. It begins with `states/` for a chunk, and with `segments/`
+    /// for a segment. Objects with equal names are equal, in all backups. The chunks of a group
+    /// sort in their order.
     pub fn name(&self) -> String {
         let Self { cut, group: GroupId(group), part, .. } = self;
         match part {

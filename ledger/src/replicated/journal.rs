@@ -3,8 +3,9 @@
 //! does it report them as durable, in order. Nothing is reordered, so a vote is never durable
 //! before an entry that was queued ahead of it.
 //!
-//! A busy node works in rounds; see [`Pace`]. After the first write of a round, the writer waits for a
-//! part of the pace. So the whole round shares one sync (group commit), which ends before the next round.
+//! A busy node works in rounds; see [`Pace`]. After the first write of a round, the writer waits
+//! for a part of the pace. So the whole round shares one sync (group commit), which ends before the
+//! next round.
 
 use super::seeded_bugs::{SeededBug, SeededBugs};
 use crate::pace::Pace;

@@ -3,8 +3,8 @@
 //! node, costs a failed request.
 //!
 //! Behind a broken link, all three can stay wrong: a replica that is cut off from its group never
-//! hears of the next leader, and cannot name it to others. So while a link is broken, leaders gossip
-//! their terms. That comes first, unless the local replica knows a later leader.
+//! hears of the next leader, and cannot name it to others. So while a link is broken, leaders
+//! gossip their terms. That comes first, unless the local replica knows a later leader.
 
 use super::Replicated;
 use crate::contract::Term;
@@ -44,7 +44,8 @@ impl Replicated {
         gossiped.filter(|(_, node)| *node != self.0.me() && (self.0.live_nodes)().contains(node))
     }
 
-    /// Replaces the leaders that are known from gossip. Of two for one group, the higher term counts.
+    /// Replaces the leaders that are known from gossip. Of two for one group, the higher term
+    /// counts.
     pub fn set_gossiped_leaders(&self, leaders: impl Iterator<Item = (GroupId, Term, NodeId)>) {
         let mut newest = self.0.gossiped_leaders.lock();
         newest.clear();
@@ -66,8 +67,8 @@ impl Replicated {
         }
     }
 
-    /// Forgets the leaders that other nodes have reported. Leadership returns to the plan, and without requests to a
-    /// group this node would not notice that.
+    /// Forgets the leaders that other nodes have reported. Leadership returns to the plan, and
+    /// without requests to a group this node would not notice that.
     pub(super) fn expire_leader_hints(&self) {
         let groups: Vec<GroupId> = self.0.leader_hints().keys().copied().collect();
         groups.into_iter().for_each(|group| self.set_leader_hint(group, None));

@@ -45,7 +45,8 @@ pub(crate) enum Body {
     GetSegment(SegmentAddress, Segment),
     /// Queries whether the receiver leads a group, confirmed by a quorum. The reply is `Leads`.
     Leads(GroupId),
-    /// The first round of the cut with this id, for the leader of a group. The reply is `LastCommand`.
+    /// The first round of the cut with this id, for the leader of a group. The reply is
+    /// `LastCommand`.
     Hold(u64, GroupId),
     /// The second round. The reply is `LastCommand`.
     Release(GroupId),

@@ -1,6 +1,7 @@
-//! Replication with Multi-Raft: each partition is a Raft group with replicas on several nodes. One more group, group 0, stores the cluster's metadata. The ledger
-//! acknowledges a command once a majority of the group's disks hold it. When a leader dies, a
-//! follower that has every acknowledged command takes over.
+//! Replication with Multi-Raft: each partition is a Raft group with replicas on several nodes. One
+//! more group, group 0, stores the cluster's metadata. The ledger acknowledges a command once a
+//! majority of the group's disks hold it. When a leader dies, a follower that has every
+//! acknowledged command takes over.
 //!
 //! | module | contents |
 //! |---|---|
@@ -120,12 +121,14 @@ impl Replicated {
         self.0.replicas.read().values().cloned().collect()
     }
 
-    /// Returns a watch on this node's copy of the cluster metadata: nodes, replica placement, split map cells and configuration versions.
+    /// Returns a watch on this node's copy of the cluster metadata: nodes, replica placement, split
+    /// map cells and configuration versions.
     pub fn watch_cluster_info(&self) -> watch::Receiver<Arc<ClusterInfo>> {
         self.0.cluster.subscribe()
     }
 
-    /// Calls `observer` whenever a partition has committed a command that this node proposed. The simulation uses this to measure which commands it covers. Only the first observer is kept.
+    /// Calls `observer` whenever a partition has committed a command that this node proposed. The
+    /// simulation uses this to measure which commands it covers. Only the first observer is kept.
     pub fn observe_commits(&self, observer: CommitObserver) {
         self.0.commit_observer.get_or_init(|| observer);
     }
@@ -153,7 +156,9 @@ impl Replicated {
             .filter(|node| (self.0.live_nodes)().contains(node))
     }
 
-    /// Assigns an id to a node that joins with an empty disk, and returns the record that the node must store before it starts. A retry with the same disk gets the same id. Can be called on any node.
+    /// Assigns an id to a node that joins with an empty disk, and returns the record that the node
+    /// must store before it starts. A retry with the same disk gets the same id. Can be called on
+    /// any node.
     pub async fn admit(&self, join: Join) -> Result<Result<MemberRecord, ChangeRejected>, Refused> {
         let disk = join.disk;
         Ok(self.submit_change(Change::Join(join)).await?.and_then(|cluster| {
@@ -162,12 +167,14 @@ impl Replicated {
         }))
     }
 
-    /// Removes a node from the cluster. The node can never rejoin with its disk, so the caller must first check that no group needs its vote. Can be called on any node.
+    /// Removes a node from the cluster. The node can never rejoin with its disk, so the caller must
+    /// first check that no group needs its vote. Can be called on any node.
     pub async fn remove(&self, node: NodeId) -> Result<Result<Cluster, ChangeRejected>, Refused> {
         self.submit_change(Change::Remove(node)).await
     }
 
-    /// Records that an operator has seen the warning about possible data loss, by setting [`Cluster::lossy`] to 0. Can be called on any node.
+    /// Records that an operator has seen the warning about possible data loss, by setting
+    /// [`Cluster::lossy`] to 0. Can be called on any node.
     pub async fn acknowledge_loss(&self) -> Result<Result<Cluster, ChangeRejected>, Refused> {
         self.submit_change(Change::AcknowledgeLoss).await
     }
@@ -181,7 +188,9 @@ impl Replicated {
         self.submit_change(Change::set_draining(node, is_draining, self.0.level())).await
     }
 
-    /// Commits a change to the cluster metadata, through the leader of its Raft group (group 0). Then waits briefly until this node's replica has applied the change, so that the caller usually reads their own write.
+    /// Commits a change to the cluster metadata, through the leader of its Raft group (group 0).
+    /// Then waits briefly until this node's replica has applied the change, so that the caller
+    /// usually reads their own write.
     async fn submit_change(
         &self,
         change: Change,
@@ -232,7 +241,8 @@ impl Replicated {
         Ok(committed)
     }
 
-    /// Stamps a command with the time and the feature level (the features that all nodes support), proposes it, and waits for the commit.
+    /// Stamps a command with the time and the feature level (the features that all nodes support),
+    /// proposes it, and waits for the commit.
     async fn append(
         &self,
         group: GroupId,
@@ -243,7 +253,9 @@ impl Replicated {
         let Ok(_permit) = self.0.proposals.try_acquire() else { return Err(Refused::Overloaded) };
         // A backup briefly pauses proposals, to get a consistent snapshot of all groups.
         self.wait_while_held(&local).await;
-        // When a doubt about the clock is resolved, the clock may jump to the correct time. Read `doubt()` before the time, so that a time from before the jump is never marked as trusted.
+        // When a doubt about the clock is resolved, the clock may jump to the correct time. Read
+        // `doubt()` before the time, so that a time from before the jump is never marked as
+        // trusted.
         let is_in_doubt = self.0.clock.doubt().is_some();
         let mut at = self.0.clock.wall();
         if self.0.settings.seeded_bugs.has(SeededBug::TimeNeverReturns) {
@@ -266,7 +278,8 @@ impl Replicated {
         proposed
     }
 
-    /// Returns this node's replica of a group, once a quorum has confirmed that this node is still the leader.
+    /// Returns this node's replica of a group, once a quorum has confirmed that this node is still
+    /// the leader.
     async fn confirmed_leader_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
         let local = self.leader_replica(group)?;
         self.0.reads.fetch_add(1, Ordering::Relaxed);
@@ -297,7 +310,8 @@ impl Replicated {
     pub async fn take_snapshot(&self, group: GroupId) -> Result<u64, Refused> {
         let local = self.local_replica(group)?;
         let (applied, _) = local.replica.store().applied_index_and_len();
-        // openraft ignores the request while it builds an earlier snapshot, so repeat the request until a snapshot covers `applied`.
+        // openraft ignores the request while it builds an earlier snapshot, so repeat the request
+        // until a snapshot covers `applied`.
         loop {
             local.replica.take_snapshot().await;
             for _ in 0..1_000 {
@@ -312,7 +326,8 @@ impl Replicated {
     /// Returns the status of each replica on this node.
     pub fn replicas(&self) -> Vec<ReplicaStatus> {
         let status = |local: Arc<LocalReplica>| {
-            // Both values are read under one lock, so that replicas with the same applied index must have the same fingerprint.
+            // Both values are read under one lock, so that replicas with the same applied index
+            // must have the same fingerprint.
             let (applied, fingerprint) = local.replica.store().fingerprint();
             let members = local.replica.members();
             let group = local.replica.group;
@@ -337,12 +352,14 @@ impl Replicated {
         self.local_replicas().into_iter().map(status).collect()
     }
 
-    /// Panics if the state of a replica violates the invariants of its state machine. For simulations.
+    /// Panics if the state of a replica violates the invariants of its state machine. For
+    /// simulations.
     pub fn check_invariants(&self) {
         self.local_replicas().iter().for_each(|local| local.replica.store().check_invariants());
     }
 
-    /// Returns counters since this node started: writes and syncs of the write-ahead log, frames sent to peers, commands and reads.
+    /// Returns counters since this node started: writes and syncs of the write-ahead log, frames
+    /// sent to peers, commands and reads.
     pub fn counts(&self) -> ReplicatedCounts {
         let counts = self.0.journal.counts();
         ReplicatedCounts {

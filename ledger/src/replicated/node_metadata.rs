@@ -16,8 +16,8 @@ use std::time::Duration;
 
 const METADATA_KEY: &[u8] = b"iorigin";
 const ADDRESSES_KEY: &[u8] = b"iaddresses";
-/// Present once an initial node has stored the first entries of its groups. They may have moved to other nodes since,
-/// so a blank replica here must never get that entry again.
+/// Present once an initial node has stored the first entries of its groups. They may have moved to
+/// other nodes since, so a blank replica here must never get that entry again.
 const GROUPS_STARTED_KEY: &[u8] = b"ibegun";
 /// Present while a node that has joined with an empty disk waits for its votes; see `readiness`.
 const JOINING_KEY: &[u8] = b"ijoining";

@@ -37,7 +37,8 @@ use tokio::time::timeout;
 /// How long a message for a group without a replica here waits while another replica is started or
 /// removed. A small part of a frame's time limit.
 const REPLICA_LOCK_TIMEOUT: Duration = Duration::from_millis(100);
-/// If the preferred leader of a new group has not been elected within this time, the other members campaign too.
+/// If the preferred leader of a new group has not been elected within this time, the other members
+/// campaign too.
 const PREFERRED_LEADER_TIMEOUT_MS: u64 = 2_000;
 
 /// Proposals in progress. Each is a few kilobytes. At 10,000 per second this is half a second of
@@ -117,11 +118,12 @@ async fn read_stores<S: Store>(
     })
 }
 
-/// Stores the first entry of each group that an initial node holds, before any replica starts. Returns those groups,
-/// with their members.
+/// Stores the first entry of each group that an initial node holds, before any replica starts.
+/// Returns those groups, with their members.
 ///
-/// That entry lists the group's members, and is the same on all of them. A replica that voted before it had the entry
-/// could never campaign, and its group would have no leader if the first one died.
+/// That entry lists the group's members, and is the same on all of them. A replica that voted
+/// before it had the entry could never campaign, and its group would have no leader if the first
+/// one died.
 async fn store_first_entries(
     member: &MemberRecord,
     logs: &mut BTreeMap<GroupId, StoredLog>,
@@ -257,8 +259,8 @@ impl Replicated {
         Ok(ledger)
     }
 
-    /// Lets the preferred leader of each new group campaign at once. The others wait, because initial nodes do not
-    /// start at the same moment, and the first one would win all elections.
+    /// Lets the preferred leader of each new group campaign at once. The others wait, because
+    /// initial nodes do not start at the same moment, and the first one would win all elections.
     async fn begin_first_elections(&self, groups: &ReplicaPlacement) {
         let later = self.0.clock.mono().plus_ms(PREFERRED_LEADER_TIMEOUT_MS);
         for (group, voters) in groups {

@@ -1,5 +1,5 @@
-//! Asks the leaders how many voters their groups have now. Unlike gossip and hints, a quorum confirms each
-//! reply, so a node may act on it, for example by giving up its disk.
+//! Asks the leaders how many voters their groups have now. Unlike gossip and hints, a quorum
+//! confirms each reply, so a node may act on it, for example by giving up its disk.
 
 use super::Replicated;
 use super::messages::{Body, LedgerResponse};

@@ -1,17 +1,17 @@
 //! Detects a disk that went back in time, such as that of a restored virtual machine. Its node has
 //! forgotten votes and entries that it had acknowledged, so it must never take part in Raft again.
 //!
-//! The store of the log counts its writes. Each frame and each reply says how many of them the sender has
-//! synced, and how many the receiver had synced when the sender last heard of it. A node that is told a
-//! higher number than it has had, goes out of service before it acts on the message.
+//! The store of the log counts its writes. Each frame and each reply says how many of them the
+//! sender has synced, and how many the receiver had synced when the sender last heard of it. A node
+//! that is told a higher number than it has had, goes out of service before it acts on the message.
 //!
-//! The count rises again after such a start. So each start is a *run* with a random id, and what others
-//! know of earlier runs is compared with the count at the start.
+//! The count rises again after such a start. So each start is a *run* with a random id, and what
+//! others know of earlier runs is compared with the count at the start.
 //!
 //! # Not done
 //!
-//! Only a node that remembers can tell. Nodes store what they know about once a second. If all disks go
-//! back to the same moment, nobody notices: use `hansom backup` for that.
+//! Only a node that remembers can tell. Nodes store what they know about once a second. If all
+//! disks go back to the same moment, nobody notices: use `hansom backup` for that.
 
 use super::journal::Journal;
 use parking_lot::Mutex;
@@ -72,8 +72,8 @@ impl RollbackDetector {
         Stamp { sender: self.synced(), sender_began: self.writes_at_start, receiver }
     }
 
-    /// Takes the stamp of a message. Returns false if this node must ignore the message, because its disk
-    /// has gone back.
+    /// Takes the stamp of a message. Returns false if this node must ignore the message, because
+    /// its disk has gone back.
     pub(crate) fn check(&self, from: NodeId, stamp: Stamp) -> bool {
         let Stamp { sender, sender_began, receiver } = stamp;
         let of_this_run = if receiver.run == self.run { self.synced().writes } else { 0 };

@@ -28,7 +28,8 @@ pub enum SeededBug {
     TimeNeverReturns,
     /// A node that acts as the leader serves reads without confirmation by a quorum.
     ReadWithoutBarrier,
-    /// A backup takes the images of its first round, without holding proposals or checking them again.
+    /// A backup takes the images of its first round, without holding proposals or checking them
+    /// again.
     CutInOneRound,
     /// Group 0 does not store its commit index, so a node restarts with the state of its snapshot.
     CommitNotStored,

@@ -39,7 +39,8 @@ pub struct Settings {
     pub sync_delay: Duration,
     /// The highest feature level that this build supports.
     pub level: Level,
-    /// The ledger reports its entries to this pace, and syncs its log by it. The node's threads follow it too.
+    /// The ledger reports its entries to this pace, and syncs its log by it. The node's threads
+    /// follow it too.
     pub pace: Pace,
 }
 
@@ -56,8 +57,8 @@ pub struct Retention {
     pub events_max: usize,
     /// Records and events leave the memory in segments of about this many bytes.
     pub segment_bytes: usize,
-    /// The entries from one snapshot to the next: at random, half of this number to all of it. A large
-    /// state needs more.
+    /// The entries from one snapshot to the next: at random, half of this number to all of it. A
+    /// large state needs more.
     pub snapshot_entries: u64,
     /// The time from one sweep of a group to the next, in milliseconds.
     pub sweep_ms: u64,
@@ -108,7 +109,8 @@ impl Default for Settings {
 
 /// The stores and services that a [`Replicated`](super::Replicated) uses.
 pub struct Parts<S> {
-    /// The store of the write-ahead log. Its [`NodeMetadata`](super::NodeMetadata) must make it a member.
+    /// The store of the write-ahead log. Its [`NodeMetadata`](super::NodeMetadata) must make it a
+    /// member.
     pub log: S,
     /// The store of snapshots and history segments.
     pub snapshots: S,
@@ -296,8 +298,8 @@ impl Timers {
         self.quorum_timeout_ms().max(5_000)
     }
 
-    /// Returns the time limit for the response to an append or a heartbeat: 180 ms by default. A link with a longer
-    /// round trip cannot carry consensus.
+    /// Returns the time limit for the response to an append or a heartbeat: 180 ms by default. A
+    /// link with a longer round trip cannot carry consensus.
     pub fn response_timeout_ms(self) -> u32 {
         u32::try_from(self.election_ms.0 * 3 / 5).unwrap_or(u32::MAX)
     }

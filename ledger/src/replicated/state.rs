@@ -1,10 +1,10 @@
 //! One replica's state: the state machine, and a copy of all its values as bytes. With the copy, a
 //! snapshot is written in the background, and one number compares two replicas.
 //!
-//! A ride changes its booking, trip and driver many times within seconds. So the copy is not updated
-//! for each command, but when it is needed (write-back). What it contains then does not depend on when
-//! that was, so replicas need not do it at the same moments. The machine then gets the copy too, and can
-//! drop the records that it rarely needs.
+//! A ride changes its booking, trip and driver many times within seconds. So the copy is not
+//! updated for each command, but when it is needed (write-back). What it contains then does not
+//! depend on when that was, so replicas need not do it at the same moments. The machine then gets
+//! the copy too, and can drop the records that it rarely needs.
 
 pub(crate) mod archive;
 mod change_feed;
@@ -39,8 +39,9 @@ use std::sync::Arc;
 /// thread for consensus does nothing else.
 const PENDING_CHANGES_MAX: usize = 8_192;
 
-/// No group appends so many entries in a second. A recovery sets the offset of event positions to the Unix
-/// time in seconds times this. So no position is used twice, however many entries were lost.
+/// No group appends so many entries in a second. A recovery sets the offset of event positions to
+/// the Unix time in seconds times this. So no position is used twice, however many entries were
+/// lost.
 const ENTRIES_PER_S_MAX: u64 = 1 << 20;
 
 /// A replica's state.
@@ -167,7 +168,8 @@ impl State {
         self.machine.class(key)
     }
 
-    /// Returns true if this replica had another state than its leader at the sweep before the last one.
+    /// Returns true if this replica had another state than its leader at the sweep before the last
+    /// one.
     pub(crate) const fn has_diverged(&self) -> bool {
         self.differs
     }
@@ -194,8 +196,8 @@ impl State {
         }
     }
 
-    /// Drops events and records of the class "day" that are too old. Only the replicated state decides that, so
-    /// replicas agree on it.
+    /// Drops events and records of the class "day" that are too old. Only the replicated state
+    /// decides that, so replicas agree on it.
     fn expire(&mut self, now: WallMs) {
         let Retention { ms, wanted_ms, wanted_bytes, .. } = self.retention;
         let wanted = self.machine.events_wanted();
@@ -216,7 +218,8 @@ impl State {
             surplus || is_over(segment.upto, segment.at)
         });
         progress.lost_upto = lost.unwrap_or(progress.lost_upto);
-        // An event with a date in the future is at least as old as the next one, as in `Archive::expire`.
+        // An event with a date in the future is at least as old as the next one, as in
+        // `Archive::expire`.
         while let Some(place) = events.first().map(|(place, _)| *place)
             && let Some(at) = events.values().map(|(at, _)| *at).find(|at| *at <= now)
             && is_over(place, at)
@@ -275,7 +278,8 @@ impl State {
             let pairs = pairs.take_while(|(key, _)| *key >= prefix).take(max);
             pairs.map(|(key, value)| (key.to_vec(), found(value.to_vec()))).collect()
         };
-        // A whole write-back would encode every trip that has moved, for each page that a rider reads.
+        // A whole write-back would encode every trip that has moved, for each page that a rider
+        // reads.
         self.write_back_prefix(prefix);
         let StateSnapshot { values, archive, .. } = &self.snapshot;
         // Values come last, because they replace a record with the same key.
@@ -387,7 +391,8 @@ pub(crate) struct StampedCommand {
     pub(crate) system_op: Option<SystemOp>,
 }
 
-/// An operation of the ledger itself, which a log entry carries beside or instead of a command for the state machine.
+/// An operation of the ledger itself, which a log entry carries beside or instead of a command for
+/// the state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum SystemOp {
     /// Archives and deletes old data. The entry has no command.

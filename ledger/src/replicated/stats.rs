@@ -41,7 +41,8 @@ pub struct Health {
     pub damaged_segments: usize,
     /// The groups whose replica had another state than its leader at the last comparison.
     pub differing: Vec<GroupId>,
-    /// For how long history has been kept beyond its time, in milliseconds; see [`HistoryRetention::confirmed`](super::HistoryRetention::confirmed).
+    /// For how long history has been kept beyond its time, in milliseconds; see
+    /// [`HistoryRetention::confirmed`](super::HistoryRetention::confirmed).
     pub overdue_ms: u64,
     /// The history of all replicas by its kind: `events`, or the name of a retention class.
     pub extents: BTreeMap<&'static str, Extent>,
@@ -148,13 +149,14 @@ impl Replicated {
         replicas.map(|here| here.replica.store().wanted_bytes()).max().unwrap_or(0)
     }
 
-    /// Returns how long a write to the write-ahead log takes to become durable, in milliseconds. It keeps growing
-    /// while the disk hangs.
+    /// Returns how long a write to the write-ahead log takes to become durable, in milliseconds. It
+    /// keeps growing while the disk hangs.
     pub fn write_latency_ms(&self) -> u64 {
         self.0.sender.disk_monitor.latency_ms()
     }
 
-    /// Returns what is wrong with the disk. It is slow if a follower on it would miss Raft's time limit for a response.
+    /// Returns what is wrong with the disk. It is slow if a follower on it would miss Raft's time
+    /// limit for a response.
     pub fn disk_fault(&self) -> Option<DiskFault> {
         self.0.sender.disk_monitor.fault(self.0.settings.timers.response_timeout_ms().into())
     }

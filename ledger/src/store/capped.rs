@@ -41,8 +41,9 @@ impl CappedStore {
         Ok(Self { index_store, bytes_max, age_max_ms, bytes: Mutex::new(bytes) })
     }
 
-    /// Stores values at time `now_ms`, replacing older ones with their keys. Deletes values that are
-    /// too old or exceed the total size. One write for many values is cheaper than a write for each.
+    /// Stores values at time `now_ms`, replacing older ones with their keys. Deletes values that
+    /// are too old or exceed the total size. One write for many values is cheaper than a write for
+    /// each.
     pub fn put(&self, values: &BTreeMap<Vec<u8>, Vec<u8>>, now_ms: u64) -> Result<(), StoreError> {
         let mut bytes = self.bytes.lock();
         let mut batch = Batch::default();

@@ -1,14 +1,14 @@
-//! Encryption at rest: a wrapper that encrypts the values of a [`Store`]. Keys of rows stay in clear.
-//! They contain ids and numbers only.
+//! Encryption at rest: a wrapper that encrypts the values of a [`Store`]. Keys of rows stay in
+//! clear. They contain ids and numbers only.
 //!
 //! | first byte of a value | the rest |
 //! |---|---|
 //! | 0 | the value in clear, on a node without storage keys |
 //! | 1 | the id of a key (4 bytes), and the value as [`proto::cipher`] seals it, bound to its row |
 //!
-//! The first storage key encrypts, and each one decrypts. When another key becomes the first, the store
-//! encrypts all its rows again in the background. One row lists the keys that other rows may need. So a
-//! missing key is noticed when the store is opened, and is never mistaken for damage.
+//! The first storage key encrypts, and each one decrypts. When another key becomes the first, the
+//! store encrypts all its rows again in the background. One row lists the keys that other rows may
+//! need. So a missing key is noticed when the store is opened, and is never mistaken for damage.
 
 use super::{Batch, DirectoryError, DiskId, LogStore, Pair, Store, StoreError, StoreReader};
 use parking_lot::{Mutex, RwLock};
@@ -25,7 +25,8 @@ const PLAINTEXT_TAG: u8 = 0;
 const ENCRYPTED_TAG: u8 = 1;
 /// The row with the [`KeysInUse`]. It sorts before all others.
 const KEYS_IN_USE_ROW: &[u8] = b"\0";
-/// One step of a rotation reads about this many bytes, or this many rows. It takes a few milliseconds.
+/// One step of a rotation reads about this many bytes, or this many rows. It takes a few
+/// milliseconds.
 const ROTATION_STEP_BYTES: usize = 512 << 10;
 const ROTATION_STEP_ROWS: usize = 512;
 /// The pause between two steps. A rotation thus rewrites at most 25 MB a second.
@@ -33,8 +34,8 @@ const ROTATION_STEP_INTERVAL: Duration = Duration::from_millis(20);
 /// How often a store checks whether another key has become the first.
 const KEY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Names a storage key in files and messages. It is a fingerprint of the secret, so two different keys
-/// are never confused, whatever their names in a key file are.
+/// Names a storage key in files and messages. It is a fingerprint of the secret, so two different
+/// keys are never confused, whatever their names in a key file are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct KeyId(pub u32);
 
@@ -47,7 +48,8 @@ impl fmt::Display for KeyId {
 /// The keys that stored rows may need. `None` stands for rows in clear.
 pub type KeysInUse = BTreeSet<Option<KeyId>>;
 
-/// The storage keys of a process. Clones share the same keys. The default has none, and encrypts nothing.
+/// The storage keys of a process. Clones share the same keys. The default has none, and encrypts
+/// nothing.
 #[derive(Debug, Clone, Default)]
 pub struct StorageKeys {
     keys: Arc<RwLock<Vec<(KeyId, Secret)>>>,
@@ -79,7 +81,8 @@ impl StorageKeys {
         self.keys.read().iter().any(|(known, _)| *known == id)
     }
 
-    /// Returns the keys that the open stores need. A rotation has ended once this is only the first key.
+    /// Returns the keys that the open stores need. A rotation has ended once this is only the first
+    /// key.
     pub fn in_use(&self) -> KeysInUse {
         let stores = self.stores.lock();
         stores.iter().filter_map(Weak::upgrade).flat_map(|used| used.lock().clone()).collect()
@@ -150,7 +153,8 @@ impl Encrypted<LogStore> {
 }
 
 impl<S: Store> Encrypted<S> {
-    /// Wraps a store. Fails with [`StoreError::MissingKey`] if one of its rows may need a missing key.
+    /// Wraps a store. Fails with [`StoreError::MissingKey`] if one of its rows may need a missing
+    /// key.
     pub fn open(store: S, keys: &StorageKeys) -> Result<Self, StoreError> {
         let used =
             store.get(KEYS_IN_USE_ROW)?.map(|row| codec::decode::<KeysInUse>(&row)).transpose();
@@ -165,8 +169,8 @@ impl<S: Store> Encrypted<S> {
         Ok(Self { store, keys: keys.clone(), used, rotation: None })
     }
 
-    /// Returns the next rows with another key than `first`, decrypted, and the last row that was read.
-    /// There is none at the end.
+    /// Returns the next rows with another key than `first`, decrypted, and the last row that was
+    /// read. There is none at the end.
     fn stale_rows(
         &self,
         first: Option<KeyId>,
@@ -211,7 +215,8 @@ impl<S: Store> Store for Encrypted<S> {
             };
             let sealed = self.keys.seal(&key, &value);
             let id = StorageKeys::key_id_of(&sealed);
-            // If the first key has changed, rows that the rotation has passed get another one again.
+            // If the first key has changed, rows that the rotation has passed get another one
+            // again.
             self.rotation.take_if(|(wanted, _)| *wanted != id);
             let mut used = self.used.lock();
             if used.insert(id) {

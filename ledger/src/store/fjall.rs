@@ -8,13 +8,13 @@
 //! # Damage
 //!
 //! Tables are checked by checksum when they are read, and journals before they are opened; see
-//! [`torn_write`](super::torn_write). That does not reveal a missing file, or a damaged sequence number, which has no
-//! checksum. So each write gets a number that is stored in three places, and a store with a missing
-//! number is refused.
+//! [`torn_write`](super::torn_write). That does not reveal a missing file, or a damaged sequence
+//! number, which has no checksum. So each write gets a number that is stored in three places, and a
+//! store with a missing number is refused.
 //! * The last number is in a small file beside the pages. This reveals a missing end.
-//! * For the last [`WRITE_MARKERS`] batches, each number has its own row, written with its batch. This
-//!   reveals a missing middle. Two tables in memory hold everything that is only in journals, and a
-//!   batch with one entry takes over 200 bytes there.
+//! * For the last [`WRITE_MARKERS`] batches, each number has its own row, written with its batch.
+//!   This reveals a missing middle. Two tables in memory hold everything that is only in journals,
+//!   and a batch with one entry takes over 200 bytes there.
 //! * The last number is also in a row that each batch overwrites. This reveals a batch whose
 //!   damaged sequence number is higher than those of later batches.
 
@@ -135,7 +135,8 @@ impl LogStore {
         }
         let rows = Arc::new(rows);
         let mut store = Self { rows, pages, writes, synced: 0, last_synced: witness, directory };
-        // A killed process leaves writes that only the page cache has. The caller takes all that it reads for durable.
+        // A killed process leaves writes that only the page cache has. The caller takes all that it
+        // reads for durable.
         store.sync()?;
         Ok(store)
     }
@@ -232,7 +233,8 @@ fn last_write(rows: &Keyspace) -> Result<u64, DirectoryError> {
     }
 }
 
-/// Returns the last number, or an error if one of the [`WRITE_MARKERS`] numbers up to it is missing.
+/// Returns the last number, or an error if one of the [`WRITE_MARKERS`] numbers up to it is
+/// missing.
 fn check_contiguous(mut numbers: Vec<u64>) -> Result<u64, DirectoryError> {
     numbers.sort_unstable();
     let last = numbers.last().copied().unwrap_or(0);

@@ -9,8 +9,8 @@ use std::io::{self, Write};
 use std::path::Path;
 
 const IDENTITY_FILE: &str = "identity";
-/// The end of the file's line. Lower numbers are from builds before release 0.1.0. Every later release
-/// must read this format.
+/// The end of the file's line. Lower numbers are from builds before release 0.1.0. Every later
+/// release must read this format.
 const FORMAT_SUFFIX: &str = ", format 12";
 
 /// The random id of a node's data directory. An emptied directory gets a new one.

@@ -85,7 +85,8 @@ impl MemoryDisk {
         self.0.lock().seen.clone().into_iter().collect()
     }
 
-    /// Flips a bit in the middle of each value whose key begins with `prefix`. Returns their number.
+    /// Flips a bit in the middle of each value whose key begins with `prefix`. Returns their
+    /// number.
     pub fn damage(&self, prefix: &[u8]) -> usize {
         let DiskState { synced, seen, .. } = &mut *self.0.lock();
         let flip = |rows: &mut BTreeMap<Vec<u8>, Vec<u8>>| {

@@ -30,8 +30,8 @@ use std::time::Duration;
 /// A key and its value.
 pub type Pair = (Vec<u8>, Vec<u8>);
 
-/// Returns the value of a key, beside the owner of the store and on any thread. It fails once the store
-/// is closed.
+/// Returns the value of a key, beside the owner of the store and on any thread. It fails once the
+/// store is closed.
 pub type StoreReader = Arc<dyn Fn(&[u8]) -> Result<Option<Vec<u8>>, StoreError> + Send + Sync>;
 
 /// Why a store failed. The state of the last write is then unknown.
@@ -88,8 +88,8 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// Returns true if something that was written is lost or changed. Other errors, such as a full disk
-    /// or a missing key, can go away.
+    /// Returns true if something that was written is lost or changed. Other errors, such as a full
+    /// disk or a missing key, can go away.
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Version { .. }
@@ -167,15 +167,15 @@ pub trait Store: Send + 'static {
     /// Returns once everything written survives a crash.
     fn sync(&mut self) -> Result<(), StoreError>;
 
-    /// Returns the number of writes in the life of the store. Once a number is synced, the store never
-    /// has a lower one.
+    /// Returns the number of writes in the life of the store. Once a number is synced, the store
+    /// never has a lower one.
     fn writes(&self) -> u64;
 
     /// Returns a way to read values that does not wait for the owner.
     fn reader(&self) -> StoreReader;
 
-    /// Does a few milliseconds of background work. Returns the pause until the next call, or `None` if
-    /// this store never has such work.
+    /// Does a few milliseconds of background work. Returns the pause until the next call, or `None`
+    /// if this store never has such work.
     fn maintain(&mut self) -> Result<Option<Duration>, StoreError> {
         Ok(None)
     }

@@ -1,12 +1,14 @@
 //! Tells a torn write from damage, before fjall opens its journals.
 //!
-//! A disk that loses power during a sync may keep a later sector and lose an earlier one. The journal then has a
-//! broken batch, perhaps with intact ones after it. Nothing was acknowledged from the broken batch on, so those
-//! batches can be dropped. A broken batch that was synced is different: the node has forgotten a promise.
+//! A disk that loses power during a sync may keep a later sector and lose an earlier one. The
+//! journal then has a broken batch, perhaps with intact ones after it. Nothing was acknowledged
+//! from the broken batch on, so those batches can be dropped. A broken batch that was synced is
+//! different: the node has forgotten a promise.
 //!
-//! fjall cannot tell the two apart. It fails at a wrong checksum, and truncates the journal at any other fault. So
-//! this module reads the journals first. A write counts as synced if [`LastSynced`] says so, or any intact batch does.
-//! The batches are needed because that file is never synced, and may be half a minute old after a power cut.
+//! fjall cannot tell the two apart. It fails at a wrong checksum, and truncates the journal at any
+//! other fault. So this module reads the journals first. A write counts as synced if [`LastSynced`]
+//! says so, or any intact batch does. The batches are needed because that file is never synced, and
+//! may be half a minute old after a power cut.
 //!
 //! This is the format of a batch in fjall 3, with little-endian numbers and without compression:
 //!
@@ -19,8 +21,9 @@
 //!
 //! # Not done
 //!
-//! If damage after a power cut reaches the end of the journal, nothing may say that those batches were synced. They then
-//! look like a tear, and are dropped. Other replicas have their entries, and their rollback detector may notice the loss.
+//! If damage after a power cut reaches the end of the journal, nothing may say that those batches
+//! were synced. They then look like a tear, and are dropped. Other replicas have their entries, and
+//! their rollback detector may notice the loss.
 
 use super::directory::{DirectoryError, io_error, sync_directory};
 use super::last_synced::LastSynced;
@@ -49,7 +52,8 @@ pub(super) struct WriteStamp {
 }
 
 impl WriteStamp {
-    /// The key of the row that each batch overwrites with its stamp. Keys that begin with 0 are the store's own.
+    /// The key of the row that each batch overwrites with its stamp. Keys that begin with 0 are the
+    /// store's own.
     pub(super) const KEY: &[u8] = b"\0l";
 
     pub(super) fn to_bytes(self) -> Vec<u8> {
@@ -65,7 +69,8 @@ impl WriteStamp {
 /// Drops a torn write from the end of the journals in `pages`, and keeps its bytes in `directory`.
 ///
 /// # Errors
-/// [`DirectoryError::LostWrites`] or [`DirectoryError::Damaged`] if a broken batch was synced. No file has changed then.
+/// [`DirectoryError::LostWrites`] or [`DirectoryError::Damaged`] if a broken batch was synced. No
+/// file has changed then.
 pub(super) fn drop_torn_write(directory: &Path, pages: &Path) -> Result<(), DirectoryError> {
     let journals = journals(pages).map_err(io_error("list the journals"))?;
     let mut last_intact = None;
@@ -93,8 +98,8 @@ pub(super) fn drop_torn_write(directory: &Path, pages: &Path) -> Result<(), Dire
         if let Some(found) = last_intact.filter(|found| *found < synced) {
             return Err(DirectoryError::LostWrites { found, synced });
         }
-        // Without an intact batch, only the opened pages show what is missing. They are compared with the marker, which
-        // must not forget what the dropped batches said.
+        // Without an intact batch, only the opened pages show what is missing. They are compared
+        // with the marker, which must not forget what the dropped batches said.
         marker.record(synced).and_then(|()| marker.sync())?;
         let dropped = directory.join(DROPPED_FILE);
         write_synced(&dropped, tail).map_err(io_error("keep a torn write"))?;

@@ -50,7 +50,8 @@ fn restore(objects: &Objects) -> Result<Disks, RestoreError> {
     Ok(disks)
 }
 
-/// A client sets a counter in one group, and then in another. Returns how many cuts have the second one ahead.
+/// A client sets a counter in one group, and then in another. Returns how many cuts have the second
+/// one ahead.
 async fn impossible_cuts(seeded_bugs: SeededBugs) -> usize {
     let cluster = cluster(seeded_bugs).await;
     let near = cluster.leader(GROUP).unwrap();

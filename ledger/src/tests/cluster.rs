@@ -235,8 +235,8 @@ impl Cluster {
         metadata.save(&mut log).await.unwrap();
     }
 
-    /// Lets a blank disk on the machine of `node` find its place, as `forwarding::peer::discovery` does.
-    /// The seeds are the machines of the initial nodes, and all running nodes call it.
+    /// Lets a blank disk on the machine of `node` find its place, as `forwarding::peer::discovery`
+    /// does. The seeds are the machines of the initial nodes, and all running nodes call it.
     pub(super) async fn admit(&mut self, node: NodeId, disk: DiskId) -> Result<NodeId, TooOld> {
         let address = |node: &NodeId| format!("{node}:7101").parse().unwrap();
         let seeds = self.initial.iter().map(address).collect();
@@ -629,7 +629,8 @@ async fn a_leader_that_lost_its_quorum_for_a_while_serves_again() {
     assert!(cluster.up[&leader].replicas().iter().any(|replica| replica.group == group));
 }
 
-/// Lets an initial node lose power while it stores the first entries of its groups. `kept` is 1 if they reach the disk.
+/// Lets an initial node lose power while it stores the first entries of its groups. `kept` is 1 if
+/// they reach the disk.
 async fn crash_at_first_start(cluster: &mut Cluster, node: NodeId, kept: usize) {
     let record = cluster.up[&node].member().clone();
     cluster.crash(node, 0).await;

@@ -14,7 +14,8 @@ fn report(cluster: &Cluster, broken_links: [usize; 3]) {
     }
 }
 
-/// The leader's repeated appends still reach its followers. They must not keep these from an election.
+/// The leader's repeated appends still reach its followers. They must not keep these from an
+/// election.
 #[tokio::test(start_paused = true)]
 async fn a_leader_whose_responses_come_too_late_is_replaced() {
     let cluster = Cluster::of(3).await;

@@ -25,7 +25,8 @@ async fn with_history() -> Cluster {
     cluster
 }
 
-/// Lets the other two disks be replaced one after the other, so that all history comes from this node.
+/// Lets the other two disks be replaced one after the other, so that all history comes from this
+/// node.
 async fn has_all_history(mut cluster: Cluster, healed: NodeId) {
     let others: Vec<NodeId> = cluster.up.keys().copied().filter(|node| *node != healed).collect();
     for other in others {

@@ -309,8 +309,9 @@ fn a_damaged_log_is_refused_or_right() {
     assert!(verdicts.keys().all(|(_, verdict)| *verdict != Verdict::Panicked), "{verdicts:?}");
 }
 
-/// fjall's journal has the length of each value twice, and a debug assertion compares the two. With that
-/// assertion, tests would not reach the check that protects a release build. So `Cargo.toml` turns it off.
+/// fjall's journal has the length of each value twice, and a debug assertion compares the two. With
+/// that assertion, tests would not reach the check that protects a release build. So `Cargo.toml`
+/// turns it off.
 #[test]
 fn a_damaged_length_in_the_journal_is_reported_as_lost_writes() {
     const VALUE: [u8; 77] = [b'v'; 77];

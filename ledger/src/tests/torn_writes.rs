@@ -21,12 +21,15 @@ fn journal_in(directory: &Path) -> PathBuf {
 /// A store at the moment of a power cut, before the disk has lost anything.
 struct PowerCut {
     directory: TempDir,
-    /// The journal's length and the store's rows after each write. Index 0 describes the empty store.
+    /// The journal's length and the store's rows after each write. Index 0 describes the empty
+    /// store.
     states: Vec<(usize, Vec<Pair>)>,
 }
 
 impl PowerCut {
-    /// Writes values of these lengths, and syncs after each of the first `synced` writes. Then resets the marker file that records the last sync, as if its updates had never left the page cache.
+    /// Writes values of these lengths, and syncs after each of the first `synced` writes. Then
+    /// resets the marker file that records the last sync, as if its updates had never left the page
+    /// cache.
     fn after(lengths: &[usize], synced: usize) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
@@ -74,7 +77,8 @@ fn sectors(Range { start, end }: Range<usize>) -> impl Iterator<Item = Range<usi
 #[test]
 fn synced_writes_survive_the_loss_of_any_unsynced_sector() {
     const SYNCED: usize = 2;
-    // The power cut interrupts a sync of four writes: two small ones, a document of 11 KB, and a log entry.
+    // The power cut interrupts a sync of four writes: two small ones, a document of 11 KB, and a
+    // log entry.
     let cut = PowerCut::after(&[300, 2_000, 40, 700, 11_000, 200], SYNCED);
     for lost in sectors(cut.states[SYNCED].0..cut.journal_len()) {
         let torn = cut.copy_with_zeroed(lost.clone());
@@ -95,7 +99,8 @@ fn synced_writes_survive_the_loss_of_any_unsynced_sector() {
 
 #[test]
 fn a_store_that_lost_a_synced_sector_refuses_to_open_and_changes_no_file() {
-    // The only evidence that the third value was synced is in the unsynced batch after it. That value is write number 4, because a new store makes one write itself.
+    // The only evidence that the third value was synced is in the unsynced batch after it. That
+    // value is write number 4, because a new store makes one write itself.
     let cut = PowerCut::after(&[300, 5_000, 2_000, 1_000], 3);
     for lost in sectors(0..cut.states[3].0) {
         let damaged = cut.copy_with_zeroed(lost.clone());
@@ -111,7 +116,8 @@ fn a_store_that_lost_a_synced_sector_refuses_to_open_and_changes_no_file() {
     }
 }
 
-/// A known limitation, listed in `docs/explanation/limits.md`. The marker is the file that records the last sync.
+/// A known limitation, listed in `docs/explanation/limits.md`. The marker is the file that records
+/// the last sync.
 #[test]
 fn damage_to_the_last_sync_is_noticed_only_if_the_marker_has_reached_the_disk() {
     let cut = PowerCut::after(&[300, 5_000], 2);

@@ -1,7 +1,7 @@
 //! A simple state machine for texts. `key=value` sets a key, and `key=` removes it. The outcome is
 //! the old value. Each part of the new value between commas is an event. With a `+` in front, the
-//! value is also archived under a key made from it, for a day if it has a `t` and else like a ride. `panic`
-//! simulates a bug. Events after the log index in the value of `wanted` are wanted.
+//! value is also archived under a key made from it, for a day if it has a `t` and else like a ride.
+//! `panic` simulates a bug. Events after the log index in the value of `wanted` are wanted.
 
 use proto::codec::CodecError;
 use proto::machine::{Applied, Class, Level, StateMachine};

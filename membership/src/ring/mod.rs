@@ -1,10 +1,11 @@
 //! Consistent hashing with virtual nodes, as in ringpop: the ring assigns an owner to each key.
 //!
 //! Every member puts [`TOKENS_PER_WEIGHT`] tokens per unit of weight on a circle of 2^64 positions.
-//! A token's position is the [`frozen_hash`] (a hash that no release may change) of (member id, token number), so it does not depend on
-//! other members. A key's position is the same hash of its big-endian bytes. The key's owner is the
-//! member with the first token at or after that position. So a join moves keys only to the new
-//! member, and a departure moves only the keys of the member that left.
+//! A token's position is the [`frozen_hash`] (a hash that no release may change) of (member id,
+//! token number), so it does not depend on other members. A key's position is the same hash of its
+//! big-endian bytes. The key's owner is the member with the first token at or after that position.
+//! So a join moves keys only to the new member, and a departure moves only the keys of the member
+//! that left.
 
 use proto::NodeId;
 use proto::slot::frozen_hash;
@@ -12,7 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 mod spread;
 
-/// Tokens (virtual nodes) per unit of a member's weight. The load varies between members by about 1 / sqrt(tokens), which is 3 % here. In 1,000 random rings of three members, it varied by less than 8 %. Fifty members have 51,200 tokens, which take 0.6 MB, and a few milliseconds to sort at each membership change.
+/// Tokens (virtual nodes) per unit of a member's weight. The load varies between members by about 1
+/// / sqrt(tokens), which is 3 % here. In 1,000 random rings of three members, it varied by less
+/// than 8 %. Fifty members have 51,200 tokens, which take 0.6 MB, and a few milliseconds to sort at
+/// each membership change.
 pub const TOKENS_PER_WEIGHT: u32 = 1_024;
 /// The largest weight of a member. It limits a member to 16,384 tokens.
 pub const WEIGHT_MAX: u32 = 16;
@@ -44,7 +48,8 @@ fn token_position(id: NodeId, token: u32) -> u64 {
     frozen_hash(&bytes)
 }
 
-/// Packs a token's position (high bits) and member index (low bits) into one number, which sorts faster than a pair.
+/// Packs a token's position (high bits) and member index (low bits) into one number, which sorts
+/// faster than a pair.
 fn pack_token(position: u64, index: u32) -> u128 {
     u128::from(position) << 32 | u128::from(index)
 }
@@ -93,8 +98,8 @@ impl Ring {
             }
             ring_members.push(RingMember { id, weight, zone });
         }
-        // Member indexes are in order of id, so if two tokens have the same position, the lower id wins
-        // on every node.
+        // Member indexes are in order of id, so if two tokens have the same position, the lower id
+        // wins on every node.
         tokens.sort_unstable();
         let (positions, owners) = tokens.into_iter().map(unpack_token).unzip();
         Self {
@@ -112,7 +117,9 @@ impl Ring {
         self.owners_clockwise(key).next().map(|member| member.id)
     }
 
-    /// Returns up to `n` distinct members for the replicas of `key`, spread over zones. The owner comes first, then the first member clockwise from each other zone, then the remaining members in ring order.
+    /// Returns up to `n` distinct members for the replicas of `key`, spread over zones. The owner
+    /// comes first, then the first member clockwise from each other zone, then the remaining
+    /// members in ring order.
     pub fn lookup_n(&self, key: u64, n: usize) -> Vec<NodeId> {
         let mut seen: Vec<&RingMember> = Vec::new();
         let mut zones: BTreeSet<&str> = BTreeSet::new();

@@ -1,4 +1,5 @@
-//! A member in real time on a thread of its own, so that it can be paused like a process with SIGSTOP.
+//! A member in real time on a thread of its own, so that it can be paused like a process with
+//! SIGSTOP.
 
 use crate::net::{Net, cluster, config, ids, seeds, start, until};
 use std::thread;

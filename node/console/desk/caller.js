@@ -87,7 +87,11 @@ export class Caller {
         for (let waited; waited !== this.#pending;) await (waited = this.#pending);
     }
 
-    /** Shows a text and searches for it, or shows the rider with this id. @param {string} text @param {string} [id] */
+    /**
+     * Shows a text and searches for it, or shows the rider with this id.
+     * @param {string} text
+     * @param {string} [id]
+     */
     set(text, id) {
         this.input.value = text;
         this.#look((signal) =>

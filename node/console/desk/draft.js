@@ -15,7 +15,10 @@ export const OUT_OF_RANGE =
 
 /** @typedef {{ lat: number, lng: number, address: string, approximate?: boolean }} Place */
 /** The texts of the fields, by their names. @typedef {Partial<Record<string, string>>} Values */
-/** `places` are pickup, stops and destination. @typedef {{ places: (Place | null)[], values: Values }} Draft */
+/**
+ * `places` are pickup, stops and destination.
+ * @typedef {{ places: (Place | null)[], values: Values }} Draft
+ */
 
 const LEAD_MAX_MINUTES = 240;
 
@@ -29,8 +32,8 @@ export class Mistake extends Refusal {
 }
 
 /**
- * Returns the `pickup_at` of each ride in the form, or none for a ride at once. Throws a {@link Mistake} if the
- * node would refuse one of these times.
+ * Returns the `pickup_at` of each ride in the form, or none for a ride at once. Throws a {@link Mistake} if
+ * the node would refuse one of these times.
  * @param {Values} values
  * @param {number} now
  * @param {string | undefined} zone of the city

@@ -107,7 +107,10 @@ export class BookingForm {
         this.#fields,
         h('footer', this.#result, this.#dates, this.#price, this.#submit),
     );
-    /** The prices that are shown, and for which request. @type {{ of: string, quotes: Quotes, at: number } | null} */
+    /**
+     * The prices that are shown, and for which request.
+     * @type {{ of: string, quotes: Quotes, at: number } | null}
+     */
     #quoted = null;
     #quoting = new AbortController();
     /** The payment method that the dispatcher has chosen. Empty for the usual one. */
@@ -140,7 +143,11 @@ export class BookingForm {
         this.#draw();
     }
 
-    /** Offers the vehicle classes of a city, and reads times in its zone. @param {number} city 0 for none @param {Vehicles} vehicles */
+    /**
+     * Offers the vehicle classes of a city, and reads times in its zone.
+     * @param {number} city 0 for none
+     * @param {Vehicles} vehicles
+     */
     serve(city, vehicles) {
         this.#city = city;
         const classes = vehicles.classes.filter(({ retired }) => !retired);
@@ -462,7 +469,10 @@ export class BookingForm {
         }
     }
 
-    /** Books or saves. After a lost response, it goes on with the same request. @returns {Promise<Booking>} */
+    /**
+     * Books or saves. After a lost response, it goes on with the same request.
+     * @returns {Promise<Booking>}
+     */
     async #book() {
         const plan = this.#plan;
         if (!plan.steps.length) plan.steps = await this.#steps();
@@ -475,7 +485,9 @@ export class BookingForm {
         return plan.steps[0]?.method ? { ...this.#edited?.booking, ...response } : response;
     }
 
-    /** After a refusal, leaves only the missing dates of a series in the form. Returns what to say about that. */
+    /**
+     * After a refusal, leaves only the missing dates of a series in the form. Returns what to say about that.
+     */
     #dropPlan() {
         const { steps, done } = this.#plan;
         this.#plan = { steps: [], done: 0 };
@@ -487,7 +499,10 @@ export class BookingForm {
         return ` ${done} of ${steps.length} rides are booked, without an SMS. The form now has the others.`;
     }
 
-    /** Returns the request that changes the way of a trip and keeps its car, if that is all to change. @param {Draft} draft */
+    /**
+     * Returns the request that changes the way of a trip and keeps its car, if that is all to change.
+     * @param {Draft} draft
+     */
     #reroute(draft) {
         const { trip, before } = this.#edited ?? {};
         const keepsCar =
@@ -513,7 +528,10 @@ export class BookingForm {
             );
     }
 
-    /** Checks the input, registers the caller if they are new, and returns what to send. @returns {Promise<Step[]>} */
+    /**
+     * Checks the input, registers the caller if they are new, and returns what to send.
+     * @returns {Promise<Step[]>}
+     */
     async #steps() {
         await this.#caller.settled();
         const { rider, newNumber: phone, isAmbiguous } = this.#caller;
@@ -571,7 +589,11 @@ export class BookingForm {
         });
     }
 
-    /** Sends a change, or repeats the one whose result is not known. @param {Url} path @param {unknown} body */
+    /**
+     * Sends a change, or repeats the one whose result is not known.
+     * @param {Url} path
+     * @param {unknown} body
+     */
     async #post(path, body, method = 'POST') {
         const sent = this.#unconfirmed.get(String(path)) ?? { body, key: newKey() };
         this.#unconfirmed.delete(String(path));

@@ -62,8 +62,8 @@ export class Jobs {
     }
 
     /**
-     * Returns the jobs for the list. A filter searches all days. A day replaces the next 24 hours under Later, and
-     * hides no other job.
+     * Returns the jobs for the list. A filter searches all days. A day replaces the next 24 hours under
+     * Later, and hides no other job.
      * @param {{ filter: string, day: string, zone: string | undefined }} view
      */
     listed({ filter, day, zone }) {
@@ -85,7 +85,11 @@ export class Jobs {
     }
 }
 
-/** Returns true if a job has waited too long for a car, or for its car to arrive. @param {LiveJob} job @param {number} now */
+/**
+ * Returns true if a job has waited too long for a car, or for its car to arrive.
+ * @param {LiveJob} job
+ * @param {number} now
+ */
 export const isLate = ({ status, late_at_ms }, now) =>
     status === 'EXPIRED' || now >= (late_at_ms ?? Infinity);
 
@@ -95,7 +99,10 @@ export const groupOf = (job, now) => STATUSES[isLate(job, now) ? 'SEARCHING' : j
 /** Returns the name of the person who rides. @param {LiveJob} job */
 export const nameIn = ({ passenger_name, rider_name }) => passenger_name || rider_name || 'Erased rider';
 
-/** The firm's words for its classes and capabilities, by their names in the API. @type {Map<string, string>} */
+/**
+ * The firm's words for its classes and capabilities, by their names in the API.
+ * @type {Map<string, string>}
+ */
 const labels = new Map();
 
 /** @param {Vehicles} vehicles */
@@ -106,7 +113,10 @@ export function learnLabels({ classes, capabilities = [] }) {
 /** Returns the word for a class or a capability. @param {string} name */
 export const labelOf = (name) => labels.get(name) ?? sentence(words(name));
 
-/** Returns what tells a ride from a plain one. @param {{ hail?: boolean, share?: boolean, delivery?: unknown, stops: number }} ride */
+/**
+ * Returns what tells a ride from a plain one.
+ * @param {{ hail?: boolean, share?: boolean, delivery?: unknown, stops: number }} ride
+ */
 export const kindsOf = ({ hail, share, delivery, stops }) =>
     [
         hail ? 'hail' : '',
@@ -115,7 +125,10 @@ export const kindsOf = ({ hail, share, delivery, stops }) =>
         stops ? some(stops, 'stop') : '',
     ].filter(Boolean);
 
-/** Returns a place as text. @param {{ lat: number, lng: number, address?: string | null, unknown?: boolean }} place */
+/**
+ * Returns a place as text.
+ * @param {{ lat: number, lng: number, address?: string | null, unknown?: boolean }} place
+ */
 export const addressOf = ({ lat, lng, address, unknown }) =>
     unknown ? 'No destination' : address || `${lat.toFixed(4)}, ${lng.toFixed(4)}`;
 

@@ -145,7 +145,11 @@ function arrange(parent, children) {
     }
 }
 
-/** Returns how long a job has had its status, or how long until it is due. @param {LiveJob} job @param {number} now */
+/**
+ * Returns how long a job has had its status, or how long until it is due.
+ * @param {LiveJob} job
+ * @param {number} now
+ */
 function age({ status, since_ms, pickup_at_ms, city_id }, now) {
     const isAhead = status === 'SCHEDULED' && pickup_at_ms;
     const s = Math.max(0, Math.floor((isAhead ? pickup_at_ms - now : now - since_ms) / 1_000));

@@ -20,7 +20,8 @@ import { clock, dayAndTime } from './when.js';
 const CHOSEN_MS = 80;
 
 /**
- * @typedef {{ booking: Booking, trip: Trip | null, route: RouteLine['line'], stops: Itinerary['stops'] }} Details
+ * @typedef {{ booking: Booking, trip: Trip | null, route: RouteLine['line'], stops: Itinerary['stops'] }}
+ *     Details
  * @typedef {{ jobs: Jobs, mayBook: boolean, shown: (details: Details | null) => void,
  *     fill: (job: LiveJob, details: Details, edits: boolean) => void, changed: () => void }} Desk
  */

@@ -17,7 +17,11 @@ const TIME = String.raw`(\d\d?)(?:[:.]?([0-5]\d))?(?: ?([ap])\.?(?:m\.?)?)?`;
 const PICKUP = new RegExp(String.raw`^(?:(.+?),? +(?:at +)?)?${TIME} ?([+-][01]\d:[0-5]\d)?$`);
 const SERIES = /^([a-z, -]+) (\d.*?) +(?:from +(.+?) +)?until +(.+)$/;
 
-/** Returns the time of day as the country writes it: `06:30` or `6:30 AM`. @param {number} ms @param {string | undefined} timeZone */
+/**
+ * Returns the time of day as the country writes it: `06:30` or `6:30 AM`.
+ * @param {number} ms
+ * @param {string | undefined} timeZone
+ */
 export function clock(ms, timeZone) {
     const time = local(ms, timeZone).slice(-5);
     if (country?.clock_hours !== 12) return time;
@@ -88,9 +92,9 @@ const midnight = (ms, timeZone) => Date.parse(dateOf(ms, timeZone));
 
 /**
  * Returns the `pickup_at` of a booking: `undefined` for a ride at once, and `null` if the text is no time.
- * The text is `+45` for minutes from now, or a time such as `6:30`, `0630`, `18` or `5:30 pm`. A day may stand
- * before it: `tomorrow`, `fri`, `24.12.`, `12/24`, `dec 24` or `2030-05-17`. An incomplete date means the next such one.
- * An offset from UTC may follow, as in `1:30+01:00`.
+ * The text is `+45` for minutes from now, or a time such as `6:30`, `0630`, `18` or `5:30 pm`. A day may
+ * stand before it: `tomorrow`, `fri`, `24.12.`, `12/24`, `dec 24` or `2030-05-17`. An incomplete date means
+ * the next such one. An offset from UTC may follow, as in `1:30+01:00`.
  * @param {string} text
  * @param {number} now
  * @param {string | undefined} timeZone of the city. The node then checks for changes of the clocks.
@@ -120,8 +124,8 @@ export function pickupAt(text, now, timeZone) {
 }
 
 /**
- * Returns the `pickup_at` of each ride that a text names: none for a ride at once, and `null` if the text is no
- * time. Besides what {@link pickupAt} reads, it may be a series: `mon-fri 7:30 until 31.1.`, or
+ * Returns the `pickup_at` of each ride that a text names: none for a ride at once, and `null` if the text is
+ * no time. Besides what {@link pickupAt} reads, it may be a series: `mon-fri 7:30 until 31.1.`, or
  * `mon,thu 7:30 from 7.1. until 31.1.`.
  * @param {string} text
  * @param {number} now
@@ -175,9 +179,9 @@ function names(text, date, days) {
 }
 
 /**
- * Reads a date such as `dec 24`, `24th december` or `12/24/2030`. The country orders the digits. Without a country,
- * `1/5` could be two dates, so only points count, with the day first. Countries that write the year first have no
- * common order without it, and need the name of the month.
+ * Reads a date such as `dec 24`, `24th december` or `12/24/2030`. The country orders the digits. Without a
+ * country, `1/5` could be two dates, so only points count, with the day first. Countries that write the year
+ * first have no common order without it, and need the name of the month.
  * @param {string} text
  */
 function partsOf(text) {

@@ -7,7 +7,9 @@ import { browser, command, eventually, NODE, printed, start, stop } from './demo
 
 /** A short run in which one node is killed. Afterwards, some riders wait and some cars are free. */
 const TOWN = '--speed 40 --fleet-size 24 --bookings 24 --seconds 6 --no-wipe';
-/** Lists do not update themselves, so a page without content is loaded again. Each load waits so much longer. */
+/**
+ * Lists do not update themselves, so a page without content is loaded again. Each load waits so much longer.
+ */
 const CONTENT_MS = 5_000;
 const ROW = 'main tbody tr';
 

@@ -18,7 +18,10 @@ export const PATIENT = {
     booking_ttl_ms: 600_000,
 };
 
-/** Opens the page of a rider or driver on a phone, and signs them in by invitation. The options are those of `Page.open`. */
+/**
+ * Opens the page of a rider or driver on a phone, and signs them in by invitation. The options are those of
+ * `Page.open`.
+ */
 export async function openPhone(stage, person, at, options = {}) {
     const { link } = await stage.api('POST', '/v1/invitations', { person: person.id, reveal: true });
     const { pathname, hash } = new URL(link);
@@ -71,7 +74,9 @@ export async function keysSentTo(page, ending) {
     return sent.map(({ headers }) => new Headers(headers).get('idempotency-key'));
 }
 
-/** Fails if a page has asked a node for anything but its own files and the operations of the API's document. */
+/**
+ * Fails if a page has asked a node for anything but its own files and the operations of the API's document.
+ */
 export async function assertDocumented(stage) {
     const { paths } = await stage.api('GET', '/v1/openapi.json');
     const operations = Object.entries(paths).flatMap(([path, methods]) =>

@@ -13,7 +13,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 /** Ends a wait that would otherwise hang. It is far longer than any step takes. */
 export const WAIT_MS = Number(process.env.HANSOM_WAIT_MS ?? 240_000);
 const POLL_MS = 100;
-/** The blocks of `tests/kit`, below the ports of demos and of outgoing connections. Browsers refuse port 10,080. */
+/**
+ * The blocks of `tests/kit`, below the ports of demos and of outgoing connections. Browsers refuse port
+ * 10,080.
+ */
 const PORTS = { first: 10_200, blocks: 59, size: 200 };
 
 /** A directory for the files of this run. */
@@ -90,7 +93,10 @@ async function listen(port) {
     return server;
 }
 
-/** A script owns a block while it listens on its first port. So no other takes the port of a node that is down. */
+/**
+ * A script owns a block while it listens on its first port. So no other takes the port of a node that is
+ * down.
+ */
 const block = await eventually('a block of ports is free', () =>
     listen(PORTS.first + PORTS.size * randomInt(PORTS.blocks)),
 );

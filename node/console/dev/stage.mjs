@@ -210,7 +210,10 @@ class Stage extends Region {
         return this.second ? [this, this.second] : [this];
     }
 
-    /** Opens a browser, with the options of `Page.open`, and perhaps the `base` of a proxy. `signIn(role)` opens the console as staff. */
+    /**
+     * Opens a browser, with the options of `Page.open`, and perhaps the `base` of a proxy. `signIn(role)`
+     * opens the console as staff.
+     */
     async browser(options) {
         const page = await Page.open(options?.base ?? this.url, options);
         for (const { url, sos } of this.regions.flatMap(({ nodes }) => nodes))
@@ -307,8 +310,8 @@ class Stage extends Region {
 }
 
 /**
- * Sets the stage, runs a test on it, and ends the script: with status 1 if the test throws, or if a page had a
- * script error, violated its CSP, or sent a request to another host.
+ * Sets the stage, runs a test on it, and ends the script: with status 1 if the test throws, or if a page had
+ * a script error, violated its CSP, or sent a request to another host.
  *
  * @param {object} options
  * @param {number} [options.nodes] the nodes of the first region, 1 by default

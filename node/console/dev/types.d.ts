@@ -39,7 +39,9 @@ export type ParamsOf<P> = OrEmpty<Parameters<Operation<Method, P>, 'path'>> &
 /** The names of a body's fields. Their values mostly come from forms, and the node checks them. */
 export type BodyOf<M extends string, P> = string extends P ? unknown : Fields<Operation<M, P>>;
 type Fields<O> = O extends { requestBody?: Json<infer T> } ? { [Name in keyof T]?: unknown } : never;
-/** The JSON of a successful response. A booking is an offer only for a driver, whose page does not read it. */
+/**
+ * The JSON of a successful response. A booking is an offer only for a driver, whose page does not read it.
+ */
 export type ResponseOf<M extends string, P> = string extends P
     ? any
     : P extends '/v1/bookings/{id}'

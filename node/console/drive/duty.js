@@ -82,7 +82,9 @@ export function startDuty() {
     });
 }
 
-/** A start or a stop counts no earlier than the last position that the cluster has, so none may overtake it. */
+/**
+ * A start or a stop counts no earlier than the last position that the cluster has, so none may overtake it.
+ */
 const maySendPositions = () =>
     !isCheckingGap && !pendingSteps().some((step) => ['start', 'pause'].includes(actionOf(step)));
 
@@ -139,7 +141,9 @@ const uploadTrails = background(async () => {
     for (const { trip } of shift.jobs) if (hasBegun(trip) && maySendPositions()) await upload(trip.trip_id);
 });
 
-/** Asks whether a tracker app has sent positions while the page was away. Its own next one would hide that. */
+/**
+ * Asks whether a tracker app has sent positions while the page was away. Its own next one would hide that.
+ */
 async function checkGap() {
     const sent_ms = Number(localStorage.getItem(LAST_SENT) ?? Date.now());
     if (Date.now() - sent_ms <= GAP_MS) return;

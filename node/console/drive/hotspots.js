@@ -10,7 +10,9 @@ import { shift } from './shift.js';
 
 /** @import { Hotspot } from '../dev/types' */
 
-/** How long the areas are shown before they are read again, in milliseconds. The cluster counts once a minute. */
+/**
+ * How long the areas are shown before they are read again, in milliseconds. The cluster counts once a minute.
+ */
 const FRESH_MS = 60_000;
 /** The radius of a circle as large as an H3 cell of resolution 7, in metres. */
 const RADIUS_M = 1_300;

@@ -67,7 +67,11 @@ const CHANGE_MS = 60_000;
 const AMOUNT = { inputmode: 'decimal', pattern: '[0-9]+([.,][0-9]+)?' };
 const CODE = { inputmode: 'numeric', pattern: '[0-9]{4}', maxlength: 4, required: true };
 
-/** @param {Trip} trip @param {'arrive' | 'start' | 'pause' | 'resume' | 'end' | 'cancel' | 'no-show' | 'undeliverable'} name @param {object} [body] */
+/**
+ * @param {Trip} trip
+ * @param {'arrive' | 'start' | 'pause' | 'resume' | 'end' | 'cancel' | 'no-show' | 'undeliverable'} name
+ * @param {object} [body]
+ */
 const step = ({ trip_id }, name, body) =>
     send('step', 'POST', url('/v1/trips/{id}', { id: trip_id }).join(`/${name}`), body);
 
@@ -87,7 +91,10 @@ export async function start(trip) {
     if (answer) await step(trip, 'start', { ...answer, location: exactPlace() });
 }
 
-/** Asks for all that `end` needs. It always asks, because a touch by mistake cannot be undone. @param {Job} job */
+/**
+ * Asks for all that `end` needs. It always asks, because a touch by mistake cannot be undone.
+ * @param {Job} job
+ */
 async function end({ trip, extras = [] }, broken_off = false) {
     const { currency, taximeter, delivery } = trip;
     const proof = !delivery?.returned && delivery?.proof;
@@ -312,7 +319,10 @@ function stopTitle({ action, trip_id }) {
     }[action];
 }
 
-/** The remaining stops. The order is advice, so a tap on the stop of another trip turns to that one. @param {Trip} trip */
+/**
+ * The remaining stops. The order is advice, so a tap on the stop of another trip turns to that one.
+ * @param {Trip} trip
+ */
 function itinerary({ trip_id: current }) {
     const stops = stopsAhead();
     if (shift.jobs.length < 2 && !stops.some(({ action }) => action === 'STOP')) return null;

@@ -1,12 +1,15 @@
-// Measures a ride from the trail that this phone has recorded, by the rules of `domain/src/pricing/meter.rs` and
-// `measure.rs`. The phone does not know the firm's top speed, and assumes the default.
+// Measures a ride from the trail that this phone has recorded, by the rules of `domain/src/pricing/meter.rs`
+// and `measure.rs`. The phone does not know the firm's top speed, and assumes the default.
 
 import { GOOD_ACCURACY_M } from '../phone/fix.js';
 import { distanceM } from '../route.js';
 
 /** @import { LatLng, Trip } from '../dev/types' */
 /** @typedef {LatLng & { accuracy_m: number, recorded_at_ms: number }} Recorded */
-/** When and where the driver pressed "start" or "end". @typedef {{ at_ms: number, place?: LatLng | null, broken_off?: boolean }} Press */
+/**
+ * When and where the driver pressed "start" or "end".
+ * @typedef {{ at_ms: number, place?: LatLng | null, broken_off?: boolean }} Press
+ */
 
 const STEP_MIN_M = 10;
 const PEAK_SPEED_M_PER_MS = 0.07;
@@ -20,7 +23,8 @@ const BLACKOUT_MS = 600_000;
 const fixAt = ({ place, at_ms }) => (place ? [{ ...place, accuracy_m: 0, recorded_at_ms: at_ms }] : []);
 
 /**
- * Drops coarse fixes and repeats. Of two fixes that no car can connect, it keeps the one nearer to the trail so far.
+ * Drops coarse fixes and repeats. Of two fixes that no car can connect, it keeps the one nearer to the trail
+ * so far.
  * @param {Recorded[]} fixes
  * @param {LatLng} pickup
  */
@@ -39,8 +43,9 @@ function usable(fixes, pickup) {
 }
 
 /**
- * Joins usable fixes by straight lines, without the drift of a parked car. If the first comes after a gap, the way
- * begins at an exact pickup. Returns its length, its last place, and the fix with which the car last stopped.
+ * Joins usable fixes by straight lines, without the drift of a parked car. If the first comes after a gap,
+ * the way begins at an exact pickup. Returns its length, its last place, and the fix with which the car last
+ * stopped.
  * @param {Recorded[]} fixes
  * @param {Trip['pickup']} pickup
  * @param {number} start_ms

@@ -1,5 +1,5 @@
-// A ride without a network: its state after the steps that wait, and the amount to collect. The amount follows
-// `domain/src/pricing/fare.rs`.
+// A ride without a network: its state after the steps that wait, and the amount to collect. The amount
+// follows `domain/src/pricing/fare.rs`.
 
 import { metresOf } from '../format.js';
 import { measure } from './meter.js';
@@ -29,7 +29,11 @@ export const isPredictable = (step) => step.name === 'cash' || actionOf(step) in
 /** @param {Trip} trip @param {Command[]} steps */
 export const stepsOf = ({ trip_id }, steps) => steps.filter(({ path }) => path.includes(trip_id));
 
-/** Returns a trip as it will be after those of the steps that belong to it. @param {Trip} trip @param {Command[]} steps */
+/**
+ * Returns a trip as it will be after those of the steps that belong to it.
+ * @param {Trip} trip
+ * @param {Command[]} steps
+ */
 export function afterSteps(trip, steps) {
     if (trip.status === 'COMPLETED' || trip.status === 'CANCELLED') return trip;
     for (const step of stepsOf(trip, steps)) {

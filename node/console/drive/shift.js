@@ -27,7 +27,8 @@ import { prune, upload, uploadAgain } from './trail.js';
  * @property {Command} [cash] the report of cash that was applied
  * @property {AllowedExtra[]} [extras] what `end` may name
  * @property {number} [due_minor] the fare by this phone's calculation, after the driver has pressed `end`
- * @property {boolean} [isPutAside] true if the driver has turned to another trip while the end waits for the network
+ * @property {boolean} [isPutAside] true if the driver has turned to another trip while the end waits for the
+ *     network
  * @property {number} [earned_minor] the driver's share, after the end
  * @property {number} [stars] the driver's rating of the rider
  */
@@ -37,18 +38,24 @@ const APP = `hansom-web/${new URL(import.meta.url).pathname.split('/')[2]}`;
 /** The pause after a failed exchange, in milliseconds: at first, and after a minute. */
 const EXCHANGE_AGAIN_MS = 5_000;
 const EXCHANGE_LATER_MS = 30_000;
-/** How long an exchange waits for the response to a step, which would make it unnecessary, in milliseconds. */
+/**
+ * How long an exchange waits for the response to a step, which would make it unnecessary, in milliseconds.
+ */
 const RESPONSE_MS = 1_000;
 
 /**
  * `chosen` is a trip that the driver serves out of the planned order, and `route` the way of the current one.
- * `next_stop_m` is how far its next stop was when the times of `stops` were read.
- * `hail` is a street ride whose offer has not been accepted yet.
- * `dismissed` has ended jobs that have left the screen, while their sealed copies still say that they are under way.
- * @type {{ driver?: Driver, jobs: Job[], dismissed: Job[], stops: ItineraryStop[], chosen?: string | null, route?: Route, next_stop_m?: number, hail?: { booking_id: string, until_ms: number } }}
+ * `next_stop_m` is how far its next stop was when the times of `stops` were read. `hail` is a street ride
+ * whose offer has not been accepted yet. `dismissed` has ended jobs that have left the screen, while their
+ * sealed copies still say that they are under way.
+ * @type {{ driver?: Driver, jobs: Job[], dismissed: Job[], stops: ItineraryStop[], chosen?: string | null,
+ *     route?: Route, next_stop_m?: number, hail?: { booking_id: string, until_ms: number } }}
  */
 export const shift = { jobs: [], dismissed: [], stops: [] };
-/** The open offer, and the times between which it is shown. @type {(Offer & { from_ms: number, until_ms: number }) | null} */
+/**
+ * The open offer, and the times between which it is shown.
+ * @type {(Offer & { from_ms: number, until_ms: number }) | null}
+ */
 export let offer = null;
 
 /** `isLive` is true while a socket brings the changes. */
@@ -63,7 +70,10 @@ let lastCopy = { trip_id: '', steps: 0 };
 let isNewRegion = false;
 /** @type {Promise<void> | null} */
 let restoring = null;
-/** Counts the responses to commands, and the states from the socket. A reading that began before the last one may be older than it. */
+/**
+ * Counts the responses to commands, and the states from the socket. A reading that began before the last one
+ * may be older than it.
+ */
 let changes = 0;
 
 export const isOnDuty = () => !!shift.driver && shift.driver.status !== 'offline';
@@ -79,7 +89,10 @@ export const jobOf = (id) => shift.jobs.find(({ trip }) => trip.trip_id === id);
 /** @param {string} id of a trip */
 const isDismissed = (id) => shift.dismissed.some(({ trip }) => trip.trip_id === id);
 
-/** Returns the trip of a job as the screen has it: after the steps that wait for the network. @param {Job} job */
+/**
+ * Returns the trip of a job as the screen has it: after the steps that wait for the network.
+ * @param {Job} job
+ */
 export const shownTrip = ({ trip }) => afterSteps(trip, stalledSteps());
 
 /** Returns the stops of the itinerary, without those that a step has served since it was read. */
@@ -91,7 +104,9 @@ export function stopsAhead() {
     });
 }
 
-/** Returns the job on the screen: one that has ended, else the driver's choice, else that of the next stop. */
+/**
+ * Returns the job on the screen: one that has ended, else the driver's choice, else that of the next stop.
+ */
 export const currentJob = () =>
     shift.jobs.find((job) => isOver(job.isPutAside ? job.trip : shownTrip(job))) ??
     jobOf(shift.chosen) ??
@@ -180,7 +195,10 @@ export function dismiss(job) {
     return save();
 }
 
-/** Takes a message of the socket. What contradicts the page may be late, so a read decides. @param {any} message */
+/**
+ * Takes a message of the socket. What contradicts the page may be late, so a read decides.
+ * @param {any} message
+ */
 export function takeMessage({ type, afresh, driver, trip, stops }) {
     stream.isLive = true;
     if (type === 'hello' && afresh) readShift();
@@ -217,7 +235,10 @@ export const nextStop = () => stopsAhead().find(({ trip_id }) => trip_id === cur
 const metresTo = (stop) => (stop ? lengthM(lineUpTo(stop.place, shift.route?.line)) : 0);
 const measureNextStop = () => (shift.next_stop_m = metresTo(nextStop()));
 
-/** Returns the seconds until a stop. They fall with the way that the car has driven. @param {ItineraryStop} [stop] */
+/**
+ * Returns the seconds until a stop. They fall with the way that the car has driven.
+ * @param {ItineraryStop} [stop]
+ */
 export function secondsTo(stop) {
     if (typeof stop?.eta_sec !== 'number') return null;
     const next = nextStop();
@@ -316,7 +337,10 @@ async function tidy() {
     await prune((trip) => !finished.has(trip) && (!!jobOf(trip) || isDismissed(trip)));
 }
 
-/** Stores the copy in the response to a step, and removes it from there. Else an exchange gets it. @param {Trip} trip */
+/**
+ * Stores the copy in the response to a step, and removes it from there. Else an exchange gets it.
+ * @param {Trip} trip
+ */
 async function keepCopy(trip) {
     const orders = trip.backup;
     delete trip.backup;

@@ -29,7 +29,11 @@ export async function checkTracker(sent_ms) {
     tracker.age_ms = seen_ms > sent_ms ? Math.max(0, Date.now() - seen_ms) : null;
 }
 
-/** A link to another app. A web address must not replace this page. @param {string} href @param {(string | Element)[]} label */
+/**
+ * A link to another app. A web address must not replace this page.
+ * @param {string} href
+ * @param {(string | Element)[]} label
+ */
 function appLink(href, ...label) {
     return h('a', { class: 'btn', href, target: href.startsWith('https:') ? '_blank' : null }, ...label);
 }

@@ -17,16 +17,19 @@ const STALE_ACCURACY_M = 1_000;
 
 /** The key is the trip and the time. */
 const table = new Table('trail');
-/** The time of the last position that the region has, by trip. After a reload, all are sent again. @type {Map<string, number>} */
+/**
+ * The time of the last position that the region has, by trip. After a reload, all are sent again.
+ * @type {Map<string, number>}
+ */
 const uploaded = new Map();
 
 /** @param {string} trip @param {number} [after] */
 const range = (trip, after = 0) => IDBKeyRange.bound([trip, after], [trip, Infinity], true);
 
 /**
- * Stores a fix under its own time, so a repeat adds nothing. A stale fix is stored as a coarse one of now, because
- * without a network nothing else shows that the phone of a parked car was alive. If the disk is full, the live positions
- * still measure the way.
+ * Stores a fix under its own time, so a repeat adds nothing. A stale fix is stored as a coarse one of now,
+ * because without a network nothing else shows that the phone of a parked car was alive. If the disk is full,
+ * the live positions still measure the way.
  * @param {string} trip @param {Position} position
  */
 export function record(trip, { lat, lng, accuracy_m, measured_ms: recorded_at_ms }) {

@@ -124,7 +124,12 @@ export function changes({ booking, trip, payment }, name) {
     return payment ? billChanges(payment, name) : [];
 }
 
-/** Returns what staff can do with an unpaid bill. @param {Payment} payment @param {string} name of the rider @returns {Change[]} */
+/**
+ * Returns what staff can do with an unpaid bill.
+ * @param {Payment} payment
+ * @param {string} name of the rider
+ * @returns {Change[]}
+ */
 export function billChanges(payment, name) {
     const settle = button('Settle', 'S', () => settlementOf(payment, name));
     const cash = button('Paid in cash', 'P', () => recordCash(payment, name));
@@ -153,7 +158,12 @@ function objectionOf({ payment_id, status, total_minor, currency }, name) {
     };
 }
 
-/** Returns the question what a payer is to pay, with the facts that the user may read. @param {Payment} payment @param {string} name @returns {Promise<Question>} */
+/**
+ * Returns the question what a payer is to pay, with the facts that the user may read.
+ * @param {Payment} payment
+ * @param {string} name
+ * @returns {Promise<Question>}
+ */
 async function settlementOf(payment, name) {
     const { payment_id, trip_id, status, total_minor, currency } = payment;
     /** @type {Receipt | null} */
@@ -180,7 +190,11 @@ async function settlementOf(payment, name) {
     };
 }
 
-/** Describes the quote that a bill was compared with. @param {NonNullable<Trip['trip_summary']>} summary @param {string} currency */
+/**
+ * Describes the quote that a bill was compared with.
+ * @param {NonNullable<Trip['trip_summary']>} summary
+ * @param {string} currency
+ */
 export const quotedText = ({ quoted_minor, quoted_m }, currency) =>
     typeof quoted_minor === 'number'
         ? money(quoted_minor, currency) + (quoted_m ? ` for ${distance(quoted_m)}` : '')
@@ -238,7 +252,8 @@ async function cancelLater(booking, name) {
         fields: [which, { ...REASON, hint: 'It is kept if you cancel only this one.' }],
         run: async (values, key) => {
             if (values.which === 'one') return one.run(values, key);
-            // These two reasons make one SMS of it. This ride comes last, so that a second try can begin with it.
+            // These two reasons make one SMS of it. This ride comes last, so that a second try can begin with
+            // it.
             for (const job of await restOfSeries(booking))
                 await sendCancel(job, 'REST_OF_SERIES', `${key}-${job.booking_id}`);
             await sendCancel(booking, 'SERIES_ENDED', key);
@@ -456,7 +471,11 @@ function undeliverable({ trip_id, driver }) {
     };
 }
 
-/** Returns the question for the details that can change without a new booking. @param {Booking} booking @returns {Question} */
+/**
+ * Returns the question for the details that can change without a new booking.
+ * @param {Booking} booking
+ * @returns {Question}
+ */
 function editOf({ booking_id, passenger, note, reference, agreed_minor, currency }) {
     const price = typeof agreed_minor === 'number' ? typed(agreed_minor, currency) : '';
     const fields = [
@@ -490,7 +509,11 @@ function editOf({ booking_id, passenger, note, reference, agreed_minor, currency
     };
 }
 
-/** Returns a dialog with the link at which others can follow the ride. @param {Booking} booking @returns {Promise<Question>} */
+/**
+ * Returns a dialog with the link at which others can follow the ride.
+ * @param {Booking} booking
+ * @returns {Promise<Question>}
+ */
 async function linkOf({ booking_id }) {
     const path = url('/v1/bookings/{id}/link', { id: booking_id });
     const { url: address } = await request('POST', path, { body: {} });
@@ -541,7 +564,11 @@ export function anotherDriver({ trip_id, driver_id, driver }, name) {
     };
 }
 
-/** Returns the question which free driver gets an offer: the booked class first, and then the nearest. @param {Booking} booking @returns {Promise<Question>} */
+/**
+ * Returns the question which free driver gets an offer: the booked class first, and then the nearest.
+ * @param {Booking} booking
+ * @returns {Promise<Question>}
+ */
 async function offerTo({ booking_id, pickup, city_id, vehicle_type }) {
     /** @type {[Nearby, { drivers: ListedDriver[] }]} */
     const [nearby, listed] = await Promise.all([

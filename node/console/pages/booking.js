@@ -41,8 +41,8 @@ const TRAIL_PAGES = 10;
 
 /**
  * What the page knows.
- * @typedef {{ booking: Booking, trip: Trip | null, explanation: Explanation | null, receipt:
- *     Receipt | null, payment: Payment | null, trail: Point[], car: Point | null, phone: string | null }} Known
+ * @typedef {{ booking: Booking, trip: Trip | null, explanation: Explanation | null, receipt: Receipt | null,
+ *     payment: Payment | null, trail: Point[], car: Point | null, phone: string | null }} Known
  */
 
 /** @param {Visit} visit */

@@ -185,7 +185,8 @@ function ring(nodes) {
 }
 
 /**
- * @param {LiveNodes} event @param {Map<string, string>} statuses @param {(node: LiveNode) => number | null} rate
+ * @param {LiveNodes} event @param {Map<string, string>} statuses @param {(node: LiveNode) => number | null}
+ *     rate
  * @param {string | null} chosen @param {() => void} again
  */
 function nodes({ nodes: list, partitions }, statuses, rate, chosen, again) {

@@ -97,7 +97,10 @@ function story(run) {
     return `${loss} Service was back in ${(phase.recovered_ms / 1_000).toFixed(1)}\u00a0s.`;
 }
 
-/** Returns the nodes that have a lamp. A node without a disk keeps it until it is replaced. @param {Run} run */
+/**
+ * Returns the nodes that have a lamp. A node without a disk keeps it until it is replaced.
+ * @param {Run} run
+ */
 function currentNodes(run) {
     const caughtUp = run.faults.filter(({ kind }) => kind === 'CAUGHT_UP').at(-1)?.at_ms ?? 0;
     const replaced = run.faults.filter(({ kind, at_ms }) => kind === 'DISK_LOST' && at_ms < caughtUp);

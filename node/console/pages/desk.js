@@ -52,7 +52,10 @@ export async function open({ main, signal, query }) {
     signal.addEventListener('abort', () => (saved = desk.form.saved()));
 }
 
-/** Returns the numbers of the cities, once their names and time zones are known. @param {AbortSignal} signal */
+/**
+ * Returns the numbers of the cities, once their names and time zones are known.
+ * @param {AbortSignal} signal
+ */
 async function readCities(signal) {
     /** @type {{ documents: { name: string }[] }} */
     const { documents } = await get(url('/v1/documents'), { signal });
@@ -191,7 +194,10 @@ class Desk {
         if (this.#jobs.find(this.#chosen)?.booking_id !== this.#panel.id) this.choose(this.#chosen);
     }
 
-    /** Shows the next or the previous day under Later. Before tomorrow come the next 24 hours. @param {number} step */
+    /**
+     * Shows the next or the previous day under Later. Before tomorrow come the next 24 hours.
+     * @param {number} step
+     */
     #turnDay(step) {
         const today = dateOf(this.#now(), zoneOf(this.#city));
         const day = dateOf(Date.parse(this.#day.value || today) + step * DAY_MS, 'UTC');

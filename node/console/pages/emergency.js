@@ -240,7 +240,12 @@ function caller({ caller, silent, rider_id, driver_id, taps, raised_at_ms, verif
     ]);
 }
 
-/** Returns the buttons for changes that need a text. @param {IncidentDetails} known @param {Url<'/v1/sos/{id}'>} path @param {() => void} again */
+/**
+ * Returns the buttons for changes that need a text.
+ * @param {IncidentDetails} known
+ * @param {Url<'/v1/sos/{id}'>} path
+ * @param {() => void} again
+ */
 function changes({ taps, link: address }, path, again) {
     const act = (/** @type {Parameters<typeof change>[0]} */ wanted) => async () => {
         if (await change(wanted)) again();

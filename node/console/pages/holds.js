@@ -18,7 +18,12 @@ const SHOWN_MAX = 100;
 /** @param {Hold} hold */
 const hasSlip = ({ payment_method }) => payment_method === 'TERMINAL';
 
-/** @param {Hold} hold @param {'RELEASE' | 'WITHHOLD'} kind @param {string | undefined} reason @param {string} key */
+/**
+ * @param {Hold} hold
+ * @param {'RELEASE' | 'WITHHOLD'} kind
+ * @param {string | undefined} reason
+ * @param {string} key
+ */
 const endHold = ({ driver_id, trip_id }, kind, reason, key) =>
     request('POST', url('/v1/drivers/{id}/adjustments', { id: driver_id }), {
         body: { kind, trip_id, reason },
@@ -49,7 +54,10 @@ function decide(hold, kind, again) {
     return h('button', { type: 'button', onclick }, button);
 }
 
-/** Releases the holds whose slips staff have seen. A second try skips those that have ended. @param {Hold[]} holds */
+/**
+ * Releases the holds whose slips staff have seen. A second try skips those that have ended.
+ * @param {Hold[]} holds
+ */
 const confirmSlips = (holds) =>
     change({
         title: `Confirm ${some(holds.length, 'slip')}?`,

@@ -17,7 +17,8 @@ const STATES = { F: 'Free', O: 'Has an offer', P: 'To the pickup', R: 'With a ri
 /**
  * Shows what the map has at this moment. The tables do not change by themselves.
  * @param {HTMLElement} place
- * @param {{ cars: Track[], bookings: Waiting[], emergencies: Emergency[], cells: Cell[], centre: Point }} layers
+ * @param {{ cars: Track[], bookings: Waiting[], emergencies: Emergency[], cells: Cell[], centre: Point }}
+ *     layers
  */
 export function tables(place, { cars, bookings, emergencies, cells, centre }) {
     const metres = (/** @type {Point} */ { x, y }) =>

@@ -74,7 +74,10 @@ async function statement(driver, query, _, signal) {
     /** @type {Statement} */
     const found = await readPages(path, 'entries', signal);
     const entries = found.entries.reverse();
-    /** @type {(name: string, of: (row: StatementEntry) => number | null | undefined) => Column<StatementEntry>} */
+    /**
+     * @type {(name: string, of: (row: StatementEntry) => number | null | undefined) =>
+     *     Column<StatementEntry>}
+     */
     const amount = (name, of) => ({
         name,
         kind: 'number',
@@ -169,7 +172,10 @@ async function bill(rider_id, query, city, signal) {
     return { sheet, file: () => csv(inFile, charged) };
 }
 
-/** The reports about some days, by the second part of their address. @type {Record<string, [string, Paper]>} */
+/**
+ * The reports about some days, by the second part of their address.
+ * @type {Record<string, [string, Paper]>}
+ */
 const PAPERS = { statement: ['Statement', statement], bill: ['Bill', bill] };
 
 /** Opens an address such as `#/reports/statement/DRIVER`. @param {Visit} visit */

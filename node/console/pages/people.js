@@ -54,7 +54,11 @@ const BANS = [
     [String(10 * 365 * 24 * HOUR), 'For good'],
 ];
 
-/** Returns the button that sends a person the link to their page. @param {string} id @param {Rider | Driver} person */
+/**
+ * Returns the button that sends a person the link to their page.
+ * @param {string} id
+ * @param {Rider | Driver} person
+ */
 function invite(id, { name, phone }) {
     const onclick = () =>
         change({
@@ -181,7 +185,11 @@ function allowance(path, { name, daily_allowance_minor: own }, currency, again) 
     return h('button', { type: 'button', onclick }, 'Allowance');
 }
 
-/** Returns the currency of a rider's last booking, or else of the first city. @param {Url<'/v1/riders/{id}'>} path @param {AbortSignal} signal */
+/**
+ * Returns the currency of a rider's last booking, or else of the first city.
+ * @param {Url<'/v1/riders/{id}'>} path
+ * @param {AbortSignal} signal
+ */
 async function currencyOf(path, signal) {
     const [last] = (await get(path.join('/bookings', { limit: 1 }), { signal })).bookings;
     return last?.currency ?? (await readCities(signal))[0].currency ?? readCurrency();
@@ -234,7 +242,10 @@ function banned(until, eligibility) {
     return text ? h('strong', { class: 'bad' }, text) : null;
 }
 
-/** Returns the eligibility without the name of a request, for which the page has a button. @param {Eligibility} of */
+/**
+ * Returns the eligibility without the name of a request, for which the page has a button.
+ * @param {Eligibility} of
+ */
 const may = ({ allowed, detail }) =>
     allowed
         ? 'yes'

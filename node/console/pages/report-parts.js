@@ -197,7 +197,12 @@ export async function readPages(path, field, signal, { cursor, enough = Infinity
     }
 }
 
-/** Returns the sum of a field. @template T @param {T[]} rows @param {(row: T) => number | null | undefined} value */
+/**
+ * Returns the sum of a field.
+ * @template T
+ * @param {T[]} rows
+ * @param {(row: T) => number | null | undefined} value
+ */
 export const sum = (rows, value) => rows.reduce((total, row) => total + (value(row) ?? 0), 0);
 
 /** Returns rows by their currency. @template {{ currency: string }} T @param {T[]} rows */

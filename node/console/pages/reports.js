@@ -32,7 +32,11 @@ const DRIVERS_MAX = 1_000;
 /** A chart with more days has no room for their amounts. */
 const LABELLED_MAX = 14;
 
-/** Returns the address of this page with other parameters. @param {URLSearchParams} query @param {Record<string, string>} changes */
+/**
+ * Returns the address of this page with other parameters.
+ * @param {URLSearchParams} query
+ * @param {Record<string, string>} changes
+ */
 function address(query, changes) {
     const all = Object.entries({ ...Object.fromEntries(query), ...changes });
     return `#/reports?${new URLSearchParams(all.filter(([, value]) => value))}`;
@@ -114,7 +118,11 @@ function ridesTable(rows, zone) {
     return table('Rides', columns, rows, { key, faint: (row) => row.total_minor === 0 });
 }
 
-/** Returns a column for each day, also for those without rides. @param {DaybookTotal[]} totals @param {URLSearchParams} query */
+/**
+ * Returns a column for each day, also for those without rides.
+ * @param {DaybookTotal[]} totals
+ * @param {URLSearchParams} query
+ */
 function charts(totals, query) {
     const dates = [query.get('from') ?? ''];
     while (dates.length < parts.DAYS_MAX && dates.at(-1) !== query.get('to'))

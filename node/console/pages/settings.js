@@ -17,7 +17,10 @@ import { extras, fixedPrices, tariffs } from '../settings/prices.js';
 import { failure, head } from '../ui.js';
 import { url } from '../url.js';
 
-/** The sections by their addresses, under the headings of the menu. @type {Record<string, Record<string, Section>>} */
+/**
+ * The sections by their addresses, under the headings of the menu.
+ * @type {Record<string, Record<string, Section>>}
+ */
 const MENU = {
     People: { drivers, accounts, staff, payouts },
     Prices: { tariffs, 'fixed-prices': fixedPrices, extras },
@@ -33,7 +36,9 @@ const START = {
 /** What the operators of a tenant may change here. The other sections edit documents of the platform. */
 const TENANT_MENU = { People: { drivers, accounts, payouts } };
 
-/** Returns whether the user may read a path. Each login has its own names for claims, so a request decides. */
+/**
+ * Returns whether the user may read a path. Each login has its own names for claims, so a request decides.
+ */
 const mayRead = (/** @type {Url} */ path) =>
     get(path, { retry_timeout_ms: 0 }).then(
         () => true,

@@ -34,7 +34,11 @@ const sheet = h('section', { class: 'sheet', 'aria-live': 'polite' });
 /** @type {LinkedBill | undefined} */
 let shown;
 
-/** @param {'pay' | 'look-up' | 'objection'} action @param {{ body: object }} options @returns {Promise<LinkedBill>} */
+/**
+ * @param {'pay' | 'look-up' | 'objection'} action
+ * @param {{ body: object }} options
+ * @returns {Promise<LinkedBill>}
+ */
 const post = (action, options) =>
     request('POST', url(`/v1/payment-link/${action}`), { ...options, ...access });
 
@@ -95,7 +99,11 @@ function draw(...state) {
     show(sheet, ...(shown ? details(shown) : [lead(t('Your bill'))]), ...state, officeLink(shown?.seller));
 }
 
-/** Shows the bill after a step, or why that has failed. @param {() => Promise<LinkedBill>} step @returns {Promise<void>} */
+/**
+ * Shows the bill after a step, or why that has failed.
+ * @param {() => Promise<LinkedBill>} step
+ * @returns {Promise<void>}
+ */
 async function run(step) {
     draw(progress());
     try {

@@ -21,7 +21,10 @@ export const me = { id: '', name: '', path: personUrl('') };
 
 /** @type {Contacts | undefined} */
 let contacts;
-/** Absent if the browser has no service workers, as on plain HTTP. @type {ServiceWorkerRegistration | undefined} */
+/**
+ * Absent if the browser has no service workers, as on plain HTTP.
+ * @type {ServiceWorkerRegistration | undefined}
+ */
 let worker;
 let hasPush = false;
 

@@ -1,4 +1,5 @@
-// Why a bill is not paid yet, in words for its payer. The rider's page and the page of a payment link share them.
+// Why a bill is not paid yet, in words for its payer. The rider's page and the page of a payment link share
+// them.
 
 import { t } from '../texts.js';
 import { when } from './parts.js';
@@ -29,7 +30,10 @@ export const objectionEffect = (status) =>
         ? t('Nothing is charged until the office has checked this bill.')
         : t('The office will check this bill. Until then, call the office to book a ride.');
 
-/** Explains a bill that waits, has failed, or lacks the bank's confirmation. @param {Payment | LinkedBill} bill */
+/**
+ * Explains a bill that waits, has failed, or lacks the bank's confirmation.
+ * @param {Payment | LinkedBill} bill
+ */
 export function unpaidText({ status, reason, review_reason, charge_at_ms, objected }) {
     if (objected && status !== 'PROCESSING') return `${t('You have objected.')} ${objectionEffect(status)}`;
     if (status === 'FAILED') return FAILURES[reason ?? ''] ?? t('The payment has failed.');

@@ -14,7 +14,8 @@ import { Table } from './store.js';
  * @typedef {{ name: string, method: string, path: string, body: unknown, key: string,
  *     pressed_ms: number, until_ms: number }} Command
  * @typedef {object} Handlers
- * @property {(command: Command) => Promise<void>} [prepare] runs before each try, and may fail as a request does
+ * @property {(command: Command) => Promise<void>} [prepare] runs before each try, and may fail as a request
+ *     does
  * @property {(command: Command, response: any) => unknown} applied may run twice, if the page is reloaded
  * @property {(command: Command, refusal: Refusal) => unknown} refused
  */

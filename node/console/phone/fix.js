@@ -8,8 +8,9 @@ export const GOOD_ACCURACY_M = 100;
 const CACHED_MS = 10_000;
 
 /**
- * Returns true if a fix is good, and nothing shows that the phone has left its place. Age alone does not show that,
- * because a parked car gets no new fix. But a car that drove into a tunnel at 50 km/h is elsewhere after eight seconds.
+ * Returns true if a fix is good, and nothing shows that the phone has left its place. Age alone does not show
+ * that, because a parked car gets no new fix. But a car that drove into a tunnel at 50 km/h is elsewhere
+ * after eight seconds.
  * @param {Position} fix
  * @param {number} watched_since_ms
  * @param {number} now_ms

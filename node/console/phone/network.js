@@ -80,7 +80,10 @@ export function unlessRetryable(error) {
     return null;
 }
 
-/** Notes whether a request got no response. If so, the next one goes to another address. @param {boolean} silent */
+/**
+ * Notes whether a request got no response. If so, the next one goes to another address.
+ * @param {boolean} silent
+ */
 export function setSilent(silent) {
     if (silent) turn += 1;
     if (silent === isSilent()) return;

@@ -1,4 +1,5 @@
-// The firm behind a rider's or driver's page. Its name, phone number, time zone and country are those of a city.
+// The firm behind a rider's or driver's page. Its name, phone number, time zone and country are those of a
+// city.
 
 import { setCountry } from '../format.js';
 import { url } from '../url.js';
@@ -23,7 +24,10 @@ const readCity = background(async () => {
 /** Shows what an earlier page knew, because people need the number most when they have no connection. */
 export const recallCity = async () => setCity(await recall('city'));
 
-/** Returns the firm for the bar. It is read once, and again if the city changes. @param {number} [id] of the city */
+/**
+ * Returns the firm for the bar. It is read once, and again if the city changes.
+ * @param {number} [id] of the city
+ */
 export function office(id) {
     if (wanted === undefined || (id && id !== wanted)) {
         wanted = id ?? null;

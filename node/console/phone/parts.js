@@ -58,7 +58,12 @@ export const icon = (name) =>
 export const button = (label, onclick, look = '', attributes = {}) =>
     h('button', { type: 'button', class: `btn ${look}`, onclick, ...attributes }, ...[label].flat());
 
-/** A round button that shows only an icon. @param {IconName} name @param {string} label @param {() => unknown} onclick */
+/**
+ * A round button that shows only an icon.
+ * @param {IconName} name
+ * @param {string} label
+ * @param {() => unknown} onclick
+ */
 export const roundButton = (name, label, onclick) =>
     button(icon(name), onclick, 'round', { 'aria-label': label });
 
@@ -83,7 +88,8 @@ export function officeLink(seller) {
 
 /**
  * A line of a list. With `onclick` it is a button, and with `chosen` one of several to choose from.
- * @param {{ icon?: IconName, title: string, detail?: Child, end?: Child, onclick?: () => unknown, chosen?: boolean }} row
+ * @param {{ icon?: IconName, title: string, detail?: Child, end?: Child, onclick?: () => unknown, chosen?:
+ *     boolean }} row
  */
 export function row({ icon: name, title, detail, end, onclick, chosen }) {
     const pressed = chosen === undefined ? null : String(chosen);
@@ -131,7 +137,12 @@ export const field = (label, name, attributes = {}) =>
         h('input', { name, autocomplete: 'off', ...attributes }),
     );
 
-/** Five buttons for a rating. @param {string} label @param {number} given @param {(stars: number) => unknown} rate */
+/**
+ * Five buttons for a rating.
+ * @param {string} label
+ * @param {number} given
+ * @param {(stars: number) => unknown} rate
+ */
 export function stars(label, given, rate) {
     const star = (/** @type {number} */ count) =>
         button(icon('star'), () => rate(count), count <= given ? 'star lit' : 'star', {
@@ -188,7 +199,11 @@ export const minutes = (seconds) => t('{count} min', { count: Math.max(1, Math.r
 /** @param {number} count */
 export const boxCount = (count) => (count === 1 ? t('1 box') : t('{count} boxes', { count }));
 
-/** Returns a time of day in the city, after its date unless that is today. @param {number} ms @param {string | null} [zone] */
+/**
+ * Returns a time of day in the city, after its date unless that is today.
+ * @param {number} ms
+ * @param {string | null} [zone]
+ */
 export function when(ms, zone) {
     const timeZone = zone ?? city.time_zone ?? undefined;
     const day = (/** @type {number} */ at) =>

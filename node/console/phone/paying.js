@@ -1,6 +1,7 @@
-// Paying by card, with the bank's confirmation (3-D Secure) on the bank's own page. A page calls `payWithBank`
-// when the payer taps, and `lookUpOnReturn` when it starts again. It needs no login, and stores nothing.
-// Paying is no stored command, because its repeat after a reload would send the payer straight back to the bank.
+// Paying by card, with the bank's confirmation (3-D Secure) on the bank's own page. A page calls
+// `payWithBank` when the payer taps, and `lookUpOnReturn` when it starts again. It needs no login, and stores
+// nothing. Paying is no stored command, because its repeat after a reload would send the payer straight back
+// to the bank.
 
 import { newKey, sleep } from '../api.js';
 import { isRetryable } from './network.js';
@@ -16,7 +17,9 @@ import { isRetryable } from './network.js';
 const DELAY_MIN_MS = 2_000;
 const DELAY_MAX_MS = 60_000;
 
-/** Returns the address of this page for the payment service. It lacks the fragment, which may hold a token. */
+/**
+ * Returns the address of this page for the payment service. It lacks the fragment, which may hold a token.
+ */
 export const returnUrl = () => location.origin + location.pathname;
 
 /** Leaves for a page of the payment service or the bank. @param {string} address */
@@ -27,8 +30,8 @@ export function leaveFor(address) {
 }
 
 /**
- * Charges the saved card, and returns the payment. It is `PROCESSING` only if the bank waits for the payer, and the
- * browser then leaves for the bank's page.
+ * Charges the saved card, and returns the payment. It is `PROCESSING` only if the bank waits for the payer,
+ * and the browser then leaves for the bank's page.
  * @template {Attempt} T
  * @param {Post<T>} post
  */
@@ -40,7 +43,8 @@ export async function payWithBank(post) {
 }
 
 /**
- * Returns the payment after a visit to the bank. It is `PROCESSING` only if the payer has given no answer there.
+ * Returns the payment after a visit to the bank. It is `PROCESSING` only if the payer has given no answer
+ * there.
  * @template {Attempt} T
  * @param {Post<T>} post
  */

@@ -3,7 +3,10 @@
 import { GOOD_ACCURACY_M, isCurrent } from './fix.js';
 import { render } from './shell.js';
 
-/** @typedef {{ lat: number, lng: number, accuracy_m: number, measured_ms: number, heading_deg?: number, speed_kmh?: number }} Position */
+/**
+ * @typedef {{ lat: number, lng: number, accuracy_m: number, measured_ms: number, heading_deg?: number,
+ *     speed_kmh?: number }} Position
+ */
 
 /** How long a good fix outlasts coarse ones, in milliseconds. */
 const GOOD_FIX_HOLD_MS = 60_000;
@@ -70,7 +73,10 @@ export function asPing({ measured_ms, ...fix }) {
     return { ...fix, ts, fix_age_ms: Math.max(0, ts - measured_ms) };
 }
 
-/** Returns the place at which a ride starts or ends now. It is `null` if unsure, because a wrong one changes the fare. */
+/**
+ * Returns the place at which a ride starts or ends now. It is `null` if unsure, because a wrong one changes
+ * the fare.
+ */
 export const exactPlace = () =>
     here.now && isCurrent(here.now, watchedSince, Date.now()) ? point(here.now) : null;
 

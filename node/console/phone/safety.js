@@ -12,7 +12,10 @@ import { ask, openPanel, render } from './shell.js';
 
 export const EMERGENCY = t('Emergency');
 
-/** The button for the bar. @param {() => SosCaller} caller what the page knows of the person and their ride */
+/**
+ * The button for the bar.
+ * @param {() => SosCaller} caller what the page knows of the person and their ride
+ */
 export const emergencyButton = (caller) =>
     button(
         [icon('shield'), emergency.open ? t('SOS is on') : t('SOS')],

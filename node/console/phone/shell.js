@@ -125,7 +125,10 @@ export function say(text) {
     render();
 }
 
-/** Refusals in the words of riders and drivers. Others are shown as the node words them. @type {Record<string, string>} */
+/**
+ * Refusals in the words of riders and drivers. Others are shown as the node words them.
+ * @type {Record<string, string>}
+ */
 const REFUSALS = {
     NOT_SERVED: t('We do not drive there. Choose another place.'),
     PRICE_CHANGED: t('The price has changed. Check the new one, and book again.'),
@@ -144,7 +147,10 @@ const REFUSALS = {
     STOPS_CHANGED: t('The stops have just changed. Check them, and try again.'),
 };
 
-/** The node words its refusals in English only. In other languages, these stand in for them. @type {Record<string, string>} */
+/**
+ * The node words its refusals in English only. In other languages, these stand in for them.
+ * @type {Record<string, string>}
+ */
 const TRANSLATED_REFUSALS = {
     BAD_REQUEST: t('That was not accepted. Check what you have entered.'),
     INVALID_TIP: t('That was not accepted. Check what you have entered.'),

@@ -36,9 +36,11 @@ const QUOTE_MS = 30_000;
 /** @type {Draft | null} */
 export let draft = null;
 /**
- * `problem` says why there are no quotes. If the clocks repeat the time, `times` has both values for `pickup_at`.
- * `isShareable` says whether a car would take these places as a shared ride. It is `undefined` until that is known.
- * @type {{ quotes?: Quotes | null, route?: LatLng[], isShareable?: boolean, problem?: string, times?: string[], vehicles?: Vehicles }}
+ * `problem` says why there are no quotes. If the clocks repeat the time, `times` has both values for
+ * `pickup_at`. `isShareable` says whether a car would take these places as a shared ride. It is `undefined`
+ * until that is known.
+ * @type {{ quotes?: Quotes | null, route?: LatLng[], isShareable?: boolean, problem?: string, times?:
+ *     string[], vehicles?: Vehicles }}
  */
 export const prices = {};
 
@@ -115,7 +117,11 @@ export const readPrices = background(async () => {
     render();
 });
 
-/** Returns true if a car on duty takes shared rides; `undefined` if this ride cannot be one, or without a response. @param {Draft} draft */
+/**
+ * Returns true if a car on duty takes shared rides; `undefined` if this ride cannot be one, or without a
+ * response.
+ * @param {Draft} draft
+ */
 async function findsSharedCar(draft) {
     if (!canShare(draft)) return undefined;
     const body = { ...wayOf(draft), share: true };
@@ -137,7 +143,10 @@ async function unclearTime({ pickup_at = '', ...draft }) {
 /** Returns the rides to choose from, in the order that the firm has set. */
 export const rides = () => prices.quotes?.rides ?? [];
 
-/** The quote with which this page has booked. A later one may count the booking's own driver as busy. @type {RideQuote | undefined} */
+/**
+ * The quote with which this page has booked. A later one may count the booking's own driver as busy.
+ * @type {RideQuote | undefined}
+ */
 export let bookedRide;
 
 /** Returns the rider's choice, or else the first ride with a car nearby, or with one to wait for. */
@@ -147,7 +156,10 @@ export const chosenRide = () =>
     rides().find(({ all_busy }) => all_busy) ??
     rides()[0];
 
-/** Returns the payment methods of a ride. None if the firm collects its fares elsewhere. @param {RideQuote} ride */
+/**
+ * Returns the payment methods of a ride. None if the firm collects its fares elsewhere.
+ * @param {RideQuote} ride
+ */
 export const methodsOf = (ride) => [
     ...(rider.record?.account ? ['ACCOUNT'] : []),
     ...(ride.payment_methods ?? []),
@@ -159,7 +171,10 @@ export function walletMinor() {
     return balance ? balance.balance_minor - balance.reserved_minor : 0;
 }
 
-/** Returns the rider's choice, or their last one, or the first that they can pay with. @param {RideQuote} ride */
+/**
+ * Returns the rider's choice, or their last one, or the first that they can pay with.
+ * @param {RideQuote} ride
+ */
 export function chosenMethod(ride) {
     const methods = methodsOf(ride);
     /** @type {Record<string, unknown>} */

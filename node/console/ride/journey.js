@@ -23,7 +23,8 @@ import { readRider } from './rider.js';
  * @property {string} [cursor]
  * @property {'asked' | 'answered'} [safety] the question whether the rider is safe
  * @property {boolean} [was_unpaid] true if the payment has failed, so that only a card can settle it
- * @property {Payment} [payment] is read only if the bill has waited or failed, because the office may then reduce it
+ * @property {Payment} [payment] is read only if the bill has waited or failed, because the office may then
+ *     reduce it
  * @property {boolean} [all_busy] true if the rider has to wait for a car to become free
  * @property {number} [wait_max_s] how long the booking waits for one at most, if this page has made it
  * @property {number} [stars] the rider's rating
@@ -84,7 +85,11 @@ export async function startJourney() {
     if (stored) open(stored);
 }
 
-/** Follows a booking, or with `null` none. @param {Booking | null} booking @param {RideQuote} [ride] its quote */
+/**
+ * Follows a booking, or with `null` none.
+ * @param {Booking | null} booking
+ * @param {RideQuote} [ride] its quote
+ */
 export const follow = (booking, ride) =>
     open(booking && { booking, all_busy: ride?.all_busy, wait_max_s: ride?.wait_max_s });
 
@@ -105,7 +110,10 @@ export function update(changes) {
     return remember('journey', journey);
 }
 
-/** Takes a state unless a newer one is known: streams and responses overtake each other. @param {BookingEvent} state */
+/**
+ * Takes a state unless a newer one is known: streams and responses overtake each other.
+ * @param {BookingEvent} state
+ */
 export function take({ booking, trip }) {
     if (!journey) return;
     const known = journey.booking;

@@ -58,7 +58,10 @@ function focusNext() {
     queueMicrotask(() => fields.find(({ value }) => !value)?.input.focus());
 }
 
-/** Goes on by itself once the last place is chosen. The name of a pin may arrive after that. @param {Field} field */
+/**
+ * Goes on by itself once the last place is chosen. The name of a pin may arrive after that.
+ * @param {Field} field
+ */
 function changed(field) {
     const places = fields.map(({ value }) => value);
     if (!draft || draft.step === 'prices') return void choose({ places });

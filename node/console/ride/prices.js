@@ -50,7 +50,10 @@ const NEEDS = { wheelchair: t('Wheelchair'), child_seat: t('Child seat'), pet_fr
 /** The time that the form for a later ride proposes: in an hour, rounded up to a quarter. */
 const QUARTER_MS = 900_000;
 
-/** Asks when the car shall come. Returns the local time, `''` for now, or `undefined`. @param {string} [known] */
+/**
+ * Asks when the car shall come. Returns the local time, `''` for now, or `undefined`.
+ * @param {string} [known]
+ */
 export async function askTime(known) {
     const soon = new Date((Math.ceil(Date.now() / QUARTER_MS) + 4) * QUARTER_MS);
     const value = known?.slice(0, 16) || soon.toLocaleString('sv').slice(0, 16).replace(' ', 'T');

@@ -22,7 +22,10 @@ const BOOKINGS = 50;
 /** How long the page tries to reach the payment service, in milliseconds. */
 const PAYMENT_MS = 60_000;
 
-/** The backoff between reads of a payment that is under way, in milliseconds. Its service may be down for hours. */
+/**
+ * The backoff between reads of a payment that is under way, in milliseconds. Its service may be down for
+ * hours.
+ */
 const POLL_DELAY_MIN_MS = 3_000;
 const POLL_DELAY_MAX_MS = 60_000;
 
@@ -33,12 +36,16 @@ let pollDelayMs = POLL_DELAY_MIN_MS;
 /** The payment that the rider last tried to pay on this phone, and whether the page waits for the result. */
 const attempt = { id: '', isRunning: false };
 
-/** Returns true if a payment has failed, or the rider's own attempt is unfinished. @param {Payment} payment */
+/**
+ * Returns true if a payment has failed, or the rider's own attempt is unfinished.
+ * @param {Payment} payment
+ */
 const needsPayer = ({ payment_id, status }) =>
     status === 'FAILED' || (status === 'PROCESSING' && payment_id === attempt.id);
 
 /**
- * `debt` blocks the next booking. The rider can pay the `waiting` bills, or object. `tip` is their last one after a ride.
+ * `debt` blocks the next booking. The rider can pay the `waiting` bills, or object. `tip` is their last one
+ * after a ride.
  * @type {{ record?: Rider, bookings: Booking[], debt?: Payment, waiting: Payment[], tip?: Payment | null }}
  */
 export const rider = { bookings: [], waiting: [] };
@@ -92,7 +99,10 @@ export const readRider = background(async () => {
     render();
 }, complain);
 
-/** Shows what an earlier page knew. If the rider is back from saving a card or from their bank, it gets the result. */
+/**
+ * Shows what an earlier page knew. If the rider is back from saving a card or from their bank, it gets the
+ * result.
+ */
 export async function startRider() {
     Object.assign(rider, await recall('rider'));
     const setup = await recall('checkout');
@@ -103,10 +113,17 @@ export async function startRider() {
     readRider();
 }
 
-/** Pays one of the rider's payments, by card or from the wallet. The page may leave for the bank. @param {string} id */
+/**
+ * Pays one of the rider's payments, by card or from the wallet. The page may leave for the bank.
+ * @param {string} id
+ */
 export const pay = (id) => runAttempt(id, payWithBank);
 
-/** Shows an attempt and its result. Until there is one, a later page continues it. @param {string} id @param {typeof payWithBank} step */
+/**
+ * Shows an attempt and its result. Until there is one, a later page continues it.
+ * @param {string} id
+ * @param {typeof payWithBank} step
+ */
 async function runAttempt(id, step) {
     if (attempt.isRunning) return;
     Object.assign(attempt, { id, isRunning: true });
@@ -190,7 +207,12 @@ function setTip(tip) {
     return remember('rider', rider);
 }
 
-/** Asks the rider to pay. @param {Payment} payment @param {string} title @param {Child} [refuse] the other answer */
+/**
+ * Asks the rider to pay.
+ * @param {Payment} payment
+ * @param {string} title
+ * @param {Child} [refuse] the other answer
+ */
 function paymentRequest(payment, title, refuse) {
     const { payment_id, status, payment_method } = payment;
     if (attempt.isRunning && attempt.id === payment_id) return note(t('Paying…'));
@@ -233,7 +255,10 @@ function tipNote(tip, trip_id) {
     return isShown && note(t('Your tip of {amount} is paid. Thank you.', amountOf(tip)));
 }
 
-/** Shows a debt, the waiting bills, and the state of a late tip. @param {string} [trip_id] the ride on the screen */
+/**
+ * Shows a debt, the waiting bills, and the state of a late tip.
+ * @param {string} [trip_id] the ride on the screen
+ */
 export function billNotes(trip_id) {
     const { debt, waiting, tip } = rider;
     const notes = [

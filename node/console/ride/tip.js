@@ -16,7 +16,10 @@ const TIPS = [5, 10, 15, 20];
 /** How long after a ride a tip can be added, in milliseconds. */
 const TIPPABLE_MS = 86_400_000;
 
-/** A tip is a multiple of ten minor units, which all currencies can be charged in. @param {number} price_minor */
+/**
+ * A tip is a multiple of ten minor units, which all currencies can be charged in.
+ * @param {number} price_minor
+ */
 const tipsFor = (price_minor) =>
     [...new Set(TIPS.map((percent) => 10 * Math.round((price_minor * percent) / 1_000)))].filter(Boolean);
 
@@ -35,7 +38,11 @@ export function askTip({ booking_id, estimated_fare_minor, fixed_minor, tip_mino
     openTips(t('All of it goes to your driver. You can change it until the ride ends.'), options);
 }
 
-/** Returns the button for a tip after the ride, while that is possible. @param {Trip | Receipt} ride @param {number} ended_at_ms */
+/**
+ * Returns the button for a tip after the ride, while that is possible.
+ * @param {Trip | Receipt} ride
+ * @param {number} ended_at_ms
+ */
 export function lateTipButton({ trip_id, payment_id, payment_method, fare, currency }, ended_at_ms) {
     const source = payment_method === 'WALLET' ? t('Wallet') : cardName();
     const isClosed = Date.now() - ended_at_ms > TIPPABLE_MS || rider.tip?.trip_id === trip_id;

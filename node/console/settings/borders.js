@@ -3,7 +3,10 @@
 /** @import { LatLng } from '../street-map.js' */
 
 /** The corners of a polygon in their order. The first one is not repeated. @typedef {LatLng[]} Ring */
-/** The most rings of a border, and the most corners of all together. @typedef {{ rings: number, corners: number }} Limits */
+/**
+ * The most rings of a border, and the most corners of all together.
+ * @typedef {{ rings: number, corners: number }} Limits
+ */
 /** A place in metres east and north of some origin. @typedef {[number, number]} Flat */
 
 /** The length of one degree of latitude, in metres. */
@@ -25,7 +28,12 @@ function planeAt(origin) {
     ];
 }
 
-/** Returns the element at an index that may have gone once around. @template T @param {T[]} ring @param {number} n */
+/**
+ * Returns the element at an index that may have gone once around.
+ * @template T
+ * @param {T[]} ring
+ * @param {number} n
+ */
 const at = (ring, n) => /** @type {T} */ (ring[n % ring.length]);
 
 /** @param {Ring} ring */
@@ -47,7 +55,11 @@ export function areaOf(ring) {
     );
 }
 
-/** Returns true if a ring surrounds a place, by the even-odd rule. @param {Ring} ring @param {LatLng} place */
+/**
+ * Returns true if a ring surrounds a place, by the even-odd rule.
+ * @param {Ring} ring
+ * @param {LatLng} place
+ */
 export function surrounds(ring, { lat, lng }) {
     const crosses = (/** @type {LatLng} */ a, /** @type {number} */ n) => {
         const b = at(ring, n + 1);
@@ -58,7 +70,11 @@ export function surrounds(ring, { lat, lng }) {
     return ring.filter(crosses).length % 2 === 1;
 }
 
-/** Returns the rings with a new corner in the side that is nearest to it. @param {Ring[]} rings @param {LatLng} place */
+/**
+ * Returns the rings with a new corner in the side that is nearest to it.
+ * @param {Ring[]} rings
+ * @param {LatLng} place
+ */
 export function withCorner(rings, place) {
     const flat = planeAt(place);
     const sides = rings.flatMap((ring) =>
@@ -68,7 +84,11 @@ export function withCorner(rings, place) {
     return rings.map((ring) => (ring === nearest.ring ? ring.toSpliced(nearest.n + 1, 0, place) : ring));
 }
 
-/** Returns all rings in any object of GeoJSON, as lists of `[lng, lat]`. @param {any} json @returns {any[]} */
+/**
+ * Returns all rings in any object of GeoJSON, as lists of `[lng, lat]`.
+ * @param {any} json
+ * @returns {any[]}
+ */
 function ringsIn(json) {
     if (json?.type === 'Polygon') return json.coordinates;
     if (json?.type === 'MultiPolygon') return json.coordinates.flat();
@@ -105,9 +125,9 @@ export function readGeoJson(text) {
 }
 
 /**
- * Fits a border into limits. It keeps the largest rings, and simplifies them together by the method of Douglas
- * and Peucker: it splits the side with the farthest corner until no corner is left to spend. No corner of
- * these rings lies farther than `moved_m` from the result.
+ * Fits a border into limits. It keeps the largest rings, and simplifies them together by the method of
+ * Douglas and Peucker: it splits the side with the farthest corner until no corner is left to spend. No
+ * corner of these rings lies farther than `moved_m` from the result.
  * @param {Ring[]} all
  * @param {Limits} limits
  * @returns {{ rings: Ring[], moved_m: number }}

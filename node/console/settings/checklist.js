@@ -1,4 +1,5 @@
-// What a new firm still has to do before its first ride. Each step is read from the cluster, and none is stored.
+// What a new firm still has to do before its first ride. Each step is read from the cluster, and none is
+// stored.
 
 /** @import { Page } from './store.js' */
 
@@ -12,10 +13,16 @@ import { readStaff } from './people.js';
 import { fixedIn, readPrices, STANDARD } from './prices.js';
 import { readDrivers, readEach } from './store.js';
 
-/** How many drivers are asked whether they have signed in or driven. A firm with more has started long ago. */
+/**
+ * How many drivers are asked whether they have signed in or driven. A firm with more has started long ago.
+ */
 const SAMPLE = 8;
 
-/** `done` says what exists, once the step is done. @typedef {{ title: string, text: string, button: string, href: string, done?: string | false, optional?: boolean }} Step */
+/**
+ * `done` says what exists, once the step is done.
+ * @typedef {{ title: string, text: string, button: string, href: string, done?: string | false, optional?:
+ *     boolean }} Step
+ */
 
 /** Returns the address of a form that leads back here. @param {string} section @param {string} [id] */
 const form = (section, id) => `#/settings/${section}?${id ? `edit=${id}` : 'new'}&from=checklist`;

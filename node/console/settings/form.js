@@ -128,8 +128,8 @@ export const notice = (title, text) =>
 /**
  * Returns a form as an element.
  * @param {Form} form
- * @param {{ signal: AbortSignal, back: string, reload: () => Promise<Form>, done: (id?: string) => void }} page
- *     `back` is the address for giving up, and `reload` describes the form again with the newest version
+ * @param {{ signal: AbortSignal, back: string, reload: () => Promise<Form>, done: (id?: string) => void }}
+ *     page `back` is the address for giving up, and `reload` describes the form again with the newest version
  */
 export function formView(form, { signal, back, reload, done }) {
     const groups = form.groups.map((it) => ({

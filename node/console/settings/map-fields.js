@@ -27,7 +27,10 @@ const MARKED_MAX = 64;
 /** How far houses may lie beyond the last street, in degrees. It is about 100 m. */
 const MARGIN = 0.001;
 
-/** Returns the rectangle around the road file; `null` if the node has none. @returns {Promise<Ring | null>} */
+/**
+ * Returns the rectangle around the road file; `null` if the node has none.
+ * @returns {Promise<Ring | null>}
+ */
 export async function readMapFrame() {
     const { bounds } = await get(url('/v1/map'));
     if (!bounds) return null;

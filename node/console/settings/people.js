@@ -441,7 +441,10 @@ export const staff = {
     },
 };
 
-/** What each kind of adjustment is, and whether it raises what the firm owes. @type {[string, string, number][]} */
+/**
+ * What each kind of adjustment is, and whether it raises what the firm owes.
+ * @type {[string, string, number][]}
+ */
 const ADJUSTMENTS = [
     ['PAYOUT', 'You have paid the driver', -1],
     ['DEPOSIT', 'The driver has paid you', 1],
@@ -455,7 +458,11 @@ const owing = (minor, currency) =>
         ? 'Nothing is owed'
         : `${minor > 0 ? 'You owe' : 'The driver owes'} ${money(Math.abs(minor), currency)}`;
 
-/** Returns the form that charges many drivers the same amount. @param {AbortSignal} signal @returns {Promise<Form>} */
+/**
+ * Returns the form that charges many drivers the same amount.
+ * @param {AbortSignal} signal
+ * @returns {Promise<Form>}
+ */
 async function rentForm(signal) {
     const [all, cities, standard] = await Promise.all([readDrivers(signal), readCities(), readCurrency()]);
     const city = (/** @type {Values} */ { city_id }) => cities.find(({ id }) => id === city_id) ?? cities[0];

@@ -1,5 +1,5 @@
-// Tariffs, fixed prices and extras. All are parts of the document `policy`: the standard tariff and the extras
-// are in its `base`, and the others are `rules`, of which a later one overrides an earlier one.
+// Tariffs, fixed prices and extras. All are parts of the document `policy`: the standard tariff and the
+// extras are in its `base`, and the others are `rules`, of which a later one overrides an earlier one.
 
 /** @import { Field, Option, Values } from './fields.js' */
 /** @import { Form } from './form.js' */
@@ -84,8 +84,8 @@ const idOf = (where) =>
 export const isFixed = ({ set }) => Boolean(set.tariff?.fixed_minor);
 
 /**
- * Returns the rules with new prices in place of old ones. A new rule goes before the first of its kind that has
- * more conditions, so that the more specific price wins. What else an old rule sets is kept.
+ * Returns the rules with new prices in place of old ones. A new rule goes before the first of its kind that
+ * has more conditions, so that the more specific price wins. What else an old rule sets is kept.
  * @param {Rule[]} rules
  * @param {Rule[]} old
  * @param {{ where: Values, tariff: Values }[]} prices
@@ -120,7 +120,10 @@ function ridesOf({ vehicles, cities, hours, from: _, to: __, ...rest }, prices) 
     );
 }
 
-/** Returns the field for the cities of a rule. It precedes all amounts, which have their currency. @param {Prices} prices */
+/**
+ * Returns the field for the cities of a rule. It precedes all amounts, which have their currency.
+ * @param {Prices} prices
+ */
 const cityField = ({ cities }) =>
     cities.length > 1
         ? [ticks({ name: 'cities', label: 'Only these cities', optional: true, options: cities })]
@@ -215,7 +218,12 @@ function tariffGroups({ base, currency, perDistance }, isRule) {
     ];
 }
 
-/** Shows what a ride costs, so that a slip of the decimal point stands out. @param {Values} tariff @param {string} currency @param {string} unit */
+/**
+ * Shows what a ride costs, so that a slip of the decimal point stands out.
+ * @param {Values} tariff
+ * @param {string} currency
+ * @param {string} unit
+ */
 function example(
     { base_minor, per_distance_minor, per_minute_minor, minimum_minor, tax_bp, tax_included, round_to_minor },
     currency,
@@ -326,7 +334,10 @@ export const tariffs = {
 /** @param {Values} where */
 const reversed = (where) => ({ ...where, from: where.to, to: where.from });
 
-/** Returns the fixed prices. Each has its rule, and that of the way back if it is equal. @param {Rule[]} rules */
+/**
+ * Returns the fixed prices. Each has its rule, and that of the way back if it is equal.
+ * @param {Rule[]} rules
+ */
 export function fixedIn(rules) {
     /** @type {{ rule: Rule, back?: Rule }[]} */
     const found = [];

@@ -71,8 +71,8 @@ export function signInCard({ id, name, phone }, signal) {
 }
 
 /**
- * Shows what a thief may have changed. It is read after the lock-out, because they could change it until then.
- * Members of staff have no such details.
+ * Shows what a thief may have changed. It is read after the lock-out, because they could change it until
+ * then. Members of staff have no such details.
  * @param {string} id
  * @param {AbortSignal} signal
  */

@@ -17,8 +17,14 @@ import { url } from '../url.js';
  * @property {(page: Page) => Promise<Child>} list
  * @property {(id: string | null, signal: AbortSignal) => Promise<Form>} form
  */
-/** `link` opens the form of an id. @typedef {{ signal: AbortSignal, link: (id: string, label: Child) => Child }} Page */
-/** `save` replaces the version that was read, or fails. @typedef {{ body: any, save: (body: any) => Promise<void> }} Stored */
+/**
+ * `link` opens the form of an id.
+ * @typedef {{ signal: AbortSignal, link: (id: string, label: Child) => Child }} Page
+ */
+/**
+ * `save` replaces the version that was read, or fails.
+ * @typedef {{ body: any, save: (body: any) => Promise<void> }} Stored
+ */
 
 /** The most drivers that a list here shows. The search finds the others. */
 export const DRIVERS_MAX = 500;

@@ -1,4 +1,5 @@
-// The page of a tracking link. It shows a ride or an emergency to a person without an account, and stores nothing.
+// The page of a tracking link. It shows a ride or an emergency to a person without an account, and stores
+// nothing.
 
 import { events, get, Refusal, sleep } from '../api.js';
 import { h, show } from '../dom.js';
@@ -13,7 +14,9 @@ import { url } from '../url.js';
 /** @import { Tracking } from '../dev/types' */
 /** @import { LatLng, Pin } from '../street-map.js' */
 
-/** The pause between two reads without a stream, in milliseconds: while something moves, and after the end. */
+/**
+ * The pause between two reads without a stream, in milliseconds: while something moves, and after the end.
+ */
 const POLL_MS = 3_000;
 const ENDED_POLL_MS = 30_000;
 /** The page says so if a position is older than this, in seconds. */

@@ -60,11 +60,12 @@ impl Alarms for Sos {
 }
 
 impl Sos {
-    /// Raises the emergency of a driver who has pressed SOS in a tracker app, or adds the app's position to that
-    /// emergency while it is open. Returns once a disk has it.
+    /// Raises the emergency of a driver who has pressed SOS in a tracker app, or adds the app's
+    /// position to that emergency while it is open. Returns once a disk has it.
     ///
-    /// The app names no incident. So the id is a hash of its secret key and the hour, on which all nodes agree, and
-    /// which nobody else can guess. So an incident gets positions for at least an hour.
+    /// The app names no incident. So the id is a hash of its secret key and the hour, on which all
+    /// nodes agree, and which nobody else can guess. So an incident gets positions for at least an
+    /// hour.
     pub async fn report_from_tracker(
         &self,
         key: &str,
@@ -134,7 +135,8 @@ impl Sos {
 
     /// Begins an incident, as if the phone had sent a tap. If the rider does not answer, it counts
     /// as one without a valid token: an agent then decides whom to inform. Repeats at this node get
-    /// the same incident until an agent has closed it. Each repeat also waits until a disk has the tap.
+    /// the same incident until an agent has closed it. Each repeat also waits until a disk has the
+    /// tap.
     async fn report(&self, alarm: Alarm) -> Result<IncidentId, Refusal> {
         let id = self.incident_of(&alarm)?;
         let alarm_key = (alarm.trip.id, alarm.wants_help);

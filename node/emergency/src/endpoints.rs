@@ -50,8 +50,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The name of agents without one.
 const DEFAULT_AGENT_NAME: &str = "support";
 
-/// The shared state of the handlers. It exists before the rest of the node. The trait object shortens
-/// the build, because rustc need not prove for each handler that every type inside is `Send`.
+/// The shared state of the handlers. It exists before the rest of the node. The trait object
+/// shortens the build, because rustc need not prove for each handler that every type inside is
+/// `Send`.
 #[derive(Clone)]
 pub struct SosApp(Arc<dyn Borrow<SosAppState> + Send + Sync>);
 

@@ -1,6 +1,6 @@
 //! Reads JSON in which some values have the wrong type. Such a value is converted if its meaning is
-//! clear, and else left out. It never costs the values beside it: a battery of `"low"` must not hide
-//! where the caller is, or that nobody may call them.
+//! clear, and else left out. It never costs the values beside it: a battery of `"low"` must not
+//! hide where the caller is, or that nobody may call them.
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;

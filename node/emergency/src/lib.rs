@@ -1,14 +1,16 @@
-//! The emergency service. Any node can accept an SOS call without its peers, even before its Raft store is open. It
-//! then informs the dispatch centre, support and the caller's contacts.
+//! The emergency service. Any node can accept an SOS call without its peers, even before its Raft
+//! store is open. It then informs the dispatch centre, support and the caller's contacts.
 //!
 //! An incident is a grow-only set of immutable entries (a CRDT), and nodes merge their sets by
-//! union. Writes therefore need no quorum, but two nodes can disagree for some seconds. For that reason, decisions about rides must never depend on an incident.
+//! union. Writes therefore need no quorum, but two nodes can disagree for some seconds. For that
+//! reason, decisions about rides must never depend on an incident.
 //!
 //! * `intake`: what phones send. `alarm`: riders who were asked whether they are safe. `store`:
 //!   entries on disk. `table`: their summaries in memory.
 //! * `replication`: entries on other nodes. `deliver`: messages and voice tasks. `connectors::sos`:
 //!   the adapter for dispatch centres.
-//! * `settings`: the configuration table `emergencies`. `views`, `texts`: what people and systems get.
+//! * `settings`: the configuration table `emergencies`. `views`, `texts`: what people and systems
+//!   get.
 //! * `tracking`: the link for contacts and dispatch centres.
 //! * `records`: what the cluster knows of a caller. `car`: where their car is.
 //! * `retention`: when closed incidents are deleted.
@@ -78,9 +80,12 @@ use tokio::sync::{Notify, broadcast};
 
 /// How many changes are buffered for a slow reader of the support team's incident stream.
 const CHANGE_BUFFER_SIZE: usize = 256;
-/// How long a closed incident is still sent to new subscribers of the incident stream, in milliseconds. A subscriber may have missed the closing while it reconnected, because streams end each minute, and when their node stops.
+/// How long a closed incident is still sent to new subscribers of the incident stream, in
+/// milliseconds. A subscriber may have missed the closing while it reconnected, because streams end
+/// each minute, and when their node stops.
 const RECENTLY_CLOSED_MS: u64 = 300_000;
-/// How many missing entries one response asks a phone to resend, at most. That many fit into its next request.
+/// How many missing entries one response asks a phone to resend, at most. That many fit into its
+/// next request.
 const MISSING_ENTRIES_MAX: usize = 120;
 
 /// How many anonymous incidents are closed at the same time. Concurrent writes share an fsync.
@@ -91,11 +96,13 @@ const CLOSE_CONCURRENCY: usize = 64;
 pub enum SosCaller {
     /// A rider or driver with their own token.
     Person(Party),
-    /// A rider or driver whose token was revoked. The caller may be that person, or someone who stole their phone.
+    /// A rider or driver whose token was revoked. The caller may be that person, or someone who
+    /// stole their phone.
     LockedOut(Party),
     /// A rider or driver on whose behalf their tenant's gateway or operator sends the request.
     NamedByTenant(Party),
-    /// A person on whose behalf a cluster-wide gateway or operator sends the request. Naming the person is optional.
+    /// A person on whose behalf a cluster-wide gateway or operator sends the request. Naming the
+    /// person is optional.
     Trusted(Option<Party>),
 }
 
@@ -113,7 +120,8 @@ impl SosCaller {
 /// The sender of an incident's entries, for rate limits and quotas.
 #[derive(Debug, Clone)]
 pub struct Sender {
-    /// `None` if the caller is anonymous: the token is missing or invalid, or a tenant's gateway or operator has named no person.
+    /// `None` if the caller is anonymous: the token is missing or invalid, or a tenant's gateway or
+    /// operator has named no person.
     pub caller: Option<SosCaller>,
     pub origin: EntryOrigin,
 }
@@ -121,9 +129,11 @@ pub struct Sender {
 /// Where an incident's new entries come from.
 #[derive(Debug, Clone)]
 pub enum EntryOrigin {
-    /// An HTTP request. `address` identifies its IP address for quotas, and `token` the owner of its token, if that is valid.
+    /// An HTTP request. `address` identifies its IP address for quotas, and `token` the owner of
+    /// its token, if that is valid.
     Request { address: Holder, token: Option<Holder> },
-    /// An alarm that the cluster raised itself, with the rider's details. It is exempt from all limits.
+    /// An alarm that the cluster raised itself, with the rider's details. It is exempt from all
+    /// limits.
     Cluster(Box<Caller>),
 }
 
@@ -131,7 +141,8 @@ pub enum EntryOrigin {
 /// was raised, and its id.
 pub(crate) type ListCursor = (bool, WallMs, IncidentId);
 
-/// The service's access to the taxi firm's configuration. A node that has started without its peers cannot read that configuration, so each method then returns a default at once.
+/// The service's access to the taxi firm's configuration. A node that has started without its peers
+/// cannot read that configuration, so each method then returns a default at once.
 pub trait Firm: Send + Sync {
     /// Returns the country at a position. Falls back to the country of the firm's first city.
     fn country(&self, at: Option<Point>) -> Country;
@@ -139,7 +150,8 @@ pub trait Firm: Send + Sync {
     fn contact_text(&self, message: &ContactMessage) -> String;
     /// Returns the URL of a tracking link. `None` if the firm has no public address.
     fn link_url(&self, link: IncidentLink) -> Option<String>;
-    /// Verifies and decodes the token of a tracking link, and counts the request against the link's rate limit.
+    /// Verifies and decodes the token of a tracking link, and counts the request against the link's
+    /// rate limit.
     fn open_link(&self, token: Option<&str>) -> Result<IncidentLink, Refusal>;
 }
 
@@ -208,7 +220,8 @@ impl Sos {
         &self.threads
     }
 
-    /// Starts the service on the runtime `threads`. `stored` has the incidents that [`load`] read from disk.
+    /// Starts the service on the runtime `threads`. `stored` has the incidents that [`load`] read
+    /// from disk.
     pub fn start(
         deps: SosDeps,
         threads: &Handle,
@@ -306,7 +319,8 @@ impl Sos {
         self.log_unreachable_staff();
     }
 
-    /// Logs an error if this node lacks the SMS or mail service to alert a member of the support team. Otherwise nobody would notice the misconfiguration before the first emergency.
+    /// Logs an error if this node lacks the SMS or mail service to alert a member of the support
+    /// team. Otherwise nobody would notice the misconfiguration before the first emergency.
     pub(crate) fn log_unreachable_staff(&self) {
         let settings = self.settings.load();
         let people = settings.unreachable_staff(|service| self.has_channel(service));
@@ -371,7 +385,8 @@ impl Sos {
         Ok(new)
     }
 
-    /// Appends the entries that `decide` returns to an incident, and replicates them. Succeeds if at least one node has written them to disk.
+    /// Appends the entries that `decide` returns to an incident, and replicates them. Succeeds if
+    /// at least one node has written them to disk.
     async fn write(
         &self,
         id: IncidentId,
@@ -390,7 +405,8 @@ impl Sos {
     }
 }
 
-/// Returns true if an incident belongs to an authenticated caller, and the sender is not authenticated as that person.
+/// Returns true if an incident belongs to an authenticated caller, and the sender is not
+/// authenticated as that person.
 fn is_different_caller(incident: &Incident, sender: Option<SosCaller>) -> bool {
     match sender {
         None => incident.verified,
@@ -426,9 +442,11 @@ impl Sos {
         self.settings.load().dial.agent.as_deref().unwrap_or(country.emergency_number).to_owned()
     }
 
-    /// Stores an SOS call, or an update to it, from a phone. Returns whether the incident is new, and the response.
+    /// Stores an SOS call, or an update to it, from a phone. Returns whether the incident is new,
+    /// and the response.
     ///
-    /// An incident belongs to its first authenticated caller. Entries from anyone else are stored separately as unverified, and the response to such a sender omits the caller's location.
+    /// An incident belongs to its first authenticated caller. Entries from anyone else are stored
+    /// separately as unverified, and the response to such a sender omits the caller's location.
     pub(crate) async fn upload(
         &self,
         id: IncidentId,
@@ -446,7 +464,8 @@ impl Sos {
             )
         };
         if state.is_none() {
-            // Check the limits on new incidents before parsing the body, so that a flood of requests is cheap to refuse.
+            // Check the limits on new incidents before parsing the body, so that a flood of
+            // requests is cheap to refuse.
             self.store.admit(&sender)?;
         }
         let mut entries = intake::entries(id, body, self.clock.wall(), state);
@@ -462,7 +481,9 @@ impl Sos {
         Ok((state.is_none(), self.receipt(id, source, sent, copies)))
     }
 
-    /// Returns the incident that a request is about. Only the original caller can reopen a closed incident. If someone else presses the SOS button with that id, they get a separate incident, so that an agent checks it first. The separate incident's id is `id` with all bits inverted.
+    /// Returns the incident that a request is about. Only the original caller can reopen a closed
+    /// incident. If someone else presses the SOS button with that id, they get a separate incident,
+    /// so that an agent checks it first. The separate incident's id is `id` with all bits inverted.
     fn resolve_incident(
         &self,
         id: IncidentId,
@@ -503,7 +524,8 @@ impl Sos {
         Ok(copies.wait(members).await)
     }
 
-    /// Returns the response to a phone. `sent` is the highest entry number from `source` in the request, and `copies` is how many disks have the entries.
+    /// Returns the response to a phone. `sent` is the highest entry number from `source` in the
+    /// request, and `copies` is how many disks have the entries.
     fn receipt(
         &self,
         id: IncidentId,
@@ -540,7 +562,8 @@ impl Sos {
         self.summary(id).filter(|incident| !self.is_expired(incident)).ok_or(Code::IncidentNotFound)
     }
 
-    /// Returns the address of a position. Without a road map, the address has only a plus code (Open Location Code).
+    /// Returns the address of a position. Without a road map, the address has only a plus code
+    /// (Open Location Code).
     fn address(&self, at: Point) -> api::IncidentAddress {
         let plus_code = proto::plus_code::plus_code(at);
         let found = self.roads.get().and_then(|roads| roads.address(at));
@@ -603,12 +626,15 @@ impl Sos {
         cut(&text, connectors::notifications::TEXT_MAX).to_owned()
     }
 
-    /// Returns an incident as it appears in the support team's list. `None` if it is unknown or expired.
+    /// Returns an incident as it appears in the support team's list. `None` if it is unknown or
+    /// expired.
     pub(crate) fn incident(&self, id: IncidentId) -> Option<api::Incident> {
         self.visible_incident(id).ok().map(|incident| self.row(id, &incident))
     }
 
-    /// Returns incidents, the newest first, and the cursor of the next page. Without `state`, lists all that are not closed. Among incidents that are still open, those with an authenticated caller come first, because an anonymous sender could fill a page with false alarms.
+    /// Returns incidents, the newest first, and the cursor of the next page. Without `state`, lists
+    /// all that are not closed. Among incidents that are still open, those with an authenticated
+    /// caller come first, because an anonymous sender could fill a page with false alarms.
     pub(crate) fn list(
         &self,
         state: Option<State>,
@@ -669,7 +695,8 @@ impl Sos {
         Ok(self.details_view(id, &incident, events))
     }
 
-    /// Returns a page of the caller's positions from entry number `first`, and the number at which the next page begins.
+    /// Returns a page of the caller's positions from entry number `first`, and the number at which
+    /// the next page begins.
     pub(crate) async fn trail(
         &self,
         id: IncidentId,
@@ -697,7 +724,8 @@ impl Sos {
         self.changes.subscribe()
     }
 
-    /// Records a support agent's action, such as closing the incident, and returns the updated incident.
+    /// Records a support agent's action, such as closing the incident, and returns the updated
+    /// incident.
     async fn record_decision(
         &self,
         id: IncidentId,
@@ -733,7 +761,8 @@ impl Sos {
         Ok(api::IncidentNote { at_ms, agent: Some(agent.to_owned()), text })
     }
 
-    /// Records that an agent has done a task, such as phoning the caller. Does nothing if the task is no longer pending.
+    /// Records that an agent has done a task, such as phoning the caller. Does nothing if the task
+    /// is no longer pending.
     pub(crate) async fn finish_task(
         &self,
         id: IncidentId,
@@ -758,7 +787,8 @@ impl Sos {
         self.record_decision(id, decide).await
     }
 
-    /// Closes the anonymous incidents that have waited for a support agent for at least `older_than_ms`, by this node's clock. Returns how many were closed.
+    /// Closes the anonymous incidents that have waited for a support agent for at least
+    /// `older_than_ms`, by this node's clock. Returns how many were closed.
     pub(crate) async fn close_anonymous(
         &self,
         agent: &str,
@@ -790,7 +820,8 @@ impl Sos {
         results.fold(0, async |closed, result| closed + u32::from(result.is_ok())).await
     }
 
-    /// Closes an incident unless the caller has pressed the SOS button again. `taps` is the number of presses that the agent has seen.
+    /// Closes an incident unless the caller has pressed the SOS button again. `taps` is the number
+    /// of presses that the agent has seen.
     pub(crate) async fn close(
         &self,
         id: IncidentId,

@@ -117,9 +117,9 @@ async fn read(
     })
 }
 
-/// Returns what the trips of a caller say about them. A rider can have several cars under way, and sit in any of
-/// them, so the result lists all. The likeliest trip is first, and gives the other details: the one that the
-/// phone names, or else one with a passenger on board.
+/// Returns what the trips of a caller say about them. A rider can have several cars under way, and
+/// sit in any of them, so the result lists all. The likeliest trip is first, and gives the other
+/// details: the one that the phone names, or else one with a passenger on board.
 fn caller_from_trips(mut trips: Vec<Trip>, party: Party, named: &str) -> Caller {
     let is_named = |trip: &Trip| trip.id.to_string() == named;
     if trips.iter().any(|trip| !trip.state.is_over()) {

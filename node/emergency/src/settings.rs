@@ -1,5 +1,5 @@
-//! The table `emergencies` of the configuration: whom an emergency is reported to. It is no document
-//! of the cluster, because a node that runs alone cannot read documents.
+//! The table `emergencies` of the configuration: whom an emergency is reported to. It is no
+//! document of the cluster, because a node that runs alone cannot read documents.
 
 use api::{NewDevice, SosSettings, SosText};
 use connectors::notifications::{Recipient, Service, checked_device};
@@ -225,7 +225,8 @@ fn url(text: &str) -> Result<Url, &'static str> {
 
 impl Settings {
     /// Returns whom the node informs of an emergency, without those for whom it has no service.
-    /// `places` are those of the caller and their car. If both are unknown, every centre is informed.
+    /// `places` are those of the caller and their car. If both are unknown, every centre is
+    /// informed.
     pub fn recipients(&self, places: &[Point], has: impl Fn(Service) -> bool) -> Recipients {
         let serves = |centre: &&CentreSettings| {
             places.is_empty() || places.iter().any(|place| covers(&centre.cells, *place))

@@ -375,8 +375,9 @@ impl IncidentStore {
             let detail = "this node has too many entries of the incident; use another node";
             return Err(Refusal::new(Code::RateLimited, detail));
         }
-        // Retention counts from the closing. A starting node serves emergencies before it has checked its
-        // clock, which may be years behind. It must not date a closing before the incident.
+        // Retention counts from the closing. A starting node serves emergencies before it has
+        // checked its clock, which may be years behind. It must not date a closing before the
+        // incident.
         if let Some(raised_at) = incident.raised_at.filter(|_| self.clock.doubt().is_some()) {
             for entry in entries.iter_mut().filter(|it| matches!(it.kind, EntryKind::Closed { .. }))
             {

@@ -1,5 +1,5 @@
-//! The tracking link of an emergency, for the caller's contacts and the dispatch centre. It needs only
-//! this node's own copy of the incident.
+//! The tracking link of an emergency, for the caller's contacts and the dispatch centre. It needs
+//! only this node's own copy of the incident.
 
 use super::Sos;
 use api::{TrackedCar, Tracking, TrackingStatus};

@@ -1,7 +1,8 @@
 //! The only file that reads a clock. All other code receives a [`Clock`].
 //!
-//! The monotonic time comes from tokio's clock, which a simulation can stop and advance. A node does not
-//! believe its machine's wall clock unchecked, but reads it through [`ledger::replicated::AgreedClock`].
+//! The monotonic time comes from tokio's clock, which a simulation can stop and advance. A node
+//! does not believe its machine's wall clock unchecked, but reads it through
+//! [`ledger::replicated::AgreedClock`].
 
 use proto::units::{Clock, MonoMs, WallMs};
 
@@ -12,8 +13,8 @@ pub struct SystemClock {
     wall_at_start: WallMs,
 }
 
-/// The clocks of the machine. The wall clock jumps when it is set: after the first contact with a time
-/// server, after a pause of a virtual machine, or by mistake.
+/// The clocks of the machine. The wall clock jumps when it is set: after the first contact with a
+/// time server, after a pause of a virtual machine, or by mistake.
 #[derive(Debug, Default)]
 pub struct MachineClock(SystemClock);
 

@@ -1,4 +1,5 @@
-//! Request routing, modelled on Uber's library ringpop: any node accepts a request, finds its owner, and then has to **handle or forward** it.
+//! Request routing, modelled on Uber's library ringpop: any node accepts a request, finds its
+//! owner, and then has to **handle or forward** it.
 //!
 //! | ringpop | here |
 //! |---|---|
@@ -7,16 +8,16 @@
 //! | TChannel | [`peer`], on tarpc |
 //! | SWIM and the hash ring | the crate [`membership`], on chitchat |
 //!
-//! ringpop has one kind of owner, the node that the hash ring gives for a key. During a network partition,
-//! two nodes can own a key. That is harmless for the positions in an H3 cell, so cells work the same way here.
-//! Two owners of a driver's record could give the driver two rides, so the owner of a record is the Raft
-//! leader of its partition.
+//! ringpop has one kind of owner, the node that the hash ring gives for a key. During a network
+//! partition, two nodes can own a key. That is harmless for the positions in an H3 cell, so cells
+//! work the same way here. Two owners of a driver's record could give the driver two rides, so the
+//! owner of a record is the Raft leader of its partition.
 //!
-//! The sender's view may be outdated. The receiver therefore looks the owner up again, and may forward the
-//! request once more. After two hops the request is refused, and the client retries.
+//! The sender's view may be outdated. The receiver therefore looks the owner up again, and may
+//! forward the request once more. After two hops the request is refused, and the client retries.
 //!
-//! [`clock`], [`random`] and [`net`] are a node's only sources of time, randomness and sockets, so that the
-//! deterministic simulation can replace them.
+//! [`clock`], [`random`] and [`net`] are a node's only sources of time, randomness and sockets, so
+//! that the deterministic simulation can replace them.
 
 pub mod clock;
 pub mod metrics;

@@ -1,6 +1,7 @@
 //! What an endpoint declares about its callers: roles, tenancy, limits, priority and auditing.
 //!
-//! The declaration stands above the handler, and [`super::gate`] enforces it before the handler runs:
+//! The declaration stands above the handler, and [`super::gate`] enforces it before the handler
+//! runs:
 //!
 //! ```text
 //! access!(ban_rider: SUPPORT, Rider);
@@ -8,8 +9,9 @@
 //! access!(healthz: public, untraced);
 //! ```
 //!
-//! A declaration lists the [`Roles`], the [`Tenancy`], and any options of [`Access`]. An endpoint that needs no token names its [`Authentication`] instead of roles and tenancy. `routes!` does not compile for a handler
-//! without a declaration.
+//! A declaration lists the [`Roles`], the [`Tenancy`], and any options of [`Access`]. An endpoint
+//! that needs no token names its [`Authentication`] instead of roles and tenancy. `routes!` does
+//! not compile for a handler without a declaration.
 
 use axum::http::Method;
 use std::ops::BitOr;
@@ -44,8 +46,9 @@ impl BitOr for Roles {
 
 /// How an endpoint keeps tenants apart.
 ///
-/// For `Rider` and the variants below it, the `{id}` in the path names a record of that kind, and another tenant's record is
-/// refused as if it did not exist. The RPC router makes the same check, but that alone would miss stale reads, positions and streams, which bypass it.
+/// For `Rider` and the variants below it, the `{id}` in the path names a record of that kind, and
+/// another tenant's record is refused as if it did not exist. The RPC router makes the same check,
+/// but that alone would miss stale reads, positions and streams, which bypass it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tenancy {
     /// Only the platform that hosts the tenants may call the endpoint.
@@ -72,33 +75,42 @@ pub enum Authentication {
     Token(Roles, Tenancy),
     /// `signed`: a signature or a secret in the request, which the handler checks.
     Signed,
-    /// `emergency`: no credentials. A token only identifies the caller, and an invalid token is ignored.
+    /// `emergency`: no credentials. A token only identifies the caller, and an invalid token is
+    /// ignored.
     Emergency,
     /// `public`: no credentials. The only limit is load shedding, if the endpoint is `sheddable`.
     Public,
 }
 
-/// The declaration of one endpoint. Each flag is an option of `access!`, and is off unless it is named.
+/// The declaration of one endpoint. Each flag is an option of `access!`, and is off unless it is
+/// named.
 #[derive(Debug, Clone, Copy)]
 pub struct Access {
     pub authentication: Authentication,
-    /// Serves the endpoint even while a starting node still waits for its peers, so that operators can repair the cluster.
+    /// Serves the endpoint even while a starting node still waits for its peers, so that operators
+    /// can repair the cluster.
     pub before_ready: bool,
-    /// Applies the tenant's rate limits, which by default cover only `GET`s. For work that can wait, such as a quote.
+    /// Applies the tenant's rate limits, which by default cover only `GET`s. For work that can
+    /// wait, such as a quote.
     pub metered: bool,
-    /// Exempts a `GET` from the tenant's rate limits, because a phone needs it for the next step of a trip.
+    /// Exempts a `GET` from the tenant's rate limits, because a phone needs it for the next step of
+    /// a trip.
     pub unmetered: bool,
-    /// Lets an overloaded node refuse the request. By default, it sheds only `GET`s that are open to riders or drivers. For other reads that can wait, such as map tiles.
+    /// Lets an overloaded node refuse the request. By default, it sheds only `GET`s that are open
+    /// to riders or drivers. For other reads that can wait, such as map tiles.
     pub sheddable: bool,
     /// Exempts a `GET` from load shedding, because it delivers offers or replaces polling.
     pub essential: bool,
     /// Exempt from all shared limits, and served before the node is ready. For monitoring.
     pub unlimited: bool,
-    /// Records only forbidden requests in the [audit trail](super::audit). For position updates, and for read-only requests without personal data.
+    /// Records only forbidden requests in the [audit trail](super::audit). For position updates,
+    /// and for read-only requests without personal data.
     pub unaudited: bool,
-    /// Skips the check that a rider's device is still signed in, which by default precedes every write. For requests that change nothing, and for a call for help.
+    /// Skips the check that a rider's device is still signed in, which by default precedes every
+    /// write. For requests that change nothing, and for a call for help.
     pub any_device: bool,
-    /// Records no tracing span. For positions, which outnumber all other requests, and for monitoring.
+    /// Records no tracing span. For positions, which outnumber all other requests, and for
+    /// monitoring.
     pub untraced: bool,
 }
 
@@ -118,7 +130,8 @@ impl Access {
         }
     }
 
-    /// Returns true if an overloaded node may refuse the request. Endpoints for staff or for repairs are exempt, because they get little traffic and matter most during an overload.
+    /// Returns true if an overloaded node may refuse the request. Endpoints for staff or for
+    /// repairs are exempt, because they get little traffic and matter most during an overload.
     pub(super) fn is_sheddable(self, method: &Method) -> bool {
         let is_for_phones = matches!(
             self.authentication,
@@ -128,8 +141,8 @@ impl Access {
     }
 }
 
-/// Declares who may call a handler; see the [module](self). It adds the function `declared_access` to the
-/// type that `#[utoipa::path]` generates for the handler.
+/// Declares who may call a handler; see the [module](self). It adds the function `declared_access`
+/// to the type that `#[utoipa::path]` generates for the handler.
 #[macro_export]
 macro_rules! access {
     ($handler:ident: public $(, $option:ident)*) => { access!(@ $handler [$($option)*] Public); };

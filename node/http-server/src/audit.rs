@@ -1,8 +1,10 @@
-//! The audit trail: one log line for each request by staff that changes something, reads data or is forbidden. It says
-//! who sent the request, whose data it reached, and how it ended. The line has the target `audit`, and costs no Raft entry.
+//! The audit trail: one log line for each request by staff that changes something, reads data or is
+//! forbidden. It says who sent the request, whose data it reached, and how it ended. The line has
+//! the target `audit`, and costs no Raft entry.
 //!
-//! Handlers take no part, so none can forget it. The people are the ids of riders and drivers that occur in the
-//! request or its response. Only ids, amounts, constants and the names of fields are logged, and never a name, a number or an address.
+//! Handlers take no part, so none can forget it. The people are the ids of riders and drivers that
+//! occur in the request or its response. Only ids, amounts, constants and the names of fields are
+//! logged, and never a name, a number or an address.
 
 use super::access::Access;
 use super::principal::Principal;
@@ -54,7 +56,8 @@ impl AuditTrail {
         Self { recent_reads: Limiter::new(quota, clock) }
     }
 
-    /// Begins the record of a request. `None` if its sender is not audited. `tenant` returns the name of theirs.
+    /// Begins the record of a request. `None` if its sender is not audited. `tenant` returns the
+    /// name of theirs.
     pub(super) fn begin(
         &self,
         access: Access,
@@ -94,8 +97,8 @@ impl AuditTrail {
     }
 }
 
-/// The record of one request. It is written when it is dropped, because a client that disconnects ends a request whose
-/// change may still take effect. Its result is then `UNKNOWN`.
+/// The record of one request. It is written when it is dropped, because a client that disconnects
+/// ends a request whose change may still take effect. Its result is then `UNKNOWN`.
 pub(super) struct AuditRecord<'a> {
     trail: &'a AuditTrail,
     author: String,
@@ -157,8 +160,8 @@ impl AuditRecord<'_> {
         Response::from_parts(parts, body)
     }
 
-    /// Returns true if the record will be written, and may lack the rider of a ride. The body of a change proves nothing,
-    /// because its author can name any rider in a text.
+    /// Returns true if the record will be written, and may lack the rider of a ride. The body of a
+    /// change proves nothing, because its author can name any rider in a text.
     pub(super) fn may_lack_rider(&self) -> bool {
         let names_rider = self.people.iter().any(|it| matches!(it, Party::Rider(_)));
         self.result.is_some() && !(names_rider && self.method.is_safe())
@@ -172,8 +175,8 @@ impl AuditRecord<'_> {
         self.people.extend(people);
     }
 
-    /// Leaves out the people for whom this read has a recent record, and the whole record if nothing
-    /// in it is new.
+    /// Leaves out the people for whom this read has a recent record, and the whole record if
+    /// nothing in it is new.
     fn suppress_repeats(&mut self, result: &str) {
         let Self { trail, author, tenant, path, people, .. } = self;
         let is_new = |person: Option<&Party>| {

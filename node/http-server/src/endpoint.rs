@@ -1,8 +1,9 @@
 //! The routes of the API. Each is a handler with its declaration, behind the gate.
 //!
-//! The types of handlers are erased, so that axum's routing is compiled once instead of once per handler.
-//! axum wraps a handler in several generic layers. For each layer, rustc proves again that the handler's
-//! future is `Send`. With over 170 handlers, those proofs would take 40 % of the build time of `node`.
+//! The types of handlers are erased, so that axum's routing is compiled once instead of once per
+//! handler. axum wraps a handler in several generic layers. For each layer, rustc proves again that
+//! the handler's future is `Send`. With over 170 handlers, those proofs would take 40 % of the
+//! build time of `node`.
 
 use super::access::Access;
 use super::problem::Problem;
@@ -19,7 +20,8 @@ use utoipa::openapi::{OpenApi, Paths, RefOr, Schema};
 use utoipa_axum::PathItemExt as _;
 use utoipa_axum::router::OpenApiRouter;
 
-/// axum already boxes the future of each handler, so erasing the handler costs no allocation per request.
+/// axum already boxes the future of each handler, so erasing the handler costs no allocation per
+/// request.
 pub type ResponseFuture = BoxFuture<'static, Response>;
 type ErasedHandler<S> = Box<dyn Fn(Request, S) -> ResponseFuture + Send + Sync>;
 
@@ -50,8 +52,8 @@ impl<S: Gate> Endpoint<S> {
         (self.handler)(request, state.clone())
     }
 
-    /// Refuses a parameter that the endpoint does not have, as unknown fields of bodies are. A filter
-    /// that is ignored would return the wrong records without a word.
+    /// Refuses a parameter that the endpoint does not have, as unknown fields of bodies are. A
+    /// filter that is ignored would return the wrong records without a word.
     pub(super) fn check_query(&self, uri: &Uri) -> Result<(), Problem> {
         let pairs = uri.query().unwrap_or_default().split('&');
         let mut names = pairs.filter_map(|pair| pair.split('=').next());
@@ -80,8 +82,8 @@ impl<S: Gate> Handler<(), S> for Gated<S> {
     }
 }
 
-/// The endpoints of a feature, with their part of the OpenAPI document. `routes!` makes them. The router
-/// inside is private, so that no handler gets in without a declaration.
+/// The endpoints of a feature, with their part of the OpenAPI document. `routes!` makes them. The
+/// router inside is private, so that no handler gets in without a declaration.
 pub struct Routes<S>(OpenApiRouter<S>);
 
 impl<S: Gate> Default for Routes<S> {
@@ -128,8 +130,8 @@ impl<S: Gate> Routes<S> {
 /// Returns the [`Routes`] of some handlers. If one has no `access!`, the compiler finds no function
 /// `declared_access` for it.
 ///
-/// It reads `#[utoipa::path]` through internal rules of [`utoipa_axum::routes`], so the manifest pins that
-/// crate's version.
+/// It reads `#[utoipa::path]` through internal rules of [`utoipa_axum::routes`], so the manifest
+/// pins that crate's version.
 #[macro_export]
 macro_rules! routes {
     ($($handler:path),+ $(,)?) => {{
@@ -163,7 +165,8 @@ mod tests {
     #[utoipa::path(get, path = "/undeclared")]
     async fn undeclared() {}
 
-    /// Turns the compiler's error into a panic. This function is used only where the compiler finds no other.
+    /// Turns the compiler's error into a panic. This function is used only where the compiler finds
+    /// no other.
     trait Otherwise {
         fn declared_access() -> Access {
             panic!("no function `declared_access`")

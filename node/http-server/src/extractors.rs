@@ -163,8 +163,9 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     Ok(Some(frozen_hash(value.as_bytes())))
 }
 
-/// Returns whose view a request gets: the principal's, or that of the person in `X-View-As`. With that header, an
-/// operator exports a person's data as they would see it, even while they are banned from reading it.
+/// Returns whose view a request gets: the principal's, or that of the person in `X-View-As`. With
+/// that header, an operator exports a person's data as they would see it, even while they are
+/// banned from reading it.
 fn reader_identity(principal: &Principal, parts: &Parts) -> Result<Identity, Problem> {
     let Some(value) = parts.headers.get("x-view-as") else { return Ok(principal.identity()) };
     principal.require_role(OPERATOR, "send X-View-As")?;
@@ -246,7 +247,8 @@ pub struct JsonBody<T> {
 }
 
 impl<T> JsonBody<T> {
-    /// Returns the body of a request that the node makes itself. Only its key decides whether it is a repeat.
+    /// Returns the body of a request that the node makes itself. Only its key decides whether it is
+    /// a repeat.
     pub const fn new(value: T) -> Self {
         Self { value, bytes: Bytes::new() }
     }

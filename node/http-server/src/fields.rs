@@ -1,7 +1,8 @@
-//! Which role may write which field. `JsonBody` checks this table before the handler runs. A field without a row
-//! is open to all who may call its endpoint.
+//! Which role may write which field. `JsonBody` checks this table before the handler runs. A field
+//! without a row is open to all who may call its endpoint.
 //!
-//! Who may change a phone number depends on the stored record, so `check_phone_change` decides that.
+//! Who may change a phone number depends on the stored record, so `check_phone_change` decides
+//! that.
 
 use super::access::{ACCOUNTANT, DISPATCHER, GATEWAY, OPERATOR, RIDER};
 use super::principal::Principal;
@@ -11,7 +12,8 @@ use std::any::Any;
 
 /// Fails with `FORBIDDEN` if a request's body sets a field that the principal may not write.
 pub(super) fn authorize(principal: &Principal, body: &dyn Any) -> Result<(), Refusal> {
-    // A row has the body's type, when it applies, the roles, and the words that complete "the role … may not".
+    // A row has the body's type, when it applies, the roles, and the words that complete "the role
+    // … may not".
     macro_rules! rules {
         ($($name:ident($it:ident) if $is_set:expr => $roles:expr, $action:expr;)+) => {$(
             if body.downcast_ref::<api::$name>().is_some_and(|$it| $is_set) {

@@ -1,5 +1,6 @@
-//! The checks before every handler. The gate identifies the caller as a [`Principal`], and enforces the endpoint's
-//! [`Access`](crate::access::Access). The limits that callers share are checked last, so that a forbidden request does not count against them.
+//! The checks before every handler. The gate identifies the caller as a [`Principal`], and enforces
+//! the endpoint's [`Access`](crate::access::Access). The limits that callers share are checked
+//! last, so that a forbidden request does not count against them.
 
 use super::access::{Authentication, DRIVER, GATEWAY, RIDER, Roles, Tenancy};
 use super::audit::AuditTrail;
@@ -28,7 +29,8 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// Runs an endpoint's handler if the request meets the endpoint's `access!` declaration. This is the [`Gate`] of every endpoint outside the emergency service.
+/// Runs an endpoint's handler if the request meets the endpoint's `access!` declaration. This is
+/// the [`Gate`] of every endpoint outside the emergency service.
 pub fn serve<S: Gate + AsRef<HttpState>>(
     state: S,
     endpoint: Arc<Endpoint<S>>,
@@ -55,14 +57,16 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
         Authentication::Token(roles, tenancy) => (roles, tenancy),
         Authentication::Signed => {
             guard::check_serving(http)?;
-            // The caller is unknown until the handler has checked the signature, so limit them by IP address.
+            // The caller is unknown until the handler has checked the signature, so limit them by
+            // IP address.
             let address = client_address(request.extensions(), request.headers(), &http.proxies);
             let (request, _permit) = guard::admit(http, address.holder(), request).await?;
             return Ok(endpoint.run(request, state).await);
         }
         Authentication::Public | Authentication::Emergency => {
             if is_sheddable {
-                // Release the permit at once. Otherwise slow anonymous requests could hold all permits, and starve riders' reads.
+                // Release the permit at once. Otherwise slow anonymous requests could hold all
+                // permits, and starve riders' reads.
                 drop(guard::admit_sheddable(http).await?);
             }
             return Ok(endpoint.run(request, state).await);
@@ -81,7 +85,8 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
             return Ok(endpoint.run(request, state).await);
         }
         if !access.before_ready {
-            // Check the region first: after a failover, apps must be redirected to the other region, and `NOT_READY` would make them retry here.
+            // Check the region first: after a failover, apps must be redirected to the other
+            // region, and `NOT_READY` would make them retry here.
             guard::check_region(http, &principal, roles)?;
             guard::check_serving(http)?;
         }
@@ -116,7 +121,10 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
     Ok(response)
 }
 
-/// Refuses a write from a rider's device that was signed out after it got its token. Tokens last 12 hours, so when a phone number changes hands, the old device could otherwise book on the new owner's card. This reads the rider's partition, because the cluster-wide revocation list has no room for every sign-up.
+/// Refuses a write from a rider's device that was signed out after it got its token. Tokens last 12
+/// hours, so when a phone number changes hands, the old device could otherwise book on the new
+/// owner's card. This reads the rider's partition, because the cluster-wide revocation list has no
+/// room for every sign-up.
 async fn check_device(http: &HttpState, principal: &Principal) -> Result<(), Problem> {
     let Some(token) = principal.token() else { return Ok(()) };
     let (Identity::Rider(_), Some(invited_at)) = (token.identity, token.device_invited_at) else {
@@ -130,8 +138,8 @@ async fn check_device(http: &HttpState, principal: &Principal) -> Result<(), Pro
     Ok(())
 }
 
-/// The gate of the emergency service. That service starts before the rest of the node, and has its own
-/// limits, so that no overload refuses a call for help.
+/// The gate of the emergency service. That service starts before the rest of the node, and has its
+/// own limits, so that no overload refuses a call for help.
 pub async fn serve_emergency_service<S: Gate>(
     verifier: Option<&Verifier>,
     trail: &AuditTrail,
@@ -165,7 +173,8 @@ pub async fn serve_emergency_service<S: Gate>(
     Ok(endpoint.run(request, state).await)
 }
 
-/// Returns who raises an emergency. A call for help must not fail authentication, so invalid headers and tokens are ignored.
+/// Returns who raises an emergency. A call for help must not fail authentication, so invalid
+/// headers and tokens are ignored.
 fn emergency_caller(verifier: Option<&Verifier>, headers: &HeaderMap) -> Option<Principal> {
     let mut principal = match verifier {
         Some(verifier) => Principal::from_token(verifier.identify_in_emergency(bearer(headers)?)?),
@@ -174,7 +183,8 @@ fn emergency_caller(verifier: Option<&Verifier>, headers: &HeaderMap) -> Option<
     for party in named_parties(headers).flatten() {
         let _ignored = principal.act_for(party);
     }
-    // Staff must not impersonate a caller, so their request counts as anonymous. They can confirm the incident afterwards.
+    // Staff must not impersonate a caller, so their request counts as anonymous. They can confirm
+    // the incident afterwards.
     principal.has_role(RIDER | DRIVER | GATEWAY).then_some(principal)
 }
 
@@ -190,11 +200,13 @@ async fn verify(verifier: Option<&Verifier>, token: Option<&str>) -> Result<Prin
     Ok(Principal::from_token(token))
 }
 
-/// Verifies a token, whichever protocol carried it, and returns the caller. Counts the request against that caller's rate limit.
+/// Verifies a token, whichever protocol carried it, and returns the caller. Counts the request
+/// against that caller's rate limit.
 pub async fn authenticate(http: &HttpState, token: Option<&str>) -> Result<Principal, Problem> {
     let verified = verify(http.verifier.as_deref(), token).await;
     if matches!(verified, Err(TokenError::UnknownTenant)) {
-        // A node that has just started may not know the tenants yet. It must not respond with 401, because the app would sign out.
+        // A node that has just started may not know the tenants yet. It must not respond with 401,
+        // because the app would sign out.
         http.host.check_tenants_known()?;
     }
     let principal = verified.map_err(|why| unauthenticated(&why))?;
@@ -211,7 +223,8 @@ pub async fn optional_principal(http: &HttpState, headers: &HeaderMap) -> Option
     principal.narrow_scope(http.tenancy).ok().map(|()| principal)
 }
 
-/// Reads from the headers for which rider or driver the caller acts, and checks the caller's role and tenant. Then stores the principal in the request's extensions.
+/// Reads from the headers for which rider or driver the caller acts, and checks the caller's role
+/// and tenant. Then stores the principal in the request's extensions.
 async fn authorize(
     mut principal: Principal,
     roles: Roles,
@@ -234,7 +247,8 @@ async fn authorize(
     Ok(principal)
 }
 
-/// Returns the rider and the driver in the headers. The driver comes last, and so wins if both are present.
+/// Returns the rider and the driver in the headers. The driver comes last, and so wins if both are
+/// present.
 fn named_parties(headers: &HeaderMap) -> impl Iterator<Item = Result<Party, Problem>> {
     let rider = party_header(headers, "x-user-id", Party::Rider);
     rider.into_iter().chain(party_header(headers, "x-driver-id", Party::Driver))
@@ -280,7 +294,9 @@ pub fn platform_only() -> Refusal {
     Refusal::new(Code::Forbidden, "only the platform may do this; the token is that of a tenant")
 }
 
-/// Looks up the people behind the id in a URL path: a booking's rider, or the rider and driver of a trip or payment. Some responses, such as errors and GPS trails, name no person, but the audit record must still say whose data was requested.
+/// Looks up the people behind the id in a URL path: a booking's rider, or the rider and driver of a
+/// trip or payment. Some responses, such as errors and GPS trails, name no person, but the audit
+/// record must still say whose data was requested.
 async fn people_of_ride(http: &HttpState, scope: Scope, path: &str) -> Vec<Party> {
     let context = Context { scope, ..http.router.internal_context(REQUEST_TIMEOUT_MS) };
     let id = path.split('/').nth(3).unwrap_or_default();

@@ -33,7 +33,8 @@ const TRACE_ID: HeaderName = HeaderName::from_static("x-trace-id");
 /// With the value `no`, nginx sends each event at once. Otherwise it collects several KiB of them.
 const ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// Wraps every request: assigns a trace id, checks the origin, applies the timeout, renders errors, and records metrics.
+/// Wraps every request: assigns a trace id, checks the origin, applies the timeout, renders errors,
+/// and records metrics.
 pub async fn common_middleware(
     State(http): State<Arc<HttpState>>,
     mut request: Request,
@@ -63,7 +64,8 @@ pub async fn common_middleware(
     let mut outcome = "OK";
     if let Some(mut problem) = response.extensions_mut().remove::<Problem>() {
         outcome = problem.refusal.code.as_str();
-        // An overloaded node gives reads a longer retry delay. Writes keep their short delay, so that trips go on.
+        // An overloaded node gives reads a longer retry delay. Writes keep their short delay, so
+        // that trips go on.
         if method == "GET" {
             problem.with_min_retry_delay(http.runtime.get().map_or(0, Runtime::retry_after_ms));
         }
@@ -88,7 +90,8 @@ pub async fn common_middleware(
     response
 }
 
-/// Logs a request with its trace id, at `debug`. Server errors are logged at `info`, up to a rate limit: during an outage every request fails, and those lines would bury the cause.
+/// Logs a request with its trace id, at `debug`. Server errors are logged at `info`, up to a rate
+/// limit: during an outage every request fails, and those lines would bury the cause.
 fn log(http: &HttpState, trace: u128, method: &str, route: &str, code: &str, status: StatusCode) {
     if status.is_server_error() && route != "/readyz" && http.rate_limits.may_log_failure() {
         tracing::info!(trace_id = format_trace_id(trace), method, route, code, "request failed");
@@ -103,7 +106,8 @@ fn log(http: &HttpState, trace: u128, method: &str, route: &str, code: &str, sta
     }
 }
 
-/// Reads the body, and only then takes a concurrency permit, so that a slow upload cannot block other clients. Hold the permit while serving the request.
+/// Reads the body, and only then takes a concurrency permit, so that a slow upload cannot block
+/// other clients. Hold the permit while serving the request.
 pub async fn admit(
     http: &HttpState,
     holder: Holder,
@@ -114,7 +118,8 @@ pub async fn admit(
     Ok((Request::from_parts(parts, body.into()), begin_request(http, holder)?))
 }
 
-/// Takes a permit for a request in progress. Fails with `OVERLOADED` if the client already uses its fair share of the permits.
+/// Takes a permit for a request in progress. Fails with `OVERLOADED` if the client already uses its
+/// fair share of the permits.
 pub fn begin_request(http: &HttpState, holder: Holder) -> Result<Permit, Problem> {
     let permit = http.in_flight.try_acquire(holder);
     permit.ok_or_else(|| refusal(Code::Overloaded, "this node has too many requests in progress"))
@@ -126,14 +131,17 @@ pub async fn admit_sheddable(http: &HttpState) -> Result<Option<ReadPermit>, Pro
     Ok(Some(runtime.admit_read().await?))
 }
 
-/// Refuses requests while a starting node still waits for its peers. Once ready, the node passes this check even if it loses contact with them.
+/// Refuses requests while a starting node still waits for its peers. Once ready, the node passes
+/// this check even if it loses contact with them.
 pub fn check_serving(http: &HttpState) -> Result<(), Problem> {
     http.host.check_serving().map_err(|why| refusal(Code::NotReady, &why))
 }
 
-/// Redirects riders and drivers if this region has lost its majority, and another region has taken over. Staff are still served, so that they can repair the cluster.
+/// Redirects riders and drivers if this region has lost its majority, and another region has taken
+/// over. Staff are still served, so that they can repair the cluster.
 ///
-/// A request may name no person if it comes from a gateway, or if authentication is off. Such a request is redirected if the endpoint's `roles` include riders or drivers.
+/// A request may name no person if it comes from a gateway, or if authentication is off. Such a
+/// request is redirected if the endpoint's `roles` include riders or drivers.
 pub(crate) fn check_region(
     http: &HttpState,
     caller: &Principal,
@@ -149,7 +157,8 @@ pub(crate) fn check_region(
     }
 }
 
-/// Adds the headers with the node that the client reached, and with the trace id. For an event stream, also turns off buffering in proxies.
+/// Adds the headers with the node that the client reached, and with the trace id. For an event
+/// stream, also turns off buffering in proxies.
 pub fn add_node_headers(response: &mut Response, node: proto::NodeId, trace: u128) {
     let kind = response.headers().get(header::CONTENT_TYPE);
     if kind.is_some_and(|kind| kind == "text/event-stream") {

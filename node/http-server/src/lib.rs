@@ -3,14 +3,17 @@
 //! A request passes these modules in order:
 //!
 //! 1. [`server`] accepts the connection, with [`tls`] if the node has a certificate.
-//! 2. [`guard`] is the middleware around every request. It sets the trace id and the timeout, and refuses
-//!    pages of foreign origins.
-//! 3. [`gate`] enforces what the [`endpoint`] declares with [`access!`]. It verifies the token ([`auth`]), checks
-//!    the role and the tenant of the [`Principal`], applies [`rate_limits`] and load shedding, and writes the [`audit`] trail.
+//! 2. [`guard`] is the middleware around every request. It sets the trace id and the timeout, and
+//!    refuses pages of foreign origins.
+//! 3. [`gate`] enforces what the [`endpoint`] declares with [`access!`]. It verifies the token
+//!    ([`auth`]), checks the role and the tenant of the [`Principal`], applies [`rate_limits`] and
+//!    load shedding, and writes the [`audit`] trail.
 //! 4. The handler reads the request through [`extractors`].
-//! 5. A record becomes a [`response`] only through the view for its [`reader`]. An error becomes a [`problem`].
+//! 5. A record becomes a [`response`] only through the view for its [`reader`]. An error becomes a
+//!    [`problem`].
 //!
-//! The handlers are in the crates `node` and `emergency`. This crate knows the node only through [`state`].
+//! The handlers are in the crates `node` and `emergency`. This crate knows the node only through
+//! [`state`].
 
 pub mod access;
 pub mod audit;
@@ -56,8 +59,8 @@ pub async fn no_such_method(method: axum::http::Method, uri: axum::http::Uri) ->
     Refusal::new(Code::NoSuchMethod, format!("{} does not support {method}", uri.path())).into()
 }
 
-/// Returns the layer that compresses pages and tiles with gzip. The rest of the API goes without it:
-/// compression can leak the secrets in a response (BREACH), and delays the events of a stream.
+/// Returns the layer that compresses pages and tiles with gzip. The rest of the API goes without
+/// it: compression can leak the secrets in a response (BREACH), and delays the events of a stream.
 pub fn compression() -> tower_http::compression::CompressionLayer {
     tower_http::compression::CompressionLayer::new()
 }

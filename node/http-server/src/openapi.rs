@@ -36,8 +36,8 @@ pub struct RequiredIdempotencyHeader {
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "see `IdempotencyHeader`")]
 pub struct BackupHeader {
-    /// With `true`, the response to a driver has `backup`: the sealed copy with which another region can continue
-    /// the trip. Store it before you show the step as confirmed.
+    /// With `true`, the response to a driver has `backup`: the sealed copy with which another
+    /// region can continue the trip. Store it before you show the step as confirmed.
     #[param(rename = "X-Backup")]
     backup: Option<bool>,
 }
@@ -115,8 +115,8 @@ fn names(codes: &[Code]) -> Vec<&'static str> {
     codes.iter().map(|code| code.as_str()).collect()
 }
 
-/// Declares a type for each row `Name: Code Code;`. In `responses(…)` of `#[utoipa::path]`, that type
-/// stands for these error codes and the common ones.
+/// Declares a type for each row `Name: Code Code;`. In `responses(…)` of `#[utoipa::path]`, that
+/// type stands for these error codes and the common ones.
 #[macro_export]
 macro_rules! endpoints {
     ($($name:ident: $($code:ident)*;)*) => {

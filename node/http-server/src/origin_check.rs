@@ -12,7 +12,8 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, Version, header};
 use std::net::IpAddr;
 
-/// Headers that only proxies add, besides those that [`is_proxy_header`] knows by a part of their name.
+/// Headers that only proxies add, besides those that [`is_proxy_header`] knows by a part of their
+/// name.
 const PROXY_HEADERS: [&str; 5] =
     ["forwarded", "via", "x-real-ip", "cf-connecting-ip", "x-envoy-external-address"];
 
@@ -25,8 +26,9 @@ fn is_proxy_header(name: &HeaderName) -> bool {
         || name.ends_with("-client-ip")
 }
 
-/// Checks a request. `permitted` are the origins besides the one in `Host`, which proxies replace. `local_only` is true
-/// if the node trusts the identity headers. The error is the reason why it must be refused.
+/// Checks a request. `permitted` are the origins besides the one in `Host`, which proxies replace.
+/// `local_only` is true if the node trusts the identity headers. The error is the reason why it
+/// must be refused.
 pub fn check(
     request: &Request,
     permitted: &[WebOrigin],

@@ -1,9 +1,9 @@
 //! The principal of a request: who acts, for whom, in which tenant, and by which proof.
 //!
-//! A gateway, an operator or a dispatcher can name a rider or driver in a header. The request then has that
-//! person's identity, and may do only what both roles may. For example, a gateway may erase a rider, but not
-//! in a request that it forwards for that rider's phone. The sender's own identity is private to this
-//! module, so a handler cannot ask the wrong one.
+//! A gateway, an operator or a dispatcher can name a rider or driver in a header. The request then
+//! has that person's identity, and may do only what both roles may. For example, a gateway may
+//! erase a rider, but not in a request that it forwards for that rider's phone. The sender's own
+//! identity is private to this module, so a handler cannot ask the wrong one.
 
 use super::access::{
     ACCOUNTANT, BACKUP, DISPATCHER, DRIVER, GATEWAY, OPERATOR, RIDER, Roles, SERVICE, STAFF,
@@ -23,8 +23,8 @@ use std::fmt::Display;
 #[derive(Debug, Clone)]
 pub enum Proof {
     Token(VerifiedToken),
-    /// The SMS provider has signed the webhook. That proves the tenant, but not the sender's number, which
-    /// only names the holder of quotas.
+    /// The SMS provider has signed the webhook. That proves the tenant, but not the sender's
+    /// number, which only names the holder of quotas.
     SmsWebhook(Holder),
     /// The node has no token keys, so it trusts the identity headers.
     AuthDisabled,
@@ -53,7 +53,8 @@ impl Principal {
         Self { proof, party: rider.map(Party::Rider), scope }
     }
 
-    /// Lets the principal act for the person in a header. Fails with `FORBIDDEN` if its role may not.
+    /// Lets the principal act for the person in a header. Fails with `FORBIDDEN` if its role may
+    /// not.
     pub(super) fn act_for(&mut self, party: Party) -> Result<(), Refusal> {
         let (role, name) = self.sender().role();
         if self.token_party() != Some(party) && !(GATEWAY | DISPATCHER).contains(role) {
@@ -66,7 +67,8 @@ impl Principal {
         Ok(())
     }
 
-    /// Narrows the scope to the party's tenant. Another tenant's person is refused as if they did not exist.
+    /// Narrows the scope to the party's tenant. Another tenant's person is refused as if they did
+    /// not exist.
     pub(super) fn narrow_scope(&mut self, tenancy: Tenancy) -> Result<(), Refusal> {
         if let Some(party) = self.party {
             check_visible(self.scope, Key::of_party(party))?;
@@ -115,7 +117,8 @@ impl Principal {
         self.party != self.token_party()
     }
 
-    /// Returns whose quotas the request uses. A dispatcher uses their own, or they could invent riders.
+    /// Returns whose quotas the request uses. A dispatcher uses their own, or they could invent
+    /// riders.
     pub fn holder(&self) -> Holder {
         match (&self.proof, self.party) {
             (Proof::SmsWebhook(number), _) => *number,
@@ -126,7 +129,8 @@ impl Principal {
         }
     }
 
-    /// Returns the name of the member of staff or the program that sends the request, if it has one.
+    /// Returns the name of the member of staff or the program that sends the request, if it has
+    /// one.
     pub fn name(&self) -> Option<&str> {
         match &self.proof {
             Proof::Token(token) => token.operator.as_deref(),
@@ -140,7 +144,8 @@ impl Principal {
         self.name().unwrap_or("operator")
     }
 
-    /// Returns that name if the sender is an operator or a member of staff, also if they act for a party.
+    /// Returns that name if the sender is an operator or a member of staff, also if they act for a
+    /// party.
     pub fn staff(&self) -> Option<String> {
         let is_staff = matches!(self.sender(), Identity::Operator | Identity::Staff(_));
         is_staff.then(|| self.author().to_owned())

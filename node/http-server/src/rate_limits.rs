@@ -39,8 +39,8 @@ const IN_FLIGHT_MAX: usize = 8;
 /// payment every few seconds. The service has one rate limit for all, and fines card testing.
 const PROVIDER_CALLS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
 const PROVIDER_CALLS_BURST: NonZeroU32 = NonZeroU32::new(30).expect("it is not zero");
-/// Such requests of all clients of this node in a minute. It is half of Stripe's 100 a second, so that
-/// the charges of rides have the rest.
+/// Such requests of all clients of this node in a minute. It is half of Stripe's 100 a second, so
+/// that the charges of rides have the rest.
 const ALL_PROVIDER_CALLS_PER_MINUTE: usize = 3_000;
 /// Requests for tokens from one address. The phones of a fleet can share one, and renew hourly.
 const SIGN_INS_PER_SECOND: NonZeroU32 = NonZeroU32::new(10).expect("it is not zero");
@@ -131,7 +131,8 @@ impl RateLimits {
         self.sign_ins.admit_one(&source, "this address sends too many requests to sign in")
     }
 
-    /// Counts an invitation against its author. Operators have no limit, so that they can invite a fleet.
+    /// Counts an invitation against its author. Operators have no limit, so that they can invite a
+    /// fleet.
     pub fn admit_invitation(&self, author: &Principal) -> Result<(), Refusal> {
         if author.staff().is_none() || author.has_role(OPERATOR) {
             return Ok(());

@@ -1,6 +1,7 @@
-//! The reader of a response. A *view* converts a stored record to its JSON type, and takes the reader as its first
-//! argument. It refuses a reader who has no part in the record, and leaves out what the others may not see. So the
-//! same rules hold for a read, the response to a change, its idempotent replay and a stream.
+//! The reader of a response. A *view* converts a stored record to its JSON type, and takes the
+//! reader as its first argument. It refuses a reader who has no part in the record, and leaves out
+//! what the others may not see. So the same rules hold for a read, the response to a change, its
+//! idempotent replay and a stream.
 //!
 //! A body with personal data can be sent only as a [`Viewed`], which only a reader makes.
 

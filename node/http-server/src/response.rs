@@ -20,7 +20,8 @@ pub type Reply = Result<Response, Problem>;
 )]
 pub trait Sendable: Serialize {}
 
-/// Stored records implement `Serialize` too, but have no schema. So no view can pass one on unchanged.
+/// Stored records implement `Serialize` too, but have no schema. So no view can pass one on
+/// unchanged.
 impl<T: Serialize + PartialSchema> Sendable for Viewed<T> {}
 
 macro_rules! needs_no_reader {
@@ -39,7 +40,8 @@ needs_no_reader! {
 }
 // Backups, and credentials that the request itself has created.
 needs_no_reader! { BackupBegun BackupObject CardCheckout CardSetup Invitation IssuedToken SignedUp TrackerKey TrackingLink }
-// Each of these is made for one kind of reader, who may have no token: a caller in an emergency, and a link's holder.
+// Each of these is made for one kind of reader, who may have no token: a caller in an emergency,
+// and a link's holder.
 needs_no_reader! { LinkedBill SosReceipt Tracking }
 // Streams make these from a `Car`, which gives its position only to a reader.
 needs_no_reader! { CarApproach DriverPosition TrackedPosition }
@@ -81,7 +83,8 @@ mod tests {
     use super::*;
     use std::marker::PhantomData;
 
-    /// Asks the compiler whether `Json<T>` is a response. The inherent constant hides the trait's if it is.
+    /// Asks the compiler whether `Json<T>` is a response. The inherent constant hides the trait's
+    /// if it is.
     struct Sending<T>(PhantomData<T>);
 
     impl<T> Sending<T>

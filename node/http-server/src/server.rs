@@ -1,4 +1,5 @@
-//! The listener for clients. `connection` serves the requests of each, and `stream` has their timeouts.
+//! The listener for clients. `connection` serves the requests of each, and `stream` has their
+//! timeouts.
 
 mod connection;
 mod stream;

@@ -16,7 +16,8 @@ use proto::units::Clock;
 use proto::{NodeId, Scope, Tenancy};
 use std::sync::{Arc, OnceLock};
 
-/// All that the middleware and the extractors use. The state of a router provides it through `AsRef`.
+/// All that the middleware and the extractors use. The state of a router provides it through
+/// `AsRef`.
 pub struct HttpState {
     pub node: NodeId,
     pub clock: Arc<dyn Clock>,
@@ -53,9 +54,11 @@ pub trait Host: Send + Sync {
     /// Fails with `NOT_READY` until the node has read the list of tenants.
     fn check_tenants_known(&self) -> Result<(), Refusal>;
     fn tenant_name(&self, tenant: Scope) -> Option<String>;
-    /// Returns the requests per second that a tenant may send to this node. `None` if there is no limit.
+    /// Returns the requests per second that a tenant may send to this node. `None` if there is no
+    /// limit.
     fn tenant_rate(&self, tenant: Scope) -> Option<u32>;
-    /// Translates the meaning of a code for a header `Accept-Language`. `None` if there is no translation.
+    /// Translates the meaning of a code for a header `Accept-Language`. `None` if there is no
+    /// translation.
     fn error_title(&self, accepted: Option<&HeaderValue>, code: Code) -> Option<String>;
     /// Records a request in the metrics and traces.
     fn observe(&self, request: CompletedRequest<'_>);

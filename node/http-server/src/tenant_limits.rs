@@ -62,8 +62,8 @@ impl TenantLimits {
         spent.map_err(|wait_ms| rate_limited(detail, wait_ms))
     }
 
-    /// Counts an authorized request against its tenant, until the result is dropped. Refuses it with
-    /// `RATE_LIMITED` beyond the caller's share of a limit.
+    /// Counts an authorized request against its tenant, until the result is dropped. Refuses it
+    /// with `RATE_LIMITED` beyond the caller's share of a limit.
     pub(super) fn begin_request(
         &self,
         principal: &Principal,

@@ -1,8 +1,10 @@
-//! Hands out the objects of a backup. `ledger::replicated::backup` cuts the state, and `hansom backup create`
-//! pulls and stores it. So a node needs no schedule, no shared folder and no credentials for a bucket.
+//! Hands out the objects of a backup. `ledger::replicated::backup` cuts the state, and
+//! `hansom backup create` pulls and stores it. So a node needs no schedule, no shared folder and no
+//! credentials for a bucket.
 //!
-//! Objects leave the node encrypted with the first storage key, and bound to their names. The incidents of
-//! the emergency service are not in the ledger, and come from the node that serves the request.
+//! Objects leave the node encrypted with the first storage key, and bound to their names. The
+//! incidents of the emergency service are not in the ledger, and come from the node that serves the
+//! request.
 
 use crate::App;
 use crate::http::openapi;
@@ -68,8 +70,8 @@ fn links(key: Option<KeyId>, sources: impl Iterator<Item = ObjectSource>) -> Vec
 access!(begin_backup: BACKUP, Platform, before_ready);
 /// Begins a backup.
 ///
-/// Changes wait for some milliseconds meanwhile. Use `hansom backup create`, which calls these endpoints. For
-/// operators and the role `backup`.
+/// Changes wait for some milliseconds meanwhile. Use `hansom backup create`, which calls these
+/// endpoints. For operators and the role `backup`.
 #[utoipa::path(
     post,
     path = "/v1/cluster/backups",
@@ -153,8 +155,8 @@ async fn read(app: &App, source: &ObjectSource) -> Result<(Bytes, Vec<ObjectSour
 access!(record_backup: BACKUP, Platform, before_ready);
 /// Records that a backup is stored.
 ///
-/// The metric `hansom_last_backup_timestamp_seconds` of every node then has its time. For operators and the
-/// role `backup`.
+/// The metric `hansom_last_backup_timestamp_seconds` of every node then has its time. For operators
+/// and the role `backup`.
 #[utoipa::path(
     put,
     path = "/v1/cluster/backups/last",

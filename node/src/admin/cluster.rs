@@ -121,9 +121,9 @@ impl ClusterInfo {
         Err([vec![sees], self.discovery.join_problems()].concat().join("; "))
     }
 
-    /// Refuses a request that needs the feature level `needed`, while a rolling upgrade is under way.
-    /// Call it before a new field is set or a new command is sent, because a replica of the older
-    /// build could not read them.
+    /// Refuses a request that needs the feature level `needed`, while a rolling upgrade is under
+    /// way. Call it before a new field is set or a new command is sent, because a replica of the
+    /// older build could not read them.
     ///
     /// # Errors
     ///

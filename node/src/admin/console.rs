@@ -1,6 +1,6 @@
-//! The web pages that each node serves: the console for staff, the pages for riders and drivers, and
-//! those of tracking and payment links. Their files are part of the binary. They contain no data, so they
-//! need no token. A page reads everything through the API.
+//! The web pages that each node serves: the console for staff, the pages for riders and drivers,
+//! and those of tracking and payment links. Their files are part of the binary. They contain no
+//! data, so they need no token. A page reads everything through the API.
 //!
 //! | path | file in `node/console` |
 //! |---|---|
@@ -176,8 +176,8 @@ impl Site {
         std::fs::read(directory.join(known)).ok().map(Bytes::from)
     }
 
-    /// Returns the content security policy. A page may contact only configured hosts. Browsers refuse
-    /// text as HTML, so that the name of a rider cannot become code.
+    /// Returns the content security policy. A page may contact only configured hosts. Browsers
+    /// refuse text as HTML, so that the name of a rider cannot become code.
     fn content_security_policy(&self, page: &str) -> String {
         let is_phone = matches!(page, "ride" | "drive");
         let fallbacks = csp_sources(if is_phone { (self.fallbacks)() } else { Vec::new() }, true);
@@ -191,7 +191,8 @@ impl Site {
     }
 }
 
-/// Returns the origins of URLs for a policy, each after a space, and maybe those of their WebSockets.
+/// Returns the origins of URLs for a policy, each after a space, and maybe those of their
+/// WebSockets.
 fn csp_sources(urls: impl IntoIterator<Item = String>, with_sockets: bool) -> String {
     let origin = |url: String| Some(Url::parse(&url).ok()?.origin().ascii_serialization());
     let origins = urls.into_iter().filter_map(origin).filter(|it| !it.contains([';', ',']));

@@ -211,9 +211,10 @@ lists! {
 access!(holds: SUPPORT | ACCOUNTANT, Filtered);
 /// Lists the earnings that are held because their fares are not collected yet.
 ///
-/// A hold ends by itself when the rider pays, which takes a second for most cards: `older_than_s=60` leaves these out.
-/// One with the `payment_method` `TERMINAL` waits for staff to confirm its slip. Staff end a hold with a `RELEASE` or
-/// `WITHHOLD` at `POST /v1/drivers/{id}/adjustments`. `limit` counts drivers.
+/// A hold ends by itself when the rider pays, which takes a second for most cards:
+/// `older_than_s=60` leaves these out. One with the `payment_method` `TERMINAL` waits for staff to
+/// confirm its slip. Staff end a hold with a `RELEASE` or `WITHHOLD` at
+/// `POST /v1/drivers/{id}/adjustments`. `limit` counts drivers.
 #[utoipa::path(
     get,
     path = "/v1/holds",
@@ -236,8 +237,8 @@ pub(crate) async fn holds(
 access!(payments: SUPPORT | ACCOUNTANT, Filtered);
 /// Lists the payments that are neither paid nor written off, of any age.
 ///
-/// For support and accountants. A `WAITING` bill without `charge_at_ms` stays here until its payer pays it or the office
-/// settles it. Payments have no city, so `city` is refused.
+/// For support and accountants. A `WAITING` bill without `charge_at_ms` stays here until its payer
+/// pays it or the office settles it. Payments have no city, so `city` is refused.
 #[utoipa::path(
     get,
     path = "/v1/payments",

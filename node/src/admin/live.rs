@@ -1,12 +1,13 @@
 //! The live map of operators. Each member tells what it owns, and the node of the open tab merges
 //! the responses.
 //!
-//! One task serves all tabs of a tenant that show the same box, another all that show the same jobs, and a
-//! third all that show the state of the cluster. A task ends when its last tab has closed, so a node
-//! without tabs queries no member. Each event is complete. Only the newest one waits for a slow tab.
+//! One task serves all tabs of a tenant that show the same box, another all that show the same
+//! jobs, and a third all that show the state of the cluster. A task ends when its last tab has
+//! closed, so a node without tabs queries no member. Each event is complete. Only the newest one
+//! waits for a slow tab.
 //!
-//! `merge`: one picture from several responses. `frame`, `nodes`, `extent`, `jobs`: their JSON. `intervals`: how
-//! often each event is sent. All of these are pure.
+//! `merge`: one picture from several responses. `frame`, `nodes`, `extent`, `jobs`: their JSON.
+//! `intervals`: how often each event is sent. All of these are pure.
 
 mod extent;
 mod frame;
@@ -212,9 +213,9 @@ impl LiveMap {
         })
     }
 
-    /// Opens a tab. Without a box it shows no map, and without a city the jobs of all. All tabs get the same
-    /// JSON, so other readers than the office get `FORBIDDEN`. Fails with `OVERLOADED` beyond the holder's share of
-    /// [`TABS_MAX`] or [`MAPS_MAX`].
+    /// Opens a tab. Without a box it shows no map, and without a city the jobs of all. All tabs get
+    /// the same JSON, so other readers than the office get `FORBIDDEN`. Fails with `OVERLOADED`
+    /// beyond the holder's share of [`TABS_MAX`] or [`MAPS_MAX`].
     pub(crate) fn open(
         self: &Arc<Self>,
         reader: Reader,

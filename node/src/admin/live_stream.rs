@@ -33,8 +33,8 @@ pub(crate) struct LiveQuery {
     #[serde(rename = "box")]
     #[param(example = "40.70,-74.02,40.80,-73.93")]
     within: Option<String>,
-    /// The events to send, separated by commas: `cars`, `bookings`, `cells`, `nodes` and `jobs`. The
-    /// default is all but `jobs`, which has names and phone numbers.
+    /// The events to send, separated by commas: `cars`, `bookings`, `cells`, `nodes` and `jobs`.
+    /// The default is all but `jobs`, which has names and phone numbers.
     #[param(example = "cars,nodes")]
     layers: Option<String>,
     /// Only the jobs of this city.
@@ -54,10 +54,10 @@ access!(live: DISPATCHER | SUPPORT, Filtered, before_ready);
 /// | `jobs` | `LiveJobs`: the bookings that a dispatch desk shows | 2 s |
 ///
 /// Each event is complete, so a client may skip events and continue at any node. While the node is
-/// overloaded, `nodes` comes every second and the map every 5 s. The node closes a stream after
-/// a minute, or when its token is no longer valid. It serves 64 streams, of which 10 may have a box,
-/// and keeps some for other users and tenants. A tenant gets its own
-/// cars, bookings and jobs, and no `nodes`.
+/// overloaded, `nodes` comes every second and the map every 5 s. The node closes a stream after a
+/// minute, or when its token is no longer valid. It serves 64 streams, of which 10 may have a box,
+/// and keeps some for other users and tenants. A tenant gets its own cars, bookings and jobs, and
+/// no `nodes`.
 #[utoipa::path(
     get,
     path = "/v1/live",

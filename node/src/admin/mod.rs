@@ -1,4 +1,5 @@
-//! What operators see and do: health, the cluster, backups, lists, the search, the live map and the console.
+//! What operators see and do: health, the cluster, backups, lists, the search, the live map and the
+//! console.
 
 pub(crate) mod backups;
 pub mod cluster;

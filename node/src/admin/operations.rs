@@ -58,8 +58,8 @@ pub(crate) async fn readyz(State(app): State<App>) -> Response {
 access!(metrics: GATEWAY | SERVICE, Platform, unlimited, untraced);
 /// Returns the metrics as OpenMetrics text.
 ///
-/// If the node has keys for tokens, this needs the token of a service, gateway or operator. The path does
-/// not exist if the node has a separate address for metrics (`--metrics`).
+/// If the node has keys for tokens, this needs the token of a service, gateway or operator. The
+/// path does not exist if the node has a separate address for metrics (`--metrics`).
 #[utoipa::path(
     get,
     path = "/metrics",
@@ -210,7 +210,8 @@ pub(crate) async fn remove_node(State(app): State<App>, Id(node): Id<NodeNumber>
 }
 
 access!(acknowledge_loss: OPERATOR, Platform, before_ready);
-/// Ends the warning that data may be lost, which a restore or `hansom ledger unsafe-recover` has raised.
+/// Ends the warning that data may be lost, which a restore or `hansom ledger unsafe-recover` has
+/// raised.
 ///
 /// For operators.
 #[utoipa::path(

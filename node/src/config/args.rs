@@ -20,16 +20,17 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Eight for each node of the largest cluster. With more, adjusting the placement would delay consensus.
+/// Eight for each node of the largest cluster. With more, adjusting the placement would delay
+/// consensus.
 const PARTITIONS_MAX: u16 = 512;
 
 /// Used if every address is on this machine's loopback and no key is given, so that a first try
 /// needs no key. It is public, so it protects nothing.
 const LOOPBACK_SECRET: &str = "hansom on loopback, known to all";
-/// The default log filter. tarpc's span around each call costs more than the call, and it warns of each call that a dead
-/// peer has left unanswered. openraft logs
-/// every error that it returns, and the ledger decides which of them matter. openraft also logs
-/// each heartbeat that was under way when a replica stopped.
+/// The default log filter. tarpc's span around each call costs more than the call, and it warns of
+/// each call that a dead peer has left unanswered. openraft logs every error that it returns, and
+/// the ledger decides which of them matter. openraft also logs each heartbeat that was under way
+/// when a replica stopped.
 const DEFAULT_LOG_FILTER: &str = "info,tarpc=error,chitchat=warn,fjall=warn,lsm_tree=warn,rskafka=error,\
                    openraft=error,openraft::raft=off,openraft::core::heartbeat=off";
 /// The peer port of a cluster of one node, and the first in the documentation's examples.
@@ -66,10 +67,10 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_BOOTSTRAP_WAIT_MS", default_value_t = 3_000, value_name = "MS")]
     bootstrap_wait_ms: u64,
 
-    /// Shortest time without a leader after which a replica starts an election, in milliseconds, from
-    /// 300 to 1500. Raft's other time limits follow from it: a round trip between nodes may take 60 % of it.
-    /// Raise it on all nodes if slow links or machines cause needless elections or degraded nodes. Replacing a dead
-    /// leader then takes longer in proportion.
+    /// Shortest time without a leader after which a replica starts an election, in milliseconds,
+    /// from 300 to 1500. Raft's other time limits follow from it: a round trip between nodes may
+    /// take 60 % of it. Raise it on all nodes if slow links or machines cause needless elections or
+    /// degraded nodes. Replacing a dead leader then takes longer in proportion.
     #[arg(long, env = "HANSOM_ELECTION_TIMEOUT_MS", default_value_t = Timers::default().election_ms.0, value_name = "MS", value_parser = clap::value_parser!(u64).range(300..=1_500))]
     election_timeout_ms: u64,
 
@@ -139,8 +140,8 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_TRUSTED_PROXIES", value_name = "CIDR,...", value_delimiter = ',', value_parser = parse_network)]
     trusted_proxies: Vec<IpNet>,
 
-    /// Directory for durable state and the node's id [default: hansom-data/PORT, where PORT is that of
-    /// --peer]
+    /// Directory for durable state and the node's id [default: hansom-data/PORT, where PORT is that
+    /// of --peer]
     #[arg(long, env = "HANSOM_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
@@ -152,14 +153,14 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_HTTP_ADVERTISED", value_name = "HOST:PORT")]
     http_advertised: Option<Address>,
 
-    /// Address under which people reach the web pages, as in `https://taxi.example.com`. Invitations
-    /// and tracking links begin with it. Equal on all nodes [default: that of this node, and messages
-    /// about rides and emergencies have no link]
+    /// Address under which people reach the web pages, as in `https://taxi.example.com`.
+    /// Invitations and tracking links begin with it. Equal on all nodes [default: that of this
+    /// node, and messages about rides and emergencies have no link]
     #[arg(long, env = "HANSOM_PUBLIC_URL", value_name = "URL", value_parser = public_url)]
     public_url: Option<WebOrigin>,
 
-    /// Serve the files of the web pages from this directory, such as node/console, instead of those in
-    /// the binary. For development: an edit shows after a reload, without a build.
+    /// Serve the files of the web pages from this directory, such as node/console, instead of those
+    /// in the binary. For development: an edit shows after a reload, without a build.
     #[arg(long, env = "HANSOM_CONSOLE_DIR", value_name = "DIR")]
     console_dir: Option<PathBuf>,
 
@@ -178,9 +179,9 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_EDGE", value_name = "ADDR")]
     edge: Option<SocketAddr>,
 
-    /// Address to listen on for other nodes. With a
-    /// host name other than localhost, the node listens on 0.0.0.0 and advertises the name
-    /// [default: 127.0.0.1:7101; with seeds on other machines, 0.0.0.0 and the port of the first seed]
+    /// Address to listen on for other nodes. With a host name other than localhost, the node
+    /// listens on 0.0.0.0 and advertises the name [default: 127.0.0.1:7101; with seeds on other
+    /// machines, 0.0.0.0 and the port of the first seed]
     #[arg(long, env = "HANSOM_PEER", value_name = "HOST:PORT")]
     peer: Option<Address>,
 
@@ -193,9 +194,9 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_ZONE", default_value = "", value_name = "NAME")]
     zone: String,
 
-    /// Number of partitions of the durable state. It is fixed when the cluster is bootstrapped. Each
-    /// has one leader, so choose at least as many as there will ever be nodes. Fewer cost less CPU
-    /// [default: that of the cluster; 12 for a new one]
+    /// Number of partitions of the durable state. It is fixed when the cluster is bootstrapped.
+    /// Each has one leader, so choose at least as many as there will ever be nodes. Fewer cost less
+    /// CPU [default: that of the cluster; 12 for a new one]
     #[arg(long, env = "HANSOM_PARTITIONS", value_name = "N")]
     partitions: Option<u16>,
 
@@ -210,14 +211,15 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_TENANTS")]
     tenants: bool,
 
-    /// Number of members that hold the positions in each cell, including its owner. With 2, searches
-    /// find all cars while one member is slow or has just died. 1 saves CPU and memory. Positions are
-    /// kept in memory only, whatever the number. Equal on all nodes.
+    /// Number of members that hold the positions in each cell, including its owner. With 2,
+    /// searches find all cars while one member is slow or has just died. 1 saves CPU and memory.
+    /// Positions are kept in memory only, whatever the number. Equal on all nodes.
     #[arg(long, env = "HANSOM_CELL_REPLICAS", default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3))]
     cell_replicas: u8,
 
-    /// How often drivers' phones are asked to send a position, in milliseconds. On the way to a pickup,
-    /// they send one at least each second. It is at most two fifths of the policy's `fresh_ms`.
+    /// How often drivers' phones are asked to send a position, in milliseconds. On the way to a
+    /// pickup, they send one at least each second. It is at most two fifths of the policy's
+    /// `fresh_ms`.
     #[arg(long, env = "HANSOM_PING_INTERVAL_MS", default_value_t = 4_000, value_name = "MS", value_parser = clap::value_parser!(u32).range(1_000..=4_000))]
     ping_interval_ms: u32,
 
@@ -226,8 +228,9 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_REPLACE_AFTER_MS", default_value_t = 60_000, value_name = "MS")]
     replace_after_ms: u64,
 
-    /// Least time between two automatic repairs, in milliseconds; 0 turns them off. A node whose data
-    /// directory is damaged sets it aside and joins as a new node, if the others have a quorum.
+    /// Least time between two automatic repairs, in milliseconds; 0 turns them off. A node whose
+    /// data directory is damaged sets it aside and joins as a new node, if the others have a
+    /// quorum.
     #[arg(
         long,
         env = "HANSOM_SET_ASIDE_EVERY_MS",
@@ -237,8 +240,8 @@ pub(super) struct Flags {
     set_aside_every_ms: u64,
 
     /// File with the city's streets, made by `hansom roads build`. Driving times then follow the
-    /// roads instead of `speed_cms` and `detour_pct` of the policy, which still apply off the roads.
-    /// `hansom policy roads_eta=false` turns this off. Equal on all nodes.
+    /// roads instead of `speed_cms` and `detour_pct` of the policy, which still apply off the
+    /// roads. `hansom policy roads_eta=false` turns this off. Equal on all nodes.
     #[arg(long, env = "HANSOM_ROADS", value_name = "CITY.roads")]
     roads: Option<PathBuf>,
 
@@ -253,8 +256,9 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_SEAL_KEYS", value_name = "FILE")]
     seal_keys: Option<PathBuf>,
 
-    /// JWK set with the keys that encrypt the data directory and backups. The first one encrypts, and
-    /// each one decrypts. It is read again on SIGHUP. Equal on all nodes [default: no encryption]
+    /// JWK set with the keys that encrypt the data directory and backups. The first one encrypts,
+    /// and each one decrypts. It is read again on SIGHUP. Equal on all nodes [default: no
+    /// encryption]
     #[arg(long, env = "HANSOM_STORAGE_KEYS", value_name = "FILE")]
     storage_keys: Option<PathBuf>,
 
@@ -267,7 +271,8 @@ pub(super) struct Flags {
     #[command(flatten)]
     traces: TracesArgs,
 
-    /// Filter for log lines, as in RUST_LOG: level, or target=level, ... The target `audit` stays on unless it is named.
+    /// Filter for log lines, as in RUST_LOG: level, or target=level, ... The target `audit` stays
+    /// on unless it is named.
     #[arg(long, env = "HANSOM_LOG", default_value = DEFAULT_LOG_FILTER, value_name = "FILTER")]
     log: String,
 
@@ -534,7 +539,8 @@ impl Flags {
     }
 }
 
-/// Reads the address of the pages. It has no path, because they call the API at the root of their host.
+/// Reads the address of the pages. It has no path, because they call the API at the root of their
+/// host.
 fn public_url(text: &str) -> Result<WebOrigin, &'static str> {
     let is_web = |it: &WebOrigin| matches!(it.as_str().split(':').next(), Some("http" | "https"));
     text.parse()

@@ -1,4 +1,5 @@
-//! The keys that the nodes of a cluster share: one secret, or a JWK set that rotates while they run.
+//! The keys that the nodes of a cluster share: one secret, or a JWK set that rotates while they
+//! run.
 
 use super::ConfigError;
 use http_server::auth::read_keys;

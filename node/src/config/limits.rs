@@ -8,18 +8,19 @@ use std::num::{NonZeroU32, NonZeroUsize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::Args)]
 #[command(next_help_heading = "Limits")]
 pub struct Limits {
-    /// Threads for clients and dispatch, 1 to 1024. Consensus and the disk have one more each. Lower
-    /// it if the node shares its machine [default: the cores that the node may use, less one]
+    /// Threads for clients and dispatch, 1 to 1024. Consensus and the disk have one more each.
+    /// Lower it if the node shares its machine [default: the cores that the node may use, less one]
     #[arg(long, env = "HANSOM_THREADS", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_024))]
     pub threads: Option<u16>,
 
-    /// Longest time for which a node that is short of CPU lets work collect, in milliseconds, 0 to 30. A change takes
-    /// four to five times as long. With CPU to spare a busy node waits 6 ms, and a quiet node never waits.
+    /// Longest time for which a node that is short of CPU lets work collect, in milliseconds, 0
+    /// to 30. A change takes four to five times as long. With CPU to spare a busy node waits 6 ms,
+    /// and a quiet node never waits.
     #[arg(long, env = "HANSOM_PACE_MAX_MS", default_value_t = ledger::Pace::DEFAULT_MAX_MS, value_name = "MS", value_parser = clap::value_parser!(u8).range(..=30))]
     pub pace_max_ms: u8,
 
-    /// Let the kernel use huge pages (2 MiB). This saves nearly a tenth of the CPU under load, and takes
-    /// about 100 MiB more.
+    /// Let the kernel use huge pages (2 MiB). This saves nearly a tenth of the CPU under load, and
+    /// takes about 100 MiB more.
     #[arg(long, env = "HANSOM_HUGE_PAGES")]
     pub huge_pages: bool,
 
@@ -27,8 +28,9 @@ pub struct Limits {
     #[arg(long, env = "HANSOM_HTTP_BODY_MAX_BYTES", default_value_t = 256 << 10, value_name = "BYTES")]
     pub http_body_max_bytes: usize,
 
-    /// Most client connections at once, including drivers' WebSockets and riders' streams. A further one replaces one that has
-    /// shown no token, or whose client has more than their share [default: 16384, or fewer if the limit of open files requires it]
+    /// Most client connections at once, including drivers' WebSockets and riders' streams. A
+    /// further one replaces one that has shown no token, or whose client has more than their share
+    /// [default: 16384, or fewer if the limit of open files requires it]
     #[arg(long, env = "HANSOM_CONNECTIONS_MAX", value_name = "N")]
     pub connections_max: Option<usize>,
 
@@ -60,7 +62,8 @@ const DEFAULT_CONNECTIONS_MAX: usize = 16_384;
 /// peers, and the stores.
 pub(crate) const RESERVED_FILE_DESCRIPTORS: usize = 6_000;
 
-/// Returns how many clients fit into a limit of open files. Under a low limit, they and the reserve each get half.
+/// Returns how many clients fit into a limit of open files. Under a low limit, they and the reserve
+/// each get half.
 fn connections_within(open_files_max: usize) -> usize {
     let reserved = RESERVED_FILE_DESCRIPTORS.min(open_files_max / 2);
     DEFAULT_CONNECTIONS_MAX.min(open_files_max - reserved)
@@ -74,8 +77,8 @@ impl Limits {
             .unwrap_or_else(|| connections_within(open_files_max.unwrap_or(usize::MAX)))
     }
 
-    /// Returns the number of threads for clients and dispatch. The default regards the CPU quota of a
-    /// container.
+    /// Returns the number of threads for clients and dispatch. The default regards the CPU quota of
+    /// a container.
     pub(crate) fn threads(&self) -> NonZeroUsize {
         let cores = || std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let count = self.threads.map_or_else(|| cores() - 1, usize::from);

@@ -93,7 +93,8 @@ pub struct Config {
     pub partitions: Option<u16>,
     /// The number of nodes that store each partition; `None` if the flag is not given.
     pub replicas: Option<u8>,
-    /// Whether the cluster has tenants. Tokens are read before the cluster is known, so each node has it.
+    /// Whether the cluster has tenants. Tokens are read before the cluster is known, so each node
+    /// has it.
     pub tenancy: Tenancy,
     /// The number of members that hold each cell, including its owner.
     pub cell_replicas: u8,
@@ -101,7 +102,8 @@ pub struct Config {
     pub ping_interval_ms: u32,
     /// The time after which an unreachable node is replaced, in milliseconds.
     pub replace_after_ms: u64,
-    /// The least time between two times that a damaged directory is set aside, in milliseconds; 0 for never.
+    /// The least time between two times that a damaged directory is set aside, in milliseconds; 0
+    /// for never.
     pub set_aside_every_ms: u64,
     /// The cells that are split from the start and never merged.
     pub splits: SplitTable,
@@ -158,12 +160,14 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns the origins whose pages may call a node under any host name: the firm's own, and those of its web apps.
+    /// Returns the origins whose pages may call a node under any host name: the firm's own, and
+    /// those of its web apps.
     pub(crate) fn permitted_origins(&self) -> Vec<WebOrigin> {
         self.public_url.iter().chain(&self.web_origins).cloned().collect()
     }
 
-    /// Returns true if the node trusts the identity headers because only programs on this machine may reach it.
+    /// Returns true if the node trusts the identity headers because only programs on this machine
+    /// may reach it.
     pub(crate) const fn is_local_only(&self) -> bool {
         self.auth_keys.is_none() && !self.insecure_dev_auth
     }

@@ -1,8 +1,8 @@
 //! The settings as the operator has written them: the configuration file, in TOML.
 //!
 //! A key at the top is the name of a flag, or one of the [`TABLES`]. In a table, any value may
-//! refer to another file. `{ file = "api.key" }` stands for its text, and `{ json_file = "a.json" }`
-//! for the JSON in it. Paths are relative to the file that names them.
+//! refer to another file. `{ file = "api.key" }` stands for its text, and
+//! `{ json_file = "a.json" }` for the JSON in it. Paths are relative to the file that names them.
 //!
 //! The parsers would quote a value that they refuse. No error here does, because it may be secret.
 
@@ -100,7 +100,8 @@ impl Settings {
         self.parse(name, value).map(Some)
     }
 
-    /// Replaces references with the content of their files. A JSON file may refer to texts, but to no further JSON.
+    /// Replaces references with the content of their files. A JSON file may refer to texts, but to
+    /// no further JSON.
     fn expand(&self, path: &str, value: &mut Value, is_in_json: bool) -> Result<(), ConfigError> {
         if let Some((kind, file)) = file_reference(value) {
             let unusable = |why: String| self.error(path, format_args!("{file}: {why}"));
@@ -137,7 +138,8 @@ impl Settings {
         }
     }
 
-    /// Returns true if the value of a secret's key names a file. As a secret, it would be wrong and easy to guess.
+    /// Returns true if the value of a secret's key names a file. As a secret, it would be wrong and
+    /// easy to guess.
     fn is_path_for_secret(&self, path: &str, text: &str) -> bool {
         let key = path.rsplit('.').next().and_then(|last| last.split('[').next());
         let folder = self.file.as_deref().map_or(Path::new(""), settings_folder);

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) const NAME: &str = "drill";
 /// How long phones wait for a silent region before they leave it, in milliseconds.
 const PHONE_PATIENCE_MS: u32 = 10_000;
-/// How many times as long as in a drill with load the restorations take in a failover. A drill has their log entries.
-/// But in a failover each phone also connects, and sends three requests of its own. Measured with
-/// `hansom demo --regions 2 --under-way N`: see `docs/results/platform.md`.
+/// How many times as long as in a drill with load the restorations take in a failover. A drill has
+/// their log entries. But in a failover each phone also connects, and sends three requests of its
+/// own. Measured with `hansom demo --regions 2 --under-way N`: see `docs/results/platform.md`.
 const FAILOVER_PER_DRILL: u32 = 10;
 
 /// The document.

@@ -110,8 +110,8 @@ pub(crate) struct DryRun {
     dry_run: bool,
 }
 
-/// Checks whether the caller may use a document. That of the staff has their phone numbers, and gives
-/// roles, so it is closed to all other staff.
+/// Checks whether the caller may use a document. That of the staff has their phone numbers, and
+/// gives roles, so it is closed to all other staff.
 fn check_access(app: &App, call: &RequestContext, name: &str) -> Result<(), Problem> {
     if [staff::NAME, revoked::NAME].contains(&name) {
         call.require_role(OPERATOR, format_args!("use the document {name}"))?;
@@ -181,8 +181,8 @@ access!(set_document: OPERATOR, Filtered, before_ready);
 /// `role` and maybe `phone`. `places` has the `places` that the place search shows first, each with
 /// `name`, `lat`, `lng` and maybe `address` and `aliases`.
 ///
-/// The operators of a tenant may change its `city.N`, `off.bookings.N` and `places.TENANT`. Only the
-/// platform adds a city.
+/// The operators of a tenant may change its `city.N`, `off.bookings.N` and `places.TENANT`. Only
+/// the platform adds a city.
 ///
 /// After `RETRY`, the version tells whether the change happened. The same request may be sent
 /// again.

@@ -1,5 +1,5 @@
-//! The kinds of documents. To add one, add a row to [`KINDS`], and a field to [`CurrentDocuments`] for its
-//! value.
+//! The kinds of documents. To add one, add a row to [`KINDS`], and a field to [`CurrentDocuments`]
+//! for its value.
 
 use crate::config::policy_document::{self, PolicyBody};
 use crate::documents::drill::{self, LastDrill};
@@ -141,7 +141,8 @@ impl CurrentDocuments {
         }
     }
 
-    /// Refuses a field that nodes of release 0.1.0 cannot read, while the cluster may have such nodes.
+    /// Refuses a field that nodes of release 0.1.0 cannot read, while the cluster may have such
+    /// nodes.
     fn require_second_level(&self, field: &str) -> Result<(), Refusal> {
         let level = *self.level.lock();
         level.require(Level::SECOND).map_err(|refusal| Refusal {
@@ -170,7 +171,8 @@ impl CurrentDocuments {
         self.texts.load()
     }
 
-    /// Returns an SMS that begins with the name of a city's firm. Without a `locale`, it has the city's language.
+    /// Returns an SMS that begins with the name of a city's firm. Without a `locale`, it has the
+    /// city's language.
     pub(crate) fn sms(
         &self,
         scope: Scope,
@@ -216,8 +218,8 @@ impl CurrentDocuments {
         seen.map(|(_, places)| Arc::clone(places)).collect()
     }
 
-    /// Returns the tenant whose operators may change a document: its cities, their switches, and its
-    /// places. All others belong to the platform.
+    /// Returns the tenant whose operators may change a document: its cities, their switches, and
+    /// its places. All others belong to the platform.
     pub(super) fn owner(&self, name: &str) -> Scope {
         if let Some(city) = split(name, "city.").or_else(|| split(name, "off.bookings.")) {
             return city.parse().map_or(Scope::All, |id| self.cities.load().scope(CityId(id)));
@@ -509,7 +511,8 @@ fn check_lists(rules: Option<&Value>) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that the cluster can round prices, if the document of the policy or of a city asks for that.
+/// Checks that the cluster can round prices, if the document of the policy or of a city asks for
+/// that.
 fn check_rounding(current: &CurrentDocuments, body: &Value) -> Result<(), Refusal> {
     let rules = body["rules"].as_array().into_iter().flatten().map(|rule| &rule["set"]);
     if rules.chain([&body["base"]]).any(|values| !values["tariff"]["round_to_minor"].is_null()) {

@@ -1,5 +1,5 @@
-//! The document `places`: the places that a firm names itself, such as ranks and regular callers. The
-//! place search shows them first.
+//! The document `places`: the places that a firm names itself, such as ranks and regular callers.
+//! The place search shows them first.
 
 use proto::Point;
 use roads::{Found, FoundKind, Gazetteer};

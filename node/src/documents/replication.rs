@@ -1,5 +1,5 @@
-//! The documents that regions copy from each other. Of two versions the later one wins, and keeps its
-//! author and time. Revocations are the exception: regions keep those of both.
+//! The documents that regions copy from each other. Of two versions the later one wins, and keeps
+//! its author and time. Revocations are the exception: regions keep those of both.
 
 use super::kinds::bad_request;
 use super::{Documents, Edit, drill, retention, vehicles};
@@ -36,7 +36,8 @@ impl VersionStamp {
 pub(crate) type VersionStamps = BTreeMap<String, VersionStamp>;
 
 /// Returns false for the documents that belong to one region. A switch reacts to a fault of one
-/// cluster. Retention follows the local law, and a mistake in it must not delete the data of all regions.
+/// cluster. Retention follows the local law, and a mistake in it must not delete the data of all
+/// regions.
 fn is_copied(name: &str) -> bool {
     !name.starts_with("off.") && !["regions", drill::NAME, retention::NAME].contains(&name)
 }
@@ -58,8 +59,8 @@ impl Documents {
         Ok(copied.map(|(name, document)| (name.clone(), VersionStamp::of(document))).collect())
     }
 
-    /// Returns the documents that another region needs, in the order in which it must take them. That of
-    /// the staff has personal data, and is among them only `with_staff`.
+    /// Returns the documents that another region needs, in the order in which it must take them.
+    /// That of the staff has personal data, and is among them only `with_staff`.
     pub(crate) fn newer_than(
         &self,
         known: &VersionStamps,
@@ -82,7 +83,8 @@ impl Documents {
         Ok(fitting.map(|(name, document)| (name.clone(), Document::clone(document))).collect())
     }
 
-    /// Stores a document of another region, if it is newer. It passes the same check as an operator's.
+    /// Stores a document of another region, if it is newer. It passes the same check as an
+    /// operator's.
     pub(crate) async fn store_if_newer(
         &self,
         name: &str,

@@ -19,8 +19,9 @@ pub(super) struct Retention {
     trails_days: u32,
     /// For bookings, trips, payments and adjustments.
     rides_days: u32,
-    /// A day in UTC, such as `2031-05-17`. What has expired and is older may be deleted at once. Otherwise
-    /// a shorter time takes effect by only one hour in each hour, as does a clock that has jumped ahead.
+    /// A day in UTC, such as `2031-05-17`. What has expired and is older may be deleted at once.
+    /// Otherwise a shorter time takes effect by only one hour in each hour, as does a clock that
+    /// has jumped ahead.
     #[serde(skip_serializing_if = "Option::is_none")]
     confirmed_before: Option<String>,
 }

@@ -11,7 +11,8 @@ use proto::record::logins::Person;
 const ATTEMPTS_MAX: usize = 4;
 
 impl Documents {
-    /// Adds a revocation with the author `by`, and drops those that have expired. Returns once this node applies it.
+    /// Adds a revocation with the author `by`, and drops those that have expired. Returns once this
+    /// node applies it.
     pub(crate) async fn revoke(
         &self,
         holder: Person,

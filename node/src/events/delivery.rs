@@ -58,7 +58,8 @@ impl Default for SinkLimiter {
 }
 
 impl SinkLimiter {
-    /// Records a success. Returns true if the sink failed before, and no longer fails for another partition.
+    /// Records a success. Returns true if the sink failed before, and no longer fails for another
+    /// partition.
     fn record_success(&self, still_fails: impl FnOnce() -> bool) -> bool {
         self.warned_at.lock().take_if(|_| !still_fails()).is_some()
     }
@@ -77,7 +78,8 @@ impl SinkLimiter {
 /// The progress of all deliveries of a node, by partition and sink.
 pub(crate) type ProgressTable = Arc<Mutex<BTreeMap<(GroupId, String), Arc<Progress>>>>;
 
-/// Returns the sinks whose last delivery from some partition has failed, each with one of the reasons.
+/// Returns the sinks whose last delivery from some partition has failed, each with one of the
+/// reasons.
 pub(crate) fn failing_sinks(progresses: &ProgressTable) -> BTreeMap<String, String> {
     let progresses = progresses.lock();
     progresses.iter().filter_map(|((_, sink), it)| Some((sink.clone(), it.error()?))).collect()

@@ -51,7 +51,8 @@ impl Feed {
         &self.partitions
     }
 
-    /// Returns the messages of at most `max` events after a position, without those outside a scope.
+    /// Returns the messages of at most `max` events after a position, without those outside a
+    /// scope.
     pub(crate) async fn page(
         &self,
         group: GroupId,
@@ -131,8 +132,8 @@ impl Feed {
     }
 }
 
-/// Returns true if an event is about a record of a scope. The slot of a city shows no tenant, so its
-/// events are for the platform only.
+/// Returns true if an event is about a record of a scope. The slot of a city shows no tenant, so
+/// its events are for the platform only.
 fn is_in_scope(scope: Scope, logged: &LoggedEvent) -> bool {
     scope == Scope::All
         || codec::decode(&logged.event).is_ok_and(|event::Event { subject, .. }| {

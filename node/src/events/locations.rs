@@ -1,12 +1,12 @@
 //! Publishes the topic `driver.location`: at most once, and without the event log.
 //!
 //! For each sink that names the topic, a task scans the cells that this node owns at the sink's
-//! interval, so pings do no work for it. Each scan replaces the positions that still wait. So a sink
-//! costs memory for one scan, however slow it is: some 100 bytes for each driver on this node.
+//! interval, so pings do no work for it. Each scan replaces the positions that still wait. So a
+//! sink costs memory for one scan, however slow it is: some 100 bytes for each driver on this node.
 //!
 //! # Not done
-//! * Nodes do not share what they have sent. A cell's new owner may repeat a position, with the same
-//!   id, and a driver who moves to another node's cell may have two messages in one interval.
+//! * Nodes do not share what they have sent. A cell's new owner may repeat a position, with the
+//!   same id, and a driver who moves to another node's cell may have two messages in one interval.
 
 use super::Sinks;
 use super::delivery::SinkLimiter;
@@ -30,8 +30,8 @@ use std::sync::{Arc, OnceLock};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-/// Maximum number of deliveries of positions to one sink at once. With Kafka's 256 messages in each,
-/// and 1 KB for a message, they take 4 MB.
+/// Maximum number of deliveries of positions to one sink at once. With Kafka's 256 messages in
+/// each, and 1 KB for a message, they take 4 MB.
 const CONCURRENT_DELIVERIES_MAX: usize = 16;
 /// How long the last position of a silent driver is remembered, in milliseconds. Cells keep them as
 /// long.
@@ -119,8 +119,8 @@ impl LocationPublisher {
         }
     }
 
-    /// Returns the new positions that arrived in a period. There are none while the sink's tenant is
-    /// unknown, which the deliveries of its events log.
+    /// Returns the new positions that arrived in a period. There are none while the sink's tenant
+    /// is unknown, which the deliveries of its events log.
     async fn scan(
         &self,
         target: &ConfiguredSink,
@@ -152,8 +152,8 @@ impl LocationPublisher {
     }
 }
 
-/// Takes at most `max` messages from the queue. As [`connectors::events::Sink`] requires, they are of
-/// one partition.
+/// Takes at most `max` messages from the queue. As [`connectors::events::Sink`] requires, they are
+/// of one partition.
 fn take_batch(queue: &mut Queue, max: usize, now: WallMs) -> Vec<Event> {
     let first = queue.front().map(|(partition, _)| *partition);
     let count = queue.iter().take(max).take_while(|(of, _)| Some(*of) == first).count();
@@ -170,8 +170,8 @@ async fn deliver(to: &LocationSink, batch: Vec<Event>) -> (u64, Result<(), SinkE
 
 fn message(partition: GroupId, position: LastPosition, now: WallMs) -> Event {
     let LastPosition { driver, point, at, accuracy_m, .. } = position;
-    // NATS and receivers of webhooks drop an id that they know. So all nodes give a position the same
-    // id, and no event of the log has it: a time in milliseconds is far above any log index.
+    // NATS and receivers of webhooks drop an id that they know. So all nodes give a position the
+    // same id, and no event of the log has it: a time in milliseconds is far above any log index.
     let n = u32::try_from(driver.to_raw() & u64::from(u32::MAX)).unwrap_or(0);
     Event {
         event_id: EventId { partition, index: at.0, n },

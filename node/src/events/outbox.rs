@@ -1,4 +1,5 @@
-//! The relay of the transactional outbox. For each partition that this node leads, a task sends the logged events to the sinks, such as Kafka or a webhook.
+//! The relay of the transactional outbox. For each partition that this node leads, a task sends the
+//! logged events to the sinks, such as Kafka or a webhook.
 
 use super::Sinks;
 use super::delivery::{DeliveryDeps, ProgressTable, SinkLimiter, failing_sinks};
@@ -69,7 +70,8 @@ impl Outbox {
         }
     }
 
-    /// Starts and stops delivery tasks as this node gains and loses partitions, and as the sinks change.
+    /// Starts and stops delivery tasks as this node gains and loses partitions, and as the sinks
+    /// change.
     pub(crate) async fn run(self: Arc<Self>) {
         let partitions = self.ledger.partitions();
         let groups: Vec<GroupId> = partitions.groups().collect();
@@ -151,7 +153,8 @@ fn deliver(
     restart_on_panic("events of a partition", start)
 }
 
-/// Sets each sink's lag gauge from `lags`, which is in milliseconds. Deletes the gauges of removed sinks, whose alerts would otherwise fire forever.
+/// Sets each sink's lag gauge from `lags`, which is in milliseconds. Deletes the gauges of removed
+/// sinks, whose alerts would otherwise fire forever.
 fn set_lags(
     metrics: &Metrics,
     sinks_with_gauge: &mut BTreeSet<String>,

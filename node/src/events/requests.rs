@@ -106,7 +106,8 @@ impl EventServer {
         Ok(response)
     }
 
-    /// Refuses a position behind the end of the log. Its consumer would silently miss all events up to it.
+    /// Refuses a position behind the end of the log. Its consumer would silently miss all events up
+    /// to it.
     async fn check_position(&self, slot: Slot, after: Mark) -> Result<(), Refusal> {
         let partitions = self.feed.partitions();
         let is_known =

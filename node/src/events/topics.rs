@@ -6,8 +6,8 @@ use connectors::events::DRIVER_LOCATION;
 use serde_json::{Map, Value, json};
 use utoipa::{Modify, OpenApi};
 
-/// Each topic, the type of its content, and what has happened. The type is `None` if its messages have
-/// no more than all others.
+/// Each topic, the type of its content, and what has happened. The type is `None` if its messages
+/// have no more than all others.
 const TOPICS: [(&str, Option<&str>, &str); 27] = [
     ("booking.created", Some("BookingCreated"), "A booking was made."),
     ("booking.cancelled", Some("BookingCancelled"), "A booking was cancelled."),

@@ -1,7 +1,7 @@
 //! Converts events to messages for other systems. The content comes from the event and from record
-//! fields that never change later, so a repeat has the same content. There are two exceptions. If the destination
-//! changes, a repeat of `booking.created` has the new one and its estimate. If a tip is reported from a card
-//! terminal, a repeat of `trip.completed` includes it.
+//! fields that never change later, so a repeat has the same content. There are two exceptions. If
+//! the destination changes, a repeat of `booking.created` has the new one and its estimate. If a
+//! tip is reported from a card terminal, a repeat of `trip.completed` includes it.
 
 use crate::payments::views;
 use crate::people::views::{initiator, names};
@@ -200,7 +200,8 @@ impl Source<'_> {
         Ok(Some(Message { topic, booking: None, city: Some(table.city), content }))
     }
 
-    /// Reads the positions from the trail, so they are gone after an erasure or the trail's retention.
+    /// Reads the positions from the trail, so they are gone after an erasure or the trail's
+    /// retention.
     fn trail(
         &self,
         skip: u32,
@@ -310,7 +311,8 @@ impl Source<'_> {
         Ok(Message::new(topic, self.booking_of_payment(&payment)?.as_ref(), content))
     }
 
-    /// Returns the booking of a payment. `None` if the ride was erased; the books still need the message.
+    /// Returns the booking of a payment. `None` if the ride was erased; the books still need the
+    /// message.
     fn booking_of_payment(&self, payment: &Payment) -> Result<Option<Booking>, ConversionError> {
         let trip = self.find::<Trip>(Key::Trip(payment.id.trip()));
         match trip.and_then(|trip| self.find::<Booking>(Key::Booking(trip.booking))) {
@@ -382,8 +384,9 @@ fn booking_created(booking: &Booking) -> api::BookingCreated {
     }
 }
 
-/// Returns an offer of a booking. A long search drops old offers that it has repeated. If their events are read only
-/// after that, distance and rank are those of the next offer to the same driver.
+/// Returns an offer of a booking. A long search drops old offers that it has repeated. If their
+/// events are read only after that, distance and rank are those of the next offer to the same
+/// driver.
 fn created_offer(
     booking: &Booking,
     id: OfferId,

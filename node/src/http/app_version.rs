@@ -1,5 +1,5 @@
-//! Refuses apps that are too old for a city. Only launching, booking and going online check this, so that
-//! an old app can finish its ride, and call for help.
+//! Refuses apps that are too old for a city. Only launching, booking and going online check this,
+//! so that an old app can finish its ride, and call for help.
 
 use crate::App;
 use axum::extract::FromRequestParts;

@@ -1,7 +1,7 @@
 //! The parts of the HTTP API that know this node. The crate [`http_server`] has the rest.
 //!
-//! A handler reads the request, sends it to the owner through the router, and converts the response. It
-//! contains no rules of dispatch. Handlers are in the folders of their features.
+//! A handler reads the request, sends it to the owner through the router, and converts the
+//! response. It contains no rules of dispatch. Handlers are in the folders of their features.
 
 pub(crate) mod app_version;
 pub(crate) mod openapi;

@@ -1,6 +1,7 @@
 //! The OpenAPI document. `/v1/openapi.json` is generated from the handlers and their types, and
 //! `/docs` shows it in a browser. The table `endpoints!` below lists the error codes of each
-//! endpoint, except those of the emergency service, which has its own. A test reaches every row of it.
+//! endpoint, except those of the emergency service, which has its own. A test reaches every row of
+//! it.
 
 pub(crate) mod examples;
 pub(crate) mod formats;
@@ -130,8 +131,9 @@ endpoints! {
     Regions: DocumentNotFound;
 }
 
-/// Returns `api/fixtures/openapi.json`, which `node/tests/it/openapi.rs` keeps equal to the generated
-/// document. A unit test that generated the document would compile every handler a second time.
+/// Returns `api/fixtures/openapi.json`, which `node/tests/it/openapi.rs` keeps equal to the
+/// generated document. A unit test that generated the document would compile every handler a second
+/// time.
 #[cfg(test)]
 pub(crate) fn committed_document() -> serde_json::Value {
     serde_json::from_str(include_str!("../../../api/fixtures/openapi.json")).unwrap()

@@ -1,5 +1,5 @@
-//! Validates the values that many endpoints share: places and languages. Each feature
-//! validates its own requests in its `validate.rs`. Texts are checked by their types, in [`api::input`].
+//! Validates the values that many endpoints share: places and languages. Each feature validates its
+//! own requests in its `validate.rs`. Texts are checked by their types, in [`api::input`].
 
 pub(crate) mod area;
 pub(crate) mod language;

@@ -119,10 +119,12 @@ fn check_may_manage(call: &RequestContext, holder: &LoginOwner) -> Result<(), Pr
     }
 }
 
-/// Checks whether the caller may give a person another phone number. The stored one may always be repeated.
+/// Checks whether the caller may give a person another phone number. The stored one may always be
+/// repeated.
 ///
-/// Only a rider who signs in elsewhere, and was never invited, changes their own. Otherwise the thief of a phone
-/// would get the next invitation, and a rider could get the bookings that the desk makes for that number's owner.
+/// Only a rider who signs in elsewhere, and was never invited, changes their own. Otherwise the
+/// thief of a phone would get the next invitation, and a rider could get the bookings that the desk
+/// makes for that number's owner.
 pub(crate) async fn check_phone_change(
     app: &App,
     call: &RequestContext,
@@ -153,7 +155,8 @@ pub(crate) fn calling_code(app: &App, party: Party) -> Option<u16> {
     app.channels.calling_code(tenant_of(app, Person::Party(party)).as_deref())
 }
 
-/// Returns the name of the tenant whose service sends an invitation. Staff get theirs from the platform.
+/// Returns the name of the tenant whose service sends an invitation. Staff get theirs from the
+/// platform.
 fn tenant_of(app: &App, person: Person) -> Option<String> {
     let Person::Party(party) = person else { return None };
     let tenants = app.documents.current().tenants();
@@ -179,7 +182,8 @@ async fn too_many_invitations(app: &App, call: &RequestContext, holder: &LoginOw
     Refusal { retry_after_ms, ..Refusal::new(Code::RateLimited, detail) }.into()
 }
 
-/// Sends a link by SMS, once. A failure is no `RETRY`, because each repeat would use up an invitation.
+/// Sends a link by SMS, once. A failure is no `RETRY`, because each repeat would use up an
+/// invitation.
 async fn send(
     app: &App,
     author: &RequestContext,
@@ -257,9 +261,9 @@ pub(super) async fn logins(
 access!(remove_logins: SUPPORT, Filtered);
 /// Locks a person out: ends their devices, tokens, tracking links and invitations.
 ///
-/// For operators. Support may remove those of riders and drivers. The person needs a new invitation.
-/// See `POST /v1/revocations` for what happens to the tokens. A thief may have changed the
-/// mail address and the emergency contacts, so check those with the person.
+/// For operators. Support may remove those of riders and drivers. The person needs a new
+/// invitation. See `POST /v1/revocations` for what happens to the tokens. A thief may have changed
+/// the mail address and the emergency contacts, so check those with the person.
 #[utoipa::path(
     delete,
     path = "/v1/logins/{person}",

@@ -1,8 +1,10 @@
-//! Raises a person's [`Generation`]. That takes two writes, and a retry completes whichever is missing:
+//! Raises a person's [`Generation`]. That takes two writes, and a retry completes whichever is
+//! missing:
 //!
-//! * The document `revoked` makes all nodes refuse their older tokens, and the links and invitations that
-//!   were made with those.
-//! * Their partition keeps the generation for good, and deletes their devices and their own invitation.
+//! * The document `revoked` makes all nodes refuse their older tokens, and the links and
+//!   invitations that were made with those.
+//! * Their partition keeps the generation for good, and deletes their devices and their own
+//!   invitation.
 
 use super::owner::LoginOwner;
 use crate::App;
@@ -23,14 +25,14 @@ pub(super) fn min_generation(app: &App, holder: Person) -> Option<Generation> {
     app.http.verifier.as_ref()?.min_generation(holder)
 }
 
-/// Returns the generation for a new lock-out. While the time is in doubt, an outside issuer may have dated its
-/// tokens by the later of the two candidates.
+/// Returns the generation for a new lock-out. While the time is in doubt, an outside issuer may
+/// have dated its tokens by the later of the two candidates.
 pub(super) fn next_generation(app: &App, holder: Person) -> Generation {
     min_generation(app, holder).unwrap_or_default().next(Generation::at(app.clock.latest()))
 }
 
-/// Locks a person out. For a rider or driver who is not registered, it ends the tokens, and then fails with
-/// `RIDER_NOT_FOUND` or `DRIVER_NOT_FOUND`.
+/// Locks a person out. For a rider or driver who is not registered, it ends the tokens, and then
+/// fails with `RIDER_NOT_FOUND` or `DRIVER_NOT_FOUND`.
 pub(super) async fn lock_out(
     app: &App,
     call: &RequestContext,
@@ -47,8 +49,8 @@ pub(super) async fn lock_out(
     publish_stored(app, call, owner).await
 }
 
-/// Ends the tokens of a person whom a new phone number has locked out. The command that stores the number
-/// raises the generation. Call this after each such command, also a repeated one.
+/// Ends the tokens of a person whom a new phone number has locked out. The command that stores the
+/// number raises the generation. Call this after each such command, also a repeated one.
 pub(crate) async fn publish_phone_change(
     app: &App,
     call: &RequestContext,
@@ -57,9 +59,10 @@ pub(crate) async fn publish_phone_change(
     publish_stored(app, call, &LoginOwner::party(party)).await
 }
 
-/// Locks out the members who leave the staff or their tenant with the document `new`. Also locks out those who get
-/// another phone number, because a stranger may have got their invitation. That spares the author, who may be
-/// the only operator. Call it before the document is stored, so that a retry still sees the old members.
+/// Locks out the members who leave the staff or their tenant with the document `new`. Also locks
+/// out those who get another phone number, because a stranger may have got their invitation. That
+/// spares the author, who may be the only operator. Call it before the document is stored, so that
+/// a retry still sees the old members.
 pub(crate) async fn lock_out_changed_staff(
     app: &App,
     call: &RequestContext,
@@ -105,7 +108,8 @@ async fn publish_stored(
     Ok(())
 }
 
-/// Makes all nodes refuse the earlier generations of a holder. A cluster without keys has no tokens, and stores nothing.
+/// Makes all nodes refuse the earlier generations of a holder. A cluster without keys has no
+/// tokens, and stores nothing.
 pub(super) async fn publish(
     app: &App,
     call: &RequestContext,
@@ -123,7 +127,8 @@ pub(super) async fn publish(
     app.documents.revoke(holder, new, call.author(), app.clock.trusted()).await
 }
 
-/// Returns when a person's open invitation was made. `None` if they have none, or if its author was locked out since.
+/// Returns when a person's open invitation was made. `None` if they have none, or if its author was
+/// locked out since.
 pub(super) fn valid_invitation(app: &App, logins: &Logins) -> Result<Option<WallMs>, Refusal> {
     let made_at = open_invitation(logins, app.clock.wall());
     let (Some(at), Some(by), Some(verifier)) = (made_at, logins.invited_by, &app.http.verifier)

@@ -118,8 +118,8 @@ impl LoginOwner {
         })
     }
 
-    /// Returns the context with which the person's logins are reached, if they are in its scope. The
-    /// slot of a member of staff shows no tenant, so the document decides.
+    /// Returns the context with which the person's logins are reached, if they are in its scope.
+    /// The slot of a member of staff shows no tenant, so the document decides.
     pub(super) fn scoped_context(&self, app: &App, context: Context) -> Result<Context, Refusal> {
         match self.person {
             Person::Party(party) => check_visible(context.scope, Key::of_party(party))?,
@@ -129,9 +129,10 @@ impl LoginOwner {
         Ok(context.unscoped())
     }
 
-    /// Returns false for a member of staff who was missing from the document, or with another tenant,
-    /// at some time since `since`. Their old devices must not work again when they return, or when another person gets
-    /// their id. The same holds for all staff after a restore, because the backup may have devices that were removed since.
+    /// Returns false for a member of staff who was missing from the document, or with another
+    /// tenant, at some time since `since`. Their old devices must not work again when they return,
+    /// or when another person gets their id. The same holds for all staff after a restore, because
+    /// the backup may have devices that were removed since.
     pub(super) fn is_member_since(&self, app: &App, since: WallMs) -> Result<bool, Refusal> {
         let recovery = app.cluster_info.ledger.watch_cluster_info().borrow().cluster.recovery;
         if self.is_staff() && recovery.and_then(|it| it.restored_at).is_some_and(|at| since < at) {

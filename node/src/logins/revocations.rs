@@ -22,13 +22,13 @@ use proto::{Scope, Tenancy};
 access!(create: SUPPORT, Platform);
 /// Revokes all tokens that a person or a program has now, of any issuer.
 ///
-/// For operators. Support may revoke those of riders and drivers. Within seconds, all nodes refuse the tokens,
-/// and close their streams and sockets. The tracking links and open invitations that were made with them end too.
-/// A rider or driver can still raise an emergency. The token of an outside issuer is valid if its `auth_time`, or
-/// else `iat`, is later than the revocation.
+/// For operators. Support may revoke those of riders and drivers. Within seconds, all nodes refuse
+/// the tokens, and close their streams and sockets. The tracking links and open invitations that
+/// were made with them end too. A rider or driver can still raise an emergency. The token of an
+/// outside issuer is valid if its `auth_time`, or else `iat`, is later than the revocation.
 ///
-/// The person's devices are removed too, as by `DELETE /v1/logins/{person}`. If they sign in with an identity
-/// provider, end their sessions there.
+/// The person's devices are removed too, as by `DELETE /v1/logins/{person}`. If they sign in with
+/// an identity provider, end their sessions there.
 #[utoipa::path(
     post,
     path = "/v1/revocations",

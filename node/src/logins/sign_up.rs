@@ -1,8 +1,9 @@
-//! Sign-up by mobile number. A stranger names a number, which gets a link by SMS. The person who opens the link has that
-//! phone, and becomes a rider.
+//! Sign-up by mobile number. A stranger names a number, which gets a link by SMS. The person who
+//! opens the link has that phone, and becomes a rider.
 //!
-//! The link is sealed, and is not stored. So requesting one reads and changes no record: it cannot reveal whether a
-//! number is known, replace a person's invitation, or fill the disk. Only its redemption looks for the number.
+//! The link is sealed, and is not stored. So requesting one reads and changes no record: it cannot
+//! reveal whether a number is known, replace a person's invitation, or fill the disk. Only its
+//! redemption looks for the number.
 
 use super::lock_out::min_generation;
 use super::owner::LoginOwner;
@@ -52,7 +53,8 @@ struct Firm {
 }
 
 impl Firm {
-    /// Returns the firm of a city, or else of the first. In a cluster with tenants, the first may be another firm's.
+    /// Returns the firm of a city, or else of the first. In a cluster with tenants, the first may
+    /// be another firm's.
     fn of(app: &App, city_id: Option<u16>) -> Result<Option<Self>, Refusal> {
         app.documents.ready()?;
         let current = app.documents.current();
@@ -66,8 +68,8 @@ impl Firm {
         }))
     }
 
-    /// Returns the phone's preferred language among those of the city. The page's own language would
-    /// not do, because messages exist in more languages than pages.
+    /// Returns the phone's preferred language among those of the city. The page's own language
+    /// would not do, because messages exist in more languages than pages.
     fn language(&self, app: &App, headers: &HeaderMap) -> Option<String> {
         let accepted = headers.get(header::ACCEPT_LANGUAGE)?.to_str().ok()?;
         let cities = app.documents.current().cities();
@@ -118,8 +120,9 @@ pub(super) async fn info(
 access!(request_link: signed);
 /// Sends a link to a mobile number, with which its owner signs up as a rider.
 ///
-/// The link works once, within 15 minutes. The response is the same for a known and an unknown number. A number gets
-/// three links in an hour, and an address can request ten. `FORBIDDEN` means that the firm takes no sign-ups.
+/// The link works once, within 15 minutes. The response is the same for a known and an unknown
+/// number. A number gets three links in an hour, and an address can request ten. `FORBIDDEN` means
+/// that the firm takes no sign-ups.
 #[utoipa::path(
     post,
     path = "/v1/sign-up",
@@ -181,12 +184,12 @@ pub(super) async fn request_link(
 access!(redeem: signed);
 /// Redeems the link of a sign-up, and adds a device to a rider.
 ///
-/// The device must store its secret before, because only a repeat with the same secret succeeds. It then exchanges
-/// that secret at `POST /v1/tokens`.
+/// The device must store its secret before, because only a repeat with the same secret succeeds. It
+/// then exchanges that secret at `POST /v1/tokens`.
 ///
-/// Numbers get new holders. So the link opens a known rider only if the first word of `name` matches,
-/// and `card_last4` too if they have a saved card. Their other devices are then signed out. After a
-/// 409, the link stays valid for another try.
+/// Numbers get new holders. So the link opens a known rider only if the first word of `name`
+/// matches, and `card_last4` too if they have a saved card. Their other devices are then signed
+/// out. After a 409, the link stays valid for another try.
 ///
 /// `FORBIDDEN` means that the person must call the office: the number has a ban, has had five wrong
 /// answers today, or has a debt or an active rider that the person has not identified as theirs. A
@@ -258,7 +261,8 @@ impl Redemption<'_> {
         let home = app.channels.calling_code(firm.tenant.as_deref());
         let number = InternationalNumber::parse(&link.phone.0, None).ok_or_else(invalid_link)?;
         let known = app.riders_by_phone(context, &number, home).await?;
-        // The rider who has used this link, or a later one, decides whether the request is a repeat.
+        // The rider who has used this link, or a later one, decides whether the request is a
+        // repeat.
         let used = known.riders.iter().find(|(_, logins)| logins.sign_up_link_at >= Some(link.at));
         if let Some((rider, _)) = used {
             return Ok(rider.id);
@@ -305,8 +309,8 @@ impl Redemption<'_> {
         self.app.disk_reserve.check()?;
         // The id follows from the link, so that a retry finds the same new rider.
         let new = RiderId::from_raw(self.context.scope.place(self.link.nonce));
-        // This also locks them out. Strangers must not fill the document `revoked`, so the lock-out is
-        // not published there, and the gate checks the device instead.
+        // This also locks them out. Strangers must not fill the document `revoked`, so the lock-out
+        // is not published there, and the gate checks the device instead.
         for rider in previous_holders.into_iter().filter(|rider| *rider != new) {
             let changes = RiderChanges { phone: Some(None), ..RiderChanges::default() };
             self.submit(Command::ChangeRider { rider, changes }).await?;

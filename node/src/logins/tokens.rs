@@ -26,8 +26,8 @@ use proto::record::logins::{Digest, Logins, LoginsChange};
 use proto::rpc::Context;
 use std::ops::RangeInclusive;
 
-/// How long the token of a rider or driver lasts, in milliseconds. Other regions accept it too, so a
-/// shift survives the loss of the region that has the device.
+/// How long the token of a rider or driver lasts, in milliseconds. Other regions accept it too, so
+/// a shift survives the loss of the region that has the device.
 const PARTY_TOKEN_TTL_MS: u64 = 12 * 60 * 60 * 1_000;
 /// Lifetime of a staff token, in milliseconds.
 const STAFF_TOKEN_TTL_MS: u64 = 15 * 60 * 1_000;
@@ -38,9 +38,10 @@ const SECRET_LEN: RangeInclusive<usize> = 32..=128;
 
 /// A request without a token.
 ///
-/// Mobile carriers put many phones behind one address, so a flood from that address must not lock its known devices
-/// out. Beyond the address's rate limit, a request is therefore still read, unless the node is shedding load. But it
-/// only succeeds with the secret of a device, and learns nothing from a refusal.
+/// Mobile carriers put many phones behind one address, so a flood from that address must not lock
+/// its known devices out. Beyond the address's rate limit, a request is therefore still read,
+/// unless the node is shedding load. But it only succeeds with the secret of a device, and learns
+/// nothing from a refusal.
 pub(super) struct AnonymousRequest {
     pub(super) context: Context,
     pub(super) source: ClientAddress,
@@ -61,13 +62,15 @@ impl FromRequestParts<App> for AnonymousRequest {
 }
 
 impl AnonymousRequest {
-    /// Refuses a request that has not proved a device's secret, if its address is over the rate limit.
+    /// Refuses a request that has not proved a device's secret, if its address is over the rate
+    /// limit.
     pub(super) fn admit_stranger(&self) -> Result<(), Refusal> {
         self.over_limit.as_ref().map_or(Ok(()), |(refusal, _)| Err(refusal.clone()))
     }
 }
 
-/// Returns the one refusal of all codes and secrets, so that none tells what was wrong, or who exists.
+/// Returns the one refusal of all codes and secrets, so that none tells what was wrong, or who
+/// exists.
 fn invalid_credentials() -> Refusal {
     Refusal::new(
         Code::Unauthenticated,
@@ -86,9 +89,9 @@ pub(super) fn check_secret(secret: &str) -> Result<(), Problem> {
 access!(issue: signed);
 /// Exchanges the secret of a device for a token.
 ///
-/// The first request also has the `code` of an invitation, and uses it up. The device must store its
-/// secret before: a repeat with the same secret succeeds, and one with another secret does not. Renew the
-/// token of a rider or driver every hour, and that of staff every five minutes.
+/// The first request also has the `code` of an invitation, and uses it up. The device must store
+/// its secret before: a repeat with the same secret succeeds, and one with another secret does not.
+/// Renew the token of a rider or driver every hour, and that of staff every five minutes.
 ///
 /// A used, expired or invented invitation and a removed device all get the same `UNAUTHENTICATED`.
 ///
@@ -135,7 +138,8 @@ fn backup_cookie(issued: &IssuedToken, secret: &str) -> Option<String> {
     })
 }
 
-/// Returns the owner and the logins that a request names. Refuses a stranger whose address is over the rate limit.
+/// Returns the owner and the logins that a request names. Refuses a stranger whose address is over
+/// the rate limit.
 async fn find_logins(
     app: &App,
     request: &AnonymousRequest,

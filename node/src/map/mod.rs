@@ -1,5 +1,5 @@
-//! The map: its `tiles`, the search for `places`, and the line of a booking's `route`. All of it comes
-//! from the road file of the node that gets the request, so none of it needs the cluster.
+//! The map: its `tiles`, the search for `places`, and the line of a booking's `route`. All of it
+//! comes from the road file of the node that gets the request, so none of it needs the cluster.
 
 pub(crate) mod places;
 pub(crate) mod route;

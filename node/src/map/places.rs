@@ -1,4 +1,5 @@
-//! The place search: the firm's places, then those of Photon if there is one, else those of the road file.
+//! The place search: the firm's places, then those of Photon if there is one, else those of the
+//! road file.
 
 use crate::App;
 use crate::http::openapi;
@@ -25,16 +26,17 @@ const NAMED_PLACE_RADIUS_M: f64 = 40.0;
 access!(search: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, metered, unaudited, sheddable, any_device);
 /// Searches for addresses and named places.
 ///
-/// The text has the beginnings of the words of a name, and may add a house number, district, town or postcode.
-/// It may have the usual English and Portuguese abbreviations, a part of the building such as `Apt 4`, or two streets
-/// with `&` between them for their corner. Results have the house number where the city's country writes it.
-/// Accents, upper case, commas and the order of the words do not matter. If nothing fits, each word may have
-/// one typo, and a result lists the words that remain `unmatched`. The places of the document `places` come
-/// first, then those with more whole words, then those nearer to `near`. Only places where a ride from
-/// `near` may end are returned, or those in any city if `near` is in none.
+/// The text has the beginnings of the words of a name, and may add a house number, district, town
+/// or postcode. It may have the usual English and Portuguese abbreviations, a part of the building
+/// such as `Apt 4`, or two streets with `&` between them for their corner. Results have the house
+/// number where the city's country writes it. Accents, upper case, commas and the order of the
+/// words do not matter. If nothing fits, each word may have one typo, and a result lists the words
+/// that remain `unmatched`. The places of the document `places` come first, then those with more
+/// whole words, then those nearer to `near`. Only places where a ride from `near` may end are
+/// returned, or those in any city if `near` is in none.
 ///
-/// Without a text, the result is the name of `near`, or empty if it has none. The method is `POST` because
-/// the text is personal, and proxies log addresses.
+/// Without a text, the result is the name of `near`, or empty if it has none. The method is `POST`
+/// because the text is personal, and proxies log addresses.
 #[utoipa::path(
     post,
     path = "/v1/places/search",

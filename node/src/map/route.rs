@@ -20,7 +20,8 @@ use proto::record::rides::trip::StopState;
 use proto::rpc::GetRide;
 use proto::{BookingId, Point};
 
-/// Returns the fastest way from a car through stops, in their order. A leg without streets is a straight line.
+/// Returns the fastest way from a car through stops, in their order. A leg without streets is a
+/// straight line.
 pub(crate) fn line(app: &App, car: Option<CarPosition>, stops: &[Point]) -> RouteLine {
     let (points, on_roads) = roads::line_through(app.roads.as_deref(), car, stops);
     RouteLine { line: points.into_iter().map(Into::into).collect(), on_roads }
@@ -29,9 +30,10 @@ pub(crate) fn line(app: &App, car: Option<CarPosition>, stops: &[Point]) -> Rout
 access!(route: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Booking);
 /// Returns the way that a booking still has to go.
 ///
-/// The line leads from the car through the booking's remaining places. Without a car, or if its position
-/// is unknown or hidden, it begins at the first of them. It never passes the stops of other bookings, so a shared
-/// car may take another way. It is empty once the ride has ended, or has started without a destination.
+/// The line leads from the car through the booking's remaining places. Without a car, or if its
+/// position is unknown or hidden, it begins at the first of them. It never passes the stops of
+/// other bookings, so a shared car may take another way. It is empty once the ride has ended, or
+/// has started without a destination.
 ///
 /// For the rider, the assigned driver and staff.
 #[utoipa::path(

@@ -1,5 +1,5 @@
-//! The tiles of the map. They show public data and need no token, so that the page of a tracking link can
-//! load them, and browsers and proxies can keep them.
+//! The tiles of the map. They show public data and need no token, so that the page of a tracking
+//! link can load them, and browsers and proxies can keep them.
 
 use crate::App;
 use crate::config::{Config, MapSettings};
@@ -32,7 +32,8 @@ use tokio::task::spawn_blocking;
 /// The tiles that one address may request each second, and at once. A wall screen shows 60.
 const TILES_PER_SECOND: NonZeroU32 = NonZeroU32::new(50).expect("it is not zero");
 const TILES_BURST: NonZeroU32 = NonZeroU32::new(500).expect("it is not zero");
-/// Maximum number of requests that wait for their tile. One address gets 192 places, as for three wall screens.
+/// Maximum number of requests that wait for their tile. One address gets 192 places, as for three
+/// wall screens.
 const WAITING_MAX: usize = 512;
 /// Tiles change only with the road file. After an hour, a client asks with the `ETag`.
 const TILE_CACHE_CONTROL: &str = "public, max-age=3600";
@@ -122,9 +123,9 @@ pub(crate) async fn info(State(tiles): State<Arc<Tiles>>) -> Json<MapInfo> {
 access!(tile: public, sheddable);
 /// Returns a tile of the map.
 ///
-/// Needs no token. Tiles are numbered as on other web maps, and are meant for about 512 pixels. A tile is
-/// empty if the node has no streets there (`--roads`). Clients may keep it for an hour, and then ask with
-/// `If-None-Match`. One address may request 50 tiles a second.
+/// Needs no token. Tiles are numbered as on other web maps, and are meant for about 512 pixels. A
+/// tile is empty if the node has no streets there (`--roads`). Clients may keep it for an hour, and
+/// then ask with `If-None-Match`. One address may request 50 tiles a second.
 #[utoipa::path(
     get,
     path = "/v1/map/{z}/{x}/{y}",

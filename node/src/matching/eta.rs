@@ -58,7 +58,8 @@ impl Eta for RoadEstimator {
         estimates
     }
 
-    /// Snaps each place once, and makes one search for all pairs that share their more frequent end.
+    /// Snaps each place once, and makes one search for all pairs that share their more frequent
+    /// end.
     fn between(&self, policy: &Policy, places: &[Point], pairs: &[(usize, usize)]) -> Vec<u64> {
         let mut estimates = StraightLine.between(policy, places, pairs);
         if !policy.roads_eta {
@@ -233,8 +234,9 @@ mod tests {
         assert_eq!(eta.pickup_cap_ms(&off), off.pickup_cap_ms);
     }
 
-    /// Prints the time of one insertion into 16 cars with two to six stops each. To measure it in a city:
-    /// `HANSOM_CITY=FILE.roads@LAT,LNG cargo test --release -p node --lib insertion -- --nocapture`
+    /// Prints the time of one insertion into 16 cars with two to six stops each. To measure it in a
+    /// city: `HANSOM_CITY=FILE.roads@LAT,LNG cargo test --release -p node --lib insertion --
+    /// --nocapture`
     #[test]
     fn an_insertion_into_sixteen_cars_finds_a_place_by_road() {
         use domain::matching::insertion::{Limits, cheapest_of_each};

@@ -139,9 +139,10 @@ access!(set_rider_device: RIDER | GATEWAY, Rider);
 /// The data of a push has its name in `notice`, the `booking_id`, and the `trip_id` if there is
 /// one. The names are `assigned`, `reassigned`, `arrived`, `started`, `safety_check`, `completed`,
 /// `payment_due`, `expired`, `driver_cancelled`, `searches_again`, `cancelled`, `opened`,
-/// `overdue`, `lost`, `no_show` and `driver_delayed`. Rides for later and the desk's edits add `booked`,
-/// `booked_series`, `changed`, `changed_to_now`, `cancelled_later` and `cancelled_series`. Changes by others add
-/// `destination_changed`, `passenger_changed`, `paid_by_card_instead` and `paid_in_cash_instead`. `bill_waiting`, `bill_referred` and
+/// `overdue`, `lost`, `no_show` and `driver_delayed`. Rides for later and the desk's edits add
+/// `booked`, `booked_series`, `changed`, `changed_to_now`, `cancelled_later` and
+/// `cancelled_series`. Changes by others add `destination_changed`, `passenger_changed`,
+/// `paid_by_card_instead` and `paid_in_cash_instead`. `bill_waiting`, `bill_referred` and
 /// `payment_due` also have the `payment_id`.
 #[utoipa::path(
     put,
@@ -259,9 +260,9 @@ access!(set_driver_device: DRIVER | GATEWAY, Driver);
 /// the push service gives the app a new token.
 ///
 /// The data of a push has its name in `notice`. `offer` and `offer_taken` have an `offer_id`, and
-/// come only while the driver's stream is closed. `rider_cancelled`, `taken_over`, `job_changed` and `cancelled`
-/// have `booking_id` and `trip_id`. So do `paid_by_card_instead` and `paid_in_cash_instead`, after which the trip has
-/// another `payment_method`.
+/// come only while the driver's stream is closed. `rider_cancelled`, `taken_over`, `job_changed`
+/// and `cancelled` have `booking_id` and `trip_id`. So do `paid_by_card_instead` and
+/// `paid_in_cash_instead`, after which the trip has another `payment_method`.
 #[utoipa::path(
     put,
     path = "/v1/drivers/{id}/devices/{device}",

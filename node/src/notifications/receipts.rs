@@ -6,8 +6,9 @@
 //! # Not done
 //!
 //! The mails of a partition follow one another. One that the server never takes delays the others
-//! by some 20 minutes, or by days if the node sends no mail of another partition meanwhile. While other
-//! mails flow, each holder can cause that once a day, and again after each of their mails that was taken.
+//! by some 20 minutes, or by days if the node sends no mail of another partition meanwhile. While
+//! other mails flow, each holder can cause that once a day, and again after each of their mails
+//! that was taken.
 
 use super::{KILL_SWITCH, Notifier, OutgoingNotification};
 use actors::refusal;
@@ -25,7 +26,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The topics whose events can lead to a mail: a bill, a fee, a request to pay or object, a receipt or a refund.
+/// The topics whose events can lead to a mail: a bill, a fee, a request to pay or object, a receipt
+/// or a refund.
 const TOPICS: [&str; 6] = [
     "trip.completed",
     "trip.cancelled",
@@ -41,7 +43,8 @@ const BACKOFF_MAX_MS: u64 = 60_000;
 /// How long a mail waits for a server that takes others, in milliseconds. Some servers refuse the
 /// first mail of a sender for some minutes.
 const WAIT_MAX_MS: u64 = 15 * 60_000;
-/// For how long the failing mails of a holder who has used up that wait get no further one, in milliseconds.
+/// For how long the failing mails of a holder who has used up that wait get no further one, in
+/// milliseconds.
 const NO_WAIT_MS: u64 = 24 * 60 * 60_000;
 /// The status of a mail without a response: a local error of the server (RFC 5321).
 const NO_RESPONSE: u16 = 451;
@@ -155,8 +158,8 @@ fn read_error(refusal: Refusal) -> SinkError {
     }
 }
 
-/// Whom it counts against if a mail delays those behind it: the recipient if their mailbox is the cause, or else the
-/// tenant, which may have a server of its own.
+/// Whom it counts against if a mail delays those behind it: the recipient if their mailbox is the
+/// cause, or else the tenant, which may have a server of its own.
 #[derive(Debug, Clone, Copy, Default)]
 struct MailHolders {
     recipient: Option<Holder>,

@@ -59,9 +59,9 @@ pub(super) fn objection(app: &App, bill: &proto::record::Payment) -> Result<Comm
 access!(settle: SUPPORT | ACCOUNTANT, Payment);
 /// Decides what the payer of a waiting or failed bill is to pay.
 ///
-/// A waiting bill is then charged with that amount, and a failed one remains a debt of that amount. With 0, the payment
-/// becomes `WRITTEN_OFF`. The driver's held earnings fall in proportion, and receipts, refunds and splits use the new
-/// amount. The `Idempotency-Key` is required.
+/// A waiting bill is then charged with that amount, and a failed one remains a debt of that amount.
+/// With 0, the payment becomes `WRITTEN_OFF`. The driver's held earnings fall in proportion, and
+/// receipts, refunds and splits use the new amount. The `Idempotency-Key` is required.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/settlement",
@@ -89,7 +89,8 @@ pub(crate) async fn settle(
     call.respond(StatusCode::OK, decided_if(Code::PaymentSettled, served), views::payment)
 }
 
-/// Turns a refusal with this code into `BILL_DECIDED`, so that each loser of the race for a bill gets one code.
+/// Turns a refusal with this code into `BILL_DECIDED`, so that each loser of the race for a bill
+/// gets one code.
 pub(super) fn decided_if<T>(code: Code, mut served: Served<T>) -> Served<T> {
     if served.result.as_ref().is_err_and(|refusal| refusal.code == code) {
         served.result = Err(Code::BillDecided.into());

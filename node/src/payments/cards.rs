@@ -64,8 +64,8 @@ pub(crate) async fn set_up_card(
 access!(check_out_card: RIDER | GATEWAY, Rider);
 /// Starts to save a rider's card on a page of the payment service.
 ///
-/// This is for web apps that load no foreign script. The app keeps `setup`, and sends the browser to
-/// `url`: Stripe Checkout in setup mode. When the browser is back at `return_url`, the app sends
+/// This is for web apps that load no foreign script. The app keeps `setup`, and sends the browser
+/// to `url`: Stripe Checkout in setup mode. When the browser is back at `return_url`, the app sends
 /// `setup` with `PUT /v1/riders/{id}/card`. If the rider gave up, that gets `CARD_NOT_READY`.
 #[utoipa::path(
     post,

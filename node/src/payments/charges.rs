@@ -29,8 +29,8 @@ use std::collections::BTreeSet;
 /// responds after 8 s, even without a response of the service.
 pub(crate) const PROVIDER_TIMEOUT_MS: u32 = 9_000;
 
-/// Sends a request for which the payment's owner may call the payment service. It counts against the caller's quota
-/// of such calls, and waits long enough for one.
+/// Sends a request for which the payment's owner may call the payment service. It counts against
+/// the caller's quota of such calls, and waits long enough for one.
 pub(super) async fn send_to_provider<A: Rpc>(
     app: &App,
     call: &RequestContext,
@@ -65,8 +65,8 @@ pub(super) async fn read(
 access!(payment: RIDER | GATEWAY | STAFF, Payment);
 /// Returns a payment.
 ///
-/// The payment of a trip has the trip's id, with `pay_` instead of `trp_`. A tip after the ride has an id of its own,
-/// which is on the trip's receipt.
+/// The payment of a trip has the trip's id, with `pay_` instead of `trp_`. A tip after the ride has
+/// an id of its own, which is on the trip's receipt.
 #[utoipa::path(
     get,
     path = "/v1/payments/{id}",
@@ -85,7 +85,8 @@ pub(crate) async fn payment(
 access!(pay: RIDER | GATEWAY, Payment);
 /// Pays a waiting bill, or charges the rider's card again after a failure.
 ///
-/// A waiting bill is paid by card or from the wallet, as the ride was booked, also after an objection.
+/// A waiting bill is paid by card or from the wallet, as the ride was booked, also after an
+/// objection.
 ///
 /// The response comes after the payment service has responded, or after 8 seconds. If it has a
 /// `client_secret`, the bank wants the payer to confirm the payment. The app gives the secret to
@@ -191,8 +192,8 @@ pub(crate) async fn write_off(
 access!(record_cash: SUPPORT | ACCOUNTANT, Payment);
 /// Records that the office has received an unpaid amount in cash.
 ///
-/// The payment becomes `PAID`, the rider can book again, and no card will be charged. The driver gets their share.
-/// A repeat changes nothing.
+/// The payment becomes `PAID`, the rider can book again, and no card will be charged. The driver
+/// gets their share. A repeat changes nothing.
 #[utoipa::path(
     post,
     path = "/v1/payments/{id}/cash",
@@ -234,8 +235,8 @@ pub(crate) async fn of_trip(
     app.router.send(GetPayments { slot: trip.id.slot(), payments }, context).await.result
 }
 
-/// Returns the current status of the payment of a trip's bill. `None` if the cluster does not charge the rider, or if
-/// the payment can't be read now.
+/// Returns the current status of the payment of a trip's bill. `None` if the cluster does not
+/// charge the rider, or if the payment can't be read now.
 pub(crate) async fn status_of(
     app: &App,
     context: Context,

@@ -1,5 +1,6 @@
-//! The endpoints of payment links. The payer of a waiting bill gets such a link by SMS and mail, because they may have
-//! no app. Its holder can pay that one bill or object to it. So no endpoint returns a link, and staff never see one.
+//! The endpoints of payment links. The payer of a waiting bill gets such a link by SMS and mail,
+//! because they may have no app. Its holder can pay that one bill or object to it. So no endpoint
+//! returns a link, and staff never see one.
 
 use crate::App;
 use crate::city_views::seller;
@@ -55,7 +56,8 @@ impl FromRequestParts<App> for PaymentLink {
 }
 
 impl PaymentLink {
-    /// Sends a request that may call the payment service, on the payer's quota, and responds with the bill after it.
+    /// Sends a request that may call the payment service, on the payer's quota, and responds with
+    /// the bill after it.
     async fn send_to_provider(
         self,
         app: &App,
@@ -74,9 +76,10 @@ impl PaymentLink {
 access!(read: signed);
 /// Returns the bill of a payment link.
 ///
-/// The payer of a waiting bill gets the link by SMS and mail. The bearer token is the text after `#` in it. It is valid
-/// while the bill waits, and for a week after the last attempt or decision. A link that is forged or has ended gets
-/// `NO_SUCH_PATH`. One link may send five requests a second.
+/// The payer of a waiting bill gets the link by SMS and mail. The bearer token is the text after
+/// `#` in it. It is valid while the bill waits, and for a week after the last attempt or decision.
+/// A link that is forged or has ended gets `NO_SUCH_PATH`. One link may send five requests a
+/// second.
 #[utoipa::path(
     get,
     path = "/v1/payment-link",
@@ -91,8 +94,9 @@ pub(crate) async fn read(State(app): State<App>, link: PaymentLink) -> Reply {
 access!(pay: signed);
 /// Pays the bill of a payment link, by the payer's saved card or wallet.
 ///
-/// The response comes after the payment service has responded, or after 8 seconds. If it has a `redirect_url`, send
-/// the browser there, and request a `look-up` when it is back. A repeat never pays twice.
+/// The response comes after the payment service has responded, or after 8 seconds. If it has a
+/// `redirect_url`, send the browser there, and request a `look-up` when it is back. A repeat never
+/// pays twice.
 #[utoipa::path(
     post,
     path = "/v1/payment-link/pay",

@@ -1,5 +1,5 @@
-//! Cards, wallets, charges, refunds and balances. `domain::payments` has the rules, and `connectors::payments`
-//! calls the payment service.
+//! Cards, wallets, charges, refunds and balances. `domain::payments` has the rules, and
+//! `connectors::payments` calls the payment service.
 
 pub(crate) mod balances;
 pub(crate) mod bills;

@@ -61,8 +61,8 @@ pub(crate) async fn event(State(app): State<App>, Id(name): Id<String>, request:
         let unknown = |error| Refusal::new(Code::Retry, format!("{error}; send the event again"));
         payment = app.provider.payment_of(intent).await.map_err(unknown)?;
     }
-    // Other objects of the same account concern nobody here. A tenant can sign any event, so it must
-    // not be able to name another's payment.
+    // Other objects of the same account concern nobody here. A tenant can sign any event, so it
+    // must not be able to name another's payment.
     if let Some(payment) = payment.filter(|payment| app.providers.serves(&name, *payment)) {
         let deadline_ms = PROVIDER_TIMEOUT_MS;
         let context =

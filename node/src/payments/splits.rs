@@ -23,8 +23,8 @@ access!(create: RIDER | GATEWAY, Trip);
 /// Splits the fare of a trip with up to three other riders.
 ///
 /// For the booker, once, within a day after they have paid the trip. Shares are equal, and the
-/// booker bears the remainder. Friends are not notified or charged: give them the trip's id, and they have
-/// three days to pay their share into the booker's wallet.
+/// booker bears the remainder. Friends are not notified or charged: give them the trip's id, and
+/// they have three days to pay their share into the booker's wallet.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/split",
@@ -106,7 +106,8 @@ pub(crate) async fn read(
 access!(pay: RIDER | GATEWAY, Trip);
 /// Pays the rider's share of a split fare from their wallet.
 ///
-/// The money reaches the booker's wallet a moment later. A second request moves none, whatever its key.
+/// The money reaches the booker's wallet a moment later. A second request moves none, whatever its
+/// key.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/split/pay",

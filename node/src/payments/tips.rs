@@ -20,11 +20,12 @@ use proto::{PaymentId, TripId};
 access!(add: RIDER | GATEWAY, Trip);
 /// Adds a tip after the ride.
 ///
-/// The payer can do this once, within 24 hours. The tip comes from the wallet if the fare did, and from the saved card
-/// otherwise. The driver gets all of it when it is collected.
+/// The payer can do this once, within 24 hours. The tip comes from the wallet if the fare did, and
+/// from the saved card otherwise. The driver gets all of it when it is collected.
 ///
-/// The response is the tip's own payment. Poll it while it is `PROCESSING`. A `FAILED` tip is no debt, and the payer can
-/// try it again for a day with `POST /v1/payments/{id}/pay`, which also leads to the bank's page.
+/// The response is the tip's own payment. Poll it while it is `PROCESSING`. A `FAILED` tip is no
+/// debt, and the payer can try it again for a day with `POST /v1/payments/{id}/pay`, which also
+/// leads to the bank's page.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/tip",

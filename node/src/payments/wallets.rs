@@ -55,9 +55,10 @@ pub(crate) async fn read(
 access!(change: GATEWAY | ACCOUNTANT, Rider);
 /// Credits or debits a rider's wallet, or writes off its debt.
 ///
-/// For gateways, accountants and operators, in requests that name no rider or driver. You collect the money
-/// of a `CREDIT` yourself, and pay out that of a `DEBIT`. A debit cannot take what is set aside for open
-/// bookings. The `Idempotency-Key` is required: use the reference of your own transfer.
+/// For gateways, accountants and operators, in requests that name no rider or driver. You collect
+/// the money of a `CREDIT` yourself, and pay out that of a `DEBIT`. A debit cannot take what is set
+/// aside for open bookings. The `Idempotency-Key` is required: use the reference of your own
+/// transfer.
 #[utoipa::path(
     post,
     path = "/v1/riders/{id}/wallet",
@@ -84,8 +85,8 @@ pub(crate) async fn change(
     with_shortfall(&app, &call, rider, currency, minor, reply).await
 }
 
-/// Adds the missing amount to a reply that is `WALLET_TOO_LOW`. The log stores only the code, so the wallet
-/// is read again, and may have enough by now.
+/// Adds the missing amount to a reply that is `WALLET_TOO_LOW`. The log stores only the code, so
+/// the wallet is read again, and may have enough by now.
 pub(crate) async fn with_shortfall(
     app: &App,
     call: &RequestContext,

@@ -27,9 +27,9 @@ const RETAINED_DATA: [&str; 5] = [
 access!(erase_rider: GATEWAY, Rider);
 /// Erases a rider.
 ///
-/// Their record, contacts, rides and trails can no longer be read, and nothing brings them back. Their payments
-/// stay for the books, without the card. A ban stays too, and applies if they register again. A second
-/// request succeeds, and changes nothing. For operators and gateways.
+/// Their record, contacts, rides and trails can no longer be read, and nothing brings them back.
+/// Their payments stay for the books, without the card. A ban stays too, and applies if they
+/// register again. A second request succeeds, and changes nothing. For operators and gateways.
 #[utoipa::path(
     delete,
     path = "/v1/riders/{id}",
@@ -58,9 +58,9 @@ pub(crate) async fn erase_rider(
 access!(erase_driver: GATEWAY, Driver);
 /// Erases a driver.
 ///
-/// Their record, contacts and list of trips can no longer be read, and nothing brings them back. The trips of
-/// their riders keep the plate. A ban stays, and applies if they register again. A second request succeeds,
-/// and changes nothing. For operators and gateways.
+/// Their record, contacts and list of trips can no longer be read, and nothing brings them back.
+/// The trips of their riders keep the plate. A ban stays, and applies if they register again. A
+/// second request succeeds, and changes nothing. For operators and gateways.
 #[utoipa::path(
     delete,
     path = "/v1/drivers/{id}",
@@ -80,7 +80,8 @@ pub(crate) async fn erase_driver(
     erase(&app, &call, Party::Driver(driver), obstacle, trips.to_owned()).await
 }
 
-/// Submits the command, which decides. `obstacle` comes from an earlier read, and only explains a refusal.
+/// Submits the command, which decides. `obstacle` comes from an earlier read, and only explains a
+/// refusal.
 async fn erase(
     app: &App,
     call: &RequestContext,

@@ -110,8 +110,9 @@ fn check_city_exists(app: &App, driver: DriverId, city: CityId) -> Result<(), Pr
 access!(change_rider: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
 /// Changes the details of a rider.
 ///
-/// Fields that are missing keep their values. Only operators may set `tier` and `account`. A rider may change their
-/// own `phone` only if they have an `external_id` and were never invited. A new number signs out a rider who was.
+/// Fields that are missing keep their values. Only operators may set `tier` and `account`. A rider
+/// may change their own `phone` only if they have an `external_id` and were never invited. A new
+/// number signs out a rider who was.
 #[utoipa::path(
     patch,
     path = "/v1/riders/{id}",
@@ -144,8 +145,9 @@ access!(change_driver: DRIVER | GATEWAY, Driver);
 /// Changes the details of a driver.
 ///
 /// Fields that are missing keep their values. Vehicle and city stay as they are while the driver
-/// has an offer or a trip. A driver who changes name, type, seats, capabilities or plate goes offline
-/// until they are verified again. They cannot change their own `phone`. A new number signs out a driver who was invited.
+/// has an offer or a trip. A driver who changes name, type, seats, capabilities or plate goes
+/// offline until they are verified again. They cannot change their own `phone`. A new number signs
+/// out a driver who was invited.
 #[utoipa::path(
     patch,
     path = "/v1/drivers/{id}",
@@ -211,7 +213,8 @@ access!(unverify: GATEWAY, Driver);
 /// Ends the verification of a driver.
 ///
 /// For gateways and operators, without `X-Driver-ID`. The driver goes offline at once, or when the
-/// current trip ends. The rides for later that are promised to them go to any car, and the desk shows that.
+/// current trip ends. The rides for later that are promised to them go to any car, and the desk
+/// shows that.
 #[utoipa::path(
     delete,
     path = "/v1/drivers/{id}/kyc",
@@ -270,8 +273,9 @@ pub(crate) async fn rider(
 access!(register_driver: DRIVER | GATEWAY, Filtered);
 /// Registers a driver.
 ///
-/// With a driver's own token, `external_id` must be its `sub`, and `call_sign` is ignored. A repeated registration
-/// with the same `external_id` returns the existing driver and changes nothing. A new driver is offline.
+/// With a driver's own token, `external_id` must be its `sub`, and `call_sign` is ignored. A
+/// repeated registration with the same `external_id` returns the existing driver and changes
+/// nothing. A new driver is offline.
 #[utoipa::path(
     post,
     path = "/v1/drivers",

@@ -94,7 +94,8 @@ pub(crate) fn driver(app: &App, new: api::NewDriver) -> Result<(NewPerson, Vehic
     ))
 }
 
-/// Checks a vehicle. Its class must be in use. It has the seats of its class, unless it names fewer.
+/// Checks a vehicle. Its class must be in use. It has the seats of its class, unless it names
+/// fewer.
 fn vehicle(app: &App, new: api::NewVehicle) -> Result<Vehicle, Problem> {
     let api::NewVehicle {
         kind,

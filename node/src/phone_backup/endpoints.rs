@@ -20,8 +20,9 @@ access!(back_up: DRIVER | GATEWAY, Driver);
 /// Compares the copies of trips on a driver's phone with the trips of this region.
 ///
 /// The phone does what the response says, and sends its keys again until a response is empty. It
-/// does that at its start, after each change of its trip whose copy came with no response (`X-Backup`), and every minute
-/// during a trip. If this region has lost a trip, it takes the trip back from the phone.
+/// does that at its start, after each change of its trip whose copy came with no response
+/// (`X-Backup`), and every minute during a trip. If this region has lost a trip, it takes the trip
+/// back from the phone.
 #[utoipa::path(
     post,
     path = "/v1/drivers/{id}/backup",

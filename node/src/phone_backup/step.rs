@@ -1,4 +1,5 @@
-//! The copy in the response to a driver's step. With it, a step that a phone has seen confirmed is on that phone.
+//! The copy in the response to a driver's step. With it, a step that a phone has seen confirmed is
+//! on that phone.
 
 use crate::App;
 use crate::phone_backup::views;
@@ -10,11 +11,13 @@ use proto::record::Trip;
 use proto::record::phone_backup::{Backup, BackupKey, BackupOrders};
 use proto::rpc::{Context, GetDriver, GetRideCopy};
 
-/// How many earlier versions of its trip a phone is told to delete. An exchange removes any that are older.
+/// How many earlier versions of its trip a phone is told to delete. An exchange removes any that
+/// are older.
 const REPLACED_MAX: usize = 3;
 
-/// Returns what a phone must store after a step, if it has asked for that. The orders are empty if this region makes
-/// no copies. A failure never fails the step: the result is `None`, and the phone runs an exchange.
+/// Returns what a phone must store after a step, if it has asked for that. The orders are empty if
+/// this region makes no copies. A failure never fails the step: the result is `None`, and the phone
+/// runs an exchange.
 pub(crate) async fn orders_after_step(
     app: &App,
     call: &RequestContext,

@@ -1,4 +1,5 @@
-//! The location path: from a phone or gateway to the owner of the cell, and the search for cars nearby.
+//! The location path: from a phone or gateway to the owner of the cell, and the search for cars
+//! nearby.
 
 pub(crate) mod edge;
 pub(crate) mod frames;

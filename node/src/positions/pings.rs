@@ -5,8 +5,9 @@
 //! sends them in batches. Nothing is sent twice: the next ping replaces a lost one. Clients that
 //! send many pings are slowed down, because they wait for the results.
 //!
-//! A client waits for the owner, so that a booking finds the car where it was acknowledged. Copies on
-//! other nodes get the ping with the next batch. If the owner is slow or fails, a copy's result counts.
+//! A client waits for the owner, so that a booking finds the car where it was acknowledged. Copies
+//! on other nodes get the ping with the next batch. If the owner is slow or fails, a copy's result
+//! counts.
 
 mod outbox;
 
@@ -27,8 +28,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// How long to wait for an owner before the result of a copy is enough. A search gives up on an owner
-/// after the same time.
+/// How long to wait for an owner before the result of a copy is enough. A search gives up on an
+/// owner after the same time.
 const OWNER_TIMEOUT: Duration = Duration::from_millis(200);
 /// How much longer to wait for any replica. After that, the pings are outdated.
 const REPLICA_TIMEOUT: Duration = Duration::from_millis(1_300);

@@ -1,7 +1,8 @@
 //! Positions from Traccar Client, an app that sends them while the driver's screen is locked.
 //!
-//! The app posts a form for each position, in the OsmAnd protocol. It may repeat a refused one for ever, and hold
-//! back all later ones meanwhile. So with a valid key, an unusable position gets 200 too.
+//! The app posts a form for each position, in the OsmAnd protocol. It may repeat a refused one for
+//! ever, and hold back all later ones meanwhile. So with a valid key, an unusable position gets 200
+//! too.
 //!
 //! # Not done
 //! * Nothing is cached, so each position costs two reads at the driver's partition.
@@ -33,7 +34,8 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 const KMH_PER_KNOT: f64 = 1.852;
-/// How long the driver's partition may take to respond, in milliseconds. An alarm waits no longer for it.
+/// How long the driver's partition may take to respond, in milliseconds. An alarm waits no longer
+/// for it.
 const READ_TIMEOUT_MS: u32 = 1_000;
 
 access!(create_key: DRIVER, Driver);
@@ -68,16 +70,17 @@ pub(super) async fn create_key(
     Ok((StatusCode::CREATED, Json(TrackerKey { key })).into_response())
 }
 
-// It is not `signed`, because the node's shared limits must not refuse an alarm. Each device has its own.
+// It is not `signed`, because the node's shared limits must not refuse an alarm. Each device has
+// its own.
 access!(report: public, untraced);
 /// Takes a position or an alarm from Traccar Client.
 ///
-/// The body is a form with the key as `id`, `timestamp` (seconds since 1970), `lat` and `lon`. It may have
-/// `accuracy` (metres), `speed` (knots) and `bearing`. `alarm=sos` raises an emergency of the driver, even without
-/// a usable position. Other fields are ignored.
+/// The body is a form with the key as `id`, `timestamp` (seconds since 1970), `lat` and `lon`. It
+/// may have `accuracy` (metres), `speed` (knots) and `bearing`. `alarm=sos` raises an emergency of
+/// the driver, even without a usable position. Other fields are ignored.
 ///
-/// A position is counted as `refused` if it has no valid place or time, is over 30 seconds old, is one of more than
-/// two in a second, or if the driver is off duty.
+/// A position is counted as `refused` if it has no valid place or time, is over 30 seconds old, is
+/// one of more than two in a second, or if the driver is off duty.
 #[utoipa::path(
     post,
     path = "/v1/tracker",
@@ -135,7 +138,8 @@ fn is_revoked(app: &App, grant: TrackerGrant) -> bool {
     })
 }
 
-/// Returns whether the device of a key is still signed in. `None` if the driver's partition does not respond.
+/// Returns whether the device of a key is still signed in. `None` if the driver's partition does
+/// not respond.
 async fn read_sign_in(app: &App, grant: TrackerGrant) -> Option<bool> {
     let read = GetLogins { person: Person::Party(Party::Driver(grant.driver)) };
     let logins =

@@ -35,8 +35,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 use utoipa::IntoParams;
 
-/// How long the search for the nearest cars may take: two rounds with an owner that does not respond. The prices do
-/// not wait for it.
+/// How long the search for the nearest cars may take: two rounds with an owner that does not
+/// respond. The prices do not wait for it.
 const CAR_SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of free cars of each type that riders see.
 const CARS_MAX: u16 = 8;
@@ -44,7 +44,8 @@ const CARS_MAX: u16 = 8;
 const CARS_RADIUS_M: u32 = 3_000;
 
 access!(quote: RIDER | GATEWAY | DISPATCHER, Filtered, metered, unaudited, any_device);
-/// Returns the prices of a ride with each vehicle class that its city offers, and that has enough seats.
+/// Returns the prices of a ride with each vehicle class that its city offers, and that has enough
+/// seats.
 ///
 /// Send the `quote` of the selected ride with the booking. The bill then keeps its prices.
 #[utoipa::path(
@@ -173,7 +174,8 @@ pub(crate) fn tier_of(record: Result<Rider, Refusal>) -> Result<u8, Refusal> {
     }
 }
 
-/// Returns the current surge multiplier of a ride, in basis points. The surge table may take a moment to read.
+/// Returns the current surge multiplier of a ride, in basis points. The surge table may take a
+/// moment to read.
 pub(crate) async fn surge_bp(app: &App, ride: &Ride, option: &RideOption) -> u32 {
     let RideOption { policy, requirements, has_surge, .. } = option;
     let is_off =
@@ -189,7 +191,8 @@ pub(crate) struct PricedOption {
     pub(crate) outlook: Outlook,
 }
 
-/// Prices a ride in each class, and searches for the nearest car of each for at most `search_timeout`.
+/// Prices a ride in each class, and searches for the nearest car of each for at most
+/// `search_timeout`.
 pub(crate) async fn price_options(
     app: &App,
     ride: &Ride,

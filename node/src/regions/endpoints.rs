@@ -89,8 +89,8 @@ access!(take_city: OPERATOR, Platform, before_ready);
 /// Lets this region serve a city from now on.
 ///
 /// For operators. Other regions learn it within seconds, and then refuse new bookings there with
-/// `WRONG_REGION`. Their trips under way go on. Their bookings for later move to this region, and keep their ids.
-/// Riders' wallets stay: see `wallets`.
+/// `WRONG_REGION`. Their trips under way go on. Their bookings for later move to this region, and
+/// keep their ids. Riders' wallets stay: see `wallets`.
 ///
 /// A region that fails a probe for 3 s is listed in `silent`, and gets an entry in `fences`. When
 /// it returns, it cancels its old searches, and leaves its old trips to this region. Fences need
@@ -117,8 +117,8 @@ pub(crate) struct DrillQuery {
     /// are in contact at least every minute.
     #[param(minimum = 1, maximum = 600)]
     within_s: Option<u16>,
-    /// With `true`, each restoration passes through the other region's log as padding of the same size, without
-    /// personal data. Its own rides go first. The result then has `failover_ms`.
+    /// With `true`, each restoration passes through the other region's log as padding of the same
+    /// size, without personal data. Its own rides go first. The result then has `failover_ms`.
     load: Option<bool>,
 }
 

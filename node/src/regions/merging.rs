@@ -1,4 +1,5 @@
-//! Responds to the copying of another region: merges its people, adopts its bookings, and gives it documents.
+//! Responds to the copying of another region: merges its people, adopts its bookings, and gives it
+//! documents.
 
 use super::RegionService;
 use super::sealed::{
@@ -24,8 +25,8 @@ fn bad_request(what: &str) -> Refusal {
 }
 
 impl RegionService {
-    /// Returns the sealed response to a sealed request. After an error, some of its people may have been
-    /// merged, and sending them again does no harm.
+    /// Returns the sealed response to a sealed request. After an error, some of its people may have
+    /// been merged, and sending them again does no harm.
     pub(crate) async fn handle_copies(&self, sealed: &[u8]) -> Result<Vec<u8>, Refusal> {
         let Some(request) = CopiesRequest::open(&self.seal_keys, sealed) else {
             return Err(bad_request(
@@ -77,7 +78,8 @@ impl RegionService {
         join_all(people.into_iter().map(|sent| self.merge(sent.copy))).await.into_iter().collect()
     }
 
-    /// Returns the bookings that are stored here now. One that is refused does not hold up the others.
+    /// Returns the bookings that are stored here now. One that is refused does not hold up the
+    /// others.
     async fn adopt_all(
         &self,
         bookings: Vec<(Option<String>, Booking)>,

@@ -19,7 +19,8 @@ use tokio::time::sleep;
 
 /// Maximum number of trips in a request.
 pub(super) const TRIPS_PER_REQUEST_MAX: usize = 64;
-/// How long the padding of a trip is tried, in milliseconds. The other region waits 10 s for the response.
+/// How long the padding of a trip is tried, in milliseconds. The other region waits 10 s for the
+/// response.
 const PADDING_TIMEOUT_MS: u64 = 6_000;
 const PADDING_RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -30,7 +31,8 @@ impl RegionService {
         sealed: &[u8],
         context: Context,
     ) -> Result<Vec<u8>, Refusal> {
-        // A dead node would give no answer either, and the other region takes the trip from its phone.
+        // A dead node would give no answer either, and the other region takes the trip from its
+        // phone.
         self.check_not_standing_down()?;
         let bad = |what: &str| Refusal::new(Code::BadRequest, format!("body: {what}"));
         let Some(request) = TripsRequest::open(&self.seal_keys, sealed) else {
@@ -66,7 +68,8 @@ impl RegionService {
         }
     }
 
-    /// Tries the restoration of a trip that this region does not know. It stores nothing of the trip.
+    /// Tries the restoration of a trip that this region does not know. It stores nothing of the
+    /// trip.
     async fn dry_run_restore(&self, named: TripQuery, load: bool) -> TripResult {
         let TripQuery { driver, trip, copy } = named;
         let Some((key, value)) = copy else { return TripResult::Unknown };
@@ -95,7 +98,8 @@ impl RegionService {
         TripResult::Restored
     }
 
-    /// Returns a command for the same partition and of the same size. Its bytes are random, so they do not compress.
+    /// Returns a command for the same partition and of the same size. Its bytes are random, so they
+    /// do not compress.
     fn padding(&self, command: &Command) -> Command {
         let mut bytes = vec![0; codec::encode(command).len()];
         self.rng.fill(&mut bytes);

@@ -1,8 +1,9 @@
-//! Keeps other regions up to date. The leader of each partition sends its change feed, and the leader of
-//! group 0 fetches newer documents. No request of a client waits for any of it.
+//! Keeps other regions up to date. The leader of each partition sends its change feed, and the
+//! leader of group 0 fetches newer documents. No request of a client waits for any of it.
 //!
-//! A feed has each person once, at the position of their last change. So a region that is down costs neither
-//! memory nor disk, and a new one gets all people by reading the feed from its beginning.
+//! A feed has each person once, at the position of their last change. So a region that is down
+//! costs neither memory nor disk, and a new one gets all people by reading the feed from its
+//! beginning.
 
 use super::RegionService;
 use super::neighbours::RegionCallError;
@@ -40,7 +41,8 @@ const REQUEST_BYTES: usize = 64 << 10;
 /// Maximum number of requests with changes that a partition sends before the others have their
 /// turn.
 const REQUESTS_PER_TURN_MAX: usize = 16;
-/// How far the stored cursor may be behind, in milliseconds. The next leader sends those changes again.
+/// How far the stored cursor may be behind, in milliseconds. The next leader sends those changes
+/// again.
 const CHECKPOINT_INTERVAL_MS: u64 = 30_000;
 /// The time between two resends of all people, in milliseconds. They repair what a region has lost
 /// without a new cluster id, as after `hansom recover`.
@@ -96,7 +98,8 @@ fn changed_people(live: &LiveRecords, after: u64) -> impl Iterator<Item = (u64, 
     })
 }
 
-/// Returns the cursor for a cluster and a filter: the known one, or one at the beginning of the feed.
+/// Returns the cursor for a cluster and a filter: the known one, or one at the beginning of the
+/// feed.
 fn cursor_for(
     known: CopyCursor,
     cluster: u64,
@@ -133,8 +136,8 @@ pub(super) fn log_transition(
 }
 
 impl RegionService {
-    /// Copies people and documents as long as the node runs. Each region has its own loops, so one that
-    /// is down delays no other.
+    /// Copies people and documents as long as the node runs. Each region has its own loops, so one
+    /// that is down delays no other.
     pub(crate) async fn replicate(self: Arc<Self>) {
         loop {
             let regions = self.other_regions();
@@ -235,8 +238,8 @@ impl RegionService {
         }
     }
 
-    /// Sends what a region lacks of a partition, and measures what remains. `cluster` is `None` if the
-    /// region does not respond.
+    /// Sends what a region lacks of a partition, and measures what remains. `cluster` is `None` if
+    /// the region does not respond.
     async fn send_partition(
         &self,
         to: RegionId,
@@ -332,8 +335,8 @@ impl RegionService {
         Ok(last)
     }
 
-    /// Returns what a region may get of a person. Each one gets erasures, because it may have the person
-    /// from a driver's phone, or from a time before `copies_to` excluded it.
+    /// Returns what a region may get of a person. Each one gets erasures, because it may have the
+    /// person from a driver's phone, or from a time before `copies_to` excluded it.
     fn export_person(&self, mut copy: PersonCopy, to: RegionId) -> Option<ExportedPerson> {
         copy.home.get_or_insert(self.region);
         if !self.store.table().may_send(copy.home, self.region, to) {

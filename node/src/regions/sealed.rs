@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 const REQUEST_AGE_MAX_MS: u64 = 10 * 60 * 1_000;
 /// Maximum number of people in a request.
 pub(super) const PEOPLE_PER_REQUEST_MAX: usize = 128;
-/// Maximum number of bookings in a request. With its stops and notes, one has a few kilobytes at most.
+/// Maximum number of bookings in a request. With its stops and notes, one has a few kilobytes at
+/// most.
 pub(super) const BOOKINGS_PER_REQUEST_MAX: usize = 32;
 
 fn is_recent(at: WallMs, now: WallMs) -> bool {
@@ -120,8 +121,8 @@ pub(super) enum Copies {
     People(Vec<ExportedPerson>),
     /// The documents that the sender has. It wants the newer ones.
     Documents(VersionStamps),
-    /// Bookings for later that are leaving the sender, at most [`BOOKINGS_PER_REQUEST_MAX`]. Each has the name of its
-    /// tenant, as a person has.
+    /// Bookings for later that are leaving the sender, at most [`BOOKINGS_PER_REQUEST_MAX`]. Each
+    /// has the name of its tenant, as a person has.
     Bookings(Vec<(Option<String>, Booking)>),
     /// The sender wants the sums of the wallets.
     Wallets,

@@ -134,7 +134,8 @@ impl RegionServer {
     /// region that does not respond is taken as lost.
     ///
     /// # Errors
-    /// `WRONG_REGION` if another region still serves one of these trips. Otherwise it could be ended, and paid, in both.
+    /// `WRONG_REGION` if another region still serves one of these trips. Otherwise it could be
+    /// ended, and paid, in both.
     async fn ended_elsewhere(
         &self,
         request: &BackUp,

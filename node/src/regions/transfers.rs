@@ -1,6 +1,7 @@
-//! Moves bookings without a driver to the region that now serves their city, by the rules of [`transfer`]. The leader of each
-//! partition sends its own. Each step is stored and can be repeated, so the next leader continues where one has died.
-//! The same scan cancels the searches that a [fence] has made stale.
+//! Moves bookings without a driver to the region that now serves their city, by the rules of
+//! [`transfer`]. The leader of each partition sends its own. Each step is stored and can be
+//! repeated, so the next leader continues where one has died. The same scan cancels the searches
+//! that a [fence] has made stale.
 
 use super::RegionService;
 use super::replication::{ReplicationError, log_transition};
@@ -24,19 +25,22 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The pause between two scans for bookings, after a move, and in the first minute in which some wait.
+/// The pause between two scans for bookings, after a move, and in the first minute in which some
+/// wait.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
-/// The same at other times, in milliseconds. A region may hear of a move days later, and a new file can move a city too.
+/// The same at other times, in milliseconds. A region may hear of a move days later, and a new file
+/// can move a city too.
 const IDLE_SCAN_INTERVAL_MS: u64 = 30_000;
-/// How long after a move the scans stay frequent, in milliseconds. A booking may be created while the news spreads, or
-/// lose its driver during the last rides.
+/// How long after a move the scans stay frequent, in milliseconds. A booking may be created while
+/// the news spreads, or lose its driver during the last rides.
 const AFTER_MOVE_MS: u64 = 30 * 60 * 1_000;
 /// How long they stay frequent after this node has learned of a move, or has started. It may yet
 /// become the leader of partitions.
 const AFTER_NEWS_MS: u64 = 60_000;
 /// How many stale searches a node cancels at once.
 const CONCURRENT_CANCELLATIONS_MAX: usize = 32;
-/// If a region has taken no booking for so many milliseconds and no longer serves the city, it counts as lost.
+/// If a region has taken no booking for so many milliseconds and no longer serves the city, it
+/// counts as lost.
 const GIVE_UP_AFTER_MS: u64 = 60_000;
 
 /// The bookings that cannot stay as they are.
@@ -188,7 +192,8 @@ impl RegionService {
         to: RegionId,
         backlog: &Backlog,
     ) -> Result<(), ReplicationError> {
-        // A booking that is leaving cannot be cancelled. So none begins to leave for a region that is down.
+        // A booking that is leaving cannot be cancelled. So none begins to leave for a region that
+        // is down.
         self.exchange(to, Copies::Bookings(Vec::new())).await?;
         let mut refused = 0;
         let mut not_begun = None;
@@ -218,8 +223,8 @@ impl RegionService {
         }
     }
 
-    /// Returns a booking once it is stored as leaving, and `None` if it has been offered or cancelled since the scan.
-    /// After a failure, the next scan tries again.
+    /// Returns a booking once it is stored as leaving, and `None` if it has been offered or
+    /// cancelled since the scan. After a failure, the next scan tries again.
     async fn begin_transfer(
         &self,
         table: &RegionTable,

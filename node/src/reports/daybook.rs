@@ -185,8 +185,8 @@ impl Report {
     }
 }
 
-/// Converts the refusal of one partition. It may name that partition's leader, who is of no use to the
-/// client.
+/// Converts the refusal of one partition. It may name that partition's leader, who is of no use to
+/// the client.
 fn incomplete_report(refusal: Refusal) -> Problem {
     let detail = format!("the report would lack a partition ({refusal}); request it again");
     Refusal::new(Code::Retry, detail).into()
@@ -247,8 +247,8 @@ access!(rows: STAFF, Filtered);
 /// Lists the rides of some days, newest first.
 ///
 /// For staff. Each booking that has ended has one row. A refund or a write-off adds a row with a
-/// negative amount, on the day on which it was made. Only `next_cursor` tells whether the list goes on.
-/// If a partition does not respond, the request fails with `RETRY`.
+/// negative amount, on the day on which it was made. Only `next_cursor` tells whether the list goes
+/// on. If a partition does not respond, the request fails with `RETRY`.
 #[utoipa::path(
     get,
     path = "/v1/daybook",
@@ -350,9 +350,9 @@ async fn sums<'a>(
 access!(totals: STAFF, Filtered);
 /// Adds up the rides of some days, by day, driver or account.
 ///
-/// For staff. These are the sums of the rows that `GET /v1/daybook` lists for the same parameters. If a
-/// partition does not respond, the request fails with `RETRY`. Days with more than a million rows are
-/// refused with `TOO_LARGE`.
+/// For staff. These are the sums of the rows that `GET /v1/daybook` lists for the same parameters.
+/// If a partition does not respond, the request fails with `RETRY`. Days with more than a million
+/// rows are refused with `TOO_LARGE`.
 #[utoipa::path(
     get,
     path = "/v1/daybook/totals",

@@ -1,4 +1,5 @@
-//! The statement of a driver: their rides and adjustments in one list, each with the balance after it.
+//! The statement of a driver: their rides and adjustments in one list, each with the balance after
+//! it.
 
 use super::dates::DateRange;
 use super::views;
@@ -32,8 +33,8 @@ pub(crate) struct StatementQuery {
 access!(statement: DRIVER | GATEWAY | SUPPORT | ACCOUNTANT, Driver);
 /// Lists what has changed a driver's balance, newest first.
 ///
-/// For the driver, support and accountants. The balances of the entries include held earnings, so the
-/// newest one is the sum of the driver's `balance_minor` and `held_minor`.
+/// For the driver, support and accountants. The balances of the entries include held earnings, so
+/// the newest one is the sum of the driver's `balance_minor` and `held_minor`.
 #[utoipa::path(
     get,
     path = "/v1/drivers/{id}/statement",

@@ -1,4 +1,6 @@
-//! Load shedding of new bookings. When an overloaded leader refuses a booking, this node briefly caches the refusal, and rejects further bookings for that leader without forwarding them. Otherwise each refusal would cost work on both nodes.
+//! Load shedding of new bookings. When an overloaded leader refuses a booking, this node briefly
+//! caches the refusal, and rejects further bookings for that leader without forwarding them.
+//! Otherwise each refusal would cost work on both nodes.
 
 use actors::has_responded;
 use forwarding::router::{NodeRouter, Owner, Served};
@@ -12,11 +14,16 @@ use proto::{MonoMs, NodeId, RiderId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The minimum time for which a refusal is cached, in milliseconds. A leader admits a limited number of new bookings at once, each for up to half a second. This time is much shorter, so that freed capacity is soon used again. If the refusal took longer than this to arrive, it is cached for its round-trip time, because a slow leader also frees capacity slowly.
+/// The minimum time for which a refusal is cached, in milliseconds. A leader admits a limited
+/// number of new bookings at once, each for up to half a second. This time is much shorter, so that
+/// freed capacity is soon used again. If the refusal took longer than this to arrive, it is cached
+/// for its round-trip time, because a slow leader also frees capacity slowly.
 const REFUSAL_TTL_MS: u64 = 50;
-/// The maximum time for which a refusal is cached, in milliseconds. A long round trip may be due to a failover, after which the new leader recovers at once.
+/// The maximum time for which a refusal is cached, in milliseconds. A long round trip may be due to
+/// a failover, after which the new leader recovers at once.
 const REFUSAL_TTL_MAX_MS: u64 = 500;
-/// Maximum number of nodes whose refusals are stored, at some 150 bytes each. Bookings for any further nodes are always forwarded.
+/// Maximum number of nodes whose refusals are stored, at some 150 bytes each. Bookings for any
+/// further nodes are always forwarded.
 const TRACKED_NODES_MAX: usize = 256;
 
 /// The nodes that have just refused a new booking because they are overloaded.
@@ -41,7 +48,8 @@ impl OverloadedNodes {
     }
 }
 
-/// Sends each new booking to the leader of its rider's partition, and remembers which leaders are overloaded.
+/// Sends each new booking to the leader of its rider's partition, and remembers which leaders are
+/// overloaded.
 pub(crate) struct BookingAdmission {
     me: NodeId,
     router: Arc<NodeRouter>,
@@ -55,7 +63,8 @@ impl BookingAdmission {
     }
 
     /// Refuses a new booking if the leader of the rider's partition has just refused another one
-    /// because of overload. A retry of an admitted booking passes, and is recognized by its idempotency key, `key`.
+    /// because of overload. A retry of an admitted booking passes, and is recognized by its
+    /// idempotency key, `key`.
     pub(crate) fn admit(&self, rider: RiderId, key: Option<u64>) -> Result<(), Refusal> {
         let Some(leader) = self.leader_of(rider) else { return Ok(()) };
         let refusal = self.overloaded.lock().cached_refusal(self.clock.mono(), leader);
@@ -75,7 +84,8 @@ impl BookingAdmission {
         if let Err(refusal) = &served.result
             && refusal.code == Code::Overloaded
         {
-            // A forwarding node also refuses if it has too many calls in flight to the owner. Its refusal then names the owner as the overloaded node.
+            // A forwarding node also refuses if it has too many calls in flight to the owner. Its
+            // refusal then names the owner as the overloaded node.
             let node = refusal.owner.unwrap_or(served.by);
             self.overloaded.lock().record_refusal(sent_at, self.clock.mono(), node, refusal);
         }
@@ -90,7 +100,9 @@ impl BookingAdmission {
         }
     }
 
-    /// Returns true if this node's replica shows that the idempotency key is new. A node without a replica cannot tell, and returns false. A replica is up to 150 ms behind, so a very early retry can be mistaken for a new request and refused. The next retry then gets the booking.
+    /// Returns true if this node's replica shows that the idempotency key is new. A node without a
+    /// replica cannot tell, and returns false. A replica is up to 150 ms behind, so a very early
+    /// retry can be mistaken for a new request and refused. The next retry then gets the booking.
     fn is_first_attempt(&self, rider: RiderId, key: Option<u64>) -> bool {
         let Some(key) = key else { return true };
         let Some(partitions) = self.router.partitions() else { return false };

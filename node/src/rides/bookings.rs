@@ -53,13 +53,17 @@ impl AdmittedRequest {
 access!(create: RIDER | GATEWAY | DISPATCHER, Filtered, metered);
 /// Books a ride and starts the search for a driver.
 ///
-/// Without a valid quote, the response is `PRICE_CHANGED` during surge pricing, or if prices have changed since the quote. That error includes a new `quote`. Show its price, and book with it under a new
-/// `Idempotency-Key`.
+/// Without a valid quote, the response is `PRICE_CHANGED` during surge pricing, or if prices have
+/// changed since the quote. That error includes a new `quote`. Show its price, and book with it
+/// under a new `Idempotency-Key`.
 ///
-/// A booking with `pickup_at` is `SCHEDULED` until its search begins, by default ten minutes before the pickup. It has the tariff of the pickup's hour and no surge. A rider can have ten scheduled rides and fifty deliveries beside their current
-/// ride. Only a booking `by_staff` can add a second ride under way, or up to fifty rides for later.
+/// A booking with `pickup_at` is `SCHEDULED` until its search begins, by default ten minutes before
+/// the pickup. It has the tariff of the pickup's hour and no surge. A rider can have ten scheduled
+/// rides and fifty deliveries beside their current ride. Only a booking `by_staff` can add a second
+/// ride under way, or up to fifty rides for later.
 ///
-/// For a caller without a phone number, staff send `by_staff` and no `X-User-ID`. The ride is then paid in the car.
+/// For a caller without a phone number, staff send `by_staff` and no `X-User-ID`. The ride is then
+/// paid in the car.
 #[utoipa::path(
     post,
     path = "/v1/bookings",
@@ -96,10 +100,14 @@ fn street_rider(app: &App, call: &RequestContext, new: &NewBooking) -> Result<Ri
 access!(replace: DISPATCHER, Booking, metered);
 /// Replaces a booking, to change its time, places or vehicle class.
 ///
-/// For staff, who do not send `X-User-ID`. One atomic step cancels the booking without a fee, and creates a `by_staff` booking from the request body for the same rider. If the new booking is refused, the old booking stays as it was. Otherwise it has `replaced_by`, and a second
-/// replacement gets `BOOKING_ENDED`. Tracking links and the rider's tip carry over, and the rider gets one SMS.
+/// For staff, who do not send `X-User-ID`. One atomic step cancels the booking without a fee, and
+/// creates a `by_staff` booking from the request body for the same rider. If the new booking is
+/// refused, the old booking stays as it was. Otherwise it has `replaced_by`, and a second
+/// replacement gets `BOOKING_ENDED`. Tracking links and the rider's tip carry over, and the rider
+/// gets one SMS.
 ///
-/// A driver who is on the way becomes free. To keep them, or with the passenger aboard, use `PUT /v1/trips/{id}/stops`.
+/// A driver who is on the way becomes free. To keep them, or with the passenger aboard, use
+/// `PUT /v1/trips/{id}/stops`.
 #[utoipa::path(
     post,
     path = "/v1/bookings/{id}/replace",
@@ -158,7 +166,8 @@ async fn book(
     }
 }
 
-/// Looks up the inputs of [`terms::decide`]: the estimated drive, the surge, and any preassigned driver. `held` is the quote that came with the request.
+/// Looks up the inputs of [`terms::decide`]: the estimated drive, the surge, and any preassigned
+/// driver. `held` is the quote that came with the request.
 pub(crate) async fn look_up(
     app: &App,
     plan: &Plan,
@@ -186,7 +195,9 @@ pub(crate) async fn look_up(
     Ok(Facts { drive, surge_bp, held, preassigned })
 }
 
-/// Sends a booking to its rider's partition. If this node has rejected the draft, it sends the error code instead, because only the partition knows whether an earlier attempt with the same idempotency key has succeeded.
+/// Sends a booking to its rider's partition. If this node has rejected the draft, it sends the
+/// error code instead, because only the partition knows whether an earlier attempt with the same
+/// idempotency key has succeeded.
 pub(crate) async fn send(
     app: &App,
     call: &RequestContext,
@@ -196,7 +207,8 @@ pub(crate) async fn send(
     idempotency: Option<Idempotency>,
 ) -> Served<record::Booking> {
     let local_refusal = draft.as_ref().err().cloned();
-    // `WRONG_REGION` must not be stored under the idempotency key, because the city can move back to this region. Send `RETRY`, which is never stored.
+    // `WRONG_REGION` must not be stored under the idempotency key, because the city can move back
+    // to this region. Send `RETRY`, which is never stored.
     let is_redirect =
         local_refusal.as_ref().is_some_and(|local_refusal| local_refusal.code == Code::WrongRegion);
     let draft = draft
@@ -205,7 +217,9 @@ pub(crate) async fn send(
     let context = replaces.map_or(call.context(), |_| call.context().within_ms(CANCEL_TIMEOUT_MS));
     let request = CreateBooking { rider, draft, idempotency, replaces };
     let mut served = app.booking_admission.book(request, context).await;
-    // If this node refused the draft, the partition only echoes the code, so put the details back. `WRONG_REGION` also overrides other refusals, so that the client is redirected even if the partition is down or does not know the rider.
+    // If this node refused the draft, the partition only echoes the code, so put the details back.
+    // `WRONG_REGION` also overrides other refusals, so that the client is redirected even if the
+    // partition is down or does not know the rider.
     if let (Err(refusal), Some(local_refusal)) = (&mut served.result, local_refusal)
         && (refusal.code == local_refusal.code
             || is_redirect && matches!(refusal.code, Code::Retry | Code::RiderNotFound))
@@ -215,7 +229,8 @@ pub(crate) async fn send(
     served
 }
 
-/// Adds details to a refusal that help with the next attempt, such as a new quote or the amount that a wallet lacks.
+/// Adds details to a refusal that help with the next attempt, such as a new quote or the amount
+/// that a wallet lacks.
 async fn add_refusal_details(
     app: &App,
     call: &RequestContext,
@@ -337,16 +352,16 @@ pub(crate) async fn cancel(
     call.respond(StatusCode::OK, served, views::booking)
 }
 
-/// Timeout of an operator's offer, in milliseconds. It covers reserving the driver, two commits, and the
-/// messages between them.
+/// Timeout of an operator's offer, in milliseconds. It covers reserving the driver, two commits,
+/// and the messages between them.
 const OFFER_TIMEOUT_MS: u32 = 2_600;
 
 access!(offer: DISPATCHER, Booking);
 /// Offers a booking to a driver of your choice.
 ///
 /// For operators. The driver may be too far away for the search, and need not be next in a queue.
-/// The search continues, and the first driver who accepts gets the booking. You may also choose a driver
-/// who has missed or declined an earlier offer of it.
+/// The search continues, and the first driver who accepts gets the booking. You may also choose a
+/// driver who has missed or declined an earlier offer of it.
 #[utoipa::path(
     post,
     path = "/v1/bookings/{id}/offers",

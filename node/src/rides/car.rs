@@ -1,7 +1,8 @@
-//! Who sees the car of a trip. The trip, its stream, its route and its tracking link all get the position here.
+//! Who sees the car of a trip. The trip, its stream, its route and its tracking link all get the
+//! position here.
 //!
-//! A car that fetches Ann and then Bob stops at Ann's door. So Bob sees it only when their own pickup is next,
-//! and it has left Ann's neighbourhood. Once it has arrived, Bob always sees it.
+//! A car that fetches Ann and then Bob stops at Ann's door. So Bob sees it only when their own
+//! pickup is next, and it has left Ann's neighbourhood. Once it has arrived, Bob always sees it.
 
 use domain::geo::{BLUR_MAX_M, blur_position, distance_m};
 use http_server::reader::{DataKind, Reader};
@@ -12,8 +13,8 @@ use proto::{Point, RiderId};
 
 /// A rider can see a car with their own eyes from this distance, in metres.
 const IN_SIGHT_M: u32 = 100;
-/// The radius around another rider's pickup in which a car is hidden, in metres. The centre is blurred, because the
-/// edge of a circle reveals its centre.
+/// The radius around another rider's pickup in which a car is hidden, in metres. The centre is
+/// blurred, because the edge of a circle reveals its centre.
 const HIDDEN_RADIUS_M: u32 = BLUR_MAX_M + 50;
 
 /// The car of a trip. Only a reader gets its position.
@@ -61,7 +62,8 @@ impl Car {
         self.shared_way_to.is_some() && reader.follows(self.rider)
     }
 
-    /// Returns the position, if the reader may see it. Unknown other stops hide a car that may have some.
+    /// Returns the position, if the reader may see it. Unknown other stops hide a car that may have
+    /// some.
     pub(crate) fn position(
         &self,
         reader: Reader,

@@ -1,5 +1,5 @@
-//! Changes of a booking that exists, and the amounts that people name: an agreed price, a tip, extras and
-//! the reading of a taximeter.
+//! Changes of a booking that exists, and the amounts that people name: an agreed price, a tip,
+//! extras and the reading of a taximeter.
 
 use crate::App;
 use crate::http::openapi;
@@ -28,8 +28,9 @@ use proto::{BookingId, Code, TripId};
 access!(change: RIDER | GATEWAY | DISPATCHER, Booking);
 /// Changes passenger, note, reference, agreed price or tip of a booking.
 ///
-/// This is possible until the booking ends. The driver's trip has the new values from its next read or
-/// step. For another time, place or class, staff use `POST /v1/bookings/{id}/replace`, and riders book again.
+/// This is possible until the booking ends. The driver's trip has the new values from its next read
+/// or step. For another time, place or class, staff use `POST /v1/bookings/{id}/replace`, and
+/// riders book again.
 ///
 /// Staff use their own token and do not send `X-User-ID`.
 #[utoipa::path(
@@ -69,15 +70,17 @@ pub(crate) async fn change(
     })
 }
 
-/// Timeout of a new search, in milliseconds. It covers a commit, and the messages to drivers with offers.
+/// Timeout of a new search, in milliseconds. It covers a commit, and the messages to drivers with
+/// offers.
 const SEARCH_AGAIN_TIMEOUT_MS: u32 = 2_600;
 
 access!(search_again: DISPATCHER, Booking, metered);
 /// Begins the search for a driver again.
 ///
-/// For staff. A booking does not ask drivers again who have declined. This replaces it with a booking that has asked none, and
-/// that searches for the policy's `desk_ttl_ms`. The old one has `replaced_by`. It must be searching, or have
-/// expired in the last minutes; after that, make a new booking.
+/// For staff. A booking does not ask drivers again who have declined. This replaces it with a
+/// booking that has asked none, and that searches for the policy's `desk_ttl_ms`. The old one has
+/// `replaced_by`. It must be searching, or have expired in the last minutes; after that, make a new
+/// booking.
 #[utoipa::path(
     post,
     path = "/v1/bookings/{id}/search-again",
@@ -132,7 +135,8 @@ async fn allowed_extras(
     Ok(app.documents.current().policy.load().of(&booking).extras.clone())
 }
 
-/// Checks the extras and the reading of the taximeter with which a trip is to end. A plain end costs no read.
+/// Checks the extras and the reading of the taximeter with which a trip is to end. A plain end
+/// costs no read.
 pub(super) async fn check_amounts(
     app: &App,
     call: &RequestContext,

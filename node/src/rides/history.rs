@@ -111,7 +111,8 @@ pub(crate) async fn driven(
     })
 }
 
-/// Reads the payment of a trip whose bill the office may have reduced. `None` for any other, or if the read fails.
+/// Reads the payment of a trip whose bill the office may have reduced. `None` for any other, or if
+/// the read fails.
 async fn reducible_payment(app: &App, call: &RequestContext, past: &PastTrip) -> Option<Payment> {
     if !past.earned?.collection.is_by_cluster() {
         return None;
@@ -119,7 +120,8 @@ async fn reducible_payment(app: &App, call: &RequestContext, past: &PastTrip) ->
     Some(charges::find(app, call.context(), PaymentId::of(past.trip)).await.ok()??.payment)
 }
 
-/// Reads a trip whose exact places its driver still sees. `None` for an older one, or if the read fails.
+/// Reads a trip whose exact places its driver still sees. `None` for an older one, or if the read
+/// fails.
 async fn recent_trip(app: &App, call: &RequestContext, past: &PastTrip) -> Option<Trip> {
     if are_places_hidden(past.at, call.reader().now()) {
         return None;

@@ -1,8 +1,8 @@
 //! The itinerary of a driver, as apps read it.
 //!
-//! The driver's record has the order of the stops, and each trip knows how far it has come. These records are in
-//! different partitions, so the node that receives a request reads and joins them. A private ride without stops
-//! needs none of this, and pays nothing for it.
+//! The driver's record has the order of the stops, and each trip knows how far it has come. These
+//! records are in different partitions, so the node that receives a request reads and joins them. A
+//! private ride without stops needs none of this, and pays nothing for it.
 
 use crate::App;
 use crate::http::openapi;
@@ -66,7 +66,8 @@ impl DriverTrips {
         Ok(self.itinerary_with_offer(app, None))
     }
 
-    /// Returns the stops of other trips before the next one of `trip`, and the time until that one in seconds.
+    /// Returns the stops of other trips before the next one of `trip`, and the time until that one
+    /// in seconds.
     fn way_to(&self, app: &App, trip: TripId) -> Option<(OtherStops, Option<u32>)> {
         let mut stops = self.itinerary_with_offer(app, None).stops.into_iter().zip(0..);
         let (stop, before) = stops.find(|(stop, _)| stop.trip_id == Some(trip))?;
@@ -110,7 +111,8 @@ impl DriverTrips {
         Itinerary { stops }
     }
 
-    /// Returns the trip that needs the driver first: one whose cash they must report, or that of the first stop.
+    /// Returns the trip that needs the driver first: one whose cash they must report, or that of
+    /// the first stop.
     pub(crate) fn next_trip(&self) -> Option<TripId> {
         let stops = remaining(&self.driver, |offer| self.trip(offer).map(Trip::progress));
         let ahead = stops.iter().filter_map(|(job, _)| self.trip(job.offer.id));
@@ -118,7 +120,8 @@ impl DriverTrips {
     }
 }
 
-/// Returns the places that a stop of the driver's record stands for. Stops on the way come before a drop-off.
+/// Returns the places that a stop of the driver's record stands for. Stops on the way come before a
+/// drop-off.
 fn places(trip: Option<&Trip>, stop: Stop) -> Vec<(StopAction, Place)> {
     let bare = || Place { point: stop.point, address: String::new(), is_approximate: false };
     match (stop.action, trip) {
@@ -160,8 +163,8 @@ async fn trip_of(app: &App, context: Context, job: &Job) -> Result<Option<Trip>,
 access!(itinerary: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver, unmetered);
 /// Returns the remaining stops of all trips of a driver.
 ///
-/// A driver has up to four trips at once if they are all shared rides, or all deliveries. A next ride comes behind
-/// the trip that must end first.
+/// A driver has up to four trips at once if they are all shared rides, or all deliveries. A next
+/// ride comes behind the trip that must end first.
 #[utoipa::path(
     get,
     path = "/v1/drivers/{id}/itinerary",
@@ -178,8 +181,8 @@ pub(crate) async fn itinerary(
     Ok(Json(call.reader().view(|reader| trips.itinerary(&app, reader))?).into_response())
 }
 
-/// Adds what accepting would mean to the offer for a driver who has trips. The offer stays as it is if they can't be
-/// read in time.
+/// Adds what accepting would mean to the offer for a driver who has trips. The offer stays as it is
+/// if they can't be read in time.
 pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::Offer) {
     let read =
         DriverTrips::read(app, context.within_ms(OFFER_DETAILS_TIMEOUT_MS), offer.driver_id).await;
@@ -192,8 +195,8 @@ pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::O
     offer.itinerary = Some(with);
 }
 
-/// Returns the itinerary for the response to a driver's step. `None` for a private ride without stops. The step is
-/// committed, so it is `None` as well if the itinerary can't be read in time.
+/// Returns the itinerary for the response to a driver's step. `None` for a private ride without
+/// stops. The step is committed, so it is `None` as well if the itinerary can't be read in time.
 pub(crate) async fn after_step(
     app: &App,
     reader: Reader,
@@ -206,7 +209,8 @@ pub(crate) async fn after_step(
     read.await.ok()?.itinerary(app, reader).ok()
 }
 
-/// Returns how the car comes to the next place of a trip. Of other trips, it tells only the number of stops.
+/// Returns how the car comes to the next place of a trip. Of other trips, it tells only the number
+/// of stops.
 pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approach {
     if trip.state.is_over() {
         return Approach::default();

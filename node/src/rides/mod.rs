@@ -1,8 +1,8 @@
 //! Bookings, offers and trips, with the streams that follow them.
 //!
-//! Three modules bring changes to apps. `streams` finds out what each open stream must be told. `transports` encodes
-//! that for a WebSocket or as server-sent events. `sessions` knows which drivers are connected to this node, so that
-//! their offers can be pushed here.
+//! Three modules bring changes to apps. `streams` finds out what each open stream must be told.
+//! `transports` encodes that for a WebSocket or as server-sent events. `sessions` knows which
+//! drivers are connected to this node, so that their offers can be pushed here.
 
 pub(crate) mod admission;
 pub(crate) mod bookings;

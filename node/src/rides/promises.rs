@@ -1,5 +1,5 @@
-//! Bookings that staff promise to a driver: finds the driver by their call sign, and lists their coming jobs. Neither has
-//! an index, so both read all partitions.
+//! Bookings that staff promise to a driver: finds the driver by their call sign, and lists their
+//! coming jobs. Neither has an index, so both read all partitions.
 
 use crate::App;
 use crate::http::openapi;
@@ -29,9 +29,9 @@ const ROWS_MAX: usize = 200;
 access!(bookings: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver);
 /// Lists the rides for later that staff have promised to a driver.
 ///
-/// A ride leaves the list when its search begins, and the driver then gets it as an offer. Read the list when the driver
-/// asks for it, and do not poll: more than twelve reads a minute get `RATE_LIMITED`. A driver who is not
-/// verified gets an empty list.
+/// A ride leaves the list when its search begins, and the driver then gets it as an offer. Read the
+/// list when the driver asks for it, and do not poll: more than twelve reads a minute get
+/// `RATE_LIMITED`. A driver who is not verified gets an empty list.
 #[utoipa::path(
     get,
     path = "/v1/drivers/{id}/promises",
@@ -71,8 +71,8 @@ pub(crate) async fn bookings(
     Ok(Json(call.reader().show_to_owner(Party::Driver(driver), list)?).into_response())
 }
 
-/// Returns the one driver of a booking's city who has this call sign, if their car fits. They may be off duty. The
-/// search checks the car again before its offer.
+/// Returns the one driver of a booking's city who has this call sign, if their car fits. They may
+/// be off duty. The search checks the car again before its offer.
 pub(super) async fn find_driver(
     app: &App,
     scope: Scope,

@@ -1,4 +1,5 @@
-//! The sessions of drivers at this node. Each is the open socket of a phone, with a queue of limited length.
+//! The sessions of drivers at this node. Each is the open socket of a phone, with a queue of
+//! limited length.
 
 pub(crate) mod refresh;
 
@@ -17,7 +18,8 @@ use tokio::sync::{mpsc, oneshot};
 /// each with a few steps. A phone with this many unread messages has lost its connection, and gets
 /// the current state when it reconnects.
 pub const QUEUE_MAX: usize = 32;
-/// How many ended offers a socket remembers, so that it can drop an offer that arrives after its own `OfferEnded`.
+/// How many ended offers a socket remembers, so that it can drop an offer that arrives after its
+/// own `OfferEnded`.
 const ENDED_OFFERS_MAX: usize = 32;
 
 /// All sockets of this node.
@@ -45,7 +47,8 @@ struct QueuedPush {
     written: Option<oneshot::Sender<()>>,
 }
 
-/// The messages that wait for one phone. Calling `recv` again confirms that the previous message was written to the socket.
+/// The messages that wait for one phone. Calling `recv` again confirms that the previous message
+/// was written to the socket.
 #[derive(Debug)]
 pub struct Queue {
     waiting: mpsc::Receiver<Box<QueuedPush>>,
@@ -55,7 +58,8 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Waits for the next message. Returns `None` when there will be no more. Skips an offer whose `OfferEnded` was already sent. This method is cancel-safe.
+    /// Waits for the next message. Returns `None` when there will be no more. Skips an offer whose
+    /// `OfferEnded` was already sent. This method is cancel-safe.
     pub async fn recv(&mut self) -> Option<Push> {
         if let Some(written) = self.writing.take() {
             let _receiver_dropped = written.send(());
@@ -63,7 +67,8 @@ impl Queue {
         loop {
             let QueuedPush { push, written } = *self.waiting.recv().await?;
             match &push {
-                // This offer's `OfferEnded` has overtaken it, so skip the offer. Dropping `written` also notifies the sender.
+                // This offer's `OfferEnded` has overtaken it, so skip the offer. Dropping `written`
+                // also notifies the sender.
                 Push::Offer(offer) if self.ended_offers.contains(&offer.id) => continue,
                 Push::OfferEnded { offer, .. } => {
                     if self.ended_offers.len() == ENDED_OFFERS_MAX {
@@ -90,7 +95,8 @@ pub struct Connection {
 }
 
 impl SocketRegistry {
-    /// Creates a registry that reports its number of sockets to [`Pace`], which decides how long the node batches work.
+    /// Creates a registry that reports its number of sockets to [`Pace`], which decides how long
+    /// the node batches work.
     pub fn new(pace: Pace) -> Self {
         Self { pace, ..Self::default() }
     }
@@ -112,11 +118,13 @@ impl SocketRegistry {
     pub fn count(&self) -> usize {
         self.open.lock().len()
     }
-    /// Closes every socket's queue. Each socket then sends its remaining messages, and closes with a reason.
+    /// Closes every socket's queue. Each socket then sends its remaining messages, and closes with
+    /// a reason.
     pub fn close(&self) {
         self.open.lock().clear();
     }
-    /// Returns how many messages were dropped because their socket was closed or its queue was full.
+    /// Returns how many messages were dropped because their socket was closed or its queue was
+    /// full.
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
@@ -148,7 +156,8 @@ impl Sockets for SocketRegistry {
     fn push_and_flush(&self, session: Session, push: Push) -> BoxFuture<'static, bool> {
         let (written, flushed) = oneshot::channel();
         let queued = self.queue(session, QueuedPush { push, written: Some(written) });
-        // A socket that closes in the meantime also ends the wait, because nothing more can be written to it.
+        // A socket that closes in the meantime also ends the wait, because nothing more can be
+        // written to it.
         Box::pin(async move {
             let _closed = flushed.await;
             queued

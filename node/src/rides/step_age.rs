@@ -1,5 +1,5 @@
-//! The header `X-Step-Age-Ms`. An age grows with each try, so it cannot be in the body, which an idempotency key
-//! binds. Unlike a timestamp, it does not depend on the phone's clock being right.
+//! The header `X-Step-Age-Ms`. An age grows with each try, so it cannot be in the body, which an
+//! idempotency key binds. Unlike a timestamp, it does not depend on the phone's clock being right.
 
 use crate::App;
 use axum::extract::FromRequestParts;
@@ -13,9 +13,10 @@ use utoipa::IntoParams;
 #[derive(Debug, Clone, Copy, IntoParams)]
 #[into_params(parameter_in = Header)]
 pub(crate) struct StepAge {
-    /// How long ago the driver pressed the button, in milliseconds. Calculate it again for each try. From 2,000 on,
-    /// `arrive`, `start`, `pause`, `resume` and `end` count from the press, but not from before the previous step.
-    /// A start also counts no earlier than the last live position, so send it before any newer one.
+    /// How long ago the driver pressed the button, in milliseconds. Calculate it again for each
+    /// try. From 2,000 on, `arrive`, `start`, `pause`, `resume` and `end` count from the press, but
+    /// not from before the previous step. A start also counts no earlier than the last live
+    /// position, so send it before any newer one.
     #[param(rename = "X-Step-Age-Ms")]
     ms: Option<u64>,
 }

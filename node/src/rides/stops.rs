@@ -25,15 +25,16 @@ use proto::{Code, Point, TripId};
 access!(reroute: RIDER | DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Replaces the remaining stops and the destination of a private ride.
 ///
-/// The rider, the driver and staff can do this ten times in all, until the trip ends. Only staff can if the price was
-/// agreed. The driver gets a `trip` message with the reason `STOPS_CHANGED`, and the new itinerary.
+/// The rider, the driver and staff can do this ten times in all, until the trip ends. Only staff
+/// can if the price was agreed. The driver gets a `trip` message with the reason `STOPS_CHANGED`,
+/// and the new itinerary.
 ///
-/// The change is priced as a new booking would be, with the old surge. Once the car has driven half of the quoted
-/// distance, the rates stay, and a fixed price becomes the minimum. Only the rider's own change moves the quote with
-/// which the bill is compared before it is charged.
+/// The change is priced as a new booking would be, with the old surge. Once the car has driven half
+/// of the quoted distance, the rates stay, and a fixed price becomes the minimum. Only the rider's
+/// own change moves the quote with which the bill is compared before it is charged.
 ///
-/// If the driver has reached a stop meanwhile, or the stops were changed from another phone, the response is
-/// `STOPS_CHANGED`. It has the current ones as `route`.
+/// If the driver has reached a stop meanwhile, or the stops were changed from another phone, the
+/// response is `STOPS_CHANGED`. It has the current ones as `route`.
 #[utoipa::path(
     put,
     path = "/v1/trips/{id}/stops",
@@ -81,8 +82,8 @@ fn check_party(trip: &Trip, party: Option<Party>) -> Result<(), Refusal> {
     }
 }
 
-/// Returns the quote of a whole trip whose way goes on as `ahead` does. The bill is compared with the quote, so a change
-/// never forgets the way that was driven.
+/// Returns the quote of a whole trip whose way goes on as `ahead` does. The bill is compared with
+/// the quote, so a change never forgets the way that was driven.
 async fn estimate(
     app: &App,
     booking: &Booking,

@@ -1,14 +1,15 @@
 //! The streams of riders and drivers that are open on this node, and the tasks that send events to
 //! them.
 //!
-//! Each replica has a *change feed*: the bookings, trips and drivers that its last commands have changed.
-//! The node reads it for each partition that its streams follow, from its own replica or else from the
-//! leader. A change or a push wakes a stream, which then queries the events and records after its
-//! position in the log. It repeats that in each *turn*, four times a second, until the leader has
-//! nothing new. So the cost follows the number of changes, and hardly the number of streams.
+//! Each replica has a *change feed*: the bookings, trips and drivers that its last commands have
+//! changed. The node reads it for each partition that its streams follow, from its own replica or
+//! else from the leader. A change or a push wakes a stream, which then queries the events and
+//! records after its position in the log. It repeats that in each *turn*, four times a second,
+//! until the leader has nothing new. So the cost follows the number of changes, and hardly the
+//! number of streams.
 //!
-//! Leaders keep no subscriptions. A client that reconnects to another node sends its last position in
-//! the log, and the stream continues there.
+//! Leaders keep no subscriptions. A client that reconnects to another node sends its last position
+//! in the log, and the stream continues there.
 //!
 //! Once a second, the owners of the cells are queried for the drivers' positions.
 
@@ -54,8 +55,8 @@ const POLLS_PER_POSITION: u32 = 4;
 const SHEDDING_STREAMS_MIN: usize = 200;
 /// The interval of pings that a node asks for while it sheds positions, in milliseconds.
 const SHEDDING_PING_INTERVAL_MS: u32 = 4_000;
-/// How many riders get their position before other tasks run. Writing these takes about 5 ms. Thousands at once
-/// would fill the task queue, and an offer would wait behind them.
+/// How many riders get their position before other tasks run. Writing these takes about 5 ms.
+/// Thousands at once would fill the task queue, and an offer would wait behind them.
 const POSITIONS_PER_YIELD: usize = 128;
 /// Maximum number of queries in one message. A leader accepts no more.
 const BATCH_MAX: usize = 256;
@@ -122,7 +123,8 @@ pub struct Streams {
     riders: StreamSet<BookingStream>,
     drivers: StreamSet<DriverStream>,
     feeds: Mutex<Feeds>,
-    /// The next batch of [`Self::last_position`]. Each entry belongs to a request or stream, which bounds them.
+    /// The next batch of [`Self::last_position`]. Each entry belongs to a request or stream, which
+    /// bounds them.
     position_lookups: Mutex<Vec<(DriverId, oneshot::Sender<Option<LastPosition>>)>>,
 }
 
@@ -204,10 +206,11 @@ impl Streams {
         (self.riders.table.lock().count(), self.drivers.table.lock().count())
     }
 
-    /// Returns how often drivers' phones should send a position, in milliseconds. If one ping is lost,
-    /// the next still arrives before searches ignore the car.
+    /// Returns how often drivers' phones should send a position, in milliseconds. If one ping is
+    /// lost, the next still arrives before searches ignore the car.
     ///
-    /// It must never depend on who watches a car, or it would tell a driver of their rider's emergency.
+    /// It must never depend on who watches a car, or it would tell a driver of their rider's
+    /// emergency.
     pub(crate) fn ping_interval_ms(&self) -> u32 {
         let wanted_ms = if self.sheds_positions() {
             SHEDDING_PING_INTERVAL_MS
@@ -318,7 +321,8 @@ impl Streams {
     async fn poll_positions(&self) {
         let mut estimates = ArrivalEstimates::default();
         let mut every = interval(POLL_INTERVAL * POLLS_PER_POSITION);
-        // Most ticks of a busy node are late. With `Delay` that would add up, and riders would miss positions.
+        // Most ticks of a busy node are late. With `Delay` that would add up, and riders would miss
+        // positions.
         every.set_missed_tick_behavior(MissedTickBehavior::Skip);
         for second in 0.. {
             every.tick().await;
@@ -327,8 +331,8 @@ impl Streams {
     }
 
     /// Reads new events and sends them to the streams. Without a turn, only streams that can't wait
-    /// are served: from this node's replica if that is enough, and otherwise by the leaders. While a
-    /// partition has no leader, its streams wait.
+    /// are served: from this node's replica if that is enough, and otherwise by the leaders. While
+    /// a partition has no leader, its streams wait.
     async fn send_new_events<S: StreamState>(&self, kind: &StreamSet<S>, turn: Option<u64>) {
         let Some(partitions) = self.deps.router.partitions() else { return };
         let me = self.deps.node;
@@ -437,8 +441,9 @@ impl Streams {
 
     /// Returns the last position of a driver, if it is at most a minute old.
     ///
-    /// Concurrent calls share their requests to other nodes. The first call starts a task, which serves all calls
-    /// that came before it runs. So batches grow with the load, and a quiet node adds no delay.
+    /// Concurrent calls share their requests to other nodes. The first call starts a task, which
+    /// serves all calls that came before it runs. So batches grow with the load, and a quiet node
+    /// adds no delay.
     pub(crate) async fn last_position(self: &Arc<Self>, driver: DriverId) -> Option<LastPosition> {
         let (reply, response) = oneshot::channel();
         let is_first = {

@@ -212,8 +212,8 @@ async fn car_approach(app: &App, call: &RequestContext, served: &Served<Trip>) -
 access!(active: RIDER | DRIVER | GATEWAY | DISPATCHER, Filtered, unmetered);
 /// Returns the trip that a rider or driver is on.
 ///
-/// A driver is on it until they have reported the cash. Of several trips, it is that of the first stop in
-/// their itinerary. A delivery is not the active trip of its sender.
+/// A driver is on it until they have reported the cash. Of several trips, it is that of the first
+/// stop in their itinerary. A delivery is not the active trip of its sender.
 #[utoipa::path(
     get,
     path = "/v1/trips/active",

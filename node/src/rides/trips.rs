@@ -30,7 +30,9 @@ use proto::rpc::DriverTrips;
 use proto::rpc::{Accept, Decline, DriverStep, GetDriver, GetTrip, OperatorStep, RiderStep};
 use proto::{Code, DriverId, OfferId, TripId};
 
-/// Timeout for accepting an offer, in milliseconds. Accepting takes three commits in two partitions. The timeout is generous, so that an overloaded node can finish the first attempt instead of repeating the work for a retry.
+/// Timeout for accepting an offer, in milliseconds. Accepting takes three commits in two
+/// partitions. The timeout is generous, so that an overloaded node can finish the first attempt
+/// instead of repeating the work for a retry.
 const ACCEPT_TIMEOUT_MS: u32 = 2_000;
 
 access!(accept: DRIVER | GATEWAY, Filtered);
@@ -38,7 +40,8 @@ access!(accept: DRIVER | GATEWAY, Filtered);
 ///
 /// The response is the new trip if this driver gets the booking, or else an error with the reason.
 ///
-/// A driver who has trips may get an offer too: for a next ride, a further shared ride or a further delivery. The new ride's stops are added to the driver's itinerary.
+/// A driver who has trips may get an offer too: for a next ride, a further shared ride or a further
+/// delivery. The new ride's stops are added to the driver's itinerary.
 #[utoipa::path(
     post,
     path = "/v1/trips/accept",
@@ -148,7 +151,8 @@ driver_steps! {
     ///
     /// The car must have stayed within 500 m of the pickup from `arrive` until the trip's
     /// `wait_until_ms`: five minutes by default, and two for a shared ride. No other car is sent.
-    /// The rider pays the cancellation fee and gets a strike. If the pickup's position was only a guess, the fee is charged after a notice period, so that the rider can object.
+    /// The rider pays the cancellation fee and gets a strike. If the pickup's position was only a
+    /// guess, the fee is charged after a notice period, so that the rider can object.
     ///
     /// `WAIT_LONGER` has the time left as `retry_after_ms`. Try again with a new
     /// `Idempotency-Key`. An operator need not wait, and sends no `X-Driver-ID`.
@@ -164,7 +168,8 @@ driver_steps! {
 access!(pause: DRIVER | GATEWAY, Trip);
 /// Pauses a trip.
 ///
-/// With `stop`, the driver has arrived at that stop on the way. The car's last position must be within 500 m of it.
+/// With `stop`, the driver has arrived at that stop on the way. The car's last position must be
+/// within 500 m of it.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/pause",
@@ -214,11 +219,12 @@ pub(crate) async fn start(
 access!(end: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Completes a trip, which sets its fare.
 ///
-/// The rider cannot book again until the trip has ended. If the driver's phone is dead, a dispatcher or an operator
-/// can end the trip, with `X-Driver-ID`.
+/// The rider cannot book again until the trip has ended. If the driver's phone is dead, a
+/// dispatcher or an operator can end the trip, with `X-Driver-ID`.
 ///
-/// A delivery needs its proof: `otp` or `reference`. After five wrong codes, or without the proof, only an operator
-/// can end it, without `X-Driver-ID`. The last transition then has the reason `WITHOUT_PROOF`.
+/// A delivery needs its proof: `otp` or `reference`. After five wrong codes, or without the proof,
+/// only an operator can end it, without `X-Driver-ID`. The last transition then has the reason
+/// `WITHOUT_PROOF`.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/end",
@@ -244,12 +250,13 @@ access!(report_cash: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Reports whether the rider has paid in cash.
 ///
 /// After a ride with the `payment_method` `CASH`, the driver collects the fare and reports it.
-/// After a private ride, the driver gets no new ride until this report. If the rider did not pay, the driver's earnings are held,
-/// and the rider can't book before they have paid, by card or at the office
-/// (`POST /v1/payments/{id}/cash`). A dispatcher or an operator can report it too.
+/// After a private ride, the driver gets no new ride until this report. If the rider did not pay,
+/// the driver's earnings are held, and the rider can't book before they have paid, by card or at
+/// the office (`POST /v1/payments/{id}/cash`). A dispatcher or an operator can report it too.
 ///
-/// With `terminal_slip`, the rider has paid at the firm's card terminal. The `payment_method` becomes `TERMINAL`, and
-/// the driver's earnings are held until staff have confirmed the slip. A slip number that was already used in the driver's last 50 rides is refused.
+/// With `terminal_slip`, the rider has paid at the firm's card terminal. The `payment_method`
+/// becomes `TERMINAL`, and the driver's earnings are held until staff have confirmed the slip. A
+/// slip number that was already used in the driver's last 50 rides is refused.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/cash",
@@ -276,8 +283,9 @@ pub(crate) async fn report_cash(
     driver_or_staff_step(&app, &call, trip, step, None, idempotency).await
 }
 
-/// Returns true if one of the driver's recent rides has this slip (the number on a card terminal's receipt). Each card terminal has its own sequence of slip numbers, so
-/// other drivers' rides do not count. If a read fails, the slip counts as unused, because staff confirm each slip anyway.
+/// Returns true if one of the driver's recent rides has this slip (the number on a card terminal's
+/// receipt). Each card terminal has its own sequence of slip numbers, so other drivers' rides do
+/// not count. If a read fails, the slip counts as unused, because staff confirm each slip anyway.
 async fn is_slip_used(app: &App, call: &RequestContext, trip: TripId, slip: &str) -> bool {
     /// How many of the driver's last rides are compared.
     const RECENT_TRIPS: u16 = 50;
@@ -388,7 +396,8 @@ async fn driver_step(
     report: Option<StepReport>,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    // Staff are not in the car, so ignore the time and position that they report. With authentication off, phones count as staff too; we recognize them by the missing token.
+    // Staff are not in the car, so ignore the time and position that they report. With
+    // authentication off, phones count as staff too; we recognize them by the missing token.
     let report = report.filter(|_| call.staff().is_none() || call.token().is_none());
     let request =
         DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency, report };
@@ -411,7 +420,8 @@ pub(super) async fn respond(
     }
 }
 
-/// Adds details to a refused trip step, such as the time left to wait. The Raft state machine returns only the error code.
+/// Adds details to a refused trip step, such as the time left to wait. The Raft state machine
+/// returns only the error code.
 async fn add_refusal_details(
     app: &App,
     call: &RequestContext,
@@ -424,7 +434,8 @@ async fn add_refusal_details(
         problem.route =
             read().await.and_then(|trip| views::route(call.reader(), trip).ok()).map(Box::new);
     } else if *refusal == Code::BadRequest.into() {
-        // Until all nodes are upgraded to feature level 2, both causes in this message are reported as `BadRequest`.
+        // Until all nodes are upgraded to feature level 2, both causes in this message are reported
+        // as `BadRequest`.
         "a delivery needs its proof (otp or reference), or meter_minor is out of range"
             .clone_into(&mut refusal.detail);
     } else if refusal.code == Code::CashNotDue {

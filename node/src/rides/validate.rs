@@ -41,7 +41,8 @@ pub(crate) fn pin(start: TripStart) -> Result<Option<Pin>, Problem> {
     start.otp.map(parse_pin).transpose()
 }
 
-/// Parses a four-digit PIN. Malformed text gets the same error as a wrong PIN, without using up an attempt.
+/// Parses a four-digit PIN. Malformed text gets the same error as a wrong PIN, without using up an
+/// attempt.
 fn parse_pin(otp: PinCode) -> Result<Pin, Problem> {
     otp.check("otp").map_err(|_| Refusal::from(Code::InvalidOtp).into())
 }
@@ -91,14 +92,16 @@ pub(crate) fn cancel_reason(
     reason(cancellation.reason, by == Initiator::System)
 }
 
-/// Reads the reason of a cancellation. It is stored as free text, unless staff give one of the two reserved reasons that end a series of recurring rides.
+/// Reads the reason of a cancellation. It is stored as free text, unless staff give one of the two
+/// reserved reasons that end a series of recurring rides.
 pub(crate) fn reason(given: Option<Line>, is_staff: bool) -> Result<Option<Reason>, Problem> {
     let text = given.unwrap_or_default().check("reason")?;
     let mut of_series = [Reason::SeriesEnded, Reason::RestOfSeries].into_iter();
     Ok(of_series.find(|it| is_staff && it.to_string() == text).or_else(|| Reason::remark(&text)))
 }
 
-/// How old an uploaded position may be and still count as the vehicle's current position, in milliseconds.
+/// How old an uploaded position may be and still count as the vehicle's current position, in
+/// milliseconds.
 const LIVE_POSITION_AGE_MAX_MS: u64 = 60_000;
 
 /// The usable positions of an upload.
@@ -141,7 +144,9 @@ pub(crate) fn trail_upload(
     let mut newest =
         [*pings.last().ok_or_else(|| Problem::bad_request("locations", "is empty"))?];
     correct_future_times(now, &mut newest);
-    // If the phone's clock is slow, we have moved the timestamps forward above. Live pings keep the phone's time, so move the current position back again, or it would seem newer than the next pings.
+    // If the phone's clock is slow, we have moved the timestamps forward above. Live pings keep the
+    // phone's time, so move the current position back again, or it would seem newer than the next
+    // pings.
     let as_live = |ping: Ping| Ping { at: WallMs(ping.at.0.saturating_sub(behind_ms)), ..ping };
     let current = newest
         .into_iter()
@@ -155,7 +160,8 @@ pub(crate) fn trail_upload(
     Ok(ValidPositions { points: pings.iter().map(recorded).collect(), current })
 }
 
-/// Checks a new booking. The caller fills in the rider's `tier`. `code` generates the PIN for a delivery that needs one.
+/// Checks a new booking. The caller fills in the rider's `tier`. `code` generates the PIN for a
+/// delivery that needs one.
 pub(crate) fn new_booking(
     new: api::NewBooking,
     rider: RiderId,

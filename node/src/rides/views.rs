@@ -33,7 +33,8 @@ pub(crate) fn place(place: Place) -> api::Place {
     api::Place { at: point.into(), address, approximate: is_approximate, unknown: false }
 }
 
-/// Shows the destination of a ride. The field is required, so a ride without one shows its pickup as `unknown`.
+/// Shows the destination of a ride. The field is required, so a ride without one shows its pickup
+/// as `unknown`.
 pub(crate) fn destination(destination: Option<Place>, pickup: &Place) -> api::Place {
     let unknown = api::Place {
         at: pickup.point.into(),
@@ -126,13 +127,15 @@ pub(crate) fn driver_of(booking: &Booking) -> Option<DriverId> {
     won.map(|(offer, _)| offer.driver)
 }
 
-/// Returns the offer of a booking that the reader can still answer. It is all that they may see of the booking.
+/// Returns the offer of a booking that the reader can still answer. It is all that they may see of
+/// the booking.
 pub(crate) fn open_offer(reader: Reader, booking: &Booking) -> Option<Offer> {
     let mut open = booking.offers.iter().filter(|(_, state)| *state == OfferState::Pending);
     open.rfind(|(offer, _)| reader.is_driver(offer.driver)).map(|(offer, _)| offer.clone())
 }
 
-/// Shows a booking to its rider, its assigned driver or the office. Only the rider gets the code of a delivery.
+/// Shows a booking to its rider, its assigned driver or the office. Only the rider gets the code of
+/// a delivery.
 pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, Refusal> {
     let driver_id = driver_of(&booking);
     let relation = reader.relation(DataKind::Dispatch, booking.rider, driver_id)?;

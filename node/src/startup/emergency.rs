@@ -31,7 +31,8 @@ use tokio::task::JoinSet;
 const THREADS: usize = 2;
 /// The users of the listener, for errors.
 const LISTENER_NAME: &str = "emergencies";
-/// A file in the data directory that says that the store of incidents has failed while the node ran.
+/// A file in the data directory that says that the store of incidents has failed while the node
+/// ran.
 const FAILURE_MARKER_FILE: &str = "incidents.failed";
 /// The rows that are verified at a time.
 const INTEGRITY_SCAN_BATCH_ROWS: usize = 1_000;
@@ -161,8 +162,8 @@ fn start_error(dir: &Path) -> impl Fn(DirectoryError) -> StartError {
     move |source| StartError::Directory { dir: dir.to_owned(), source }
 }
 
-/// Lets the next start read all rows. To be fast, a start otherwise reads only the summaries. It would
-/// miss damage elsewhere, and the node would stop at the same row again and again.
+/// Lets the next start read all rows. To be fast, a start otherwise reads only the summaries. It
+/// would miss damage elsewhere, and the node would stop at the same row again and again.
 pub(super) fn verify_at_next_start(data: &Path) {
     let _disk_is_full = std::fs::write(data.join(FAILURE_MARKER_FILE), []);
 }

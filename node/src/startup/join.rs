@@ -1,6 +1,6 @@
-//! The parts that other nodes wait for: gossip, the listener for peers, and the ledger. They start on
-//! the urgent thread. Even if the rest of the node is overloaded, the partitions that this node leads
-//! keep their leader.
+//! The parts that other nodes wait for: gossip, the listener for peers, and the ledger. They start
+//! on the urgent thread. Even if the rest of the node is overloaded, the partitions that this node
+//! leads keep their leader.
 
 use super::StartError;
 use super::threads::PriorityThreads;

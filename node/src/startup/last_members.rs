@@ -1,9 +1,10 @@
-//! Where a node last saw the other members. After years, each machine in its seed list may have been
-//! replaced, and a `--single` node never had any. A damaged node then needs these addresses to
-//! [heal](super::set_aside). Its log has them too, but may be unreadable, so they are in a file of their own, one on
-//! each line.
+//! Where a node last saw the other members. After years, each machine in its seed list may have
+//! been replaced, and a `--single` node never had any. A damaged node then needs these addresses to
+//! [heal](super::set_aside). Its log has them too, but may be unreadable, so they are in a file of
+//! their own, one on each line.
 //!
-//! They are only hints: the file is not synced, and a node that responds must still have the cluster key.
+//! They are only hints: the file is not synced, and a node that responds must still have the
+//! cluster key.
 
 use ledger::Replicated;
 use membership::Membership;
@@ -23,10 +24,11 @@ pub(super) fn read(dir: &Path) -> Vec<SocketAddr> {
     text.lines().filter_map(|line| line.parse().ok()).take(STORED_ADDRESSES_MAX).collect()
 }
 
-/// Keeps the file up to date. Members that are out of sight stay in it until live ones need their place.
+/// Keeps the file up to date. Members that are out of sight stay in it until live ones need their
+/// place.
 ///
-/// A node that is left alone forgets them. Their machines may bootstrap another cluster with the same name and key,
-/// whose quorum would make this node set its only copy aside.
+/// A node that is left alone forgets them. Their machines may bootstrap another cluster with the
+/// same name and key, whose quorum would make this node set its only copy aside.
 pub(super) async fn store(dir: PathBuf, membership: Membership, ledger: Replicated) {
     let mut views = membership.watch();
     let mut infos = ledger.watch_cluster_info();

@@ -213,9 +213,9 @@ fn print_config(config: Config) -> Result<ExitCode, StartError> {
     Ok(print::finish("hansom node", Ok::<_, ConfigError>(config.to_string().trim_end())))
 }
 
-/// Chooses between pages of 4 KiB and transparent huge pages (2 MiB), also for the processes that this
-/// one starts. The consensus library reserves queues for each partition, and an idle node uses little
-/// of them. With huge pages, which the allocator requests, all of it is resident at once.
+/// Chooses between pages of 4 KiB and transparent huge pages (2 MiB), also for the processes that
+/// this one starts. The consensus library reserves queues for each partition, and an idle node uses
+/// little of them. With huge pages, which the allocator requests, all of it is resident at once.
 #[cfg(target_os = "linux")]
 pub fn use_huge_pages(wanted: bool) {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(!wanted) {

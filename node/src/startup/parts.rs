@@ -298,9 +298,9 @@ impl NodeParts {
     }
 }
 
-/// Returns the keys that seal quotes, and tracking links if there are no seal keys. Without a cluster
-/// key, they would follow from a public secret, and riders could write their own prices. So a node that
-/// has real clients draws one, and what it seals holds at this node until it stops.
+/// Returns the keys that seal quotes, and tracking links if there are no seal keys. Without a
+/// cluster key, they would follow from a public secret, and riders could write their own prices. So
+/// a node that has real clients draws one, and what it seals holds at this node until it stops.
 pub(super) fn quote_keys(config: &Config, rng: &SeededRandom) -> KeyRing {
     let own = (config.key_is_public && config.auth_keys.is_some()).then(|| {
         let mut bytes = [0; 32];

@@ -1,7 +1,8 @@
 //! What can change while a node runs: keys, the certificate, and the tables of services.
 //!
-//! A reload takes all changes or none. Each part has a method `prepare`, which reads and checks, and
-//! returns the step that cannot fail. These steps run only after all parts have returned theirs.
+//! A reload takes all changes or none. Each part has a method `prepare`, which reads and checks,
+//! and returns the step that cannot fail. These steps run only after all parts have returned
+//! theirs.
 
 use super::StartError;
 use crate::config::{Args, Config, ConfigError, Settings};

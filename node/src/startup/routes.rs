@@ -29,7 +29,8 @@ use std::sync::{Arc, LazyLock};
 use utoipa::OpenApi;
 use utoipa_swagger_ui::{Config, SwaggerUi};
 
-/// The content security policy of `/docs`. It may run only its own scripts, and contact no other host.
+/// The content security policy of `/docs`. It may run only its own scripts, and contact no other
+/// host.
 const DOCS_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; \
     img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -89,8 +90,9 @@ pub(crate) fn endpoints(
 /// Returns the routes of the OpenAPI document and its browser. As a tree the document takes several
 /// MiB, so it is built at its first request and kept as text.
 ///
-/// The browser is third-party code. On a node with tokens it runs in a sandbox with an opaque origin, so that it cannot read the
-/// secrets of signed-in devices from `localStorage`. It can then send no requests, so its script contains the document.
+/// The browser is third-party code. On a node with tokens it runs in a sandbox with an opaque
+/// origin, so that it cannot read the secrets of signed-in devices from `localStorage`. It can then
+/// send no requests, so its script contains the document.
 fn documentation(is_sandboxed: bool) -> Router<App> {
     const PATH: &str = "/v1/openapi.json";
     let render = || Bytes::from(document().to_json().expect("all keys of the document are texts"));

@@ -1,13 +1,14 @@
-//! What a node does with a data directory that is damaged, or has gone back in time. It may have forgotten a
-//! vote, so it must never vote under its id again. It moves its files into a folder `set-aside-<Unix time>` and
-//! exits. Its supervisor starts it again, and it joins as an empty node. The cluster replaces the old id like
-//! that of any dead node.
+//! What a node does with a data directory that is damaged, or has gone back in time. It may have
+//! forgotten a vote, so it must never vote under its id again. It moves its files into a folder
+//! `set-aside-<Unix time>` and exits. Its supervisor starts it again, and it joins as an empty
+//! node. The cluster replaces the old id like that of any dead node.
 //!
-//! The files may hold the last copy of something. So this needs the word of another node that every partition
-//! has a quorum without them, and they are deleted only after the cluster has been whole for two days.
+//! The files may hold the last copy of something. So this needs the word of another node that every
+//! partition has a quorum without them, and they are deleted only after the cluster has been whole
+//! for two days.
 //!
-//! While the folder exists, the node never bootstraps a cluster, even with `--single`. The folder is durable before
-//! the first file moves, so that also holds after a crash.
+//! While the folder exists, the node never bootstraps a cluster, even with `--single`. The folder
+//! is durable before the first file moves, so that also holds after a crash.
 
 use super::last_members;
 use crate::config::Config;
@@ -29,7 +30,8 @@ const INCIDENTS_PREFIX: &str = "incidents.damaged-";
 /// directory.
 const IDENTITY_FILES: [&str; 6] =
     ["log", "snapshots", "incidents", "pages", "stories", "generation"];
-/// How often the other nodes are asked, once a second. They may be electing new leaders in place of this node.
+/// How often the other nodes are asked, once a second. They may be electing new leaders in place of
+/// this node.
 const PROBE_ATTEMPTS_MAX: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// All partitions must be fully replicated in this many consecutive polls: two days.
@@ -112,7 +114,8 @@ pub(super) fn finish(dir: &Path) -> io::Result<()> {
     fs::rename(&folder, folder.with_extension("")).and_then(|()| sync(dir))
 }
 
-/// Deletes the folders that were set aside, once every partition has had all its voters for two days.
+/// Deletes the folders that were set aside, once every partition has had all its voters for two
+/// days.
 pub(super) async fn delete_when_replicated(dir: PathBuf, ledger: Replicated) {
     let mut looks = 0;
     while all(&dir).next().is_some() {

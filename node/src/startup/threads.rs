@@ -6,8 +6,8 @@
 //! | `urgent` | 1 | consensus and gossip, which other nodes wait for |
 //! | `sos` | 2 | emergencies |
 //!
-//! With one task queue for everything, a burst of searches causes elections, and these cause another
-//! burst. `work` and `urgent` follow the ledger's [`Pace`]. Emergencies never wait for it.
+//! With one task queue for everything, a burst of searches causes elections, and these cause
+//! another burst. `work` and `urgent` follow the ledger's [`Pace`]. Emergencies never wait for it.
 
 use forwarding::clock::SystemClock;
 use ledger::Pace;
@@ -38,8 +38,8 @@ fn runtime_builder(name: &str) -> Builder {
 }
 
 /// Starts threads that work in rounds while there is a pace. A thread that has nothing more to do
-/// sleeps until the next round is due. Nothing wakes it meanwhile, so other threads need no system call
-/// to give it work. Then one `epoll_wait` collects all sockets that have become ready.
+/// sleeps until the next round is due. Nothing wakes it meanwhile, so other threads need no system
+/// call to give it work. Then one `epoll_wait` collects all sockets that have become ready.
 pub(super) fn start_paced_threads(
     name: &str,
     count: NonZeroUsize,
@@ -77,7 +77,8 @@ struct CpuWaitSample {
 }
 
 impl CpuWaits {
-    /// Reports the wait of the calling thread, if that is due. All threads of the pool together count as one.
+    /// Reports the wait of the calling thread, if that is due. All threads of the pool together
+    /// count as one.
     fn report(&self, pace: &Pace, now_us: u64) {
         let thread = thread::current().id();
         let sample = || CpuWaitSample { thread, at_us: now_us, total_us: total_cpu_wait_us() };
@@ -97,8 +98,8 @@ impl CpuWaits {
     }
 }
 
-/// Returns how long this thread has been in the kernel's run queue, in microseconds. `None` where the
-/// kernel does not count that. See `Documentation/scheduler/sched-stats.rst` of Linux.
+/// Returns how long this thread has been in the kernel's run queue, in microseconds. `None` where
+/// the kernel does not count that. See `Documentation/scheduler/sched-stats.rst` of Linux.
 fn total_cpu_wait_us() -> Option<u64> {
     let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     let waited_ns: u64 = statistics.split(' ').nth(1)?.parse().ok()?;
@@ -123,7 +124,8 @@ impl PriorityThreads {
     }
 
     /// Runs urgent work on the caller's runtime, because a simulation has one thread. Only the log
-    /// follows the pace there. No wait for a core is measured, so the pace depends on the load alone.
+    /// follows the pace there. No wait for a core is measured, so the pace depends on the load
+    /// alone.
     pub fn shared() -> Self {
         Self { runtime: None, pace: Pace::with_max_ms(Pace::DEFAULT_MAX_MS) }
     }

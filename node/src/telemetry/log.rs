@@ -1,7 +1,8 @@
 //! Logging: lines go to stderr, through the configured filter.
 //!
 //! Stderr may be a pipe that nobody reads, and a write to it then blocks for ever. So a thread of
-//! its own writes the lines, from a bounded queue. When that is full, lines are dropped and counted.
+//! its own writes the lines, from a bounded queue. When that is full, lines are dropped and
+//! counted.
 
 use crate::config::log::{LogError, LogFormat, targets};
 use std::io::{self, Write};

@@ -2,8 +2,8 @@
 //! `_total`. Labels come from closed sets (codes, request names, route templates), never from ids.
 //!
 //! `docs/monitoring/metrics.md` lists all of them, and a test compares it. `apps` counts requests
-//! by version of the app, and `process` has the metrics that every program has. `phone_backup` has those of
-//! the copies of trips on phones. Forwarding and the emergency service declare their own.
+//! by version of the app, and `process` has the metrics that every program has. `phone_backup` has
+//! those of the copies of trips on phones. Forwarding and the emergency service declare their own.
 
 pub mod apps;
 pub mod phone_backup;

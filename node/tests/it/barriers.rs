@@ -1,5 +1,5 @@
-//! Counts the read barriers of the requests that phones repeat during a ride. Each barrier costs a round trip to a
-//! quorum, but a response that lacks one may be out of date.
+//! Counts the read barriers of the requests that phones repeat during a ride. Each barrier costs a
+//! round trip to a quorum, but a response that lacks one may be out of date.
 
 use crate::phone_backup::{exchange, first_copy, region};
 use serde_json::json;
@@ -13,7 +13,8 @@ async fn count_barriers(node: &Client) -> u64 {
     count.unwrap().parse().unwrap()
 }
 
-/// Checks the status and the barriers of a request. It is repeated if a background task has read meanwhile.
+/// Checks the status and the barriers of a request. It is repeated if a background task has read
+/// meanwhile.
 async fn check(
     node: &Client,
     what: &str,

@@ -1,5 +1,6 @@
-//! Who can pay, object to and settle a bill, on a node with tokens. The rider pays from a wallet, whose balance shows
-//! at once what was charged. `payments` has the same for a card, and `domain/tests/it/bills` has the rules.
+//! Who can pay, object to and settle a bill, on a node with tokens. The rider pays from a wallet,
+//! whose balance shows at once what was charged. `payments` has the same for a card, and
+//! `domain/tests/it/bills` has the rules.
 
 use crate::firm::Firm;
 use serde_json::{Value, json};
@@ -55,7 +56,8 @@ impl Scenario {
         }
     }
 
-    /// Books a ride, by default of 900 m for 6.42, and lets the driver accept it. Their share of that is 4.80.
+    /// Books a ride, by default of 900 m for 6.42, and lets the driver accept it. Their share of
+    /// that is 4.80.
     async fn book(&mut self, by: Client, fields: Value) {
         let body = merged(json!({ "pickup": north(0), "destination": north(900) }), fields);
         self.booking = format!("/v1/bookings/{}", by.book_with(&self.ada, &body).await);

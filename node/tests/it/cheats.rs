@@ -1,5 +1,5 @@
-//! The fares of rides whose driver lies, and of honest rides with untidy positions. The node's clock
-//! is set forward, so that a ride of minutes takes none.
+//! The fares of rides whose driver lies, and of honest rides with untidy positions. The node's
+//! clock is set forward, so that a ride of minutes takes none.
 
 use crate::support::{ClockAhead, TestNode, solo_with_clock};
 use proto::record::pricing::fare::Tariff;
@@ -62,8 +62,8 @@ impl Scenario {
 
     async fn start(self) -> Self {
         self.ride.step(&["start"]).await;
-        // Entries within one millisecond put the log's time ahead of the clock, and a position from before the start
-        // does not count.
+        // Entries within one millisecond put the log's time ahead of the clock, and a position from
+        // before the start does not count.
         let trip = self.ride.read().await;
         let start = trip["transitions"].as_array().unwrap().last().unwrap();
         Self { began_ms: start["at_ms"].as_u64().unwrap(), ..self }

@@ -62,7 +62,8 @@ async fn any_node_carries_a_booking_to_its_end_with_at_most_one_forward_each() {
     let rider = nodes[0].rider("ada").await;
     let driver = nodes[1].free_driver("bob", (40.75, -73.98)).await;
     let booking = nodes[2].book(&rider, (40.7501, -73.98)).await;
-    // The first searches may be partial, and cells may lose the position, while partitions still move.
+    // The first searches may be partial, and cells may lose the position, while partitions still
+    // move.
     let offer = eventually("an offer", async || {
         nodes[1].ping(&driver, (40.75, -73.98)).await;
         nodes[0].read(&format!("/v1/drivers/{driver}/offers")).await["offers"].get(0).cloned()

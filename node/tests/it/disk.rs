@@ -115,7 +115,8 @@ async fn a_directory_that_has_lost_only_its_log_is_refused() {
     assert!(!directory.path().join("log").exists());
 }
 
-/// Appends the beginning and the end of a write to a store's journal, with a lost block between them.
+/// Appends the beginning and the end of a write to a store's journal, with a lost block between
+/// them.
 fn tear(store: &Path) {
     let journal = store.join("pages/0.jnl");
     let mut bytes = std::fs::read(&journal).unwrap();

@@ -1,4 +1,5 @@
-//! A firm for the tests of sign-in and tracking links: one node that needs tokens, with a stub of the SMS service.
+//! A firm for the tests of sign-in and tracking links: one node that needs tokens, with a stub of
+//! the SMS service.
 
 use crate::support::{ClockAhead, TestNode, solo_with_clock};
 use parking_lot::Mutex;

@@ -1,5 +1,5 @@
-//! The requests of the gist *Ride Hailer*, with its headers and bodies. Only ids, times and the start code are ours.
-//! `docs/explanation/sources.md` lists how the responses differ.
+//! The requests of the gist *Ride Hailer*, with its headers and bodies. Only ids, times and the
+//! start code are ours. `docs/explanation/sources.md` lists how the responses differ.
 
 use crate::support::solo;
 use proto::WallMs;

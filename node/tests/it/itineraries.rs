@@ -1,5 +1,5 @@
-//! Shared rides, stops, no-shows, bookings for later and deliveries, through the API. The node's wall clock is set
-//! forward, so that waiting takes no time.
+//! Shared rides, stops, no-shows, bookings for later and deliveries, through the API. The node's
+//! wall clock is set forward, so that waiting takes no time.
 
 use crate::phone_backup::exchange;
 use crate::support::{ClockAhead, Disks, TestNode, environment_with_clock, solo_in};

@@ -1,5 +1,5 @@
-//! The committed OpenAPI document, which clients and all other tests read, is the one that a node serves.
-//! Its examples fit their schemas.
+//! The committed OpenAPI document, which clients and all other tests read, is the one that a node
+//! serves. Its examples fit their schemas.
 
 use serde_json::{Value, json};
 use std::path::Path;
@@ -21,8 +21,8 @@ fn the_document_is_the_frozen_one() {
     assert!(document == frozen, "one document is longer; UPDATE_FIXTURES=1 writes the new one");
 }
 
-/// Returns the parts of an operation that need an example, or have one: its required parameters, its
-/// body, and the bodies of its successful responses.
+/// Returns the parts of an operation that need an example, or have one: its required parameters,
+/// its body, and the bodies of its successful responses.
 fn parts_with_examples(operation: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let parameters = operation["parameters"].as_array().into_iter().flatten();
     let parameters = parameters.filter(|it| it["required"] == true || !it["example"].is_null());

@@ -1,5 +1,5 @@
-//! A firm's own prices and classes, and what a dispatcher does with a booking. What a driver gains by
-//! lying about them is in `cheats`.
+//! A firm's own prices and classes, and what a dispatcher does with a booking. What a driver gains
+//! by lying about them is in `cheats`.
 
 use crate::support::{TestNode, solo};
 use serde_json::{Value, json};
@@ -32,7 +32,8 @@ pub(crate) async fn book(node: &Client, rider: &str, fields: Value) -> Value {
     try_to_book(node, rider, fields).await.expect(201).json
 }
 
-/// Gives rides from and to the airport, a square of 440 m, the price 25.00. There is surge elsewhere.
+/// Gives rides from and to the airport, a square of 440 m, the price 25.00. There is surge
+/// elsewhere.
 async fn fix_the_airport_price(node: &Client) {
     let corner = |(north, east): (f64, f64)| place((AIRPORT.0 + north, AIRPORT.1 + east));
     let ring = [(-0.002, -0.003), (-0.002, 0.003), (0.002, 0.003), (0.002, -0.003)].map(corner);

@@ -141,7 +141,8 @@ async fn a_tenant_neither_reads_nor_changes_the_emergency_of_another() {
     firm.node.stop().await;
 }
 
-/// The id of the incident is random, so the driver cannot come first. Here they learn it afterwards.
+/// The id of the incident is random, so the driver cannot come first. Here they learn it
+/// afterwards.
 #[tokio::test]
 async fn a_driver_cannot_swallow_the_alarm_of_their_rider() {
     let firm = Firm::open("").await;

@@ -59,7 +59,8 @@ async fn an_idempotency_key_replays_its_response_from_the_archive() {
     let cancel = format!("/v1/bookings/{}/cancel", first["booking_id"].as_str().unwrap());
     node.as_rider(&ada).post(&cancel, &json!({})).await.expect(200);
 
-    // Only the last 64 responses are kept for each caller, so it takes several callers to fill the table.
+    // Only the last 64 responses are kept for each caller, so it takes several callers to fill the
+    // table.
     let client = Client::over(&reqwest::Client::new(), node.address);
     let fill = async |n| {
         let other = node.rider(&format!("other {n}")).await;

@@ -1,4 +1,5 @@
-//! The daybook through the API: many rows across a change of daylight saving time, and bad requests.
+//! The daybook through the API: many rows across a change of daylight saving time, and bad
+//! requests.
 
 use crate::support::{ClockAhead, Disks, TestNode, environment_with_clock, solo, solo_in};
 use domain::machine::system;

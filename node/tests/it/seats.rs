@@ -14,7 +14,8 @@ async fn a_motorcycle_carries_one_of_four_riders_who_share() {
     let far = place(north_of(HERE, 5_000.0));
     let ride = json!({ "vehicle_type": "BIKE", "share": true, "destination": far });
     let body = merged(booking_body(HERE), ride);
-    // Each rider gets a further motorcycle, although the earlier ones are nearer and go the same way.
+    // Each rider gets a further motorcycle, although the earlier ones are nearer and go the same
+    // way.
     for (name, away_m) in [("ada", 0.0), ("bob", 400.0), ("cal", 500.0), ("eve", 600.0)] {
         let booking = node.book_with(&node.rider(name).await, &body).await;
         let driver = node.register_driver(name, bike.clone()).await.text("driver_id");

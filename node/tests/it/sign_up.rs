@@ -15,7 +15,8 @@ impl Firm {
         client.request("POST /v1/sign-up").json(&json!({ "phone": phone })).send_once().await
     }
 
-    /// Requests a link for a number, and returns its code. The clock moves on, so that links differ in age.
+    /// Requests a link for a number, and returns its code. The clock moves on, so that links differ
+    /// in age.
     async fn sign_up_code(&self, phone: &str) -> String {
         self.clock.pass(1);
         self.sent.lock().clear();

@@ -316,7 +316,8 @@ async fn sos_notifies_at_most_ten_contacts() {
     for tap in 2..9 {
         press("1", tap).await;
     }
-    // The node handles all emergencies in one pass. So once a second caller's contacts are notified, the first caller's count is final.
+    // The node handles all emergencies in one pass. So once a second caller's contacts are
+    // notified, the first caller's count is final.
     press("2", 0).await;
     until("another caller is not affected", async || informed("2") == 5).await;
     assert_eq!(informed("1"), 10);

@@ -104,7 +104,8 @@ pub(crate) struct ClockAhead {
 }
 
 impl ClockAhead {
-    /// Stops the monotonic clock during some requests, so that they reach a rate limit on any machine.
+    /// Stops the monotonic clock during some requests, so that they reach a rate limit on any
+    /// machine.
     pub(crate) async fn stopped_during(&self, requests: impl Future<Output = ()>) {
         *self.stopped_at.lock() = Some(self.clock.mono());
         requests.await;
@@ -113,8 +114,9 @@ impl ClockAhead {
 
     /// Sets the wall clock forward, so that at least `seconds` have passed since the last commit.
     ///
-    /// Each entry of a log is at least a millisecond later than the entry before it. On a fast machine, a burst of
-    /// commits therefore has times that are slightly ahead of the clock, and the step must cover that lead too.
+    /// Each entry of a log is at least a millisecond later than the entry before it. On a fast
+    /// machine, a burst of commits therefore has times that are slightly ahead of the clock, and
+    /// the step must cover that lead too.
     pub(crate) fn pass(&self, seconds: u64) {
         const LOG_LEAD_MAX_MS: u64 = 25;
         self.wall_by_ms.fetch_add(seconds * 1_000 + LOG_LEAD_MAX_MS, Ordering::Relaxed);

@@ -49,7 +49,8 @@ impl Tracked {
             .await
     }
 
-    /// Posts a form a second later, so that no rate limit applies. `fields` may have another `id` or `timestamp`.
+    /// Posts a form a second later, so that no rate limit applies. `fields` may have another `id`
+    /// or `timestamp`.
     async fn report(&self, fields: &str) -> Response {
         self.pass(1);
         self.post(self.form(fields)).await

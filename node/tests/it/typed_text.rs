@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use testkit::booking_body;
 
-/// Fields that may be a `String`, by name or with their schema. Programs write them, or they must equal a
-/// value that the node knows.
+/// Fields that may be a `String`, by name or with their schema. Programs write them, or they must
+/// equal a value that the node knows.
 const NOT_TYPED_BY_PEOPLE: [&str; 4] = [
     // Opaque values from an earlier response, a device or a provider.
     "cursor quote events.after backup_object.handle NewBackup.keys NewBackup.values NewDevice.token \

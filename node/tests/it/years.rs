@@ -1,9 +1,9 @@
-//! The real state machine on a real ledger of one node, with a clock that jumps from sweep to sweep: what
-//! stays, what expires, and what an erasure leaves.
+//! The real state machine on a real ledger of one node, with a clock that jumps from sweep to
+//! sweep: what stays, what expires, and what an erasure leaves.
 //!
 //! This measures a ride on disk, and leaves a data directory for `hansom node --single`:
-//! `HANSOM_RIDES=100000 HANSOM_DIR=/tmp/rides cargo test --release -p node --test it -- --nocapture takes_at_most`
-//! With `HANSOM_TRAIL_S=1`, rides have next to no trail, as after its expiry.
+//! `HANSOM_RIDES=100000 HANSOM_DIR=/tmp/rides cargo test --release -p node --test it -- --nocapture
+//! takes_at_most` With `HANSOM_TRAIL_S=1`, rides have next to no trail, as after its expiry.
 
 use domain::machine::Machine;
 use futures_util::future::join_all;
@@ -326,7 +326,8 @@ async fn clocks_that_jump_a_year_ahead_make_a_trip_age_only_twice_as_fast() {
     abandon(365 * DAY_MS, [10, 3]).await;
 }
 
-/// Starts a trip and lets the clock jump. It is under way after the first hours, and cancelled after the others.
+/// Starts a trip and lets the clock jump. It is under way after the first hours, and cancelled
+/// after the others.
 async fn abandon(jump_ms: u64, hours: [u64; 2]) {
     let solo = InMemory::default().open(HOUR_MS).await;
     let Pair(rider, driver) = solo.register("Ada").await;
@@ -355,8 +356,8 @@ fn used_bytes(path: &Path) -> u64 {
     std::fs::metadata(path).map_or(0, |it| it.blocks() * 512) + inside.sum::<u64>()
 }
 
-/// The budget is for history and index. The sizes of the files are only printed, for `docs/results/storage.md`. In a
-/// small run they would mostly be journals, whose size is fixed.
+/// The budget is for history and index. The sizes of the files are only printed, for
+/// `docs/results/storage.md`. In a small run they would mostly be journals, whose size is fixed.
 #[tokio::test(start_paused = true)]
 async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     const PAIRS: u64 = 50;

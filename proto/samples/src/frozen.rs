@@ -1,10 +1,10 @@
-//! Compares values with their frozen bytes. Each line of a file under `proto/fixtures` has a name and
-//! the encoded bytes of one value in hex. A test fails if a refactoring changes a byte, and if a variant
-//! has no line.
+//! Compares values with their frozen bytes. Each line of a file under `proto/fixtures` has a name
+//! and the encoded bytes of one value in hex. A test fails if a refactoring changes a byte, and if
+//! a variant has no line.
 //!
-//! With `UPDATE_FIXTURES=1`, a test rewrites its files. If an existing line changes, this build can't
-//! read stored data or messages of running peers. A new field changes no line while it is `None`: see
-//! [`proto::codec`].
+//! With `UPDATE_FIXTURES=1`, a test rewrites its files. If an existing line changes, this build
+//! can't read stored data or messages of running peers. A new field changes no line while it is
+//! `None`: see [`proto::codec`].
 #![expect(clippy::unwrap_used, reason = "helpers of a test may panic")]
 
 use proto::codec::{self, CodecError};

@@ -2,8 +2,8 @@
 //!
 //! # Schema evolution
 //!
-//! Data outlives the build that wrote it, and during a rolling upgrade two builds share one log. So a
-//! struct must be able to gain a field. The format is that of bincode 2 (little endian,
+//! Data outlives the build that wrote it, and during a rolling upgrade two builds share one log. So
+//! a struct must be able to gain a field. The format is that of bincode 2 (little endian,
 //! variable-length integers, fields by position) with one addition: **each struct begins with the
 //! number of its fields, and `None` fields at its end are left out.**
 //!
@@ -113,8 +113,8 @@ fn whole<T>(value: T, left: usize) -> Result<T, CodecError> {
     if left == 0 { Ok(value) } else { Err(CodecError::Trailing(left)) }
 }
 
-/// Plain bincode, for containers that have a version number of their own and never gain a field: the
-/// frames between nodes with their envelope, and road files.
+/// Plain bincode, for containers that have a version number of their own and never gain a field:
+/// the frames between nodes with their envelope, and road files.
 pub mod plain {
     use super::{CodecError, DeserializeOwned, Serialize, body, config, malformed, whole};
 

@@ -43,10 +43,10 @@
 //! if the node has their availability. Drivers who are new to the node are found a moment later,
 //! after their partition has sent their availability.
 //!
-//! REFUSED with the number [`CONNECTION_FRAME_NUMBER`] concerns the connection. The node closes it afterwards.
-//! Possible reasons are a wrong checksum, a frame that is too long or of another version, and an
-//! invalid or expired token. Frames before the refused one were applied. That frame and all after
-//! it were not.
+//! REFUSED with the number [`CONNECTION_FRAME_NUMBER`] concerns the connection. The node closes it
+//! afterwards. Possible reasons are a wrong checksum, a frame that is too long or of another
+//! version, and an invalid or expired token. Frames before the refused one were applied. That frame
+//! and all after it were not.
 //!
 //! The node also closes a connection if it accepts no frame for a minute. A refused frame does not
 //! keep the connection open, but a PINGS frame without pings does.
@@ -65,7 +65,8 @@
 //! Neither side repeats frames. After a broken connection, the client sends its newest positions on
 //! the next one. The newest ping of a driver wins, on whichever connection it arrives.
 //!
-//! With `--tls-cert`, the port accepts only TLS. Without it, tokens are sent unencrypted, so the network must be private.
+//! With `--tls-cert`, the port accepts only TLS. Without it, tokens are sent unencrypted, so the
+//! network must be private.
 
 mod bodies;
 mod fields;

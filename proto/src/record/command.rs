@@ -114,8 +114,8 @@ commands! {
         /// The new id.
         booking: BookingId,
         rider: RiderId,
-        /// The booking, or why the receiving node refuses it. The refusal is part of the command, so that a repeated
-        /// request gets its first response.
+        /// The booking, or why the receiving node refuses it. The refusal is part of the command,
+        /// so that a repeated request gets its first response.
         draft: Result<Box<BookingDraft>, Code>,
     } => Key::Rider(*rider);
     /// Records the intent to offer, before a driver is held. Refused for a past attempt, and for a
@@ -289,11 +289,12 @@ commands! {
     } => Key::Booking(offer.booking);
 
     /// Attends to a booking for later whose [`due_at`](super::rides::booking::Schedule::due_at) has
-    /// come. It begins the search, postpones it, ends the booking, or reports that it has no driver yet.
-    /// Before that time, it changes nothing.
+    /// come. It begins the search, postpones it, ends the booking, or reports that it has no driver
+    /// yet. Before that time, it changes nothing.
     OpenBooking {
         booking: BookingId,
-        /// Whether this region still serves the booking's city. If not, the booking waits for its transfer.
+        /// Whether this region still serves the booking's city. If not, the booking waits for its
+        /// transfer.
         is_served: bool,
     } => Key::Booking(*booking);
     /// Adds live positions of drivers to the measured distances of their trips.
@@ -383,7 +384,8 @@ commands! {
         payment: PaymentId,
         result: Charge,
     } => Key::Payment(*payment);
-    /// Pays a waiting bill, or begins the next attempt with the rider's saved card, at the payer's request.
+    /// Pays a waiting bill, or begins the next attempt with the rider's saved card, at the payer's
+    /// request.
     PayAgain {
         payment: PaymentId,
         /// The payment's intent, if it was cancelled. The attempt then needs a new one.
@@ -465,7 +467,8 @@ commands! {
         /// The region that ended it.
         region: RegionId,
     } => Key::Trip(ended.trip);
-    /// Changes nothing. A drill sends it in place of a `Readmit` or `Restore`, to load the log as those would.
+    /// Changes nothing. A drill sends it in place of a `Readmit` or `Restore`, to load the log as
+    /// those would.
     Padding {
         slot: Slot,
         /// As many as the real command has.
@@ -477,8 +480,8 @@ commands! {
         /// What triggered the safety check.
         sign: super::sos::safety::Sign,
     } => Key::Trip(*trip);
-    /// Reduces or ends the hold of a trip, or credits a late tip. Belongs to the driver's partition, and follows the
-    /// driver's release. A repeat changes nothing.
+    /// Reduces or ends the hold of a trip, or credits a late tip. Belongs to the driver's
+    /// partition, and follows the driver's release. A repeat changes nothing.
     ApplyEarning {
         earning: Earning,
     } => Key::Driver(earning.driver);
@@ -494,11 +497,12 @@ commands! {
         /// What the provider has.
         returned: Returned,
     } => Key::Refunds(known.payment);
-    /// Deletes the live records of a rider or driver, and the secret that opens their archived ones.
-    /// Refused while they have a ride, a debt or a balance.
+    /// Deletes the live records of a rider or driver, and the secret that opens their archived
+    /// ones. Refused while they have a ride, a debt or a balance.
     Erase {
         party: Party,
-        /// An erasure that has happened already, and that an older backup lacks. It is never refused.
+        /// An erasure that has happened already, and that an older backup lacks. It is never
+        /// refused.
         repeats: Option<Tombstone>,
     } => Key::of_party(*party);
     /// Changes a booking that has not ended, and its trip.
@@ -526,8 +530,8 @@ commands! {
     RevokeLinks {
         booking: BookingId,
     } => Key::Booking(*booking);
-    /// Adds what one node has seen in five minutes to the travel times of a city. A repeat would count
-    /// the trips again, so it is sent at most once.
+    /// Adds what one node has seen in five minutes to the travel times of a city. A repeat would
+    /// count the trips again, so it is sent at most once.
     LearnTravelTimes {
         id: TravelTimesId,
         samples: Vec<Sample>,
@@ -552,7 +556,8 @@ commands! {
         payment: Box<Payment>,
         friends: Vec<RiderId>,
     } => Key::Rider(payment.payer);
-    /// Takes a share from the friend's wallet, and puts it into their outbox. A repeat changes nothing.
+    /// Takes a share from the friend's wallet, and puts it into their outbox. A repeat changes
+    /// nothing.
     PayShare {
         share: Share,
     } => Key::Rider(share.friend);
@@ -578,7 +583,8 @@ commands! {
         region: RegionId,
         cursor: CopyCursor,
     } => Key::CopyCursors(*slot);
-    /// Stores the office's decision about a waiting or failed payment. Its intent must have been cancelled before.
+    /// Stores the office's decision about a waiting or failed payment. Its intent must have been
+    /// cancelled before.
     SettleBill {
         payment: PaymentId,
         /// What the payer is to pay, from 0 to the amount that is due.
@@ -586,7 +592,8 @@ commands! {
         /// The cancelled intent.
         intent: Option<String>,
     } => Key::Payment(*payment);
-    /// Marks an unpaid payment as paid in cash at the office. Its intent must have been cancelled before.
+    /// Marks an unpaid payment as paid in cash at the office. Its intent must have been cancelled
+    /// before.
     RecordCash {
         payment: PaymentId,
         /// The cancelled intent.
@@ -599,8 +606,8 @@ commands! {
         /// As in `CreateBooking`.
         draft: Result<Box<BookingDraft>, Code>,
     } => Key::Booking(*booking);
-    /// Marks a booking for later as leaving for the region that serves its city. The outcome is the booking, which
-    /// is unchanged if it cannot leave.
+    /// Marks a booking for later as leaving for the region that serves its city. The outcome is the
+    /// booking, which is unchanged if it cannot leave.
     BeginTransfer {
         booking: BookingId,
         to: RegionId,
@@ -618,7 +625,8 @@ commands! {
         /// False if the other region is lost. The booking then stays here.
         is_delivered: bool,
     } => Key::Booking(*booking);
-    /// Stops the deadline of a waiting bill, and refers it to the office. The sender has checked who objects.
+    /// Stops the deadline of a waiting bill, and refers it to the office. The sender has checked
+    /// who objects.
     ObjectToBill {
         payment: PaymentId,
     } => Key::Payment(*payment);
@@ -626,8 +634,8 @@ commands! {
     ChargeAfterNotice {
         payment: PaymentId,
     } => Key::Payment(*payment);
-    /// Opens the payment of a tip after the ride, which is the outcome. The ride may be in the archive, so the command
-    /// carries what it needs.
+    /// Opens the payment of a tip after the ride, which is the outcome. The ride may be in the
+    /// archive, so the command carries what it needs.
     AddTip {
         /// The payment of the ride.
         payment: Box<Payment>,
@@ -640,7 +648,8 @@ commands! {
         booking: BookingId,
         has_failed: bool,
     } => Key::Booking(*booking);
-    /// Takes a ride for later from the driver to whom it is promised, because they may no longer work.
+    /// Takes a ride for later from the driver to whom it is promised, because they may no longer
+    /// work.
     EndPromise {
         booking: BookingId,
         driver: DriverId,
@@ -648,8 +657,9 @@ commands! {
 }
 
 impl Command {
-    /// Returns true if a person sets values with the command, in their own record, another person's, or a booking. Such a
-    /// change gets a timestamp, because the later one wins between regions.
+    /// Returns true if a person sets values with the command, in their own record, another
+    /// person's, or a booking. Such a change gets a timestamp, because the later one wins between
+    /// regions.
     pub const fn is_edit(&self) -> bool {
         matches!(
             self,

@@ -9,8 +9,8 @@ use crate::tenant::Scope;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
-/// The place of a row in the daybook, and its key. One log entry writes at most one row for a booking,
-/// and the times of a partition's entries always increase, so no two rows have the same.
+/// The place of a row in the daybook, and its key. One log entry writes at most one row for a
+/// booking, and the times of a partition's entries always increase, so no two rows have the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     /// The time of the log entry that wrote the row.
@@ -38,15 +38,16 @@ pub enum RowKind {
     Replaced,
     Refund,
     WriteOff,
-    /// The office has reduced the bill, or the payment service has reported a dispute or other refunds than the cluster
-    /// knew.
+    /// The office has reduced the bill, or the payment service has reported a dispute or other
+    /// refunds than the cluster knew.
     Correction,
     /// A tip after the ride was collected.
     Tip,
 }
 
-/// Money in minor units. For a ride or a tip, the total is the sum of tax, commission and the driver's part.
-/// Any other row has a total, which is the difference. A reduction also has the driver's share of it.
+/// Money in minor units. For a ride or a tip, the total is the sum of tax, commission and the
+/// driver's part. Any other row has a total, which is the difference. A reduction also has the
+/// driver's share of it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Amounts {
     pub total_minor: i64,
@@ -106,10 +107,11 @@ pub struct Details {
 pub struct Line {
     pub at: WallMs,
     pub row: Row,
-    /// `None` if they were not requested, if the rider was erased, or if the booking has expired from the
-    /// archive.
+    /// `None` if they were not requested, if the rider was erased, or if the booking has expired
+    /// from the archive.
     pub details: Option<Box<Details>>,
-    /// The current state of the ride's payment. `None` if it has none, or if no details were requested.
+    /// The current state of the ride's payment. `None` if it has none, or if no details were
+    /// requested.
     pub payment: Option<PaymentState>,
 }
 

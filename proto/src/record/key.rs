@@ -13,8 +13,8 @@ use bytes::Buf;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The key of a stored entity. After a wrong clock a time can occur twice, so keys of money that are read by
-/// date end with the position of their log entry.
+/// The key of a stored entity. After a wrong clock a time can occur twice, so keys of money that
+/// are read by date end with the position of their log entry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Key {
     Rider(RiderId),
@@ -48,8 +48,8 @@ pub enum Key {
     Cursors(Slot),
     /// An adjustment of a driver's balance, by its time. Sorts oldest first.
     Adjustment(DriverId, WallMs, u64),
-    /// A booking for later, and when the leader must attend to it. It appears only among the open work,
-    /// and has no value.
+    /// A booking for later, and when the leader must attend to it. It appears only among the open
+    /// work, and has no value.
     Due(WallMs, BookingId),
     /// The secret that seals the archived records of a rider or driver.
     Secret(Party),
@@ -65,7 +65,8 @@ pub enum Key {
     TravelTimes(TravelTimesId),
     /// When each part of a person was changed, for other regions.
     Stamps(Person),
-    /// A person's place in the change feed of their partition. Sorts oldest first. Its value is empty.
+    /// A person's place in the change feed of their partition. Sorts oldest first. Its value is
+    /// empty.
     Change(u64, Person),
     /// The copy of a person from another region, which waits for the end of their ride.
     DeferredPersonCopy(Person),

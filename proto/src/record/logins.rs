@@ -41,12 +41,13 @@ impl fmt::Display for Person {
     }
 }
 
-/// A person's generation number. It starts at 0, and each lock-out raises it. A token, link or invitation that
-/// carries a lower one is refused.
+/// A person's generation number. It starts at 0, and each lock-out raises it. A token, link or
+/// invitation that carries a lower one is refused.
 ///
-/// It grows like a hybrid logical clock: by at least 1, and to at least the time in milliseconds since 1970.
-/// So it grows under any clock, and also if the previous value cannot be read, as after a restore. The token of an
-/// outside issuer carries no generation, and the time of its sign-in takes that place.
+/// It grows like a hybrid logical clock: by at least 1, and to at least the time in milliseconds
+/// since 1970. So it grows under any clock, and also if the previous value cannot be read, as after
+/// a restore. The token of an outside issuer carries no generation, and the time of its sign-in
+/// takes that place.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -65,14 +66,15 @@ impl Generation {
     }
 }
 
-/// On whose authority a token, tracking link or invitation exists. Links and invitations copy it from the
-/// token that made them, so one lock-out ends all three.
+/// On whose authority a token, tracking link or invitation exists. Links and invitations copy it
+/// from the token that made them, so one lock-out ends all three.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Grant {
     /// The holder of the token. For staff and programs, the hash covers tenant and subject.
     pub holder: Person,
     pub generation: Generation,
-    /// For a member of staff, a hash of the id, role and tenant that the document `staff` must still have.
+    /// For a member of staff, a hash of the id, role and tenant that the document `staff` must
+    /// still have.
     pub staff_entry: Option<u64>,
 }
 
@@ -125,7 +127,8 @@ pub struct Logins {
     pub generation: Generation,
     /// Who made the last invitation. `None` in a cluster without tokens.
     pub invited_by: Option<Grant>,
-    /// When the last sign-up link that has signed a device in was made. That link and all older ones are used up.
+    /// When the last sign-up link that has signed a device in was made. That link and all older
+    /// ones are used up.
     pub sign_up_link_at: Option<WallMs>,
     /// When a rider last got another phone number, or their first one after their registration.
     pub phone_changed_at: Option<WallMs>,
@@ -142,6 +145,7 @@ pub enum LoginsChange {
     SignOut { secret: Digest },
     /// Raises the generation, and removes all devices and the invitation.
     LockOut,
-    /// Uses up the sign-up link that was made at `link_at`, and adds a device. An open invitation stays.
+    /// Uses up the sign-up link that was made at `link_at`, and adds a device. An open invitation
+    /// stays.
     SignUp { link_at: WallMs, secret: Digest },
 }

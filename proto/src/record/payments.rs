@@ -61,7 +61,8 @@ impl Method {
     }
 }
 
-/// Who collects a fare. It begins as the rider's [`Method`], and records what became of that choice.
+/// Who collects a fare. It begins as the rider's [`Method`], and records what became of that
+/// choice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Collection {
     /// The cluster charges the rider's saved card.
@@ -157,8 +158,8 @@ pub struct PaymentTerms {
     pub method: Method,
     /// How long a payment whose result is unknown does not prevent bookings, in milliseconds.
     pub grace_ms: u64,
-    /// What a wallet must have for the booking: its highest quoted price and the tip. It is 0 for other
-    /// methods.
+    /// What a wallet must have for the booking: its highest quoted price and the tip. It is 0 for
+    /// other methods.
     pub reserve_minor: u64,
 }
 
@@ -233,7 +234,8 @@ pub struct Payment {
     pub payer: RiderId,
     /// The driver whose earnings wait for this payment.
     pub payee: DriverId,
-    /// The amount to collect, tax included. It is less than `billed_minor` if the office has reduced it.
+    /// The amount to collect, tax included. It is less than `billed_minor` if the office has
+    /// reduced it.
     pub total_minor: u64,
     /// The total of the bill.
     pub billed_minor: u64,
@@ -255,8 +257,8 @@ pub struct Payment {
     pub tried_at: WallMs,
     /// When the payment was paid or written off.
     pub settled_at: Option<WallMs>,
-    /// The booking of the trip. It and the next fields are for rows of the daybook, because a refund or
-    /// a write-off comes when the booking is in the archive, which a command can't read.
+    /// The booking of the trip. It and the next fields are for rows of the daybook, because a
+    /// refund or a write-off comes when the booking is in the archive, which a command can't read.
     pub booking: BookingId,
     pub city: CityId,
     pub class: VehicleType,
@@ -313,8 +315,8 @@ pub enum Standing {
     Tip,
 }
 
-/// A driver's part of a payment, as the payer's outbox sends it to the driver's partition. The amount only falls, so
-/// repeats and reordering do no harm.
+/// A driver's part of a payment, as the payer's outbox sends it to the driver's partition. The
+/// amount only falls, so repeats and reordering do no harm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Earning {
     pub payment: PaymentId,
@@ -425,7 +427,8 @@ pub enum Account {
     Losses,
     /// Refunds, reductions of bills, and adjustments of drivers' balances.
     Corrections,
-    /// What the firm has paid out itself, to drivers and as refunds of cash, less the cash that it has received.
+    /// What the firm has paid out itself, to drivers and as refunds of cash, less the cash that it
+    /// has received.
     Payouts,
     /// What drivers have earned, and can't be paid yet.
     Held,

@@ -21,9 +21,10 @@ pub const VALUE_LEN_MAX: usize = 16 * 1_024;
 
 /// The version of a trip: a version vector of its steps, and its last edit since then.
 ///
-/// Edits, such as a new price, count apart from steps, so that no number of new notes outranks the start of the ride.
-/// As text, `1.3-2.5` means that region 1 made step 3 as its last, and region 2 made step 5. `1.3~1798700000000.1` is
-/// step 3 with an edit that region 1 made at that time, in milliseconds since 1970.
+/// Edits, such as a new price, count apart from steps, so that no number of new notes outranks the
+/// start of the ride. As text, `1.3-2.5` means that region 1 made step 3 as its last, and region 2
+/// made step 5. `1.3~1798700000000.1` is step 3 with an edit that region 1 made at that time, in
+/// milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Version {
     steps: BTreeMap<RegionId, u32>,
@@ -43,8 +44,8 @@ impl Version {
     pub fn last(&self) -> Option<(u32, RegionId)> {
         self.steps.iter().map(|(region, step)| (*step, *region)).max()
     }
-    /// Returns true if the other version has nothing newer: this one has its last step, and no earlier edit of that
-    /// same step.
+    /// Returns true if the other version has nothing newer: this one has its last step, and no
+    /// earlier edit of that same step.
     pub fn has(&self, other: &Self) -> bool {
         if self.last() == other.last() {
             return self.last_edit >= other.last_edit;
@@ -81,8 +82,9 @@ impl BackupKey {
         Self { trip: trip.id, version: Version::of(trip), over: trip.state.is_over() }
     }
 
-    /// Returns the key of a trip, followed by those that its last steps gave it: at most `max` in all. The keys of earlier
-    /// edits are not known any more, so only an exchange removes them from a phone.
+    /// Returns the key of a trip, followed by those that its last steps gave it: at most `max` in
+    /// all. The keys of earlier edits are not known any more, so only an exchange removes them from
+    /// a phone.
     pub fn latest_of(trip: &Trip, max: usize) -> Vec<Self> {
         let before = |steps: usize| Self {
             trip: trip.id,

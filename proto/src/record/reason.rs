@@ -1,15 +1,15 @@
 //! Why a ride changed its state, and why a person is banned.
 //!
-//! A reason is either given by the cluster or a person's remark. Rules read only the former. JSON shows both in one
-//! string, so a remark that spells a name of the cluster is shown in lower case: a rider who types `ERASED` appears
-//! with `erased`, and no client mistakes that for an erasure.
+//! A reason is either given by the cluster or a person's remark. Rules read only the former. JSON
+//! shows both in one string, so a remark that spells a name of the cluster is shown in lower case:
+//! a rider who types `ERASED` appears with `erased`, and no client mistakes that for an erasure.
 
 use crate::code::Code;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Declares an enum of reasons from a table. After `=>`, each row has the text that clients see. The rows before the
-/// semicolon have a field, and the others a fixed name.
+/// Declares an enum of reasons from a table. After `=>`, each row has the text that clients see.
+/// The rows before the semicolon have a field, and the others a fixed name.
 macro_rules! reasons {
     ($(#[$doc:meta])* $type:ident {
         $($(#[$open_doc:meta])* $open:ident { $field:ident: $field_type:ty } => $text:expr),*;
@@ -91,7 +91,8 @@ reasons! {
         Strikes => "STRIKES",
         /// Too many of a driver's earnings are held.
         Holds => "HOLDS",
-        /// The ban has outlived an erasure. The original remark is gone, because it may have named the person.
+        /// The ban has outlived an erasure. The original remark is gone, because it may have named
+        /// the person.
         BeforeErasure => "BANNED_BEFORE_ERASURE",
     }
 }

@@ -53,12 +53,13 @@ pub struct PersonCopy {
     pub home: Option<RegionId>,
     /// Their last erasure.
     pub erasure: Option<Tombstone>,
-    /// Each part with its *stamp*, the time of its last change, or 0 if it is as registered. The order
-    /// is fixed for each kind of person. Empty if they have not registered since the erasure.
+    /// Each part with its *stamp*, the time of its last change, or 0 if it is as registered. The
+    /// order is fixed for each kind of person. Empty if they have not registered since the erasure.
     pub parts: Vec<(WallMs, Part)>,
 }
 
-/// What a partition stores beside the records of a person, so that it can make their [`PersonCopy`].
+/// What a partition stores beside the records of a person, so that it can make their
+/// [`PersonCopy`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamps {
     /// When the copy last changed in this partition.

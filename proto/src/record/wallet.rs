@@ -1,4 +1,5 @@
-//! A rider's prepaid money, and fares that riders split. Amounts are in minor units of their currency.
+//! A rider's prepaid money, and fares that riders split. Amounts are in minor units of their
+//! currency.
 
 use super::payments::{Earning, Signature};
 use super::pricing::fare::Currency;
@@ -20,7 +21,8 @@ pub struct Wallet {
     pub balances: BTreeMap<Currency, i64>,
     /// What is set aside for each wallet booking that has not ended.
     pub reserved: Vec<Reservation>,
-    /// The trips that have overdrawn the wallet. Their drivers' earnings are held until the debt is paid.
+    /// The trips that have overdrawn the wallet. Their drivers' earnings are held until the debt is
+    /// paid.
     pub overdrawn: Vec<Earning>,
     /// The hashed idempotency keys of the newest changes by staff and gateways, oldest first.
     pub funded: VecDeque<u64>,
@@ -28,8 +30,8 @@ pub struct Wallet {
     pub splits: Vec<Split>,
     /// The shares that the rider has paid lately. Those that are not acknowledged are an outbox.
     pub shares: Vec<PaidShare>,
-    /// When a debt was last written off. The trips that had ended by then can't be refunded, because the
-    /// rider has not paid all of them.
+    /// When a debt was last written off. The trips that had ended by then can't be refunded,
+    /// because the rider has not paid all of them.
     pub written_off_at: Option<WallMs>,
 }
 

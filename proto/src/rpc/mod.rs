@@ -58,7 +58,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 impl Request {
-    /// Returns the name for logs and metrics. For [`Submit`], that is the name of the command inside.
+    /// Returns the name for logs and metrics. For [`Submit`], that is the name of the command
+    /// inside.
     pub fn name(&self) -> &'static str {
         if let Self::Actors(ActorRequest::Submit(submit)) = self {
             return submit.command.name();
@@ -67,12 +68,15 @@ impl Request {
     }
 }
 
-// Append new requests to the end of their service, because the wire format identifies a request by its index.
+// Append new requests to the end of their service, because the wire format identifies a request by
+// its index.
 table::rpcs! {
 
-/// Requests to the ledger, which is the Raft-replicated store. They are served even during bootstrap and under overload.
+/// Requests to the ledger, which is the Raft-replicated store. They are served even during
+/// bootstrap and under overload.
 Ledger(LedgerRequest) {
-    /// Carries a message, such as a Raft RPC, from one node's ledger to another's, and returns the response.
+    /// Carries a message, such as a Raft RPC, from one node's ledger to another's, and returns the
+    /// response.
     Consensus {
         node: NodeId,
         /// The encoded message, which is opaque to the router.
@@ -87,7 +91,8 @@ Ledger(LedgerRequest) {
 /// Requests to the actors: the tasks that manage bookings, drivers, trips and positions.
 Actors(ActorRequest) {
     // Commands.
-    /// Proposes a command to Raft unchanged, and returns the updated record. A command has its own RPC instead if the leader must add something, such as a new id, or start follow-up work.
+    /// Proposes a command to Raft unchanged, and returns the updated record. A command has its own
+    /// RPC instead if the leader must add something, such as a new id, or start follow-up work.
     Submit {
         command: Box<Command>,
         idempotency: Option<Idempotency>,
@@ -125,17 +130,21 @@ Actors(ActorRequest) {
     } -> JobPage, |request| Route::Slot(request.query.slot);
 
     // Rides: the driver's partition.
-    /// Asks to reserve a driver for a booking, before an offer is made. The reservation is brief, and is kept only in memory.
+    /// Asks to reserve a driver for a booking, before an offer is made. The reservation is brief,
+    /// and is kept only in memory.
     Claim {
         driver: DriverId,
         booking: BookingId,
         /// The cost of this driver for the booking, in milliseconds; less is better.
         cost_ms: i64,
-        /// The booking's head start when the costs of competing claims are compared, in milliseconds.
+        /// The booking's head start when the costs of competing claims are compared, in
+        /// milliseconds.
         priority_ms: i64,
-        /// True if other bookings wait nearby. The driver's actor then collects competing claims before it grants one.
+        /// True if other bookings wait nearby. The driver's actor then collects competing claims
+        /// before it grants one.
         contended: bool,
-        /// Set if the booking would join the driver's current rides. It is the version of the driver's record on which that plan is based.
+        /// Set if the booking would join the driver's current rides. It is the version of the
+        /// driver's record on which that plan is based.
         joins: Option<u64>,
     } -> ClaimResponse, |request| Route::Slot(request.driver.slot());
     /// Stores an offer in the driver's record, and pushes the offer to the driver's phone.
@@ -155,7 +164,8 @@ Actors(ActorRequest) {
         offer: OfferId,
         idempotency: Option<Idempotency>,
     } -> Driver, |request| Route::Slot(request.driver.slot());
-    /// Releases a driver from one offer, or from the trip that came from it. The driver keeps any other rides.
+    /// Releases a driver from one offer, or from the trip that came from it. The driver keeps any
+    /// other rides.
     ReleaseDriver {
         driver: DriverId,
         offer: OfferId,
@@ -164,7 +174,8 @@ Actors(ActorRequest) {
         /// Whether the driver has cancelled the trip, which is recorded against them as a strike.
         with_strike: bool,
     } -> (), |request| Route::Slot(request.driver.slot());
-    /// Reports a trip's progress to the leader of the driver's partition. Delivery is best effort, because no guarantee depends on it.
+    /// Reports a trip's progress to the leader of the driver's partition. Delivery is best effort,
+    /// because no guarantee depends on it.
     SetProgress {
         driver: DriverId,
         /// The offer that the trip came from.
@@ -184,7 +195,8 @@ Actors(ActorRequest) {
     /// Creates a booking and starts the search for a driver.
     CreateBooking {
         rider: RiderId,
-        /// The booking to create, or the error if the node that the client called has rejected it. The leader needs the request even then, because it may be a retry of a successful one.
+        /// The booking to create, or the error if the node that the client called has rejected it.
+        /// The leader needs the request even then, because it may be a retry of a successful one.
         draft: Result<Box<BookingDraft>, Code>,
         idempotency: Option<Idempotency>,
         /// A booking of this rider that is cancelled in the same log entry.
@@ -215,7 +227,8 @@ Actors(ActorRequest) {
         driver: DriverId,
         idempotency: Option<Idempotency>,
     } -> Booking, |request| Route::Slot(request.booking.slot());
-    /// Assigns a booking to the driver who accepted its offer, which creates the trip. A refusal is final and frees the driver.
+    /// Assigns a booking to the driver who accepted its offer, which creates the trip. A refusal is
+    /// final and frees the driver.
     AssignBooking {
         booking: BookingId,
         /// The accepted offer.
@@ -257,7 +270,8 @@ Actors(ActorRequest) {
         staff: Option<String>,
         idempotency: Option<Idempotency>,
     } -> Trip, |request| Route::Slot(request.trip.slot());
-    /// Changes the state of a trip at an operator's request. An operator can start a trip without the rider's PIN.
+    /// Changes the state of a trip at an operator's request. An operator can start a trip without
+    /// the rider's PIN.
     OperatorStep {
         trip: TripId,
         step: TripStep,
@@ -289,7 +303,8 @@ Actors(ActorRequest) {
         stars: u8,
         idempotency: Option<Idempotency>,
     } -> (), |request| Route::Slot(request.trip.slot());
-    /// Delivers the rider's answer to a safety check. If they need help, opens an incident and returns its id.
+    /// Delivers the rider's answer to a safety check. If they need help, opens an incident and
+    /// returns its id.
     AnswerSafetyCheck {
         trip: TripId,
         /// The rider. The trip must be theirs.
@@ -313,14 +328,17 @@ Actors(ActorRequest) {
         driver: DriverId,
         session: Session,
     } -> Vec<Push>, |request| Route::Slot(request.driver.slot());
-    /// Registers the calling node's driver sockets in one batch. The caller repeats this periodically, because the receiver keeps sessions only in memory. Returns the pending offers of these drivers.
+    /// Registers the calling node's driver sockets in one batch. The caller repeats this
+    /// periodically, because the receiver keeps sessions only in memory. Returns the pending offers
+    /// of these drivers.
     RefreshSessions {
         node: NodeId,
         /// The drivers and their sockets.
         sessions: Vec<(DriverId, Session)>,
     } -> Vec<(DriverId, Push)>, |request| Route::Node(request.node);
     /// Sends a message through a socket that the node holds. Returns false if the socket is closed.
-    /// All fields of `session` must match the socket's, because a restarted node reuses connection numbers.
+    /// All fields of `session` must match the socket's, because a restarted node reuses connection
+    /// numbers.
     PushDown {
         session: Session,
         push: Push,
@@ -329,8 +347,9 @@ Actors(ActorRequest) {
     HasSocket {
         session: Session,
     } -> bool, |request| Route::Node(request.session.node);
-    /// Polls for new events of the bookings and drivers to which the calling node's clients subscribe. The
-    /// responses are in the order of the queries. A response is `None` if the receiver cannot answer that query.
+    /// Polls for new events of the bookings and drivers to which the calling node's clients
+    /// subscribe. The responses are in the order of the queries. A response is `None` if the
+    /// receiver cannot answer that query.
     Follow {
         /// The node that leads the partitions.
         node: NodeId,
@@ -365,16 +384,20 @@ Actors(ActorRequest) {
         /// Drivers with a rider on board are returned too if their ride ends within this
         /// straight-line distance, in metres. 0 turns this off.
         ending_m: u32,
-        /// The searching booking, which the cells register as waiting. It gets a [`Wake`] when a driver becomes free.
+        /// The searching booking, which the cells register as waiting. It gets a [`Wake`] when a
+        /// driver becomes free.
         post: Option<Demand>,
         /// The cells to search, by their keys on the sender's hash ring.
         ring_keys: Vec<u64>,
-        /// True if the node is asked as a backup for the cells' owner, and searches only `ring_keys`. An owner also searches its other cells within the circle.
+        /// True if the node is asked as a backup for the cells' owner, and searches only
+        /// `ring_keys`. An owner also searches its other cells within the circle.
         copies: bool,
-        /// The tenant whose drivers to search. Other tenants' drivers are hidden even from the list of rejected candidates.
+        /// The tenant whose drivers to search. Other tenants' drivers are hidden even from the list
+        /// of rejected candidates.
         scope: Scope,
     } -> Found, |request| Route::Node(request.node);
-    /// Searches some of the node's cells for cars that a shared ride or a delivery could join. Returns the best 16.
+    /// Searches some of the node's cells for cars that a shared ride or a delivery could join.
+    /// Returns the best 16.
     SearchSharing {
         node: NodeId,
         query: SharingQuery,
@@ -404,10 +427,13 @@ Actors(ActorRequest) {
         /// The bookings, each with the driver as a candidate for it.
         woken: Vec<(BookingId, Candidate)>,
     } -> (), |request| Route::Node(request.node);
-    /// Tells the leader of the drivers' partitions in which cell each driver was seen, and returns their availability. The response omits a driver if the node has no replica of their partition.
+    /// Tells the leader of the drivers' partitions in which cell each driver was seen, and returns
+    /// their availability. The response omits a driver if the node has no replica of their
+    /// partition.
     GetAvailability {
         node: NodeId,
-        /// For each driver, the cell's key on the hash ring, and what that cell last saw of the driver.
+        /// For each driver, the cell's key on the hash ring, and what that cell last saw of the
+        /// driver.
         seen: Vec<(u64, Sighting)>,
     } -> AvailabilityReply, |request| Route::Node(request.node);
     /// Sends a driver's changed availability to the owner of the map cell in which the driver is.
@@ -420,9 +446,13 @@ Actors(ActorRequest) {
     Moved {
         /// A replica of the former cells.
         node: NodeId,
-        /// For each move: the old cell's ring key, the driver, and when the driver was seen in the new cell, by the phone's clock. If the old cell has a newer position, it keeps the driver.
+        /// For each move: the old cell's ring key, the driver, and when the driver was seen in the
+        /// new cell, by the phone's clock. If the old cell has a newer position, it keeps the
+        /// driver.
         moved: Vec<(u64, DriverId, WallMs)>,
-        /// Drivers who stay in their cell, because their position in another cell was older or inaccurate. Each pair is the ring key of the cell that keeps the driver, and the rejected sighting.
+        /// Drivers who stay in their cell, because their position in another cell was older or
+        /// inaccurate. Each pair is the ring key of the cell that keeps the driver, and the
+        /// rejected sighting.
         stayed: Vec<(u64, Sighting)>,
     } -> (), |request| Route::Node(request.node);
     /// Does what [`UpdateAvailability`] does, at a node with a copy of the cell.
@@ -431,7 +461,8 @@ Actors(ActorRequest) {
         ring_key: u64,
         availability: DriverAvailability,
     } -> (), |request| Route::Node(request.node);
-    /// Returns the ring key of the cell in which each driver was last seen, in the order of `drivers`.
+    /// Returns the ring key of the cell in which each driver was last seen, in the order of
+    /// `drivers`.
     GetDriverCells {
         /// The node that leads the drivers' partitions.
         node: NodeId,
@@ -452,7 +483,8 @@ Actors(ActorRequest) {
         /// Whose drivers and riders to count.
         scope: Scope,
     } -> Vec<AreaCount>, |request| Route::Node(request.node);
-    /// Returns the load per second on each of the node's H3 cells (resolution 8) since the last request. Only the 8,192 busiest cells are returned.
+    /// Returns the load per second on each of the node's H3 cells (resolution 8) since the last
+    /// request. Only the 8,192 busiest cells are returned.
     Loads {
         node: NodeId,
     } -> Vec<(u64, u64)>, |request| Route::Node(request.node);
@@ -465,7 +497,8 @@ Actors(ActorRequest) {
     } -> MapView, |request| Route::Node(request.node);
 
     // Matching.
-    /// Returns the drivers who are next in line for a booking. The pickup is in a queue zone, such as an airport, where drivers get offers in order of arrival.
+    /// Returns the drivers who are next in line for a booking. The pickup is in a queue zone, such
+    /// as an airport, where drivers get offers in order of arrival.
     NextInQueue {
         zone: ZoneId,
         booking: BookingId,
@@ -473,7 +506,8 @@ Actors(ActorRequest) {
         pickup: Point,
         /// What the booking requires of a vehicle.
         requirements: Requirements,
-        /// Drivers to skip, because they were already offered this booking. The limit on offers per booking bounds the list.
+        /// Drivers to skip, because they were already offered this booking. The limit on offers per
+        /// booking bounds the list.
         passed_over: Vec<DriverId>,
         /// Maximum number of drivers to return.
         max: u16,
@@ -482,14 +516,16 @@ Actors(ActorRequest) {
     GetQueue {
         zone: ZoneId,
     } -> Queue, |request| Route::Slot(request.zone.slot());
-    /// Returns how the node searched for a booking's driver, with one explanation for each Raft term in which it recorded a search.
+    /// Returns how the node searched for a booking's driver, with one explanation for each Raft
+    /// term in which it recorded a search.
     Explain {
         node: NodeId,
         booking: BookingId,
     } -> Vec<Explanation>, |request| Route::Node(request.node);
 
     // Pricing.
-    /// Returns a city's surge tables (counts of riders and cars, one table per minute), newest first.
+    /// Returns a city's surge tables (counts of riders and cars, one table per minute), newest
+    /// first.
     GetSurgeTables {
         city: CityId,
         /// Only return tables of minutes before this one.
@@ -510,7 +546,8 @@ Actors(ActorRequest) {
         /// The payments, at most one page of them.
         payments: Vec<PaymentId>,
     } -> Vec<PaymentReply>, |request| Route::Slot(request.slot);
-    /// Charges the rider's card again after a failure. Waits up to 8 seconds for the payment provider's result.
+    /// Charges the rider's card again after a failure. Waits up to 8 seconds for the payment
+    /// provider's result.
     PayAgain {
         payment: PaymentId,
         /// The rider. The payment must be theirs.
@@ -576,7 +613,8 @@ Actors(ActorRequest) {
         /// Maximum number of trips and adjustments together.
         max: u16,
     } -> Statement, |request| Route::Slot(request.driver.slot());
-    /// Returns rows of a partition's daybook (its list of ended bookings and price corrections), newest first.
+    /// Returns rows of a partition's daybook (its list of ended bookings and price corrections),
+    /// newest first.
     ReadDaybook {
         /// Any hash slot of the partition, to route the request.
         slot: Slot,
@@ -590,11 +628,13 @@ Actors(ActorRequest) {
     } -> daybook::DaybookRows, |request| Route::Slot(request.slot);
 
     // Copies of trips on phones.
-    /// Compares the trip backups on a driver's phone with this region's trips. The handler of [`BackUp`] sends this after its cross-region checks.
+    /// Compares the trip backups on a driver's phone with this region's trips. The handler of
+    /// [`BackUp`] sends this after its cross-region checks.
     ExchangeCopies {
         phone: BackUp,
     } -> BackupOrders, |request| Route::Slot(request.phone.driver.slot());
-    /// Returns the state of the backups on a driver's phone, as of its last [`BackUp`]. `None` if the current leader has received none.
+    /// Returns the state of the backups on a driver's phone, as of its last [`BackUp`]. `None` if
+    /// the current leader has received none.
     GetPhone {
         driver: DriverId,
     } -> Option<PhoneState>, |request| Route::Slot(request.driver.slot());
@@ -602,12 +642,14 @@ Actors(ActorRequest) {
     GetRideCopy {
         trip: TripId,
     } -> RideCopy, |request| Route::Slot(request.trip.slot());
-    /// Restores a trip from a phone's copy, or merges the copy into the known trip. Returns the resulting trip.
+    /// Restores a trip from a phone's copy, or merges the copy into the known trip. Returns the
+    /// resulting trip.
     RestoreTrip {
         /// The backup from the driver's phone.
         copy: Box<RideCopy>,
     } -> Trip, |request| Route::Slot(request.copy.trip.id.slot());
-    /// Marks a trip as ended in this region, because it has already ended in another. Returns the trip.
+    /// Marks a trip as ended in this region, because it has already ended in another. Returns the
+    /// trip.
     SettleTrip {
         /// The trip, and how it ended.
         ended: Ended,
@@ -616,7 +658,8 @@ Actors(ActorRequest) {
     } -> Trip, |request| Route::Slot(request.ended.trip.slot());
 
     // Sign-in.
-    /// Reads a person's signed-in devices and their invitation to sign in. Returns an empty record if nothing is stored.
+    /// Reads a person's signed-in devices and their invitation to sign in. Returns an empty record
+    /// if nothing is stored.
     GetLogins {
         person: Person,
     } -> Logins, |request| Route::Slot(request.person.slot());
@@ -638,7 +681,8 @@ Actors(ActorRequest) {
     } -> Vec<WalletEntry>, |request| Route::Slot(request.rider.slot());
 
     // Advice.
-    /// Sends an idle driver advice on where to wait. Returns false if the driver is busy, became idle or was advised too recently, or has no socket.
+    /// Sends an idle driver advice on where to wait. Returns false if the driver is busy, became
+    /// idle or was advised too recently, or has no socket.
     AdviseDriver {
         driver: DriverId,
         advice: Advice,
@@ -651,7 +695,8 @@ Actors(ActorRequest) {
         payment: PaymentId,
         idempotency: Option<Idempotency>,
     } -> PaymentReply, |request| Route::Slot(request.payment.slot());
-    /// Cancels the payment intent, if there is one, and stores the amount that staff have set for a payment that has failed or awaits review.
+    /// Cancels the payment intent, if there is one, and stores the amount that staff have set for a
+    /// payment that has failed or awaits review.
     SettleBill {
         payment: PaymentId,
         /// What the payer is to pay.
@@ -661,11 +706,14 @@ Actors(ActorRequest) {
     /// Reads a booking and its trip.
     GetRide {
         booking: BookingId,
-        /// If false, a leader that has the booking skips the quorum check, so a deposed leader may return stale records.
+        /// If false, a leader that has the booking skips the quorum check, so a deposed leader may
+        /// return stale records.
         linearizable: bool,
     } -> (Booking, Option<Trip>), |request| Route::Slot(request.booking.slot());
 
-    /// Returns which records have changed in each partition, so that the calling node can wake the event streams that watch those records. A response is `None` if the receiver has no replica of that partition.
+    /// Returns which records have changed in each partition, so that the calling node can wake the
+    /// event streams that watch those records. A response is `None` if the receiver has no replica
+    /// of that partition.
     GetChanges {
         /// The node that leads the partitions.
         node: NodeId,
@@ -677,7 +725,8 @@ Actors(ActorRequest) {
         driver: DriverId,
         session: Session,
     } -> (), |request| Route::Slot(request.driver.slot());
-    /// Copies the last positions of drivers to a new replica of their cells. Unlike [`Pings`], this does not count as a heartbeat from the phones. Release 0.1.0 lacks this RPC.
+    /// Copies the last positions of drivers to a new replica of their cells. Unlike [`Pings`], this
+    /// does not count as a heartbeat from the phones. Release 0.1.0 lacks this RPC.
     CopyPositions {
         node: NodeId,
         pings: PingBatch,
@@ -688,28 +737,33 @@ Actors(ActorRequest) {
 
 /// Requests to the emergency service. It needs neither partitions nor actors.
 Sos(SosRequest) {
-    /// Replicates entries (single facts about emergency incidents) to a node. Returns how many were new, once they are on disk.
+    /// Replicates entries (single facts about emergency incidents) to a node. Returns how many were
+    /// new, once they are on disk.
     StoreEntries {
         node: NodeId,
         /// The entries, at most 1,000.
         entries: SentEntries,
     } -> u32, |request| Route::Node(request.node);
-    /// Anti-entropy: returns the receiver's incidents that may differ from the sender's, each with the hash of its entries.
+    /// Anti-entropy: returns the receiver's incidents that may differ from the sender's, each with
+    /// the hash of its entries.
     CompareIncidents {
         node: NodeId,
-        /// A hash for each bucket of incidents. The last byte of an incident's id selects its bucket.
+        /// A hash for each bucket of incidents. The last byte of an incident's id selects its
+        /// bucket.
         hashes: Vec<u64>,
     } -> Vec<(IncidentId, u64)>, |request| Route::Node(request.node);
     /// Returns an incident's entries that the sender lacks. If many are missing, returns one batch.
     FetchEntries {
         node: NodeId,
         incident: IncidentId,
-        /// The sequence numbers that the sender already has, for each phone or node that wrote entries.
+        /// The sequence numbers that the sender already has, for each phone or node that wrote
+        /// entries.
         known: BTreeMap<u64, RangeSet>,
     } -> SentEntries, |request| Route::Node(request.node);
 }
 
-/// Requests about the event log and its sinks: the external systems, such as Kafka, that receive the events.
+/// Requests about the event log and its sinks: the external systems, such as Kafka, that receive
+/// the events.
 Events(EventRequest) {
     /// Reads messages of a partition's event log, oldest first.
     ReadEvents {
@@ -732,7 +786,8 @@ Events(EventRequest) {
         /// The name of the sink.
         sink: String,
     } -> Option<SinkState>, |request| Route::Slot(request.slot);
-    /// Replays a partition's events to a sink, starting at the time `at`. Returns false if there is no such sink.
+    /// Replays a partition's events to a sink, starting at the time `at`. Returns false if there is
+    /// no such sink.
     RewindSink {
         /// Any hash slot of the partition, to route the request.
         slot: Slot,
@@ -740,8 +795,8 @@ Events(EventRequest) {
         sink: String,
         at: WallMs,
     } -> bool, |request| Route::Slot(request.slot);
-    /// Deletes a sink's cursor, which marks how far a partition's events have been delivered. Returns false if
-    /// there is no such sink.
+    /// Deletes a sink's cursor, which marks how far a partition's events have been delivered.
+    /// Returns false if there is no such sink.
     ForgetSink {
         /// Any hash slot of the partition, to route the request.
         slot: Slot,
@@ -752,7 +807,8 @@ Events(EventRequest) {
 
 /// Requests that depend on other regions.
 Regions(RegionRequest) {
-    /// Compares the trip backups on a driver's phone with this region's trips, and restores the trips that only the phone has.
+    /// Compares the trip backups on a driver's phone with this region's trips, and restores the
+    /// trips that only the phone has.
     BackUp {
         driver: DriverId,
         /// Name and version of the driver's app.
@@ -760,7 +816,8 @@ Regions(RegionRequest) {
         /// The keys under which the phone stores its backups of active trips, at most
         /// [`KEYS_MAX`](crate::record::phone_backup::KEYS_MAX).
         keys: Vec<BackupKey>,
-        /// The encrypted backups that the previous response asked for, by trip. An empty list means that the phone has no backup of that trip.
+        /// The encrypted backups that the previous response asked for, by trip. An empty list means
+        /// that the phone has no backup of that trip.
         values: BTreeMap<TripId, Vec<(BackupKey, Vec<u8>)>>,
     } -> BackupOrders, |request| Route::Slot(request.driver.slot());
     /// Returns a node's results of a failover drill. `None` if the node has not finished.

@@ -26,7 +26,8 @@ pub enum ClaimResponse {
     /// The driver is off duty, reserved, or has an offer or trip. Contains the booking responsible,
     /// if known.
     Busy(Option<BookingId>),
-    /// As `Granted`, for a driver whom only a push notification reaches. They need longer to respond.
+    /// As `Granted`, for a driver whom only a push notification reaches. They need longer to
+    /// respond.
     GrantedAway,
 }
 
@@ -379,7 +380,8 @@ pub struct DrillCounts {
     pub stored: u32,
     /// Those that the other region could restore.
     pub restored: u32,
-    /// How long the other regions needed for them, in milliseconds. Nodes send at the same time, so the slowest counts.
+    /// How long the other regions needed for them, in milliseconds. Nodes send at the same time, so
+    /// the slowest counts.
     #[serde(default)]
     pub took_ms: u32,
 }

@@ -1,9 +1,9 @@
 //! The place search: finds streets, addresses and named places by the beginnings of their words.
 //!
-//! The index is the sorted list of the words of all names, in which those with the same beginning are
-//! neighbours. The typed words propose candidates, and `query` ranks them. No word
-//! excludes a place: one that does not fit lowers its rank, and is reported with the result.
-//! An abbreviation counts as the whole word, both in the text and in the map.
+//! The index is the sorted list of the words of all names, in which those with the same beginning
+//! are neighbours. The typed words propose candidates, and `query` ranks them. No word excludes a
+//! place: one that does not fit lowers its rank, and is reported with the result. An abbreviation
+//! counts as the whole word, both in the text and in the map.
 
 pub(crate) mod abbreviations;
 mod corners;
@@ -102,8 +102,8 @@ pub struct Found {
     /// The street and number of a named place, and the district or town. May be empty.
     pub detail: String,
     pub at: Point,
-    /// True if words are unmatched, or if the map lacks the typed house number. Then `name` has the number,
-    /// and `at` is the house with the nearest number, or else the middle of the street.
+    /// True if words are unmatched, or if the map lacks the typed house number. Then `name` has the
+    /// number, and `at` is the house with the nearest number, or else the middle of the street.
     pub approximate: bool,
     /// The words that do not fit, as they were typed. A person must confirm such a result.
     pub unmatched: Vec<String>,
@@ -212,11 +212,13 @@ impl Gazetteer {
         Found { detail: self.localities.append_area(&found.detail, area), ..found }
     }
 
-    /// Returns the best places of these indexes. The firm's places come first, then those with more whole
-    /// words, then landmarks and streets, then the nearer ones. Two streets give their corner.
+    /// Returns the best places of these indexes. The firm's places come first, then those with more
+    /// whole words, then landmarks and streets, then the nearer ones. Two streets give their
+    /// corner.
     ///
-    /// If nothing fits all words, each may have one typo, and words may remain unmatched. A part of a building,
-    /// such as `Apt 4`, is not searched for, and is appended to the name of each result.
+    /// If nothing fits all words, each may have one typo, and words may remain unmatched. A part of
+    /// a building, such as `Apt 4`, is not searched for, and is appended to the name of each
+    /// result.
     pub fn search(indexes: &[&Self], text: &str, options: SearchOptions<'_>) -> Vec<Found> {
         let (text, unit) = abbreviations::split_unit(text);
         let mut typed = words(&text);
@@ -235,8 +237,8 @@ impl Gazetteer {
         results
     }
 
-    /// Adds the corners that a text may name. One that is typed in whole words precedes all but the firm's places,
-    /// and a name that is the whole text, such as "Rua de Jesus e Sousa".
+    /// Adds the corners that a text may name. One that is typed in whole words precedes all but the
+    /// firm's places, and a name that is the whole text, such as "Rua de Jesus e Sousa".
     fn add_corners(
         indexes: &[&Self],
         text: &str,
@@ -323,8 +325,8 @@ impl Gazetteer {
         self.words[first..].iter().take_while(move |(word, _)| word.starts_with(typed))
     }
 
-    /// Returns the entries with one of the typed words. If they are too many, it keeps those with the rarer
-    /// words, and then the nearer ones. A word weighs by its inverse document frequency.
+    /// Returns the entries with one of the typed words. If they are too many, it keeps those with
+    /// the rarer words, and then the nearer ones. A word weighs by its inverse document frequency.
     fn candidates(&self, typed: &QueryText<'_>, near: Point) -> Vec<u32> {
         let mut weights = vec![0; self.entries.len()];
         for (word, synonyms) in typed.words.iter().zip(&typed.synonyms) {
@@ -351,8 +353,8 @@ impl Gazetteer {
     }
 }
 
-/// Returns the typed words, and the same with spaces removed or added where that gives words of the index.
-/// Nobody hears on the telephone whether it is "Millroad" or "Mill Road".
+/// Returns the typed words, and the same with spaces removed or added where that gives words of the
+/// index. Nobody hears on the telephone whether it is "Millroad" or "Mill Road".
 fn tokenizations(
     typed: Vec<String>,
     is_known: &dyn Fn(&str) -> bool,
@@ -394,7 +396,8 @@ fn is_same_place(one: &Match<'_>, other: &Match<'_>) -> bool {
     metres(one.at, other.at) < within_m
 }
 
-/// Returns the results of sorted matches: each place once, and none that fits much worse than the first.
+/// Returns the results of sorted matches: each place once, and none that fits much worse than the
+/// first.
 fn best_results(matches: &[Match<'_>], options: SearchOptions<'_>) -> Vec<Found> {
     let SearchOptions { most, serves, order, .. } = options;
     let mut results: Vec<(&Match<'_>, Found)> = Vec::new();
@@ -403,7 +406,8 @@ fn best_results(matches: &[Match<'_>], options: SearchOptions<'_>) -> Vec<Found>
         if results.len() == most || cost_max.is_some_and(|max| one.rank.cost > max) {
             break;
         }
-        // Another part of the street may have the missing number, or a nearer one. It may have been renamed.
+        // Another part of the street may have the missing number, or a nearer one. It may have been
+        // renamed.
         let parts = matches.iter().take_while(|_| one.gap().is_some()).filter(|it| {
             it.gap() < one.gap()
                 && it.has_number_of(one)

@@ -1,8 +1,8 @@
 //! Cuts the features of the map into tiles, and finds those near a place.
 //!
-//! Tiles are numbered as on other web maps (<https://wiki.openstreetmap.org/wiki/Slippy_map_tilenames>).
-//! Each zoom has an R*-tree of the features that it is the first to show, so a tile of a whole city never
-//! looks at its houses.
+//! Tiles are numbered as on other web maps
+//! (<https://wiki.openstreetmap.org/wiki/Slippy_map_tilenames>). Each zoom has an R*-tree of the
+//! features that it is the first to show, so a tile of a whole city never looks at its houses.
 
 pub(crate) mod gazetteer;
 
@@ -26,8 +26,8 @@ const SIMPLIFICATION_TOLERANCE: f64 = 2.0;
 const AREA_SIDE_MIN: f64 = 24.0;
 /// The width of the band that maps draw along a coast, in metres.
 const COAST_BAND_M: f64 = 400.0;
-/// A tile takes no further shape after this many numbers, which are 1 MB of JSON. The details of higher
-/// zooms come last.
+/// A tile takes no further shape after this many numbers, which are 1 MB of JSON. The details of
+/// higher zooms come last.
 const TILE_COORDINATES_MAX: usize = 200_000;
 const EQUATOR_M: f64 = 40_075_017.0;
 
@@ -147,7 +147,8 @@ impl Atlas {
     }
 }
 
-/// Returns how far a point is outside each of the four sides of the tile with a margin; below 0 if inside.
+/// Returns how far a point is outside each of the four sides of the tile with a margin; below 0 if
+/// inside.
 fn distances_outside(Coord { x, y }: Coord, margin: f64) -> [f64; 4] {
     [-x, -y, x - TILE_EXTENT, y - TILE_EXTENT].map(|distance| distance - margin)
 }

@@ -1,4 +1,5 @@
-//! Finds where rides to a named area end. The middle of an airfield or a park is far from any street.
+//! Finds where rides to a named area end. The middle of an airfield or a park is far from any
+//! street.
 
 use crate::feature::{Feature, Geometry, Kind};
 use crate::geometry::{bounding_box, interpolate, metres, whole};

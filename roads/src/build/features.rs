@@ -1,7 +1,8 @@
-//! Reads what the map shows from an OpenStreetMap file. It takes three passes, because each finds what
-//! the one before refers to: relations, their ways, and the nodes of those.
+//! Reads what the map shows from an OpenStreetMap file. It takes three passes, because each finds
+//! what the one before refers to: relations, their ways, and the nodes of those.
 //!
-//! Extracts cut ways at their border. A line then ends there, and an area that lacks a node is dropped.
+//! Extracts cut ways at their border. A line then ends there, and an area that lacks a node is
+//! dropped.
 
 use super::entrances;
 use super::survey::LatestVersions;
@@ -21,7 +22,8 @@ pub(super) const FILE_PASSES: u64 = 3;
 /// Equal addresses within this distance are one house, in metres.
 const SAME_HOUSE_RADIUS_M: f64 = 300.0;
 
-/// A street or place within this distance makes a [`Kind::OtherPlace`] of its name needless, in metres.
+/// A street or place within this distance makes a [`Kind::OtherPlace`] of its name needless, in
+/// metres.
 const NAMESAKE_RADIUS_M: f64 = 250.0;
 
 type Line = Vec<Point>;
@@ -134,8 +136,8 @@ pub(super) fn read(
     Ok(join_segments(without_namesakes(all)))
 }
 
-/// Makes each [`Kind::OtherPlace`] a business, unless a street or place nearby has its name. A stop on
-/// each side of a junction would otherwise make a booking by SMS ambiguous.
+/// Makes each [`Kind::OtherPlace`] a business, unless a street or place nearby has its name. A stop
+/// on each side of a junction would otherwise make a booking by SMS ambiguous.
 fn without_namesakes(features: Vec<Feature>) -> Vec<Feature> {
     let (others, mut kept): (Vec<_>, Vec<_>) =
         features.into_iter().partition(|it| it.kind == Kind::OtherPlace);
@@ -154,7 +156,8 @@ fn without_namesakes(features: Vec<Feature>) -> Vec<Feature> {
     kept
 }
 
-/// Returns the streets of a network that was built from tables. Their speeds stand in for their classes.
+/// Returns the streets of a network that was built from tables. Their speeds stand in for their
+/// classes.
 pub(super) fn of_network(network: &Network) -> Vec<Feature> {
     let mut kinds = vec![Kind::Street; network.streets() as usize];
     for edge in 0..network.edge_count() {
@@ -168,8 +171,8 @@ pub(super) fn of_network(network: &Network) -> Vec<Feature> {
     (0..).zip(kinds).map(feature).collect()
 }
 
-/// Gives a feature the lines of its element. `inner` are the holes of an area. A named point gets its
-/// whole outline, from which [`entrances::locate`] chooses.
+/// Gives a feature the lines of its element. `inner` are the holes of an area. A named point gets
+/// its whole outline, from which [`entrances::locate`] chooses.
 fn with_geometry(meant: &Feature, outer: &[Line], inner: &[Line]) -> Vec<Feature> {
     let is_ring = |line: &&Line| line.len() > 3 && line.first() == line.last();
     let lines: Vec<Line> = match meant.kind.form() {
@@ -198,8 +201,8 @@ fn with_winding(ring: &[Point], clockwise: bool) -> Line {
     if is_clockwise == clockwise { ring.to_vec() } else { ring.iter().rev().copied().collect() }
 }
 
-/// Joins the pieces of each named street, so that there is room for its name, and those of the coast.
-/// Also drops repeated addresses: every shop in a house has one.
+/// Joins the pieces of each named street, so that there is room for its name, and those of the
+/// coast. Also drops repeated addresses: every shop in a house has one.
 fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
     let mut all: Vec<Feature> = Vec::new();
     let mut groups: BTreeMap<(Kind, String), Vec<Feature>> = BTreeMap::new();

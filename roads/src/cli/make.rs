@@ -19,8 +19,8 @@ pub struct Args {
     /// Cars drive on the left, so turns to the right cost more.
     #[arg(long)]
     left_hand: bool,
-    /// Use the streets and turns that the map reserves for taxis or public service vehicles. All cars
-    /// get the same routes and prices, so all need the licence.
+    /// Use the streets and turns that the map reserves for taxis or public service vehicles. All
+    /// cars get the same routes and prices, so all need the licence.
     #[arg(long)]
     taxi_lanes: bool,
     /// Print the report as JSON.

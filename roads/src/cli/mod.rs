@@ -88,7 +88,8 @@ pub struct Drive {
     pub took_ms: u64,
 }
 
-/// Learns from the first drives as nodes do, and returns its estimates for the others in milliseconds.
+/// Learns from the first drives as nodes do, and returns its estimates for the others in
+/// milliseconds.
 pub type Learner = fn(&[Drive], &[Drive]) -> Vec<u64>;
 
 /// Why a command failed.

@@ -35,9 +35,10 @@ pub struct Args {
 const HOUSE_WITHIN_M: f64 = 150.0;
 const STREET_WITHIN_M: f64 = 1_000.0;
 
-/// How callers say an address. The words in capitals are filled in. `SHOWN` is the second line of the
-/// result, `ALIAS` another name of the street, and `RESPACED` its name with a space more or less. `SHORT` is the
-/// street with abbreviations, and `HALF` the same for a street with a point of the compass, such as `N Mill Rd`.
+/// How callers say an address. The words in capitals are filled in. `SHOWN` is the second line of
+/// the result, `ALIAS` another name of the street, and `RESPACED` its name with a space more or
+/// less. `SHORT` is the street with abbreviations, and `HALF` the same for a street with a point of
+/// the compass, such as `N Mill Rd`.
 const ADDRESS_TEMPLATES: [&str; 16] = [
     "STREET NUMBER",
     "NUMBER STREET",
@@ -56,7 +57,8 @@ const ADDRESS_TEMPLATES: [&str; 16] = [
     "NUMBER HALF",
     "NUMBER SHORT APT 4",
 ];
-/// The same for a sample of streets, which need not have the house. `CROSS` is a street that meets it.
+/// The same for a sample of streets, which need not have the house. `CROSS` is a street that meets
+/// it.
 const STREET_TEMPLATES: [&str; 4] = ["120 HALF", "120 SHORT", "SHORT & CROSS", "STREET and CROSS"];
 
 /// The results for one of [`ADDRESS_TEMPLATES`] or [`STREET_TEMPLATES`].
@@ -213,7 +215,8 @@ pub(crate) fn measure(
     SearchQuality { median_us, p95_us, slowest_us, ..quality }
 }
 
-/// Searches for a street in each of the [`STREET_TEMPLATES`]. A corner may be any at which the two streets meet.
+/// Searches for a street in each of the [`STREET_TEMPLATES`]. A corner may be any at which the two
+/// streets meet.
 fn measure_street(
     street: &KnownAddress<'_>,
     search: &mut dyn FnMut(&str) -> Vec<Found>,

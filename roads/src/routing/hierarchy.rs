@@ -9,7 +9,8 @@
 //! The crate's own query supports one source without a start cost. But a place on a two-way street
 //! is two sources, each with the rest of an edge to drive. A place at a junction is more sources.
 //! So this module walks up the elimination tree itself, for many sources with start costs and many
-//! targets at once. Many-to-one is the same with both directions swapped. The same walk finds the path of a drive.
+//! targets at once. Many-to-one is the same with both directions swapped. The same walk finds the
+//! path of a drive.
 
 use crate::geometry::{interpolate, number};
 use crate::map::Road;
@@ -218,8 +219,9 @@ impl Hierarchy {
         self.with_scratch(|scratch| scratch.search::<false>(&self.cch, out, back, sources, targets))
     }
 
-    /// Returns the shortest drive from any of `sources` to any of `targets`. Each is a state with a cost that
-    /// adds to the drive. The result has the time with both costs, and the states with both ends.
+    /// Returns the shortest drive from any of `sources` to any of `targets`. Each is a state with a
+    /// cost that adds to the drive. The result has the time with both costs, and the states with
+    /// both ends.
     pub(crate) fn path(
         &self,
         times: &Times,
@@ -234,7 +236,8 @@ impl Hierarchy {
             let (ms, goal) = totals.min_by_key(|(ms, _)| *ms)?;
             let previous =
                 |rank: &u32| Some(scratch.previous[*rank as usize]).filter(|it| *it != NO_NODE);
-            // A stack of the nodes that lie ahead. A shortcut to the next one is replaced by its two halves.
+            // A stack of the nodes that lie ahead. A shortcut to the next one is replaced by its
+            // two halves.
             let mut ahead: Vec<u32> =
                 successors(Some(self.cch.rank[goal as usize]), previous).collect();
             let mut path = vec![ahead.pop()?];
@@ -248,7 +251,8 @@ impl Hierarchy {
         })
     }
 
-    /// Returns the lower node through which a shortcut leads. `None` if the arc is a single turn. Nodes are ranks.
+    /// Returns the lower node through which a shortcut leads. `None` if the arc is a single turn.
+    /// Nodes are ranks.
     fn bypassed_node(&self, metric: &Metric, from: u32, to: u32) -> Option<u32> {
         let cch = &self.cch;
         let arcs_of = |first: &[u32], rank: u32| {

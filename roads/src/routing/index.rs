@@ -14,8 +14,8 @@ use rstar::primitives::{GeomWithData, Line};
 /// Streets that are at most this much farther away than the nearest one count as equally near, in
 /// metres. A place at a junction is then on all of its streets.
 const SNAP_TIE_DISTANCE_M: f32 = 1.0;
-/// A car is on a street where it cannot stop only within this distance, in metres: half the width of a
-/// motorway, and the error of a phone's position.
+/// A car is on a street where it cannot stop only within this distance, in metres: half the width
+/// of a motorway, and the error of a phone's position.
 const NO_STOPPING_RADIUS_M: f32 = 25.0;
 /// A car that seems to be in a tunnel may also be on a street within this distance, in metres.
 const ABOVE_TUNNEL_RADIUS_M: u32 = 50;
@@ -114,7 +114,8 @@ impl Index {
     /// Returns the edges of the near streets that can be driven in the direction of a moving car.
     ///
     /// An error of a few metres can put a car on the other carriageway, from which its way is
-    /// kilometres longer or shorter. A two-way street keeps both directions, because a car can turn.
+    /// kilometres longer or shorter. A two-way street keeps both directions, because a car can
+    /// turn.
     fn snap_along(&self, network: &Network, car: Point, course: Course) -> Option<Snap> {
         let radius_m =
             course.accuracy_m.saturating_mul(2).clamp(COURSE_RADIUS_M.0, COURSE_RADIUS_M.1);

@@ -64,7 +64,8 @@ const URBAN_KMH: f64 = 50.0;
 const METRES_PER_FOOT: f64 = 0.3048;
 const CMS_PER_KMH: f64 = 100.0 / 3.6;
 
-/// The modes of transport that a taxi belongs to, the most specific first. Each is a key for access.
+/// The modes of transport that a taxi belongs to, the most specific first. Each is a key for
+/// access.
 const TAXI_MODES: [&str; 5] = ["taxi", "psv", "motorcar", "motor_vehicle", "vehicle"];
 /// Values of these keys that exclude a car, unless they name one of its modes.
 const NO_ACCESS_VALUES: [&str; 10] = [
@@ -174,7 +175,8 @@ fn permission<'a>(
     })
 }
 
-/// Returns what a value allows. Of a list such as `bus;delivery`, the one that allows the most counts.
+/// Returns what a value allows. Of a list such as `bus;delivery`, the one that allows the most
+/// counts.
 fn parse_access(values: &str, vehicle: Vehicle) -> Access {
     let access = values.split(';').map(str::trim).map(|value| match value {
         _ if NO_ACCESS_VALUES.contains(&value) && !vehicle.modes().contains(&value) => {

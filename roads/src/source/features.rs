@@ -1,5 +1,5 @@
-//! Interprets OpenStreetMap's tags for the map: what an element looks like, and by which names people
-//! search for it.
+//! Interprets OpenStreetMap's tags for the map: what an element looks like, and by which names
+//! people search for it.
 
 use crate::feature::{Feature, Geometry, Kind};
 use crate::source::Tags;
@@ -9,7 +9,8 @@ const TEXT_BYTES_MAX: usize = 200;
 /// Maximum number of aliases of a feature, in bytes. A capital has names in 200 languages.
 const ALIASES_BYTES_MAX: usize = 4_000;
 
-/// A key, its values and their kind. An empty list stands for any value. The first row that fits counts.
+/// A key, its values and their kind. An empty list stands for any value. The first row that fits
+/// counts.
 type Rule = (&'static str, &'static [&'static str], Kind);
 
 const SHAPE_RULES: &[Rule] = &[
@@ -61,7 +62,8 @@ const PLACE_RULES: &[Rule] = &[
     ("addr:housename", &[], Kind::Business),
 ];
 
-/// The keys of names. Each may be followed by a language or a side, as in `name:sv` and `name:left`.
+/// The keys of names. Each may be followed by a language or a side, as in `name:sv` and
+/// `name:left`.
 const NAME_KEYS: [&str; 11] = [
     "name",
     "alt_name",
@@ -84,8 +86,8 @@ fn classify<'a>(rules: &[Rule], tags: &Tags<'a>) -> Option<(Kind, &'a str)> {
     })
 }
 
-/// Classifies what no rule lists, because callers also name bus stops, junctions and estates. A state
-/// or a country is no place to drive to.
+/// Classifies what no rule lists, because callers also name bus stops, junctions and estates. A
+/// state or a country is no place to drive to.
 fn other_place<'a>(tags: &Tags<'a>) -> Option<(Kind, &'a str)> {
     let is_region = tags.get("boundary") == Some("administrative")
         || matches!(
@@ -135,8 +137,8 @@ pub(crate) fn set_street(features: &mut [Feature], street: &str) {
     }
 }
 
-/// Returns the features that an element stands for, still without their points. The building of a hotel
-/// is an area, a named place and an address.
+/// Returns the features that an element stands for, still without their points. The building of a
+/// hotel is an area, a named place and an address.
 pub(crate) fn features(tags: &Tags<'_>) -> Vec<Feature> {
     if tags.0.is_empty() {
         return Vec::new();

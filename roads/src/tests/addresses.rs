@@ -1,4 +1,5 @@
-//! Tests of addresses as callers say them, of where a car stops for them, and of the ways that it may take.
+//! Tests of addresses as callers say them, of where a car stops for them, and of the ways that it
+//! may take.
 
 use super::map::{at, outline, square};
 use super::{drawn, drawn_with, node, way};

@@ -4,7 +4,8 @@
 //!
 //! * [`run`]: one simulation, from a seed to its outcome. [`search`]: many seeds, in child
 //!   processes, with their report.
-//! * [`run::bootstrap`]: simulations that inject faults while a new cluster forms. They have no riders.
+//! * [`run::bootstrap`]: simulations that inject faults while a new cluster forms. They have no
+//!   riders.
 //! * [`plan`]: the features and faults of one run, as plain data. [`injector`] causes the faults.
 //! * [`world`]: real nodes whose network, disks, time and randomness are simulated.
 //! * [`clients`]: riders, drivers and probes, which send requests to any node.

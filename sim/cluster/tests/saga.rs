@@ -340,7 +340,8 @@ impl World {
     }
 }
 
-/// The first rider books private rides. The others may share, and sometimes do not fit into a car together.
+/// The first rider books private rides. The others may share, and sometimes do not fit into a car
+/// together.
 fn create(n: u64, shares: bool) -> Command {
     let mut terms = samples::terms();
     if shares && !n.is_multiple_of(BOOKINGS) {

@@ -13,8 +13,8 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// Maximum number of connections. Each node has at most 64 for pushes, 64 for SMS, and some dozens for other
-/// services.
+/// Maximum number of connections. Each node has at most 64 for pushes, 64 for SMS, and some dozens
+/// for other services.
 const CONNECTIONS_MAX: usize = 1_024;
 /// The pause after the system could not accept a connection.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);

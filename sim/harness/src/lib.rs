@@ -1,7 +1,8 @@
 //! Simulated riders and drivers, and checks of what a cluster did to them.
 //!
-//! These clients reach a cluster only through its HTTP API, with the client that we ship. So the same city runs
-//! against real processes (`sim/processes`) and in the deterministic simulation (`sim/cluster`).
+//! These clients reach a cluster only through its HTTP API, with the client that we ship. So the
+//! same city runs against real processes (`sim/processes`) and in the deterministic simulation
+//! (`sim/cluster`).
 //!
 //! * [`city`]: demand, fleet and driving times as values, from a seed or from files.
 //! * [`clients`]: riders and drivers that send each request to a random node.

@@ -2,7 +2,8 @@
 //!
 //! The demo, chaos and the deterministic simulation compress time, so that a minute holds many
 //! rides. At a speed of 40, cars drive 40 times as fast, and a rider's 15 minutes are 22.5 s.
-//! Networks, disks and elections get no faster, so the durations that depend on them have lower bounds. *City time* is the simulated time, and *wall time* is what the nodes' clocks show.
+//! Networks, disks and elections get no faster, so the durations that depend on them have lower
+//! bounds. *City time* is the simulated time, and *wall time* is what the nodes' clocks show.
 
 use crate::checker::liveness::{Limits, OFFER_WITHIN_MS};
 use crate::city::travel::{Routes, StraightLineModel};
@@ -11,14 +12,17 @@ use crate::rounding::{saturating_round, saturating_u32};
 use domain::policy::Policy;
 use serde_json::json;
 
-/// Extra lifetime of an offer when the simulation runs faster than real time, in wall-clock milliseconds. Without it, offers expire on a busy machine while their responses are under way.
+/// Extra lifetime of an offer when the simulation runs faster than real time, in wall-clock
+/// milliseconds. Without it, offers expire on a busy machine while their responses are under way.
 const OFFER_ROUND_TRIP_MS: u32 = 3_000;
-/// The shortest interval between searches for a better driver, in wall-clock milliseconds. It has a floor because speeding up the simulation makes a search no cheaper.
+/// The shortest interval between searches for a better driver, in wall-clock milliseconds. It has a
+/// floor because speeding up the simulation makes a search no cheaper.
 const REASSIGN_INTERVAL_MIN_MS: u32 = 750;
 /// The nodes' default for `--backups-per-minute`.
 const BACKUPS_PER_MINUTE: f64 = 6.0;
 
-/// The dispatch settings, scaled to a simulation's speed. The nodes' flags and the liveness checker's limits are both derived from them.
+/// The dispatch settings, scaled to a simulation's speed. The nodes' flags and the liveness
+/// checker's limits are both derived from them.
 #[derive(Debug, Clone)]
 pub struct ScaledPolicy {
     /// All durations are in wall time.
@@ -28,7 +32,8 @@ pub struct ScaledPolicy {
 }
 
 impl ScaledPolicy {
-    /// Scales the default policy. `speed` is in simulated seconds per wall-clock second, so 1 is real time. `routes` has the driving times in simulated time.
+    /// Scales the default policy. `speed` is in simulated seconds per wall-clock second, so 1 is
+    /// real time. `routes` has the driving times in simulated time.
     pub fn new(speed: f64, routes: &Routes) -> Self {
         Self { policy: scale(speed, routes.assumption()), speed, routes: routes.clone() }
     }
@@ -43,7 +48,9 @@ impl ScaledPolicy {
         scaled
     }
 
-    /// Lowers the time that dispatch must save to reassign a booking, to `reassign_gain_ms` of simulated time. Also lets dispatch choose a driver who is still ending a trip without any saving. Both cases then become frequent, and often coincide with faults.
+    /// Lowers the time that dispatch must save to reassign a booking, to `reassign_gain_ms` of
+    /// simulated time. Also lets dispatch choose a driver who is still ending a trip without any
+    /// saving. Both cases then become frequent, and often coincide with faults.
     pub fn with_small_gains(mut self, reassign_gain_ms: u64) -> Self {
         self.policy.next_gain_ms = 0;
         self.policy.reassign_gain_ms = wall_ms(reassign_gain_ms, self.speed);
@@ -59,13 +66,15 @@ impl ScaledPolicy {
         let mut flags: Vec<String> =
             changed.map(|(name, value)| format!("--set=policy.{name}={value}")).collect();
         flags.sort_unstable();
-        // Trips end `speed` times as fast, so the rate limit for their backups on phones rises by the same factor.
+        // Trips end `speed` times as fast, so the rate limit for their backups on phones rises by
+        // the same factor.
         let backups = saturating_u32(BACKUPS_PER_MINUTE * self.speed).max(1);
         flags.push(format!("--backups-per-minute={backups}"));
         flags
     }
 
-    /// Returns the limits by which the liveness checker decides whether a booking got its offer in time.
+    /// Returns the limits by which the liveness checker decides whether a booking got its offer in
+    /// time.
     pub fn limits(&self) -> Limits {
         let Self { policy, speed, routes } = self;
         let city_ms = |wall_ms: u32| saturating_round(f64::from(wall_ms) * speed);
@@ -93,7 +102,8 @@ fn scale(speed: f64, roads: StraightLineModel) -> Policy {
     let faster = |rate: u32| saturating_u32(f64::from(rate) * speed).max(1);
     let round_trip_ms = if speed > 1.0 { OFFER_ROUND_TRIP_MS } else { 0 };
     let offers_per_minute = faster(default.offers_per_minute_max.into());
-    // There is no `..default`, so a new setting does not compile until someone decides whether to scale it.
+    // There is no `..default`, so a new setting does not compile until someone decides whether to
+    // scale it.
     Policy {
         rider_wait_ms: shorter(default.rider_wait_ms),
         booking_ttl_ms: shorter(default.booking_ttl_ms),

@@ -128,7 +128,8 @@ pub struct Args {
     /// Add a city with the rides of DIR/trips.csv.gz, which has the columns of Porto's taxi traces
     #[arg(long, value_name = "DIR", requires = "cities")]
     pub traces: Option<PathBuf>,
-    /// Also run ours with these settings, as in "next_within_ms=0 age_weight_pct=50"; can be repeated
+    /// Also run ours with these settings, as in "next_within_ms=0 age_weight_pct=50"; can be
+    /// repeated
     #[arg(long = "try", value_name = "NAME=JSON ...")]
     pub variants: Vec<String>,
     /// Sizes of the fleet [default: 330 in the invented town, else all cars]
@@ -140,33 +141,35 @@ pub struct Args {
     /// Number of draws of fleet and randomness; all policies get the same
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub seeds: u64,
-    /// Give all riders this patience, in seconds; a later pickup counts as not served. Batch and nearest know it,
-    /// and ours does only with --set rider_wait_ms. Without this flag, each rider has a patience of 5 to 25 minutes
-    /// that no policy knows, and cancels when it runs out or when they are told a later arrival
+    /// Give all riders this patience, in seconds; a later pickup counts as not served. Batch and
+    /// nearest know it, and ours does only with --set rider_wait_ms. Without this flag, each rider
+    /// has a patience of 5 to 25 minutes that no policy knows, and cancels when it runs out or when
+    /// they are told a later arrival
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=36_000))]
     pub patience_s: Option<u64>,
     /// Interval at which `batch` assigns, in seconds
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub batch_s: u64,
-    /// Set a value of our policy, with the names of docs/reference/policy.md, such as next_within_ms=0; can be
-    /// repeated
+    /// Set a value of our policy, with the names of docs/reference/policy.md, such as
+    /// next_within_ms=0; can be repeated
     #[arg(long, value_name = "NAME=JSON")]
     pub set: Vec<String>,
     /// Run only these
     #[arg(long, value_name = "WHO,WHO", value_enum, value_delimiter = ',', default_values_t = ContenderName::ALL)]
     pub only: Vec<ContenderName>,
-    /// Also run ours with shared rides, once for each share of the riders who are willing, in percent.
-    /// Cars have four seats, and parties of over two ride alone
+    /// Also run ours with shared rides, once for each share of the riders who are willing, in
+    /// percent. Cars have four seats, and parties of over two ride alone
     #[arg(long, value_name = "PCT,PCT", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..=100))]
     pub share_pct: Vec<u8>,
     /// Also run ours with so many percent of the riders booking for later, from minute 20 on
     #[arg(long, value_name = "PCT", value_parser = clap::value_parser!(u8).range(..=100))]
     pub scheduled_pct: Option<u8>,
-    /// Also run ours with so many percent of the riders booking by telephone; they wait for up to an hour
+    /// Also run ours with so many percent of the riders booking by telephone; they wait for up to
+    /// an hour
     #[arg(long, value_name = "PCT", value_parser = clap::value_parser!(u8).range(..=100))]
     pub desk_pct: Option<u8>,
-    /// Also run ours with advice to idle drivers, once for each share of the drivers who follow it, in
-    /// percent. In all other rows, idle cars stand still
+    /// Also run ours with advice to idle drivers, once for each share of the drivers who follow it,
+    /// in percent. In all other rows, idle cars stand still
     #[arg(long, value_name = "PCT,PCT", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..=100))]
     pub follow_pct: Vec<u8>,
     /// Compare rules for surge instead of policies, each with the first: none, fixed=1.5, ratio

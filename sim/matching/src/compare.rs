@@ -65,8 +65,8 @@ pub struct Table {
     pub cars: usize,
     /// Name of the set of disturbances.
     pub world: String,
-    /// The policies that ran, in this order: both batches, lookahead, nearest, ours, and the variants of ours. Or ours with each
-    /// rule for surge.
+    /// The policies that ran, in this order: both batches, lookahead, nearest, ours, and the
+    /// variants of ours. Or ours with each rule for surge.
     pub rows: Vec<Row>,
 }
 

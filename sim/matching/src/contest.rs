@@ -34,14 +34,15 @@ pub enum ContenderKind {
 pub struct SharedSettings {
     /// The time from a request to its pickup that the opponents do not exceed, in milliseconds.
     pub patience_ms: u64,
-    /// True if each rider has a patience of their own, which no policy knows. Otherwise all have `patience_ms`.
+    /// True if each rider has a patience of their own, which no policy knows. Otherwise all have
+    /// `patience_ms`.
     pub is_patience_hidden: bool,
     /// Interval at which `batch` assigns, in milliseconds.
     pub batch_ms: u64,
 }
 
-/// The interval of the second batch policy, in milliseconds. Its riders wait for a decision about as long
-/// as ours, so it is the fairer opponent.
+/// The interval of the second batch policy, in milliseconds. Its riders wait for a decision about
+/// as long as ours, so it is the fairer opponent.
 pub const QUICK_BATCH_MS: u64 = 2_000;
 
 impl Contender {

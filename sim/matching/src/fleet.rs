@@ -1,5 +1,6 @@
 //! The cars and riders of a run, and what happened to them. Policies differ in the cars that they
-//! send. Everything after that is the same for all of them: a car drives to its stops in their order.
+//! send. Everything after that is the same for all of them: a car drives to its stops in their
+//! order.
 
 use crate::city::Request;
 use crate::random_draws::Draws;
@@ -26,7 +27,8 @@ pub struct Car {
     pub stops: Vec<Stop>,
     /// True from the first stop that is added until the last rider has got out.
     is_busy: bool,
-    /// Rises with each change of the stops, so that an arrival that was planned before is recognised.
+    /// Rises with each change of the stops, so that an arrival that was planned before is
+    /// recognised.
     leg: u32,
     /// Time with a rider aboard, in milliseconds. The driver earns by this time.
     pub earning_ms: u64,
@@ -47,7 +49,8 @@ pub struct Rider {
     pub pickup_ms: u64,
     /// Time of the arrival at the destination, in milliseconds.
     pub dropoff_ms: u64,
-    /// Whether the rider was picked up. After [`Fleet::finish`], only a pickup within their patience counts.
+    /// Whether the rider was picked up. After [`Fleet::finish`], only a pickup within their
+    /// patience counts.
     pub served: bool,
     /// How often the car was replaced by another.
     pub swaps: u16,
@@ -55,11 +58,13 @@ pub struct Rider {
     pub shares: bool,
     /// Whether the rider has booked for later. A car that is early waits for them.
     pub is_scheduled: bool,
-    /// Whether a dispatcher has booked for the rider. Such a caller waits for as long as the booking searches.
+    /// Whether a dispatcher has booked for the rider. Such a caller waits for as long as the
+    /// booking searches.
     pub is_caller: bool,
     /// When the rider's hidden patience runs out, in milliseconds. No policy may read this.
     pub gives_up_ms: Option<u64>,
-    /// The deadlines for pickup and drop-off, in milliseconds. Only a shared ride with a car has them.
+    /// The deadlines for pickup and drop-off, in milliseconds. Only a shared ride with a car has
+    /// them.
     pub by_ms: Option<(u64, u64)>,
     /// Whether a rider of another booking was in the car at the same time.
     pub had_company: bool,
@@ -128,7 +133,8 @@ impl<'a> Fleet<'a> {
         }
     }
 
-    /// Gives each rider a patience of their own. They cancel when it runs out, or when they are told a later arrival.
+    /// Gives each rider a patience of their own. They cancel when it runs out, or when they are
+    /// told a later arrival.
     pub fn hide_patience(&mut self, draws: Draws) {
         for (number, (rider, request)) in self.riders.iter_mut().zip(self.requests).enumerate() {
             rider.gives_up_ms = Some(request.at_ms + draws.patience_ms(number));
@@ -140,8 +146,8 @@ impl<'a> Fleet<'a> {
         self.riders[rider].gives_up_ms.is_none_or(|gives_up_ms| at_ms <= gives_up_ms)
     }
 
-    /// Ends a run. Riders who were picked up after the common patience count as not served, although they have kept a
-    /// car busy.
+    /// Ends a run. Riders who were picked up after the common patience count as not served,
+    /// although they have kept a car busy.
     pub fn finish(&mut self) {
         for (rider, request) in self.riders.iter_mut().zip(self.requests) {
             let is_late = rider.pickup_ms.saturating_sub(request.at_ms) > self.patience_ms;
@@ -212,8 +218,8 @@ impl<'a> Fleet<'a> {
         })
     }
 
-    /// Adds a rider to the stops of a car, which turns at its next junction if it must. Earlier arrivals
-    /// of this car are void.
+    /// Adds a rider to the stops of a car, which turns at its next junction if it must. Earlier
+    /// arrivals of this car are void.
     pub fn send(&mut self, car: usize, rider: usize, place: Insertion, now_ms: u64) -> Arrival {
         self.drive_until(car, now_ms);
         let known = &mut self.cars[car];
@@ -237,8 +243,8 @@ impl<'a> Fleet<'a> {
         self.riders[rider].car = None;
     }
 
-    /// Cancels the ride of a rider whose car is on its way. Returns that car's next arrival, or `None` if the rider
-    /// has no car or is aboard already.
+    /// Cancels the ride of a rider whose car is on its way. Returns that car's next arrival, or
+    /// `None` if the rider has no car or is aboard already.
     pub fn cancel_ride(&mut self, rider: usize, now_ms: u64) -> Option<Arrival> {
         let car = self.riders[rider].car.filter(|_| !self.riders[rider].served)?;
         self.drive_until(car, now_ms);
@@ -249,8 +255,8 @@ impl<'a> Fleet<'a> {
         Some(self.next_arrival(car))
     }
 
-    /// Moves a free car along one road towards a junction. Returns when it is at the end of that road, or
-    /// `None` if it has arrived before.
+    /// Moves a free car along one road towards a junction. Returns when it is at the end of that
+    /// road, or `None` if it has arrived before.
     pub fn reposition(&mut self, car: usize, goal: u32, now_ms: u64) -> Option<u64> {
         let known = &mut self.cars[car];
         let road = self.roads.next(known.at, goal)?;
@@ -299,7 +305,8 @@ impl<'a> Fleet<'a> {
         Arrival { car, at_ms, leg }
     }
 
-    /// Returns the first junction that a car reaches at `now_ms` or later. It does not pass its next stop.
+    /// Returns the first junction that a car reaches at `now_ms` or later. It does not pass its
+    /// next stop.
     pub fn next_waypoint(&self, car: usize, now_ms: u64) -> Waypoint {
         let Car { at, ready_ms, stops, .. } = &self.cars[car];
         let mut passage = Waypoint { junction: *at, at_ms: *ready_ms, metres: 0 };
@@ -314,8 +321,8 @@ impl<'a> Fleet<'a> {
         passage
     }
 
-    /// Returns from where a car can change its way if it is told so at `then_ms`, and the stops that it
-    /// has left by then.
+    /// Returns from where a car can change its way if it is told so at `then_ms`, and the stops
+    /// that it has left by then.
     pub fn reroute_point(&self, car: usize, then_ms: u64) -> (Waypoint, &[Stop]) {
         let passage = self.next_waypoint(car, then_ms);
         match (self.cars[car].stops.split_first(), self.next_arrival(car).at_ms) {

@@ -7,8 +7,8 @@ use std::cmp::{Ordering, Reverse};
 
 /// A difference of one rider in ten thousand does not count.
 pub const TIE_SHARE: f64 = 1e-4;
-/// A stop counts as late if the car arrives this long after its deadline, in milliseconds. Less comes
-/// from the time between search and acceptance.
+/// A stop counts as late if the car arrives this long after its deadline, in milliseconds. Less
+/// comes from the time between search and acceptance.
 const LATE_MS: u64 = 2_000;
 /// A drop-off counts as very late from this time after its deadline on, in milliseconds.
 const VERY_LATE_MS: u64 = 120_000;
@@ -57,7 +57,8 @@ pub struct Score {
     pub late_share: f64,
     /// Share of the drop-offs of shared rides that were over two minutes late, 0 to 1.
     pub very_late_share: f64,
-    /// Share of the served riders among those who ride alone and at once, 0 to 1. It is 0 if there are none.
+    /// Share of the served riders among those who ride alone and at once, 0 to 1. It is 0 if there
+    /// are none.
     pub private_share: f64,
     /// Share of the served riders among those who book for later, 0 to 1.
     pub scheduled_share: f64,
@@ -196,7 +197,8 @@ fn longest_share(fleet: &Fleet<'_>) -> f64 {
     served as f64 / riders.len().max(1) as f64
 }
 
-/// Returns the wait of a rider who requested at `at_ms`, or their whole patience if they were not served.
+/// Returns the wait of a rider who requested at `at_ms`, or their whole patience if they were not
+/// served.
 fn penalised_ms(rider: &Rider, at_ms: u64, patience_ms: u64) -> u64 {
     match rider.gives_up_ms {
         _ if rider.served => rider.pickup_ms - at_ms,
@@ -231,8 +233,8 @@ pub struct Difference {
 }
 
 impl Difference {
-    /// Compares the difference with 0. It is equal if the interval contains 0, or the mean is within `tie`. A single
-    /// pair has no interval, so only its mean counts.
+    /// Compares the difference with 0. It is equal if the interval contains 0, or the mean is
+    /// within `tie`. A single pair has no interval, so only its mean counts.
     pub fn sign(&self, tie: f64) -> Ordering {
         if self.mean.abs() > self.half.unwrap_or(0.0).max(tie) {
             self.mean.total_cmp(&0.0)

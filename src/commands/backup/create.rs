@@ -101,8 +101,8 @@ async fn back_up(
     Ok(report)
 }
 
-/// Stores the objects that are not `known`, and those that they name. Returns the sorted names of all, and how
-/// many were sent.
+/// Stores the objects that are not `known`, and those that they name. Returns the sorted names of
+/// all, and how many were sent.
 async fn pull(
     repository: &Repository,
     session: &RetryingClient<'_>,
@@ -120,8 +120,8 @@ async fn pull(
     };
     let bar = progress(0);
     let mut names = BTreeSet::new();
-    // A node drops its images when they are not read for ten minutes. So the partitions take turns: objects
-    // wait by their rank within their partition.
+    // A node drops its images when they are not read for ten minutes. So the partitions take turns:
+    // objects wait by their rank within their partition.
     let mut waiting = BTreeMap::new();
     let mut running = FuturesUnordered::new();
     let mut found = roots;
@@ -145,8 +145,9 @@ async fn pull(
     }
 }
 
-/// Deletes the backups that are too old, except the newest, and then the objects that none needs. Returns the
-/// number of deleted backups. All clocks may have jumped ahead, so one run deletes those of two days at most.
+/// Deletes the backups that are too old, except the newest, and then the objects that none needs.
+/// Returns the number of deleted backups. All clocks may have jumped ahead, so one run deletes
+/// those of two days at most.
 async fn prune(
     repository: &Repository,
     mut unneeded: BTreeMap<String, StoredFile>,

@@ -7,8 +7,8 @@
 //! | `segments/` | history, which many backups share |
 //! | `lock` | exists while a backup is created |
 //!
-//! An object is what a node has handed out, followed by the SHA-256 of its name and those bytes. So it can be
-//! checked without the storage key.
+//! An object is what a node has handed out, followed by the SHA-256 of its name and those bytes. So
+//! it can be checked without the storage key.
 
 use super::BackupError;
 use futures_util::TryStreamExt as _;
@@ -105,13 +105,15 @@ fn manifest_path(name: &str) -> String {
     format!("{MANIFESTS}/{name}.json")
 }
 
-/// Returns the name of the backup of a time, such as `2031-05-17T02-00-00.123Z`. Names sort by time.
+/// Returns the name of the backup of a time, such as `2031-05-17T02-00-00.123Z`. Names sort by
+/// time.
 pub(super) fn name_of(at: WallMs) -> String {
     api::rfc3339(at).replace(':', "-")
 }
 
-/// Reads the variables that begin with `AWS_`, without the line break that a Secret made with `echo` has at its end.
-/// Refuses one that no HTTP header could carry, because the library panics then.
+/// Reads the variables that begin with `AWS_`, without the line break that a Secret made with
+/// `echo` has at its end. Refuses one that no HTTP header could carry, because the library panics
+/// then.
 fn s3_settings(
     variables: impl Iterator<Item = (OsString, OsString)>,
 ) -> Result<AmazonS3Builder, String> {
@@ -129,8 +131,8 @@ fn s3_settings(
     Ok(builder)
 }
 
-/// Refuses the settings from which the library would build an invalid URL, because it panics then. No error has a
-/// value, because an endpoint may contain a password.
+/// Refuses the settings from which the library would build an invalid URL, because it panics then.
+/// No error has a value, because an endpoint may contain a password.
 fn check_s3(builder: &AmazonS3Builder, bucket: &str) -> Result<(), &'static str> {
     let is_name =
         |text: &str| text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it));
@@ -326,8 +328,8 @@ impl Repository {
         }
     }
 
-    /// Reads an object, and decrypts it. An attacker who can write to the repository can also compute a checksum, so
-    /// an object must have the key that its name says.
+    /// Reads an object, and decrypts it. An attacker who can write to the repository can also
+    /// compute a checksum, so an object must have the key that its name says.
     pub(super) async fn open_object(
         &self,
         name: &str,
@@ -340,8 +342,8 @@ impl Repository {
         opened.ok_or_else(|| self.damaged(name, "was changed"))
     }
 
-    /// Does some work while no other run does. Without the lock, one could delete an object that the other
-    /// has just decided not to send again.
+    /// Does some work while no other run does. Without the lock, one could delete an object that
+    /// the other has just decided not to send again.
     pub(super) async fn with_lock<T>(
         &self,
         now: WallMs,

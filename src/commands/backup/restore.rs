@@ -1,7 +1,7 @@
 //! Writes the data directory of one node from a backup.
 //!
-//! The store `log` gets its name last. A node refuses a directory that has other stores but no log, so a
-//! restore that fails or is killed leaves nothing that could be started.
+//! The store `log` gets its name last. A node refuses a directory that has other stores but no log,
+//! so a restore that fails or is killed leaves nothing that could be started.
 
 use super::repository::{Manifest, Repository};
 use super::{BackupError, BackupSelector, CONCURRENCY, progress};
@@ -43,7 +43,8 @@ fn group_of(name: &str) -> Option<u16> {
 }
 
 impl BackupReader<'_> {
-    /// Returns the objects whose names have this beginning and, if it is given, this third part, in order.
+    /// Returns the objects whose names have this beginning and, if it is given, this third part, in
+    /// order.
     fn objects(
         &self,
         folder: &str,
@@ -195,7 +196,8 @@ async fn write(
     Ok((erased, trips))
 }
 
-/// Returns the switch that stops charges, refunds and payouts. The cluster has forgotten the last ones.
+/// Returns the switch that stops charges, refunds and payouts. The cluster has forgotten the last
+/// ones.
 fn payments_off() -> NewDocument {
     NewDocument {
         name: "off.payments".to_owned(),

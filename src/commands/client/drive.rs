@@ -23,8 +23,8 @@ const PING_INTERVAL_MS: u64 = 1_000;
 const JOIN_RETRY_INTERVAL_MS: u64 = 5_000;
 /// Maximum number of refusals in a row that a driver with a phone does not believe.
 const SUSPECT_REFUSALS_MAX: u8 = 3;
-/// Maximum number of checks whether the cluster has freed the driver of a trip that is over. They take five
-/// seconds. A release takes a second while a partition changes its leader.
+/// Maximum number of checks whether the cluster has freed the driver of a trip that is over. They
+/// take five seconds. A release takes a second while a partition changes its leader.
 const RELEASE_POLLS_MAX: u8 = 10;
 
 /// The number of trips whose printed steps are remembered.

@@ -1,5 +1,6 @@
 //! The client side of tests that talk to nodes. `node/tests/it` runs nodes in the test's process,
-//! and `tests/processes` runs them as programs. Both use this kit, which knows only their addresses.
+//! and `tests/processes` runs them as programs. Both use this kit, which knows only their
+//! addresses.
 //!
 //! A function panics if it does not get what it expects. Each response is compared with the API's
 //! OpenAPI document.

@@ -6,7 +6,8 @@ use crate::support::people::Caller;
 use serde_json::json;
 use testkit::{Request, booking_body, eventually, unknown};
 
-/// Codes that need months, a slow provider, another currency or a second region. Other tests reach them.
+/// Codes that need months, a slow provider, another currency or a second region. Other tests reach
+/// them.
 pub(super) const CODES_TESTED_ELSEWHERE: [&str; 3] =
     ["AMOUNT_NOT_ROUND", "REFUND_TOO_LATE", "REFUND_PROCESSING"];
 

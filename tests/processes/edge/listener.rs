@@ -118,7 +118,8 @@ async fn unauthenticated_connections_evict_no_gateway_and_a_full_listener_refuse
 async fn what_comes_with_hello_gets_a_response_at_once() {
     let cluster = Cluster::start(1, &[]).await;
     let mut attempt = 0;
-    // A node that reads again before it responds would always wait a second, since no more bytes come.
+    // A node that reads again before it responds would always wait a second, since no more bytes
+    // come.
     eventually("a response comes within 800 ms", async || {
         attempt += 1;
         let mut bytes = Vec::new();

@@ -1,4 +1,5 @@
-//! A planned move keeps the bookings without a driver, and the loss of a region keeps the steps that drivers saw confirmed.
+//! A planned move keeps the bookings without a driver, and the loss of a region keeps the steps
+//! that drivers saw confirmed.
 
 use super::copies::wait_for_status;
 use super::{Copies, Regions, assert_redirected, wait_for_takeover};
@@ -203,7 +204,8 @@ async fn a_step_that_a_phone_saw_confirmed_survives_its_region_without_any_excha
                 assert_eq!(found.json["status"], status, "{}", found.text);
                 assert_eq!(found.json["transitions"], confirmed["transitions"]);
             }
-            // An ended trip is not under way again, so nobody can end it and charge it a second time.
+            // An ended trip is not under way again, so nobody can end it and charge it a second
+            // time.
             None => assert_redirected(&found, 1),
         }
     }

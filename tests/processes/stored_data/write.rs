@@ -1,5 +1,5 @@
-//! Writes the fixtures of a release. The same rides are made three times, so that each kind of record is
-//! in a history segment, in a snapshot, and in the log after it.
+//! Writes the fixtures of a release. The same rides are made three times, so that each kind of
+//! record is in a history segment, in a snapshot, and in the log after it.
 
 use super::{EXPECTED, Expected, KEYS, Release, VERSION};
 use crate::support::emulator::Emulator;
@@ -36,7 +36,8 @@ struct Writer {
     cluster: Cluster,
     emulator: Emulator,
     expected: Expected,
-    /// The paths whose responses are stored at the end, each with its lasting fields, or none for all.
+    /// The paths whose responses are stored at the end, each with its lasting fields, or none for
+    /// all.
     paths: Vec<(String, &'static [&'static str])>,
 }
 
@@ -210,8 +211,8 @@ impl Writer {
         self.keep([format!("/v1/riders/{bob}/bookings")]);
     }
 
-    /// Ends two rides in which the car does not move, so that their bills wait. The first is settled and gets a late
-    /// tip.
+    /// Ends two rides in which the car does not move, so that their bills wait. The first is
+    /// settled and gets a late tip.
     async fn waiting_bills(&mut self, at: LatLng) {
         self.cluster.set_policy(json!({ "top_speed_kmh": 150 })).await;
         let (kim, lee) = (&self.rider("kim").await, &self.driver("lee", at).await);

@@ -110,7 +110,8 @@ impl Emulator {
 }
 
 impl Cluster {
-    /// Lets all nodes charge riders' cards, also for rides in which no car moves. A booking may also name `CASH`.
+    /// Lets all nodes charge riders' cards, also for rides in which no car moves. A booking may
+    /// also name `CASH`.
     pub(crate) async fn enable_card_payments(&self) {
         self.set_policy(json!({ "payment_methods": ["CARD", "CASH"], "top_speed_kmh": 0 })).await;
     }

@@ -75,7 +75,8 @@ pub(crate) fn table_from(table: &str, file: impl AsRef<Path>) -> String {
     format!("--set={table}.json_file={}", file.as_ref().display())
 }
 
-/// Lets tests open many connections. The limit begins at 256 on macOS, and cannot be infinite there.
+/// Lets tests open many connections. The limit begins at 256 on macOS, and cannot be infinite
+/// there.
 fn raise_file_limit() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _stays = setrlimit(Resource::Nofile, Rlimit { current: maximum.or(Some(10_240)), maximum });
@@ -112,7 +113,8 @@ impl Cluster {
         Self::start_in(ClusterPermit::acquire(), count, flags, headers).await
     }
 
-    /// Starts a cluster with the machine to itself and the default timers, for tests that measure time.
+    /// Starts a cluster with the machine to itself and the default timers, for tests that measure
+    /// time.
     pub(crate) async fn start_alone(count: u64, flags: &[&str]) -> Self {
         let mut cluster =
             Self::prepare(ClusterPermit::acquire_exclusive(), count, flags, HeaderMap::new());
@@ -219,8 +221,8 @@ impl Cluster {
         self.start_as_new(old).await
     }
 
-    /// Starts a node that is down and has no ledger, with the same command line. Returns its new id, once all
-    /// agree.
+    /// Starts a node that is down and has no ledger, with the same command line. Returns its new
+    /// id, once all agree.
     pub(crate) async fn start_as_new(&mut self, old: u64) -> u64 {
         let id = self.next_id();
         if self.ended.remove(&old) {
@@ -295,7 +297,8 @@ impl Cluster {
     pub(crate) fn signal(&self, id: u64, signal: Signal) {
         assert!(self.child(id).signal(signal), "node {id} did not get {signal:?}");
         if signal == Signal::STOP {
-            // Its threads go on until one of them has run to take the signal. On a busy machine they can serve a request.
+            // Its threads go on until one of them has run to take the signal. On a busy machine
+            // they can serve a request.
             let changed = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
             waitid(WaitId::Pid(Pid::from_child(self.child(id))), changed).unwrap();
         }

@@ -13,12 +13,14 @@ pub(crate) fn skip(install: &str) {
     print_skipped(&format!("{test}: to run all of it, {install}"));
 }
 
-/// Says what is skipped. `cargo test` hides what `eprintln!` prints in a test that passes, but not this.
+/// Says what is skipped. `cargo test` hides what `eprintln!` prints in a test that passes, but not
+/// this.
 pub(super) fn print_skipped(what: &str) {
     let _closed = writeln!(std::io::stderr(), "SKIPPED {what}");
 }
 
-/// Returns true if loopback has more addresses than 127.0.0.1, unlike on macOS. Otherwise calls [`skip`].
+/// Returns true if loopback has more addresses than 127.0.0.1, unlike on macOS. Otherwise calls
+/// [`skip`].
 pub(crate) fn has_loopback_range() -> bool {
     let bound = std::net::UdpSocket::bind("127.0.0.2:0");
     bound.inspect_err(|_| skip("use Linux, where all of 127.0.0.0/8 is loopback")).is_ok()

@@ -1,8 +1,8 @@
-//! Limits how many clusters run at once, because nodes that get no CPU time fail for no reason. A test
-//! that measures time has the machine to itself.
+//! Limits how many clusters run at once, because nodes that get no CPU time fail for no reason. A
+//! test that measures time has the machine to itself.
 //!
-//! Such a test does not hold back the others while it waits. So if there are enough test threads, as in
-//! `.ci/test-runner`, all of them run at the end, and the machine is drained only once.
+//! Such a test does not hold back the others while it waits. So if there are enough test threads,
+//! as in `.ci/test-runner`, all of them run at the end, and the machine is drained only once.
 
 use parking_lot::{Condvar, Mutex};
 use std::num::NonZeroUsize;

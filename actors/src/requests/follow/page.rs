@@ -1,9 +1,9 @@
 //! Decoded pages of a partition's event log, in which events are found by their subject.
 //!
-//! Each replica has one page with its newest events, the *tail*. So an event is decoded once, however
-//! many streams follow the partition. A follower who lags behind the tail is served from pages that its
-//! request reads, at most [`EVENTS_PER_REQUEST_MAX`] events. Followers lag far behind when this node was overloaded,
-//! and their requests must not make that worse.
+//! Each replica has one page with its newest events, the *tail*. So an event is decoded once,
+//! however many streams follow the partition. A follower who lags behind the tail is served from
+//! pages that its request reads, at most [`EVENTS_PER_REQUEST_MAX`] events. Followers lag far
+//! behind when this node was overloaded, and their requests must not make that worse.
 
 use ledger::{Cursor, LoggedEvent, Refused};
 use proto::record::Key;
@@ -19,8 +19,9 @@ const EVENTS_PER_PAGE_MAX: usize = 1_024;
 /// Maximum number of events that one request reads, of all partitions. It takes some milliseconds.
 /// Queries that get no response are sent again, and those before them then have less to read.
 const EVENTS_PER_REQUEST_MAX: usize = 4_096;
-/// The tail keeps events for this long, in milliseconds. An idle stream asks every ten seconds, but much
-/// later on an overloaded node. With 5 s, such a node spent 5 % of its CPU on reading events again.
+/// The tail keeps events for this long, in milliseconds. An idle stream asks every ten seconds, but
+/// much later on an overloaded node. With 5 s, such a node spent 5 % of its CPU on reading events
+/// again.
 const TAIL_RETENTION_MS: u64 = 30_000;
 /// Maximum number of events in a tail, at about 300 bytes each.
 pub(super) const TAIL_EVENTS_MAX: usize = 8_192;

@@ -37,8 +37,8 @@ impl Tails {
 }
 
 impl Followers {
-    /// Extends the tail of a partition to the end of this node's replica, and returns that end. `None`
-    /// if there is no replica, or its log cannot be read.
+    /// Extends the tail of a partition to the end of this node's replica, and returns that end.
+    /// `None` if there is no replica, or its log cannot be read.
     pub(super) async fn extend_tail(&self, group: GroupId) -> Option<Cursor> {
         let ledger = self.store.partitions.ledger();
         let tails = &self.tails.0;

@@ -71,7 +71,8 @@ impl PhoneRegistry {
     }
 
     /// Compares the keys of a phone with those that it should have after its last exchange. Returns
-    /// a result for each of these whose trip is still `under_way`. Steps may have brought newer copies since.
+    /// a result for each of these whose trip is still `under_way`. Steps may have brought newer
+    /// copies since.
     pub(super) fn check(
         &self,
         driver: DriverId,

@@ -13,8 +13,8 @@ use proto::record::{Booking, Key, Rider, Trip};
 use proto::rpc::SettleTrip;
 use std::sync::Arc;
 
-/// How often the records of a ride are read before the phone is told to retry. They take microseconds to read,
-/// so a command rarely comes between them.
+/// How often the records of a ride are read before the phone is told to retry. They take
+/// microseconds to read, so a command rarely comes between them.
 const READ_ATTEMPTS_MAX: usize = 16;
 
 /// Returns the records of a ride as a phone stores them. The history of the search stays here.

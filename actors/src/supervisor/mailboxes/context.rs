@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::task::AbortHandle;
 use tracing::{Instrument, Span, debug_span};
 
-/// An actor's handle to itself. It never reaches a successor, so results of old tasks and timers are
-/// dropped after a restart.
+/// An actor's handle to itself. It never reaches a successor, so results of old tasks and timers
+/// are dropped after a restart.
 pub(crate) struct Context<A: Actor> {
     key: A::Key,
     actor: ActorRef<Envelope<A::Message>>,
@@ -45,8 +45,8 @@ impl<A: Actor> Context<A> {
 
     /// Runs a task beside the actor. If it panics, the actor fails.
     ///
-    /// The task is never aborted, because it may have a proposal in flight. A task that retries checks
-    /// [`is_running`](Self::is_running) instead.
+    /// The task is never aborted, because it may have a proposal in flight. A task that retries
+    /// checks [`is_running`](Self::is_running) instead.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.spawn_then(task, |_, ()| {});
     }
@@ -161,7 +161,8 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
             ctx.span = self.span(actor, &message);
             actor.handle(ctx, message).instrument(ctx.span.clone()).await;
         };
-        // Without the box, each of thousands of idle actors would hold the memory for its largest handler.
+        // Without the box, each of thousands of idle actors would hold the memory for its largest
+        // handler.
         AssertUnwindSafe(Box::pin(handling)).catch_unwind().await.map_err(|panic| {
             // ractor skips `post_stop` after a failure.
             let _second_panic = catch_unwind(AssertUnwindSafe(|| actor.stopped()));

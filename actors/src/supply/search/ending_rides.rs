@@ -15,8 +15,9 @@ const FREE_CARS_MAX: u16 = 200;
 
 impl Searcher {
     /// Returns the drivers whose rides end within `wanted`'s circle and the next `within_ms`,
-    /// shortest way to its centre first. There are at most [`domain::positions::index::ENDING_RIDES_MAX`].
-    /// Also returns true if an owner did not respond.
+    /// shortest way to its centre first. There are at most
+    /// [`domain::positions::index::ENDING_RIDES_MAX`]. Also returns true if an owner did not
+    /// respond.
     pub(crate) async fn soon_free_drivers(
         &self,
         wanted: NearbyQuery,

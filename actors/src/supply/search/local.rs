@@ -11,8 +11,8 @@ use proto::rpc::{Found, Search};
 use std::collections::BTreeSet;
 
 impl Searcher {
-    /// Serves a search. The caller can't know that this node has just lost a cell in a panic, so this
-    /// node adds the cars that another replica has there.
+    /// Serves a search. The caller can't know that this node has just lost a cell in a panic, so
+    /// this node adds the cars that another replica has there.
     pub(crate) async fn serve_search(&self, request: Search) -> Result<Found, Refusal> {
         let placement = self.topology.placement();
         let is_lost = |key: &u64| !request.copies && placement.lost_at(*key).is_some();
@@ -28,9 +28,9 @@ impl Searcher {
     }
 
     /// Searches this node's cells within the circle, and those that the caller names. A demand is
-    /// posted to every cell that the ring assigns to this node, even to one without any pings. Other
-    /// waiting bookings are counted in the nearest of these cells. Its board contains every booking
-    /// that searches this far. A far search also gets the cars of this node's other cells.
+    /// posted to every cell that the ring assigns to this node, even to one without any pings.
+    /// Other waiting bookings are counted in the nearest of these cells. Its board contains every
+    /// booking that searches this far. A far search also gets the cars of this node's other cells.
     fn search_local(&self, request: Search) -> Result<Found, Refusal> {
         let now = self.env.clock.mono();
         let Search {
@@ -46,7 +46,8 @@ impl Searcher {
             ..
         } = request;
         let scope = request.scope;
-        // Only the widest search of a booking or a quote decides that a rider must wait, and tells why.
+        // Only the widest search of a booking or a quote decides that a rider must wait, and tells
+        // why.
         let is_widest =
             radius_m >= WIDEST_RADIUS_M && (post.is_some() || seek == StatusFilter::FreeBlurred);
         let query = Query {

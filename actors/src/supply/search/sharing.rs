@@ -1,5 +1,5 @@
-//! Cars that a shared ride or a delivery could join. The owners of the cells rank them by straight lines,
-//! and this node inserts the booking into the best ones with road times.
+//! Cars that a shared ride or a delivery could join. The owners of the cells rank them by straight
+//! lines, and this node inserts the booking into the best ones with road times.
 
 use super::Searcher;
 use crate::env::Env;

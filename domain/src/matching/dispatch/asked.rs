@@ -1,8 +1,8 @@
 //! The drivers that a booking has asked, and when it may ask them again.
 //!
-//! A driver who declines is not asked again. Silence is no refusal: the driver may have looked away, or the offer may
-//! never have reached them. They are asked again with exponential backoff, by default after 10, 20, 40 and 80 s, and
-//! then every two minutes.
+//! A driver who declines is not asked again. Silence is no refusal: the driver may have looked
+//! away, or the offer may never have reached them. They are asked again with exponential backoff,
+//! by default after 10, 20, 40 and 80 s, and then every two minutes.
 
 use super::SEARCH_BACKOFF_MS;
 use crate::policy::Policy;
@@ -29,8 +29,8 @@ struct OfferHistory {
 pub struct AskedDrivers(BTreeMap<DriverId, OfferHistory>);
 
 impl AskedDrivers {
-    /// Reads the ended offers and the cancellations in a booking's record. The record does not say when an offer
-    /// ended, so no backoff is running.
+    /// Reads the ended offers and the cancellations in a booking's record. The record does not say
+    /// when an offer ended, so no backoff is running.
     pub fn of(booking: &Booking) -> Self {
         let mut all = Self::default();
         let ended = booking.offers.iter().filter(|(_, state)| *state != OfferState::Pending);

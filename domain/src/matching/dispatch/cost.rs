@@ -4,9 +4,9 @@
 //!
 //! In a shortage, a car that crosses the city for one rider is missing for several nearer ones.
 //! Castillo, Knoepfle and Weyl call this the wild goose chase (*Surge Pricing Solves the Wild Goose
-//! Chase*, 2017). So riders wait in a pool, from which a free car takes a near one, and a car is sent
-//! only if it arrives within the rider's remaining wait. A *spare* car, which no other rider is likely
-//! to want, may come from farther away. That keeps the only car of a village in reach.
+//! Chase*, 2017). So riders wait in a pool, from which a free car takes a near one, and a car is
+//! sent only if it arrives within the rider's remaining wait. A *spare* car, which no other rider
+//! is likely to want, may come from farther away. That keeps the only car of a village in reach.
 //!
 //! Holding a car back pays only if *new* riders will turn up *elsewhere*. Riders who already wait
 //! compete by their claims, so they never keep a car from each other.
@@ -16,13 +16,13 @@ use crate::policy::Policy;
 use proto::record::matching::explain::Filter;
 use proto::record::positions::cell::Competition;
 
-/// All cars are spare in a place with at most this many new [rivals](crate::positions::demand::Rivals)
-/// in five minutes.
+/// All cars are spare in a place with at most this many new
+/// [rivals](crate::positions::demand::Rivals) in five minutes.
 const QUIET_BOOKINGS_MAX: u32 = 2;
 /// A car that has waited this long is spare in any place, in milliseconds.
 const SPARE_IDLE_MS: u64 = 300_000;
-/// A car that has waited for a minute has had no nearer rider. So it may drive [`SHORTAGE_REACH_MS`]
-/// even to one whose wait is nearly over.
+/// A car that has waited for a minute has had no nearer rider. So it may drive
+/// [`SHORTAGE_REACH_MS`] even to one whose wait is nearly over.
 const UNWANTED_IDLE_MS: u64 = 60_000;
 /// Waiting riders may outnumber free cars by this many before there is a shortage, because some of
 /// them already have an offer, or need another class of car.
@@ -30,7 +30,8 @@ const SHORTAGE_MARGIN: usize = 2;
 /// In a shortage, a car that has just come free drives at most this long to a pickup, in
 /// milliseconds. In a dense city, a nearer rider turns up within seconds.
 const SHORTAGE_REACH_MS: u64 = 300_000;
-/// If no near rider turns up, that reach grows by this multiple of the time that the car has been idle.
+/// If no near rider turns up, that reach grows by this multiple of the time that the car has been
+/// idle.
 const SHORTAGE_REACH_GROWTH: u64 = 4;
 /// The priority of a ride that was booked for later, in milliseconds of pickup time.
 const SCHEDULED_PRIORITY_MS: i64 = 300_000;
@@ -51,8 +52,8 @@ pub struct BookingFactors {
 }
 
 impl BookingFactors {
-    /// Returns true if the rider was promised a car, and still has none after the usual search time.
-    /// The booking then searches its whole city.
+    /// Returns true if the rider was promised a car, and still has none after the usual search
+    /// time. The booking then searches its whole city.
     pub fn is_late(self) -> bool {
         self.options.late_after_ms.is_some_and(|after_ms| self.age_ms >= after_ms)
     }
@@ -100,9 +101,9 @@ pub fn arrival_ms(policy: &Policy, prospect: &Prospect) -> u64 {
 }
 
 /// Returns the value that the matcher sorts by: the arrival time, minus the credit for waiting,
-/// plus surcharges for a missed offer, for a rider who is still aboard, for each capability that the
-/// booking does not need, and for each star that the driver lacks. In a shared car, the cost of the
-/// insertion replaces the arrival time.
+/// plus surcharges for a missed offer, for a rider who is still aboard, for each capability that
+/// the booking does not need, and for each star that the driver lacks. In a shared car, the cost of
+/// the insertion replaces the arrival time.
 pub fn cost_ms(policy: &Policy, prospect: &Prospect) -> i64 {
     let car = prospect.candidate;
     let is_silent = car.has_missed_offer && prospect.idle_ms < MISSED_OFFER_TTL_MS;
@@ -169,10 +170,11 @@ pub fn reach_ms(policy: &Policy, factors: BookingFactors) -> u64 {
     }
 }
 
-/// Returns the time within which a car must arrive if other riders may want it too, in milliseconds.
+/// Returns the time within which a car must arrive if other riders may want it too, in
+/// milliseconds.
 ///
-/// It does not shrink for a call at the desk. That caller gets a car in the end, so passing them over
-/// for a newer booking would only make the drive longer.
+/// It does not shrink for a call at the desk. That caller gets a car in the end, so passing them
+/// over for a newer booking would only make the drive longer.
 fn deadline_ms(policy: &Policy, factors: BookingFactors) -> Option<u64> {
     let has_new_riders = matches!(factors.market, Market::Busy | Market::Shortage);
     let competes = has_new_riders && !factors.options.is_scheduled;
@@ -191,8 +193,8 @@ pub fn remaining_wait_ms(policy: &Policy, age_ms: u32) -> Option<u64> {
 }
 
 /// Returns the longest way with which a busy car is worth a route, in straight metres by way of its
-/// drop-off. It must beat the `free` cars of a search, except in the widest one: a booking gets there
-/// if those were not to be had.
+/// drop-off. It must beat the `free` cars of a search, except in the widest one: a booking gets
+/// there if those were not to be had.
 pub fn next_ride_way_m(
     policy: &Policy,
     free: &[Prospect],

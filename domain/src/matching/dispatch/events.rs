@@ -75,7 +75,8 @@ impl Prospect {
         Self { candidate, eta_ms, free_in_ms: free_in_ms.max(1), idle_ms: 0, shared: None }
     }
 
-    /// Adds the time to drive the inaccuracy of a coarse fix, which a route from its point leaves out.
+    /// Adds the time to drive the inaccuracy of a coarse fix, which a route from its point leaves
+    /// out.
     #[must_use]
     pub fn with_inaccuracy(self, policy: &Policy) -> Self {
         let extra_ms =
@@ -127,13 +128,16 @@ pub struct InitialState {
 /// How a booking differs from a plain request for a ride now.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DispatchOptions {
-    /// The booking replaces one whose driver did not come, so it does not wait for a driver who is still on another ride.
+    /// The booking replaces one whose driver did not come, so it does not wait for a driver who is
+    /// still on another ride.
     pub is_replacement: bool,
     /// The ride was booked for later, so it has priority, and may take a far car in a shortage.
     pub is_scheduled: bool,
-    /// The booking may share a car, or begins in a queue zone. Demand boards do not announce such cars, so the booking must keep searching often.
+    /// The booking may share a car, or begins in a queue zone. Demand boards do not announce such
+    /// cars, so the booking must keep searching often.
     pub must_poll: bool,
-    /// The age from which the booking searches its whole city, in milliseconds. `None` if it never does.
+    /// The age from which the booking searches its whole city, in milliseconds. `None` if it never
+    /// does.
     pub late_after_ms: Option<u32>,
     /// The driver who is asked before all others.
     pub promise: Option<Preassignment>,
@@ -165,8 +169,8 @@ pub enum Event {
     DriverFreed(Prospect),
     /// Cells have new owners, whose boards lack the booking's post.
     RingChanged,
-    /// The booking needs no driver any more. Contains the winning offer, or `None` if the booking was cancelled or has
-    /// expired.
+    /// The booking needs no driver any more. Contains the winning offer, or `None` if the booking
+    /// was cancelled or has expired.
     BookingResolved(Option<OfferId>),
     /// A timer fired.
     Tick,
@@ -204,8 +208,8 @@ pub enum Effect {
     EndOffer(OfferId, OfferEndCause),
     /// Free the driver of an offer that can no longer become a trip.
     Release(DriverId, OfferId),
-    /// [Advise](crate::matching::advice) an idle driver to wait in the area of the pickup. It has no
-    /// response.
+    /// [Advise](crate::matching::advice) an idle driver to wait in the area of the pickup. It has
+    /// no response.
     Advise {
         /// The booking's own first choice.
         chosen: Option<DriverId>,

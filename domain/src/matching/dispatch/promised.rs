@@ -1,12 +1,14 @@
-//! The first part of the search for a [promised](crate::rides::booking::promise) booking. It asks one driver, at any
-//! distance, and is on no demand board. So it looks every second whether that driver has become free.
+//! The first part of the search for a [promised](crate::rides::booking::promise) booking. It asks
+//! one driver, at any distance, and is on no demand board. So it looks every second whether that
+//! driver has become free.
 
 use super::{Dispatch, Effect, MANUAL_PRIORITY_MS, Phase, RankedCandidate, SEARCH_BACKOFF_MS};
 use crate::rides::booking::promise::Preassignment;
 use proto::{DriverId, MonoMs};
 
 impl Dispatch {
-    /// Ends a promise that was refused or whose time is over. If no other driver may be asked, the search ends.
+    /// Ends a promise that was refused or whose time is over. If no other driver may be asked, the
+    /// search ends.
     pub(super) fn review_promise(&mut self, now: MonoMs) {
         let Some(Preassignment { driver, until_ms }) = self.options.promise else { return };
         let is_refused = self.asked.has_refused(driver);

@@ -13,15 +13,17 @@ const ATTEMPTS: usize = 3;
 /// owners. The policy says how many drivers a booking wants to choose from, and the search widens
 /// until it has them. So the same radii serve dense and sparse cities.
 pub const SEARCH_RADII_M: [u32; ATTEMPTS] = [1_000, 3_000, WIDEST_RADIUS_M];
-/// The radius of the last step, in metres. Only a *far search* goes beyond it. That one queries all nodes, so a booking
-/// makes it only if it has found no driver here, and only every few seconds.
+/// The radius of the last step, in metres. Only a *far search* goes beyond it. That one queries all
+/// nodes, so a booking makes it only if it has found no driver here, and only every few seconds.
 pub const WIDEST_RADIUS_M: u32 = 8_000;
-/// The radius of a late booking's far search, in metres. A car of its city that seems farther away has a wrong position.
+/// The radius of a late booking's far search, in metres. A car of its city that seems farther away
+/// has a wrong position.
 pub const WHOLE_CITY_M: u32 = 1_000_000;
 /// The highest mean speed towards a pickup, in km/h along the straight line.
 const APPROACH_MAX_KMH: u64 = 96;
 
-/// Returns the radius that contains all cars within the pickup cap, in metres: 32 km for the usual 20 minutes.
+/// Returns the radius that contains all cars within the pickup cap, in metres: 32 km for the usual
+/// 20 minutes.
 pub fn far_radius_m(policy: &Policy) -> u32 {
     let metres = u64::from(policy.pickup_cap_ms) * APPROACH_MAX_KMH / 3_600;
     u32::try_from(metres).unwrap_or(u32::MAX).clamp(WIDEST_RADIUS_M, WHOLE_CITY_M)

@@ -87,15 +87,16 @@ impl Dispatch {
         self.no_cars_since = self.no_cars_since.map(|_| now);
     }
 
-    /// Returns true if the booking would repeat an offer before it has looked for new drivers far away.
+    /// Returns true if the booking would repeat an offer before it has looked for new drivers far
+    /// away.
     fn needs_far_search(&self) -> bool {
         self.nearby_exhausted
             && self.far_search_age_ms.is_none()
             && self.candidates.first().is_some_and(|best| self.asked.offers_to(best.driver) > 0)
     }
 
-    /// Returns the drivers who may get an offer, the best first, and the others with their reasons. A driver who has
-    /// missed an offer comes after all who have had none.
+    /// Returns the drivers who may get an offer, the best first, and the others with their reasons.
+    /// A driver who has missed an offer comes after all who have had none.
     fn rank(&self, now: MonoMs, prospects: &[Prospect]) -> (Vec<RankedCandidate>, Vec<Dropped>) {
         let mut fitting = Vec::new();
         let mut unfit = Vec::with_capacity(prospects.len());
@@ -125,8 +126,9 @@ impl Dispatch {
     /// Returns true if the last search found fewer free drivers than the booking wants to choose
     /// from. In a queue zone, only the next driver counts.
     ///
-    /// A driver across a river can be near in a straight line, and far by road. A wider circle may have a better one,
-    /// so a driver counts only within a quarter of the pickup cap. One who has missed this booking's offer never does.
+    /// A driver across a river can be near in a straight line, and far by road. A wider circle may
+    /// have a better one, so a driver counts only within a quarter of the pickup cap. One who has
+    /// missed this booking's offer never does.
     fn has_few_candidates(&self) -> bool {
         let near_ms = i64::from(self.policy.pickup_cap_ms / 4);
         let is_good = |it: &RankedCandidate| {
@@ -149,7 +151,8 @@ impl Dispatch {
         }
     }
 
-    /// Decides once whether to call an idle car: at the first choice, or if the widest circle has none.
+    /// Decides once whether to call an idle car: at the first choice, or if the widest circle has
+    /// none.
     pub(super) fn decide_advice(&mut self) -> Option<Effect> {
         let first = self.candidates.first();
         let decides =
@@ -211,7 +214,8 @@ impl Dispatch {
         if outcome == CandidateOutcome::Silent {
             self.unresponsive.insert(driver);
         }
-        // A driver who rests after many missed offers looks free in each search, and must not hide the far ones.
+        // A driver who rests after many missed offers looks free in each search, and must not hide
+        // the far ones.
         self.nearby_exhausted |= outcome == CandidateOutcome::Busy(None)
             && self.candidates.is_empty()
             && self.steps.is_widest();

@@ -38,7 +38,8 @@ pub const RECORD_TIMEOUT_MS: u64 = 6_000;
 /// How long a driver that was selected for one booking is not selected for another, in
 /// milliseconds. By then their record shows the offer.
 pub const SELECTION_TTL_MS: u64 = 1_500;
-/// How long a booking keeps its turn without asking again, in milliseconds. It asks every two seconds.
+/// How long a booking keeps its turn without asking again, in milliseconds. It asks every two
+/// seconds.
 const WAITING_TTL_MS: u64 = 3_000;
 /// Maximum number of waiting bookings whose order is kept. Younger ones come after all of these.
 const WAITING_BOOKINGS_MAX: usize = 256;
@@ -103,7 +104,8 @@ struct WaitingBooking {
     until: MonoMs,
 }
 
-/// Returns the key by which the booking that was made first comes first. So a ride for later is ahead of others.
+/// Returns the key by which the booking that was made first comes first. So a ride for later is
+/// ahead of others.
 const fn seniority(booking: BookingId) -> (WallMs, BookingId) {
     (booking.created_at(), booking)
 }
@@ -305,9 +307,9 @@ impl QueueTracker {
         }
     }
 
-    /// Returns the next steps of the record, at most [`STEPS_PER_COMMAND_MAX`]. Departures and refusals come
-    /// first, in the order of the queue. Arrivals follow in the order in which the drivers were
-    /// first seen.
+    /// Returns the next steps of the record, at most [`STEPS_PER_COMMAND_MAX`]. Departures and
+    /// refusals come first, in the order of the queue. Arrivals follow in the order in which the
+    /// drivers were first seen.
     pub fn steps(&self, queue: &Queue, rules: &Rules) -> Vec<QueueStep> {
         let of_known = queue.places.iter().filter_map(|place| {
             let driver = place.driver;
@@ -326,7 +328,8 @@ impl QueueTracker {
         steps.take(STEPS_PER_COMMAND_MAX).collect()
     }
 
-    /// Notes that a booking has got no driver from the queue, so that younger ones leave it the next.
+    /// Notes that a booking has got no driver from the queue, so that younger ones leave it the
+    /// next.
     pub fn note_waiting(&mut self, now: MonoMs, wanted: PickRequest<'_>) {
         let PickRequest { booking, requirements, not, .. } = wanted;
         let until = now.plus_ms(WAITING_TTL_MS);
@@ -342,8 +345,8 @@ impl QueueTracker {
         }
     }
 
-    /// Returns the driver that gets an offer of the booking next: the first that can serve it, and that
-    /// no older booking waits for.
+    /// Returns the driver that gets an offer of the booking next: the first that can serve it, and
+    /// that no older booking waits for.
     pub fn pick(&self, now: MonoMs, queue: &Queue, rules: &Rules, wanted: PickRequest<'_>) -> Pick {
         let PickRequest { booking, requirements, not, read } = wanted;
         let older = self.waiting.range(..seniority(booking)).map(|(_, it)| it);

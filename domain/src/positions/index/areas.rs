@@ -52,8 +52,8 @@ impl Area {
         counts.seen_ms += seen.0;
     }
 
-    /// Removes a driver from the counts. The values must equal those of [`Self::add_driver`], except for
-    /// `seen`.
+    /// Removes a driver from the counts. The values must equal those of [`Self::add_driver`],
+    /// except for `seen`.
     pub(super) fn remove_driver(&mut self, known: IndexedAvailability, seen: MonoMs) {
         let Some(counts) = self.counts(known) else { return };
         counts.drivers -= 1;
@@ -111,8 +111,8 @@ impl Supply {
         Cow::Owned(areas)
     }
 
-    /// Returns the r7 cell and the vehicle type of each driver of a scope who went off duty in the last
-    /// five minutes and has not come back here.
+    /// Returns the r7 cell and the vehicle type of each driver of a scope who went off duty in the
+    /// last five minutes and has not come back here.
     pub fn left(
         &self,
         scope: Scope,

@@ -14,8 +14,8 @@ use proto::{DriverId, MonoMs, WallMs};
 /// request may take, and short compared with the time that a rider waits.
 pub const RETRY_AFTER_MS: u64 = 1_000;
 
-/// Maximum number of entries that one call of [`Supply::drivers_to_verify`] checks: 256 KB of memory, a
-/// few microseconds.
+/// Maximum number of entries that one call of [`Supply::drivers_to_verify`] checks: 256 KB of
+/// memory, a few microseconds.
 pub const SCANNED_ENTRIES_MAX: usize = 4_096;
 
 /// The result of storing an availability.
@@ -141,8 +141,8 @@ impl Supply {
         self.store_availability(availability, now, now.plus_ms(RETRY_AFTER_MS))
     }
 
-    /// Returns the place of a vehicle type in [`Self::kinds`], and adds a new one. `None` if there are
-    /// more types than a cluster can have.
+    /// Returns the place of a vehicle type in [`Self::kinds`], and adds a new one. `None` if there
+    /// are more types than a cluster can have.
     fn kind_index(&mut self, kind: VehicleType) -> Option<u8> {
         if !self.kinds.contains(&kind) && self.kinds.len() < TYPES_MAX {
             self.kinds.push(kind);

@@ -55,8 +55,8 @@ impl Query {
 /// comparing with the free drivers.
 pub const ENDING_RIDES_MAX: usize = 8;
 
-/// Maximum number of busy drivers in one response. They only prove that cars are on duty, also after
-/// some drivers have declined.
+/// Maximum number of busy drivers in one response. They only prove that cars are on duty, also
+/// after some drivers have declined.
 pub const BUSY_CARS_MAX: usize = 8;
 
 /// A driver who would fit if they had no job.
@@ -75,8 +75,8 @@ pub struct BusyCar {
 pub struct Hits {
     /// The drivers, nearest first, then by id.
     pub candidates: Vec<Candidate>,
-    /// Drivers whose rides end soon, at most [`ENDING_RIDES_MAX`]. They are ordered by the straight way
-    /// to the end of the ride and from there to the centre.
+    /// Drivers whose rides end soon, at most [`ENDING_RIDES_MAX`]. They are ordered by the straight
+    /// way to the end of the ride and from there to the centre.
     pub ending: Vec<Ending>,
     /// Drivers from the nearest cells who would fit if they had no job, at most [`BUSY_CARS_MAX`].
     pub busy: Vec<BusyCar>,

@@ -1,11 +1,12 @@
 //! The search for cars that a booking could share.
 //!
-//! The index needs no cells along routes, because a car that can be at the pickup in five minutes is
-//! within five minutes of it now. So each car stays in the cell of its position, with its remaining stops.
+//! The index needs no cells along routes, because a car that can be at the pickup in five minutes
+//! is within five minutes of it now. So each car stays in the cell of its position, with its
+//! remaining stops.
 //!
-//! Cells know no roads. They rank cars by straight lines, and the booking gets road times for the best
-//! ones only. In the Manhattan hour, the best 16 served as many riders as all cars, and the nearest 16
-//! served 2 points fewer.
+//! Cells know no roads. They rank cars by straight lines, and the booking gets road times for the
+//! best ones only. In the Manhattan hour, the best 16 served as many riders as all cars, and the
+//! nearest 16 served 2 points fewer.
 
 use super::{Entry, Query, SEARCH_LOAD, Supply};
 use crate::geo::{BLUR_MAX_M, FlatProjection, SEARCH_RADIUS_MAX_M, blur_position};
@@ -25,7 +26,8 @@ pub fn best_first(cars: &mut Vec<Sharing>) {
 }
 
 impl Supply {
-    /// Returns the best cars with room for a booking, at most [`SHAREABLE_CARS_MAX`], the best first.
+    /// Returns the best cars with room for a booking, at most [`SHAREABLE_CARS_MAX`], the best
+    /// first.
     pub fn sharing(&mut self, query: &SharingQuery, now: MonoMs) -> Vec<Sharing> {
         let SharingQuery { pickup, dropoff, requirements, fresh_ms, .. } = *query;
         let radius_m = query.radius_m.min(SEARCH_RADIUS_MAX_M);
@@ -85,8 +87,9 @@ fn blur_itinerary(car: &Entry, stops: &[Stop]) -> (Entry, Cow<'static, [Stop]>) 
     (Entry { point: blur_position(car.point), ..*car }, stops.collect())
 }
 
-/// Returns the least sum of a car's way to the pickup and the way that both new stops add, in straight
-/// metres. The pickup is the centre of `flat`. Returns `None` if each way to it is over `radius_m`.
+/// Returns the least sum of a car's way to the pickup and the way that both new stops add, in
+/// straight metres. The pickup is the centre of `flat`. Returns `None` if each way to it is over
+/// `radius_m`.
 fn way_m(
     flat: &FlatProjection,
     car: Point,

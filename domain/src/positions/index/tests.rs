@@ -425,7 +425,8 @@ fn the_forgotten_come_back_only_with_a_ping_that_is_not_older() {
         supply.ping(&ping(1, around(0, 0), 1), MonoMs(1)),
         PingOutcome::Stale { refreshed: false }
     );
-    // The last ping, which made the tombstone. The cell that it was in is merged into this ring key.
+    // The last ping, which made the tombstone. The cell that it was in is merged into this ring
+    // key.
     let back = supply.ping(&ping(1, around(0, 0), 2), MonoMs(1));
     assert_eq!(back, PingOutcome::Applied { moved: true, needs_availability: true });
     assert_eq!(supply.len(), 1);

@@ -14,8 +14,8 @@ impl Supply {
         self.entries.len()
     }
 
-    /// Returns the positions of the drivers on duty in these slots whose last ping arrived in a period.
-    /// Drivers of unknown availability are left out.
+    /// Returns the positions of the drivers on duty in these slots whose last ping arrived in a
+    /// period. Drivers of unknown availability are left out.
     pub fn heard_in(
         &self,
         slots: Range<usize>,

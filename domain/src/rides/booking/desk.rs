@@ -1,5 +1,5 @@
-//! What a dispatcher or a rider changes in a booking that exists: who travels, the note, the price and
-//! the tip, a search that begins again, and another time, place or class.
+//! What a dispatcher or a rider changes in a booking that exists: who travels, the note, the price
+//! and the tip, a search that begins again, and another time, place or class.
 
 use super::{cancel, check_searching, successor};
 use crate::pricing::fare;
@@ -16,7 +16,8 @@ use proto::record::rides::trip::RiderCard;
 use proto::record::{Attempt, Booking, BookingState, Initiator, Rider};
 use proto::{BookingId, Code, WallMs};
 
-/// Changes the named values of a booking. `news` gets the events of which its rider or driver must be told.
+/// Changes the named values of a booking. `news` gets the events of which its rider or driver must
+/// be told.
 ///
 /// # Errors
 /// `BOOKING_ENDED` after its end, and `BAD_REQUEST` for an amount outside its [`Limit`].
@@ -62,16 +63,16 @@ pub fn change(
     Ok(())
 }
 
-/// Returns the event for a booking whose SMS and tracking link go to another number than `before`. Its rider is told,
-/// because staff could enter their own number to follow the ride.
+/// Returns the event for a booking whose SMS and tracking link go to another number than `before`.
+/// Its rider is told, because staff could enter their own number to follow the ride.
 pub fn redirection(before: Option<&Passenger>, booking: &Booking) -> Option<EventKind> {
     let phone = booking.passenger()?.phone.as_ref()?;
     let is_new = before.and_then(|it| it.phone.as_ref()) != Some(phone);
     is_new.then_some(EventKind::PassengerChanged { booking: booking.id })
 }
 
-/// Returns the generation of a booking's tracking links once it has this passenger. Links have gone to the old
-/// passenger's number, which may have been a wrong one, so another number revokes them.
+/// Returns the generation of a booking's tracking links once it has this passenger. Links have gone
+/// to the old passenger's number, which may have been a wrong one, so another number revokes them.
 fn link_generation(booking: &Booking, new: Option<&Passenger>) -> u32 {
     let sent_to = booking.passenger().and_then(|passenger| passenger.phone.as_ref());
     if sent_to.is_some() && sent_to != new.and_then(|it| it.phone.as_ref()) {
@@ -81,8 +82,8 @@ fn link_generation(booking: &Booking, new: Option<&Passenger>) -> u32 {
     }
 }
 
-/// Gives an edited booking what staff cannot enter: the tracking links, the code of a delivery, and the rider's
-/// tip, unless that is above the limit for the new fare.
+/// Gives an edited booking what staff cannot enter: the tracking links, the code of a delivery, and
+/// the rider's tip, unless that is above the limit for the new fare.
 pub fn inherit(next: &mut Booking, old: &Booking) {
     next.replaces = Some(old.id);
     next.link_generation = link_generation(old, next.passenger());
@@ -108,8 +109,8 @@ pub fn inherit(next: &mut Booking, old: &Booking) {
     }
 }
 
-/// Returns a quote with a new agreed price and a new tip. `None` keeps one, and `Some(None)` removes it.
-/// The error has the name of an amount that is not allowed, and its limit.
+/// Returns a quote with a new agreed price and a new tip. `None` keeps one, and `Some(None)`
+/// removes it. The error has the name of an amount that is not allowed, and its limit.
 pub fn reprice_quote(
     quote: Quote,
     agreed_minor: Option<Option<u32>>,
@@ -150,7 +151,8 @@ pub fn card(booking: &Booking, rider: Option<&Rider>) -> RiderCard {
     RiderCard { name, phone, quiet_ride, note, rating: rating.unwrap_or_default() }
 }
 
-/// Replaces a booking that searches or has expired. The new one also asks the drivers who have declined.
+/// Replaces a booking that searches or has expired. The new one also asks the drivers who have
+/// declined.
 pub fn search_again(
     booking: &mut Booking,
     id: BookingId,

@@ -24,8 +24,8 @@ pub struct Limits {
     pub rest_ms: u32,
 }
 
-/// Records the intent to change the driver. Refused if the ride is not private, the driver has arrived, another
-/// offer is pending, this driver is [`passed_over`], or a limit is reached.
+/// Records the intent to change the driver. Refused if the ride is not private, the driver has
+/// arrived, another offer is pending, this driver is [`passed_over`], or a limit is reached.
 pub fn reassign(
     booking: &mut Booking,
     trip: Option<&Trip>,
@@ -63,7 +63,8 @@ pub fn reassign(
     Ok(())
 }
 
-/// Returns the drivers who cannot become the better driver. One who has only missed an offer still can.
+/// Returns the drivers who cannot become the better driver. One who has only missed an offer still
+/// can.
 pub fn passed_over(booking: &Booking) -> impl Iterator<Item = DriverId> {
     let was_missed = |state| matches!(state, OfferState::Expired | OfferState::Cancelled);
     let others = booking.offers.iter().filter(move |(_, state)| !was_missed(*state));

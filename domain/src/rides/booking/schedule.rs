@@ -1,6 +1,6 @@
-//! Bookings for later. Until its search begins, such a booking has no actor and is not the rider's active
-//! ride. The partition keeps them sorted by the time at which they are [`due`], and its leader proposes
-//! `OpenBooking` for the first ones.
+//! Bookings for later. Until its search begins, such a booking has no actor and is not the rider's
+//! active ride. The partition keeps them sorted by the time at which they are [`due`], and its
+//! leader proposes `OpenBooking` for the first ones.
 //!
 //! | when it is due | and | the booking |
 //! |---|---|---|
@@ -21,17 +21,20 @@ use proto::record::events::event::EventKind;
 use proto::record::{Booking, BookingState, Initiator, Reason};
 use proto::{Code, WallMs};
 
-/// The shortest time from a booking to its pickup, in milliseconds. Staff and hot food have no such limit.
+/// The shortest time from a booking to its pickup, in milliseconds. Staff and hot food have no such
+/// limit.
 pub const AHEAD_MIN_MS: u64 = 15 * 60 * 1_000;
 /// The longest such time, in milliseconds: 30 days.
 pub const AHEAD_MAX_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// The same if staff book: a leap year.
 pub const DESK_AHEAD_MAX_MS: u64 = 366 * 24 * 60 * 60 * 1_000;
-/// The longest time before its pickup at which staff may let a search begin, in milliseconds: four hours.
+/// The longest time before its pickup at which staff may let a search begin, in milliseconds: four
+/// hours.
 pub const LEAD_MAX_MS: u32 = 4 * 60 * 60 * 1_000;
 /// How long after the time of its pickup a booking still searches, in milliseconds.
 pub const OVERDUE_MS: u64 = 5 * 60 * 1_000;
-/// When a booking tries again to open while it waits for its rider or its transfer, in milliseconds.
+/// When a booking tries again to open while it waits for its rider or its transfer, in
+/// milliseconds.
 const OPEN_RETRY_MS: u64 = 5_000;
 
 /// Returns when the leader must attend to a booking next. `None` if it need not.
@@ -51,8 +54,8 @@ fn set_due(booking: &mut Booking, due_at: Option<WallMs>) {
     }
 }
 
-/// Returns true if a booking has the priority and the free cancellation of a ride for later. Hot food may name any
-/// time, and gets neither by that alone.
+/// Returns true if a booking has the priority and the free cancellation of a ride for later. Hot
+/// food may name any time, and gets neither by that alone.
 pub fn is_booked_ahead(booking: &Booking) -> bool {
     // The node has checked the time a moment before the log took the booking.
     let is_ahead = |at: WallMs| at.since(booking.created_at) + 60_000 >= AHEAD_MIN_MS;
@@ -67,8 +70,8 @@ pub fn wait_or_open(booking: &mut Booking, at: WallMs) {
     }
 }
 
-/// Returns how long before its pickup a booking opens, unless staff choose that. A car needs about the ride's own time
-/// to reach a pickup outside its city.
+/// Returns how long before its pickup a booking opens, unless staff choose that. A car needs about
+/// the ride's own time to reach a pickup outside its city.
 pub fn default_lead_ms(usual: &Policy, begins_outside: bool, ride_ms: u64) -> u64 {
     u64::from(usual.schedule_lead_ms) + if begins_outside { ride_ms } else { 0 }
 }
@@ -125,8 +128,8 @@ pub fn process_due(
     }
 }
 
-/// Returns the policy of a search that began `lead_ms` before the pickup. It lasts until [`OVERDUE_MS`]
-/// after the pickup, and takes every driver who can come by then.
+/// Returns the policy of a search that began `lead_ms` before the pickup. It lasts until
+/// [`OVERDUE_MS`] after the pickup, and takes every driver who can come by then.
 pub fn policy(usual: &Policy, lead_ms: u64) -> Policy {
     let time_ms = u32::try_from(lead_ms.saturating_add(OVERDUE_MS)).unwrap_or(u32::MAX);
     Policy {
@@ -137,13 +140,15 @@ pub fn policy(usual: &Policy, lead_ms: u64) -> Policy {
     }
 }
 
-/// Returns the policy of a caller's search, which lasts until `desk_ttl_ms` after the time of the pickup.
+/// Returns the policy of a caller's search, which lasts until `desk_ttl_ms` after the time of the
+/// pickup.
 pub fn policy_for_call(own: Policy, lead_ms: u64) -> Policy {
     let until_ms = u32::try_from(lead_ms + u64::from(own.desk_ttl_ms)).unwrap_or(u32::MAX);
     Policy { booking_ttl_ms: own.booking_ttl_ms.max(until_ms), ..own }
 }
 
-/// Returns the policy of a search that opened `late_ms` after its time, and so gains nothing by that.
+/// Returns the policy of a search that opened `late_ms` after its time, and so gains nothing by
+/// that.
 fn shortened_by(own: Policy, late_ms: u64) -> Policy {
     if late_ms == 0 {
         return own;
@@ -155,8 +160,9 @@ fn shortened_by(own: Policy, late_ms: u64) -> Policy {
     Policy { booking_ttl_ms, rider_wait_ms, ..own }
 }
 
-/// Returns the age from which a booking searches its whole city, in milliseconds. That is for riders who were
-/// promised a car: by a dispatcher, or by the confirmation of a ride for later. `None` for all others.
+/// Returns the age from which a booking searches its whole city, in milliseconds. That is for
+/// riders who were promised a car: by a dispatcher, or by the confirmation of a ride for later.
+/// `None` for all others.
 pub fn late_after_ms(usual: &Policy, booking: &Booking) -> Option<u32> {
     if booking.is_by_dispatcher() {
         return Some(usual.booking_ttl_ms);
@@ -166,10 +172,10 @@ pub fn late_after_ms(usual: &Policy, booking: &Booking) -> Option<u32> {
     is_booked_ahead(booking).then_some(if is_overdue { 0 } else { usual.booking_ttl_ms })
 }
 
-/// Returns the policy with which a booking searches. One that opens after the time of its pickup, such
-/// as a late replacement, searches as any other. One by staff searches for longer, because its
-/// passenger has no app in which to try again. One that has moved with its city waits although no car is on
-/// duty yet, because busy drivers follow only after their rides.
+/// Returns the policy with which a booking searches. One that opens after the time of its pickup,
+/// such as a late replacement, searches as any other. One by staff searches for longer, because its
+/// passenger has no app in which to try again. One that has moved with its city waits although no
+/// car is on duty yet, because busy drivers follow only after their rides.
 pub fn policy_of(usual: &Policy, booking: &Booking) -> Policy {
     let lead_ms = booking.pickup_at().map_or(0, |pickup_at| pickup_at.since(booking.opened_at));
     let own = if lead_ms > 0 { policy(usual, lead_ms) } else { usual.clone() };

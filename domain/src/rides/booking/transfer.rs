@@ -1,13 +1,14 @@
-//! The transfer of a booking without a driver to the region that now serves its city. The booking keeps its id, and at most one
-//! region can give it a driver at any time.
+//! The transfer of a booking without a driver to the region that now serves its city. The booking
+//! keeps its id, and at most one region can give it a driver at any time.
 //!
 //! ```text
 //!   old region:  here --BeginTransfer--> leaving ----------------------- EndTransfer--> left
 //!   new region:                                  `--AdoptBooking--> here --'
 //! ```
 //!
-//! A booking that is leaving neither opens nor changes, so it can be sent any number of times. Each transfer has a
-//! greater version than the one before. That tells a booking that returns from a repeated message.
+//! A booking that is leaving neither opens nor changes, so it can be sent any number of times. Each
+//! transfer has a greater version than the one before. That tells a booking that returns from a
+//! repeated message.
 
 use proto::record::Reason;
 use proto::record::rides::booking::{Interruption, Transfer, TransferState};
@@ -36,14 +37,14 @@ pub fn interruption(booking: &Booking) -> Option<Interruption> {
     booking.transfer?.interruption
 }
 
-/// Returns true for a booking that still needs a driver. One with a pending offer waits for the response, and a
-/// hail belongs to the driver who made it.
+/// Returns true for a booking that still needs a driver. One with a pending offer waits for the
+/// response, and a hail belongs to the driver who made it.
 pub fn can_leave(booking: &Booking) -> bool {
     matches!(booking.state, BookingState::Scheduled | BookingState::Open) && !booking.is_hail()
 }
 
-/// Begins a transfer, if the booking can leave. Its search is interrupted, and is due again at once. `epoch` is that of
-/// the city's move.
+/// Begins a transfer, if the booking can leave. Its search is interrupted, and is due again at
+/// once. `epoch` is that of the city's move.
 pub fn begin(booking: &mut Booking, to: RegionId, epoch: u64, at: WallMs) {
     if !can_leave(booking) || leaving_to(booking).is_some() {
         return;
@@ -57,7 +58,8 @@ pub fn begin(booking: &mut Booking, to: RegionId, epoch: u64, at: WallMs) {
     booking.transfer = Some(Transfer { version, state: TransferState::Leaving(to), interruption });
 }
 
-/// Ends the transfer with this version. If it was not delivered, the booking belongs to this region again.
+/// Ends the transfer with this version. If it was not delivered, the booking belongs to this region
+/// again.
 pub fn end(booking: &mut Booking, version: u64, is_delivered: bool) {
     let Some(to) = leaving_to(booking).filter(|_| self::version(booking) == version) else {
         return;
@@ -75,7 +77,8 @@ pub fn export(booking: Booking) -> Booking {
     Booking { attempt: 0, offers: Vec::new(), attempts: Vec::new(), ..booking }
 }
 
-/// Returns true if a booking that arrives replaces what this region has: it has left here earlier, and now returns.
+/// Returns true if a booking that arrives replaces what this region has: it has left here earlier,
+/// and now returns.
 pub fn supersedes(arriving: &Booking, known: &Booking) -> bool {
     leaving_to(known).or(left_to(known)).is_some() && version(known) < version(arriving)
 }

@@ -12,8 +12,8 @@ use proto::record::rides::itinerary::SharingMode;
 /// How far in the past "now" may be, in milliseconds. Forms have whole minutes, and clocks differ.
 const PICKUP_IN_PAST_MAX_MS: u64 = 120_000;
 
-/// Reads the time of a ride for later, which must be within the allowed range from `now`. A time without an offset
-/// is one of `zone`.
+/// Reads the time of a ride for later, which must be within the allowed range from `now`. A time
+/// without an offset is one of `zone`.
 pub(super) fn parse(
     text: &str,
     zone: &TimeZone,

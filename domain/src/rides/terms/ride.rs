@@ -1,4 +1,5 @@
-//! What quotes and bookings share: the city that takes a ride, and the ride's price in each vehicle class.
+//! What quotes and bookings share: the city that takes a ride, and the ride's price in each vehicle
+//! class.
 
 use super::pickup_time;
 use crate::geo::Drive;
@@ -94,7 +95,8 @@ impl Ride {
     /// Finds the city of a ride, and reads the time of its pickup in that city's time zone.
     ///
     /// # Errors
-    /// `NOT_SERVED` if no city takes the ride, `BAD_REQUEST` for its time, and those of [`Settings::check_open`].
+    /// `NOT_SERVED` if no city takes the ride, `BAD_REQUEST` for its time, and those of
+    /// [`Settings::check_open`].
     pub fn plan(
         request: RideRequest<'_>,
         settings: &impl Settings,
@@ -152,14 +154,16 @@ impl Ride {
         self.classes.iter().map(|class| self.option(*class)).filter(RideOption::has_room)
     }
 
-    /// Returns the order in which apps list the options. Rules for single classes do not apply to it.
+    /// Returns the order in which apps list the options. Rules for single classes do not apply to
+    /// it.
     pub fn order(&self) -> RideOrder {
         let in_city = self.book.subject_at(Some(self.city()), self.requested_at);
         let here = RuleInput { tier: self.tier, pickup: Some(self.journey.pickup), ..in_city };
         self.book.for_subject(&here).ride_order
     }
 
-    /// Returns the ride in a class. Without one, it takes a sedan, or else the first class that has enough seats.
+    /// Returns the ride in a class. Without one, it takes a sedan, or else the first class that has
+    /// enough seats.
     pub(super) fn choose(&self, named: Option<VehicleType>) -> Result<RideOption, Refusal> {
         let allowed = self.classes.iter().filter(|class| named.is_none_or(|it| it == class.kind));
         let options = allowed.map(|class| self.option(*class));
@@ -202,7 +206,8 @@ impl Ride {
         }
     }
 
-    /// Returns what the rules of the policy and of flags test. A ride for later has the prices of its pickup time.
+    /// Returns what the rules of the policy and of flags test. A ride for later has the prices of
+    /// its pickup time.
     fn subject(&self, requirements: &Requirements) -> RuleInput {
         let Journey { pickup, destination, pickup_at, .. } = self.journey;
         let at = pickup_at.unwrap_or(self.requested_at);
@@ -247,7 +252,8 @@ impl RideOption {
         self.requirements.sharing == SharingMode::Goods || self.requirements.seats <= self.seats
     }
 
-    /// Returns the price of a drive. A ride without a destination has no drive, and is quoted the lowest fare.
+    /// Returns the price of a drive. A ride without a destination has no drive, and is quoted the
+    /// lowest fare.
     pub fn quote(&self, drive: Option<Drive>, surge_bp: u32) -> Quote {
         let Some(drive) = drive else {
             let lowest = fare::quote(self.tariff, ONE_BP, 0, 0);
@@ -263,8 +269,8 @@ impl RideOption {
         fare::with_total(Quote { discount_bp: self.policy.share_discount_bp, ..quote })
     }
 
-    /// Returns the prices that a rider should expect, because distance and time will differ from the estimate. `None`
-    /// if the price depends on neither.
+    /// Returns the prices that a rider should expect, because distance and time will differ from
+    /// the estimate. `None` if the price depends on neither.
     pub fn price_range_minor(&self, quote: &Quote) -> Option<RangeInclusive<u64>> {
         let is_fixed = self.requirements.sharing != SharingMode::Private
             || quote.set_price_minor().is_some()

@@ -1,4 +1,5 @@
-//! The quote that a client holds between seeing a price and booking. Nodes seal it, so the client cannot change it.
+//! The quote that a client holds between seeing a price and booking. Nodes seal it, so the client
+//! cannot change it.
 
 use super::ride::{Journey, Ride, RideOption};
 use crate::geo::distance_m;
@@ -63,8 +64,8 @@ impl SealedQuote {
             && self.is_for(requirements, journey)
     }
 
-    /// Returns true if the quote has the sharing mode, the stops and the time of a booking. If not, the rider has seen the
-    /// price of something else.
+    /// Returns true if the quote has the sharing mode, the stops and the time of a booking. If not,
+    /// the rider has seen the price of something else.
     pub(super) fn is_for(&self, requirements: &Requirements, journey: &Journey) -> bool {
         let Journey { stops, pickup_at, .. } = &self.journey;
         (self.requirements.sharing, stops.len(), *pickup_at)

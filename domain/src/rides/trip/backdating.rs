@@ -1,5 +1,5 @@
-//! Steps that arrive late, because the phone had no network when the driver pressed the button. The phone says
-//! how old a step is, and the step counts from then, within these bounds:
+//! Steps that arrive late, because the phone had no network when the driver pressed the button. The
+//! phone says how old a step is, and the step counts from then, within these bounds:
 //!
 //! | step | counts no earlier than | because |
 //! |---|---|---|
@@ -13,7 +13,8 @@ use proto::WallMs;
 use proto::record::Trip;
 use proto::record::command::{CarLocation, StepReport, TripStep};
 
-/// A younger step counts from its arrival, in milliseconds. So a plain ride needs no lookup of its car.
+/// A younger step counts from its arrival, in milliseconds. So a plain ride needs no lookup of its
+/// car.
 const AGE_MIN_MS: u32 = 2_000;
 
 /// Returns true if a step is late, and counts only from the car's last live position.
@@ -22,7 +23,8 @@ pub fn needs_last_position(step: &TripStep, report: Option<StepReport>) -> bool 
         && report.is_some_and(|report| report.age_ms >= AGE_MIN_MS)
 }
 
-/// Returns how long before its arrival a step counts, in milliseconds. `None` if it counts from its arrival.
+/// Returns how long before its arrival a step counts, in milliseconds. `None` if it counts from its
+/// arrival.
 pub(super) fn accepted_age_ms(
     trip: &Trip,
     step: &TripStep,
@@ -49,7 +51,8 @@ fn claimed_at(trip: &Trip, report: StepReport, now: WallMs) -> WallMs {
     WallMs(now.0.saturating_sub(report.age_ms.into())).max(earliest)
 }
 
-/// Lets both meters begin where the driver pressed "start". The first position may come seconds later.
+/// Lets both meters begin where the driver pressed "start". The first position may come seconds
+/// later.
 pub(super) fn begin_meters(trip: &mut Trip, report: StepReport, now: WallMs) {
     let Some(point) = report.point else { return };
     let pressed_at = claimed_at(trip, report, now);
@@ -57,7 +60,8 @@ pub(super) fn begin_meters(trip: &mut Trip, report: StepReport, now: WallMs) {
     meter::begin_at(&mut trip.live, point, pressed_at);
 }
 
-/// Empties the reorder buffer of a trip that has just ended, without the positions from after the press.
+/// Empties the reorder buffer of a trip that has just ended, without the positions from after the
+/// press.
 pub(super) fn finish_meter(trip: &mut Trip) {
     if let Some((setup, end)) = measure::meter_setup(trip).zip(measure::End::of(trip)) {
         meter::flush(&mut trip.meter, end.is_late.then_some(end.at), setup);

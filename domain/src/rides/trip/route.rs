@@ -1,6 +1,6 @@
-//! The stops on the way of a private ride. Rider, driver or staff change those that are ahead, and the driver reaches
-//! them. Both increase the route's version. So if the two race, one of them is refused, and neither acts
-//! on stops that they have not seen.
+//! The stops on the way of a private ride. Rider, driver or staff change those that are ahead, and
+//! the driver reaches them. Both increase the route's version. So if the two race, one of them is
+//! refused, and neither acts on stops that they have not seen.
 
 use super::{StepInitiator, has_spare_transitions, waiting};
 use crate::pricing::{measure, repricing};
@@ -16,7 +16,8 @@ pub const CHANGES_MAX: u8 = 10;
 /// phone's copy.
 const STOPS_MAX: usize = 2 * VIA_MAX;
 
-/// Replaces the stops that are ahead, the destination and the estimate. Skipped stops are forgotten.
+/// Replaces the stops that are ahead, the destination and the estimate. Skipped stops are
+/// forgotten.
 ///
 /// An agreed price stays, and so only staff can change the way of such a ride.
 pub(super) fn change(
@@ -59,7 +60,8 @@ pub(super) fn reach(
     let Some((place, StopState::Ahead)) = trip.route.stops.get(index).filter(|_| is_current) else {
         return Err(Code::StopsChanged);
     };
-    // The cluster has no position from that time. A stop earns no more than a pause, which needs none.
+    // The cluster has no position from that time. A stop earns no more than a pause, which needs
+    // none.
     if !was_offline {
         waiting::check_place(trip, place, initiator)?;
     }

@@ -1,15 +1,16 @@
-//! A driver who waits for a rider at the pickup, or for a recipient at the destination. After the trip's
-//! `no_show_ms` they may give up, and earn a fee or a second fare. So the cluster does not take their word:
+//! A driver who waits for a rider at the pickup, or for a recipient at the destination. After the
+//! trip's `no_show_ms` they may give up, and earn a fee or a second fare. So the cluster does not
+//! take their word:
 //!
 //! * The time is that of the log, and begins at the booked time of the pickup at the earliest.
 //! * The last position of the car must be at the place.
-//! * The leader looks for the car while it waits. The time begins again whenever the car is elsewhere or
-//!   sends no position, so it does not help to report the arrival early.
+//! * The leader looks for the car while it waits. The time begins again whenever the car is
+//!   elsewhere or sends no position, so it does not help to report the arrival early.
 //! * A coarse fix proves nothing, so the previous verdict stands.
 //!
-//! A step that fails these checks is refused. So it costs the rider nothing, and an honest driver with a
-//! bad signal can try again. Staff need not wait. If the pin of the place is only a guess, nobody knows where
-//! the car should be, so only the time is checked.
+//! A step that fails these checks is refused. So it costs the rider nothing, and an honest driver
+//! with a bad signal can try again. Staff need not wait. If the pin of the place is only a guess,
+//! nobody knows where the car should be, so only the time is checked.
 //!
 //! The same time and the same checks decide what the rider of a private ride pays for the wait.
 
@@ -61,8 +62,8 @@ pub fn ends_at(trip: &Trip) -> Option<WallMs> {
     place(trip).map(|(_, since)| since.plus_ms(trip.no_show_ms.into()))
 }
 
-/// Returns true if a trip that starts at this time may cost a wait. Only then does the start need the
-/// position of the car.
+/// Returns true if a trip that starts at this time may cost a wait. Only then does the start need
+/// the position of the car.
 pub fn is_past_free_time(trip: &Trip, at: WallMs) -> bool {
     let free_ms = u64::from(trip.quote.tariff.wait_free_ms);
     trip.spec.sharing == SharingMode::Private

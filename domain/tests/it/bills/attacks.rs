@@ -113,7 +113,8 @@ fn a_long_ride_that_ends_at_once_earns_at_most_two_minimum_fares_after_notice() 
 
 #[test]
 fn a_fixed_price_binds_once_half_of_its_way_is_driven() {
-    // The booking, the way before the changes, and the rider's new destinations with their fixed prices => the bill
+    // The booking, the way before the changes, and the rider's new destinations with their fixed
+    // prices => the bill
     for (price, booked_m, driven_m, changes, billed_minor) in [
         (Metered, 900, 100, &[(900, 2_500)][..], 2_500),
         (Fixed(15_000), 30_000, 0, &[(900, 0)], 642),

@@ -136,7 +136,8 @@ fn a_late_start_costs_the_rest_of_the_ride() {
 
 #[test]
 fn a_ride_whose_phone_dies_costs_its_quote_after_notice() {
-    // The desk ends the ride, or the driver does at home, before or after their phone has sent a position from there.
+    // The desk ends the ride, or the driver does at home, before or after their phone has sent a
+    // position from there.
     for (by, is_back) in [(Desk, false), (Driver, false), (Driver, true)] {
         let mut world = World::driven(booked(Desk, Metered, 3_000), 1_000);
         world.skip(7_200);

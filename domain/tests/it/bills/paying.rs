@@ -1,4 +1,5 @@
-//! What happens after the end of a ride: payer, office and deadline decide about its bill, and the payer adds a tip.
+//! What happens after the end of a ride: payer, office and deadline decide about its bill, and the
+//! payer adds a tip.
 
 use super::world::By::{Desk, Driver, Rider};
 use super::world::Collected::{AfterNotice, AtOnce};

@@ -1,5 +1,6 @@
-//! Replays recorded rides. `HANSOM_RECORDED_RIDES` names a file with one [`Recorded`] ride on each line, and
-//! `docs/results/bills.md` makes that file from the taxis of Porto. Without it, one invented ride is replayed.
+//! Replays recorded rides. `HANSOM_RECORDED_RIDES` names a file with one [`Recorded`] ride on each
+//! line, and `docs/results/bills.md` makes that file from the taxis of Porto. Without it, one
+//! invented ride is replayed.
 
 use super::world::{Booked, By, Collected, Price, World, booked};
 use domain::matching::travel_times::Basis;
@@ -20,7 +21,8 @@ struct Recorded {
     trail: Vec<[f64; 2]>,
 }
 
-/// Plays a ride by card. Returns how its bill is collected, the bill in percent of its quote, and a line about it.
+/// Plays a ride by card. Returns how its bill is collected, the bill in percent of its quote, and a
+/// line about it.
 fn replay(ride: &Recorded, by: By) -> (Collected, u64, String) {
     let Recorded { id, quoted_m, quoted_s, trail } = ride;
     let trail: Vec<_> =

@@ -1,5 +1,6 @@
-//! The five rules of `docs/guides/office/fraud.md` hold for many rides of one payer, whatever rider, driver and
-//! dispatcher do. A model follows their steps, and predicts how each bill is collected.
+//! The five rules of `docs/guides/office/fraud.md` hold for many rides of one payer, whatever
+//! rider, driver and dispatcher do. A model follows their steps, and predicts how each bill is
+//! collected.
 
 use super::world::{Booked, By, Collected, DAY_S, Price, World, booked, fixed, toll};
 use domain::seeded_bugs::SeededBugs;

@@ -363,7 +363,8 @@ impl World {
         })
     }
 
-    /// Fires every timer, whether it is due or not, charges the cards, and delivers each earning twice.
+    /// Fires every timer, whether it is due or not, charges the cards, and delivers each earning
+    /// twice.
     pub(super) fn do_open_work(&mut self) {
         for key in self.machine.open_work() {
             if let Ok(Key::PaymentDue(_, payment)) = Key::from_bytes(&key) {

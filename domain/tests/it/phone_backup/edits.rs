@@ -1,5 +1,5 @@
-//! Edits change a ride without a step. Two regions have the same ride and take random commands, and the phone carries
-//! copies between them.
+//! Edits change a ride without a step. Two regions have the same ride and take random commands, and
+//! the phone carries copies between them.
 
 use crate::script::stored::apply_checked;
 use domain::machine::{Machine, system};
@@ -65,7 +65,8 @@ impl Region {
         copy
     }
 
-    /// Returns all that people can do to the ride, with values that depend on `n`. Some of it is refused.
+    /// Returns all that people can do to the ride, with values that depend on `n`. Some of it is
+    /// refused.
     fn commands(&self, n: u8) -> Vec<Command> {
         let (rider, text, minor) = (ada(), n.to_string(), 300 * u32::from(n));
         let phone = Some(Phone(text.clone()));

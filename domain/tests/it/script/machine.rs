@@ -194,7 +194,8 @@ fn parse(
         ["hold-next", id] => {
             Command::Hold { offer: Offer { placement: Placement::Next, ..held(id) } }
         }
-        // A shared ride with this many seats, planned for a version of the driver. Its pickup comes before one other stop.
+        // A shared ride with this many seats, planned for a version of the driver. Its pickup comes
+        // before one other stop.
         ["hold-shared", id, seats, version] => {
             let spec = JobSpec {
                 sharing: SharingMode::Riders,

@@ -10,7 +10,8 @@ use proto::{Code, WallMs, codec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Applies a command. Fails if it is refused and has changed a record, apart from the count of wrong codes.
+/// Applies a command. Fails if it is refused and has changed a record, apart from the count of
+/// wrong codes.
 #[expect(clippy::wildcard_enum_match_arm, reason = "a new kind of record is no exception")]
 pub(crate) fn apply_checked(machine: &mut Machine, at: WallMs, proposal: &[u8]) -> Applied {
     let mut before = BTreeMap::from_iter(machine.scan(None, usize::MAX));

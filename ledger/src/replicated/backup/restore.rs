@@ -1,5 +1,5 @@
-//! Writes the stores of one node from the objects of a backup. The node is the only voter of each group, in
-//! a cluster with a new id, as after `unsafe-recover`.
+//! Writes the stores of one node from the objects of a backup. The node is the only voter of each
+//! group, in a cluster with a new id, as after `unsafe-recover`.
 
 use super::Content;
 use crate::contract::LiveRecords;
@@ -107,15 +107,16 @@ pub struct Restore<S> {
     member: MemberRecord,
     disk: DiskId,
     recovery: Recovery,
-    /// The rows of the log. They are written last, because a node starts only from a directory with them.
+    /// The rows of the log. They are written last, because a node starts only from a directory with
+    /// them.
     log: Batch,
     missing_groups: BTreeSet<GroupId>,
     missing_segments: BTreeMap<SegmentAddress, Segment>,
 }
 
 impl<S: Store> Restore<S> {
-    /// Begins with the image of group 0, in which the `documents` are then set. `snapshots` must be empty,
-    /// and both ids random.
+    /// Begins with the image of group 0, in which the `documents` are then set. `snapshots` must be
+    /// empty, and both ids random.
     pub fn begin(
         snapshots: S,
         disk: DiskId,
@@ -195,8 +196,8 @@ impl<S: Store> Restore<S> {
         self.snapshots.write(batch)
     }
 
-    /// Checks that nothing is missing, and writes the log into an empty store. `name` is the name of the
-    /// cluster among its nodes.
+    /// Checks that nothing is missing, and writes the log into an empty store. `name` is the name
+    /// of the cluster among its nodes.
     pub fn finish(mut self, log: &mut S, name: String) -> Result<MemberRecord, RestoreError> {
         if let Some(group) = self.missing_groups.first() {
             return Err(damaged_error(&format!("{group} is missing")));

@@ -28,7 +28,8 @@ pub struct Document {
     pub version: u64,
     /// When it was set.
     pub at: WallMs,
-    /// A hybrid clock that orders the versions of all regions: `at`, but above the stamp of the version before.
+    /// A hybrid clock that orders the versions of all regions: `at`, but above the stamp of the
+    /// version before.
     pub stamp: WallMs,
     /// Who set it.
     pub by: String,

@@ -1,19 +1,22 @@
 //! Which nodes should hold each group, and in which order they should lead it.
 //!
-//! A cluster has about two partitions for each node, which is too few for a hash to average out: of 24 nodes on a ring,
-//! one would hold ten replicas and another only one. So group 0 stores the placement, and adjusts it whenever the nodes
-//! change. Like Kafka's sticky assignor, it keeps what it can, because moving a replica means copying all its data.
+//! A cluster has about two partitions for each node, which is too few for a hash to average out: of
+//! 24 nodes on a ring, one would hold ten replicas and another only one. So group 0 stores the
+//! placement, and adjusts it whenever the nodes change. Like Kafka's sticky assignor, it keeps what
+//! it can, because moving a replica means copying all its data.
 //!
 //! The goals, in order:
 //!
 //! 1. The replicas of a group are spread over as many zones as possible.
 //! 2. All nodes hold the same number of partitions, give or take one.
 //! 3. All nodes lead the same number of partitions, give or take one.
-//! 4. If one node fails, its partitions go to the others evenly. The second node of a group is its second choice of leader.
+//! 4. If one node fails, its partitions go to the others evenly. The second node of a group is its
+//!    second choice of leader.
 //!
 //! Group 0 does almost no work, so it counts towards no node's load.
 //!
-//! All replicas of group 0 must calculate the same placement. A change to these rules therefore needs a new feature level.
+//! All replicas of group 0 must calculate the same placement. A change to these rules therefore
+//! needs a new feature level.
 
 use super::CLUSTER_GROUP;
 use proto::slot::frozen_hash;
@@ -31,7 +34,8 @@ pub(super) type Zones<'a> = BTreeMap<NodeId, &'a str>;
 /// How many partitions each node holds, or leads.
 type Loads = BTreeMap<NodeId, usize>;
 
-/// Adjusts a placement, so that each group has `replicas` of these nodes, or all of them if there are fewer.
+/// Adjusts a placement, so that each group has `replicas` of these nodes, or all of them if there
+/// are fewer.
 pub(super) fn rebalance(placement: &mut ReplicaPlacement, zones: &Zones<'_>, replicas: usize) {
     placement.values_mut().for_each(|nodes| nodes.retain(|node| zones.contains_key(node)));
     let kept = placement.clone();
@@ -63,10 +67,11 @@ struct Cost {
     zone_mates: usize,
     /// The node's partitions.
     load: usize,
-    /// The partitions that the node shares with the group's other nodes. If it always shared them with the same two,
-    /// those two would inherit all its work.
+    /// The partitions that the node shares with the group's other nodes. If it always shared them
+    /// with the same two, those two would inherit all its work.
     shared: usize,
-    /// Breaks ties at random. In the order of their ids, a new node could get none of the groups that another one leads.
+    /// Breaks ties at random. In the order of their ids, a new node could get none of the groups
+    /// that another one leads.
     lot: u64,
 }
 
@@ -81,8 +86,8 @@ struct Planner<'a> {
 impl Planner<'_> {
     /// Returns the cost of `node` in a group, in the place of `replaced`.
     ///
-    /// A node without a zone counts as a zone of its own. If all such nodes shared one zone, the first nodes that
-    /// report theirs would each get a replica of every group.
+    /// A node without a zone counts as a zone of its own. If all such nodes shared one zone, the
+    /// first nodes that report theirs would each get a replica of every group.
     fn cost(
         &self,
         node: NodeId,
@@ -148,8 +153,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Returns a partition that should move from one node to another with at least two fewer. A replica that is not in
-    /// `kept` moves first, because it has no data yet.
+    /// Returns a partition that should move from one node to another with at least two fewer. A
+    /// replica that is not in `kept` moves first, because it has no data yet.
     fn next_move(
         &self,
         placement: &ReplicaPlacement,
@@ -185,11 +190,12 @@ fn order_leaders(placement: &mut ReplicaPlacement, zones: &Zones<'_>) {
     }
 }
 
-/// Each list adds one to the load of its first node. Reorders the lists until the loads are as even as they can be, and
-/// returns them.
+/// Each list adds one to the load of its first node. Reorders the lists until the loads are as even
+/// as they can be, and returns them.
 ///
-/// This is an optimal semi-matching (Harvey et al., "Semi-matchings for bipartite graphs and load balancing", 2003). A
-/// single swap is not enough: a busy node may share no list with an idle one, but both may share lists with a third.
+/// This is an optimal semi-matching (Harvey et al., "Semi-matchings for bipartite graphs and load
+/// balancing", 2003). A single swap is not enough: a busy node may share no list with an idle one,
+/// but both may share lists with a third.
 fn even_out(choices: &mut [&mut [NodeId]], mut loads: Loads) -> Loads {
     for first in choices.iter().filter_map(|nodes| nodes.first()) {
         *loads.entry(*first).or_default() += 1;
@@ -204,8 +210,8 @@ fn even_out(choices: &mut [&mut [NodeId]], mut loads: Loads) -> Loads {
     loads
 }
 
-/// Returns the shortest chain of swaps that takes one list from a node, and gives one to a node with at least two
-/// fewer. Each swap is a list, and the position of its new first node.
+/// Returns the shortest chain of swaps that takes one list from a node, and gives one to a node
+/// with at least two fewer. Each swap is a list, and the position of its new first node.
 fn find_chain(choices: &[&mut [NodeId]], loads: &Loads) -> Option<Vec<(usize, usize)>> {
     let mut starts: Vec<NodeId> = loads.keys().copied().collect();
     starts.sort_by_key(|node| Reverse(loads[node]));

@@ -85,8 +85,8 @@ impl RaftStateMachine<Types> for StateMachineStore {
         self.install(meta, snapshot).await
     }
 
-    /// A follower that needs a snapshot gets the current state, which is committed and at least as new as the
-    /// snapshot on disk. To keep that one in memory would soon double the state.
+    /// A follower that needs a snapshot gets the current state, which is committed and at least as
+    /// new as the snapshot on disk. To keep that one in memory would soon double the state.
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         if self.lock().snapshot_at.is_none() {
             return Ok(None);

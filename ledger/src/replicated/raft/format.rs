@@ -1,9 +1,9 @@
 //! The bytes of votes, log entries, members and Raft messages, on disk and between nodes.
 //!
-//! Data outlives the release that wrote it, and two releases run side by side during an upgrade. So an
-//! update of the Raft library must not change a byte. The library is built without its feature `serde`,
-//! and each of its types has a counterpart here. If the library adds a field or a variant, the
-//! conversion no longer compiles. These types evolve by the rules of [`proto::codec`].
+//! Data outlives the release that wrote it, and two releases run side by side during an upgrade. So
+//! an update of the Raft library must not change a byte. The library is built without its feature
+//! `serde`, and each of its types has a counterpart here. If the library adds a field or a variant,
+//! the conversion no longer compiles. These types evolve by the rules of [`proto::codec`].
 
 use crate::replicated::raft::types::{self as lib, Types};
 use crate::replicated::state::StampedCommand;
@@ -220,7 +220,8 @@ impl Format for raft::AppendEntriesRequest<Types> {
 pub(crate) enum AppendResponse {
     /// The follower's log matches up to this entry.
     Accepted(Option<LogId>),
-    /// The follower lacks the entry `previous`. `hint` describes its log, to shorten the leader's search.
+    /// The follower lacks the entry `previous`. `hint` describes its log, to shorten the leader's
+    /// search.
     Conflict {
         previous: LogId,
         hint: Option<Vec<LogId>>,

@@ -1,7 +1,7 @@
 //! The log storage for the Raft library: a group's log and vote in the node's one journal.
 //!
-//! The newest entries are also in memory, because followers are mostly sent what was just written. Older
-//! ones are read from the journal, for a follower that has been away.
+//! The newest entries are also in memory, because followers are mostly sent what was just written.
+//! Older ones are read from the journal, for a follower that has been away.
 //!
 //! | key in the journal's store | value |
 //! |---|---|
@@ -132,8 +132,8 @@ pub(crate) struct LogSummary {
 }
 
 impl StoredLog {
-    /// Returns the log of a replica that has only a snapshot up to an index, and the Raft library's part
-    /// of that snapshot.
+    /// Returns the log of a replica that has only a snapshot up to an index, and the Raft library's
+    /// part of that snapshot.
     pub(crate) fn of_snapshot(index: u64, voter: NodeId) -> (Self, Vec<u8>) {
         let last = Some(LogId::new_term_index(1, index));
         let alone = Membership::new_with_defaults(vec![[voter.0].into()], []);
@@ -303,11 +303,12 @@ pub(crate) struct GroupLog {
     journal: Journal,
     tail: Arc<Mutex<StoredLog>>,
     pub(crate) commit_barrier: CommitBarrier,
-    /// What this clone has last read from disk. The reader for a follower that is down asks for the same
-    /// entries five times a second. They are committed, so they never change.
+    /// What this clone has last read from disk. The reader for a follower that is down asks for the
+    /// same entries five times a second. They are committed, so they never change.
     last_read: (Range<u64>, Vec<Entry>),
     seeded_bugs: SeededBugs,
-    /// True only in tests, such as the Raft library's suite, that write logs that no replica could have.
+    /// True only in tests, such as the Raft library's suite, that write logs that no replica could
+    /// have.
     allows_gaps: bool,
 }
 
@@ -358,8 +359,9 @@ impl GroupLog {
         tail.evicted.clone().count() + tail.entries.len()
     }
 
-    /// Drops the entries before an index from memory. The entry at `index` must be applied: then all before it
-    /// are queued for the journal, and it is never truncated, so that the last entry stays in memory.
+    /// Drops the entries before an index from memory. The entry at `index` must be applied: then
+    /// all before it are queued for the journal, and it is never truncated, so that the last entry
+    /// stays in memory.
     pub(crate) fn evict_before(&self, index: u64) {
         let mut tail = self.tail.lock();
         if tail.entries.contains_key(&index) {

@@ -169,7 +169,8 @@ impl PeerSender {
         }
     }
 
-    /// Returns true for a Raft message while the disk is stalled. Such a message is neither sent nor served.
+    /// Returns true for a Raft message while the disk is stalled. Such a message is neither sent
+    /// nor served.
     pub(crate) fn is_withdrawn(&self, body: &Body) -> bool {
         matches!(body, Body::RaftRequest(_) | Body::Snapshot(..)) && self.disk_monitor.is_stalled()
     }
@@ -347,8 +348,9 @@ impl RaftNetworkV2<Types> for Client {
 
     /// After each commit, the library sends an append without entries, only to announce the commit.
     /// These would be half of all messages, so they are left out. The next append or heartbeat has
-    /// the commit index too. No reply is invented for them: the library matches replies by their log
-    /// position. The first request of a stream is always sent, because it may be a probe or a heartbeat.
+    /// the commit index too. No reply is invented for them: the library matches replies by their
+    /// log position. The first request of a stream is always sent, because it may be a probe or a
+    /// heartbeat.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,

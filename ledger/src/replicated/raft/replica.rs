@@ -97,7 +97,8 @@ impl Replica {
         u64::try_from(acked.elapsed().as_millis()).ok()
     }
 
-    /// Returns the members that have acknowledged no message that this leader sent within this time.
+    /// Returns the members that have acknowledged no message that this leader sent within this
+    /// time.
     pub(crate) fn silent_members(&self, time: Duration) -> BTreeSet<NodeId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -259,15 +260,16 @@ pub(in crate::replicated::raft) fn config(group: GroupId, timers: Timers) -> Con
         // and waits for three quarters of it. On a slow link a reply may take longer than the time
         // between two heartbeats.
         heartbeat_interval: u64::from(timers.response_timeout_ms()) * 4 / 3,
-        // A leader without a quorum may still reach its followers, and each of its messages keeps them from electing
-        // another. So it is silent for this time, then tries for as long, and so on. It must not give up: if its log
-        // is the longest, no other replica can lead.
+        // A leader without a quorum may still reach its followers, and each of its messages keeps
+        // them from electing another. So it is silent for this time, then tries for as long, and so
+        // on. It must not give up: if its log is the longest, no other replica can lead.
         quorum_loss_probe_interval: Some(timers.quorum_timeout_ms()),
         election_timeout_min: timers.election_ms.0,
         election_timeout_max: timers.election_ms.1,
         max_payload_entries: APPEND_ENTRIES,
         enable_pre_vote: Some(true),
-        // A leader that restarts waits for its election timeout, because it has probably been replaced.
+        // A leader that restarts waits for its election timeout, because it has probably been
+        // replaced.
         enable_leader_restore: Some(false),
         // `run_maintenance` decides when to take snapshots and to purge.
         snapshot_policy: SnapshotPolicy::Never,

@@ -219,7 +219,8 @@ impl StateMachineStore {
         self.lock().state.check_invariants();
     }
 
-    /// Returns the index of the last applied entry, and the number of values at the last write-back.
+    /// Returns the index of the last applied entry, and the number of values at the last
+    /// write-back.
     pub(crate) fn applied_index_and_len(&self) -> (u64, usize) {
         let held = self.lock();
         (held.applied.map_or(0, |id| id.index), held.state.without_write_back().len())

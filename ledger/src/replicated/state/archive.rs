@@ -4,8 +4,9 @@
 //! content. A snapshot refers to its segments and is written after them. A replica that receives
 //! the snapshot also receives the segments that it lacks.
 //!
-//! Each retention class of records has segments of its own, so that a segment is deleted whole when it is
-//! too old. A segment of events is deleted when its last event is too old and no longer wanted.
+//! Each retention class of records has segments of its own, so that a segment is deleted whole when
+//! it is too old. A segment of events is deleted when its last event is too old and no longer
+//! wanted.
 
 use crate::contract::{Cursor, LoggedEvent};
 use crate::packed_map::PackedMap;
@@ -110,8 +111,8 @@ impl Archive {
         *bytes -= before;
     }
 
-    /// Seals the class that takes most space, if all waiting records together fill a segment. So they
-    /// take no more memory than that, however many classes there are.
+    /// Seals the class that takes most space, if all waiting records together fill a segment. So
+    /// they take no more memory than that, however many classes there are.
     pub(crate) fn seal_if_full(&mut self, full_bytes: usize, upto: EventPosition, at: WallMs) {
         if self.recent.values().map(|recent| recent.bytes).sum::<usize>() >= full_bytes
             && let Some((class, _)) = self.recent.iter().max_by_key(|(_, recent)| recent.bytes)
@@ -120,8 +121,8 @@ impl Archive {
         }
     }
 
-    /// Seals the records of a class, if one of them has waited since `since` or longer. Only segments
-    /// expire, and a quiet group would never fill one.
+    /// Seals the records of a class, if one of them has waited since `since` or longer. Only
+    /// segments expire, and a quiet group would never fill one.
     pub(crate) fn seal_if_old(
         &mut self,
         class: Class,
@@ -170,8 +171,8 @@ impl Archive {
     /// Deletes the oldest segment of a track as long as `is_over` returns true for it and for the
     /// bytes of the track. Returns the position at which the last deleted one ends, if any.
     ///
-    /// A clock that was ahead leaves segments with a date after `now`. They are at least as old as the next
-    /// segment without such a date, so they get its date.
+    /// A clock that was ahead leaves segments with a date after `now`. They are at least as old as
+    /// the next segment without such a date, so they get its date.
     pub(crate) fn expire(
         &mut self,
         track: Track,

@@ -1,11 +1,12 @@
-//! The last changes of a replica, for subscribers. They are neither stored nor part of the replicated
-//! state. A subscriber who has missed some is told so, and reads all their records again.
+//! The last changes of a replica, for subscribers. They are neither stored nor part of the
+//! replicated state. A subscriber who has missed some is told so, and reads all their records
+//! again.
 
 use proto::machine::{RecentChanges, Topic};
 use std::collections::VecDeque;
 
-/// Maximum number of changes in a feed: 128 KiB, or those of some 400 rides. Idle streams poll every 10 s, and get all
-/// their records again if the feed covers less.
+/// Maximum number of changes in a feed: 128 KiB, or those of some 400 rides. Idle streams poll
+/// every 10 s, and get all their records again if the feed covers less.
 const CHANGES_MAX: usize = 8_192;
 
 /// A ring buffer of changes with their log positions, newest first.

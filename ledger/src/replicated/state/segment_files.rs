@@ -14,8 +14,8 @@
 //! # Damage
 //!
 //! A segment that fails its check fails only the read that met it. It is listed as damaged until
-//! `tasks::healing` has replaced it. An index that fails is discarded, and the node stops. The next start
-//! builds the index again from the segments.
+//! `tasks::healing` has replaced it. An index that fails is discarded, and the node stops. The next
+//! start builds the index again from the segments.
 
 use super::archive;
 use crate::replicated::journal::{Journal, JournalFailed};
@@ -116,8 +116,8 @@ pub(crate) struct SegmentFiles {
 }
 
 impl SegmentFiles {
-    /// Takes the segments that the stored snapshots refer to, and adds their records to the index where
-    /// they are missing. That is all of them if the index was lost.
+    /// Takes the segments that the stored snapshots refer to, and adds their records to the index
+    /// where they are missing. That is all of them if the index was lost.
     pub(crate) fn open(
         reader: StoreReader,
         index_store: Arc<dyn IndexStore>,
@@ -194,8 +194,8 @@ impl SegmentFiles {
         row.map(|row| codec::decode(&row).or_else(|_| self.wrong_row(key))).transpose()
     }
 
-    /// Adds the records of a segment to the index. If it `is_late`, later segments are there already,
-    /// and may have newer records with the same keys.
+    /// Adds the records of a segment to the index. If it `is_late`, later segments are there
+    /// already, and may have newer records with the same keys.
     fn add_to_index(
         &self,
         address: SegmentAddress,
@@ -243,8 +243,8 @@ impl SegmentFiles {
         Ok(())
     }
 
-    /// Fails if the index lacks a damaged segment of a group that `matters`. It then cannot say that a
-    /// record is absent, or the newest with its key.
+    /// Fails if the index lacks a damaged segment of a group that `matters`. It then cannot say
+    /// that a record is absent, or the newest with its key.
     fn is_complete(
         &self,
         group: GroupId,
@@ -357,7 +357,8 @@ impl SegmentFiles {
 
 /// The segments of all groups, with the journal that writes them. Clones share the same segments.
 ///
-/// Work that takes milliseconds runs on the journal's thread, because consensus must not wait for it.
+/// Work that takes milliseconds runs on the journal's thread, because consensus must not wait for
+/// it.
 #[derive(Clone)]
 pub(crate) struct Segments {
     journal: Journal,
@@ -453,8 +454,8 @@ impl Segments {
         }
     }
 
-    /// Deletes the segments that have expired before the state `newest`, and are in none of the lists
-    /// `needed`. Younger ones may belong to a snapshot that is just arriving.
+    /// Deletes the segments that have expired before the state `newest`, and are in none of the
+    /// lists `needed`. Younger ones may belong to a snapshot that is just arriving.
     pub(crate) async fn drop_expired(
         &self,
         group: GroupId,

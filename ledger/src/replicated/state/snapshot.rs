@@ -30,8 +30,8 @@ pub(crate) struct Progress {
     pub(crate) digest: u64,
     /// The position up to which events were dropped.
     pub(crate) lost_upto: EventPosition,
-    /// What is added to the log index of a command in the positions of its events. Each recovery raises
-    /// it, because lost commands may have used the log indexes that follow.
+    /// What is added to the log index of a command in the positions of its events. Each recovery
+    /// raises it, because lost commands may have used the log indexes that follow.
     pub(crate) offset: u64,
     pub(crate) swept: SweepState,
     pub(crate) timeline: Timeline,

@@ -192,8 +192,8 @@ fn segments<S: Store>(store: &S, group: GroupId, number: u64, manifest: &Manifes
     segments
 }
 
-/// Returns the rows of a snapshot, in the order in which they must become durable: its chunks, and last
-/// its manifest.
+/// Returns the rows of a snapshot, in the order in which they must become durable: its chunks, and
+/// last its manifest.
 pub(crate) fn snapshot_rows(
     group: GroupId,
     number: u64,
@@ -218,8 +218,8 @@ impl Snapshots {
         Self { journal, by_group: Arc::new(Mutex::new(shelf)) }
     }
 
-    /// Writes a snapshot and deletes the oldest ones beyond [`RETAINED_SNAPSHOTS`]. The snapshot is durable when
-    /// this returns.
+    /// Writes a snapshot and deletes the oldest ones beyond [`RETAINED_SNAPSHOTS`]. The snapshot is
+    /// durable when this returns.
     pub(crate) async fn save(
         &self,
         group: GroupId,

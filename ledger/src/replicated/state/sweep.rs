@@ -1,9 +1,9 @@
-//! Retention. About once an hour, the leader of each group appends a [`Sweep`] to the log. So history
-//! expires also in a group without commands, and all replicas delete the same.
+//! Retention. About once an hour, the leader of each group appends a [`Sweep`] to the log. So
+//! history expires also in a group without commands, and all replicas delete the same.
 //!
-//! All clocks of a cluster may jump years ahead together, and nothing deleted comes back. So the age
-//! limit of a class advances by at most two intervals in one sweep, unless an operator confirms more. So
-//! does the time that the state machine gets.
+//! All clocks of a cluster may jump years ahead together, and nothing deleted comes back. So the
+//! age limit of a class advances by at most two intervals in one sweep, unless an operator confirms
+//! more. So does the time that the state machine gets.
 
 use crate::replicated::settings::{HistoryRetention, Retention};
 use crate::replicated::state::archive::Archive;
@@ -27,7 +27,8 @@ pub(crate) struct SweepState {
     pub(crate) created_at: WallMs,
     /// The leader's clock at the last sweep, or at the first command.
     pub(crate) at: WallMs,
-    /// The time by which the state machine last removed what is old. It follows the clock slowly, and never back.
+    /// The time by which the state machine last removed what is old. It follows the clock slowly,
+    /// and never back.
     pub(crate) trusted: WallMs,
     /// Trails and rides from before these times are deleted.
     pub(crate) limits: [WallMs; 2],
@@ -36,8 +37,8 @@ pub(crate) struct SweepState {
 }
 
 impl SweepState {
-    /// Returns for how long history has been kept beyond its time at the last sweep, because a limit could
-    /// not advance faster. In milliseconds.
+    /// Returns for how long history has been kept beyond its time at the last sweep, because a
+    /// limit could not advance faster. In milliseconds.
     pub(crate) fn overdue_ms(&self, keep: HistoryRetention) -> u64 {
         let limits = self.limits.iter().zip(keep.classes());
         let overdue =
@@ -50,7 +51,8 @@ impl SweepState {
         self.created_at.max(from).plus_ms(2 * retention.sweep_ms).max(keep.confirmed)
     }
 
-    /// Advances the time for the sweep of the state machine, and returns it. `now` is the leader's clock.
+    /// Advances the time for the sweep of the state machine, and returns it. `now` is the leader's
+    /// clock.
     pub(super) fn advance_trusted_time(
         &mut self,
         now: WallMs,
@@ -61,8 +63,9 @@ impl SweepState {
         self.trusted.min(now)
     }
 
-    /// Seals the records that have waited for long, and deletes the segments that are too old. `now` is
-    /// the leader's clock. `at` is the date of new segments, which is later if that clock is behind.
+    /// Seals the records that have waited for long, and deletes the segments that are too old.
+    /// `now` is the leader's clock. `at` is the date of new segments, which is later if that clock
+    /// is behind.
     pub(super) fn sweep(
         &mut self,
         archive: &mut Archive,

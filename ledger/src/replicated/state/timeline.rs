@@ -6,12 +6,15 @@ use proto::time::CLOCK_SKEW_TOLERANCE_MS;
 use proto::units::Correction;
 use serde::{Deserialize, Serialize};
 
-/// A larger step back is a correction, in milliseconds. Two leaders that agree with a third node can differ by this.
+/// A larger step back is a correction, in milliseconds. Two leaders that agree with a third node
+/// can differ by this.
 const SKEW_MAX_MS: u64 = 2 * CLOCK_SKEW_TOLERANCE_MS;
-/// An idle group has an entry once an hour, so a return of its time can look this much longer, in milliseconds.
+/// An idle group has an entry once an hour, so a return of its time can look this much longer, in
+/// milliseconds.
 const IDLE_MAX_MS: u64 = 2 * 60 * 60 * 1_000;
 
-/// Returns true if an entry with this time can be from the period that a step of the leader's clock has ended.
+/// Returns true if an entry with this time can be from the period that a step of the leader's clock
+/// has ended.
 pub(crate) fn may_precede_correction(at: WallMs, step: &Correction) -> bool {
     (step.since..=step.from.plus_ms(SKEW_MAX_MS)).contains(&at)
 }
@@ -27,8 +30,8 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    /// Returns the time of an entry, from its leader's clock and the time of the entry before it. Small differences
-    /// between clocks do not show, so times rise from one correction to the next.
+    /// Returns the time of an entry, from its leader's clock and the time of the entry before it.
+    /// Small differences between clocks do not show, so times rise from one correction to the next.
     pub(super) fn advance(
         &mut self,
         last: WallMs,
@@ -43,7 +46,8 @@ impl Timeline {
         (at, correction)
     }
 
-    /// Every step back is a correction. A step ahead looks like a downtime, unless it ends a doubt or undoes a step back.
+    /// Every step back is a correction. A step ahead looks like a downtime, unless it ends a doubt
+    /// or undoes a step back.
     fn correction(&self, last: WallMs, entry: &StampedCommand) -> Option<Correction> {
         let step = entry.step.as_deref().filter(|step| may_precede_correction(last, step));
         let ends_doubt = |step: &&Correction| {
@@ -60,7 +64,8 @@ impl Timeline {
         step.filter(ends_doubt).copied().or((returns || goes_back).then_some(observed))
     }
 
-    /// Returns true if the time has returned from the past in the last `ms`. Events of that past only seem old.
+    /// Returns true if the time has returned from the past in the last `ms`. Events of that past
+    /// only seem old.
     pub(super) fn has_returned_within(&self, ms: u64) -> bool {
         self.last_correction.is_some_and(|it| it.from < it.to && self.clock.since(it.to) < ms)
     }

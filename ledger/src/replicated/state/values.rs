@@ -33,8 +33,8 @@ impl Track {
     }
 }
 
-/// The id of a segment in its group. The records of all classes are numbered together from 1, and events
-/// by themselves.
+/// The id of a segment in its group. The records of all classes are numbered together from 1, and
+/// events by themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct SegmentId {
     pub(crate) track: Track,
@@ -68,7 +68,8 @@ impl Segment {
 /// References to segments. Copied in constant time.
 pub(crate) type SegmentList = RedBlackTreeMapSync<SegmentId, Segment>;
 
-/// The unit in which state is stored and sent. Snapshot chunks and archive segments are lists of these items.
+/// The unit in which state is stored and sent. Snapshot chunks and archive segments are lists of
+/// these items.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum SnapshotItem {
     /// A key and its value.

@@ -92,7 +92,8 @@ impl Replicated {
         }
     }
 
-    /// Returns true if an operator should know that the time is in doubt. Before the first comparison that is normal.
+    /// Returns true if an operator should know that the time is in doubt. Before the first
+    /// comparison that is normal.
     pub fn is_time_in_doubt(&self) -> bool {
         *self.0.has_compared_clocks.borrow() && self.0.clock.doubt().is_some()
     }

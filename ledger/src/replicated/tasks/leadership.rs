@@ -46,7 +46,8 @@ impl Replicated {
                         }
                     }
                     if self.0.broken.borrow().is_some() {
-                        // A ledger that has failed publishes nothing, so this would repeat for ever.
+                        // A ledger that has failed publishes nothing, so this would repeat for
+                        // ever.
                         return;
                     }
                     if here.replica.role() == role {

@@ -20,7 +20,8 @@ use tokio::time::timeout;
 
 /// Number of heartbeats between two maintenance passes over all logs and members.
 const HEARTBEATS_PER_PASS: u64 = 4;
-/// Number of heartbeats after which the leaders that other nodes have named are forgotten: about 10 s.
+/// Number of heartbeats after which the leaders that other nodes have named are forgotten: about 10
+/// s.
 const HEARTBEATS_PER_HINT_EXPIRY: u64 = 32 * HEARTBEATS_PER_PASS;
 /// One heartbeat adds at most this much to a lag, so that a pause of this machine does not make its
 /// peers look late.
@@ -33,18 +34,19 @@ const SWEEPS_PER_SNAPSHOT: u64 = 6;
 /// A snapshot writes at most this many values and references to segments per entry since the last
 /// one. So a large state or a long history costs no more than the entries did.
 const VALUES_PER_ENTRY: u64 = 4;
-/// The applied entries that stay in memory are `snapshot_entries` divided by this: 256 by default. A follower
-/// that lags further is served from disk.
+/// The applied entries that stay in memory are `snapshot_entries` divided by this: 256 by default.
+/// A follower that lags further is served from disk.
 const CACHED_ENTRIES_DIVISOR: u64 = 16;
 /// A replica that lacks more entries than this can neither become a voter nor be handed the
 /// leadership.
 const LAG_ENTRIES_MAX: u64 = 128;
 /// A preferred leader must be fit for this many passes before it gets its group back: 3 s.
 const STABLE_PASSES: u32 = 10;
-/// A node flaps if it is lost twice within this time. It then gets no group back until this time has passed without a
-/// loss, because each loss of a leader stops its partitions for a second.
+/// A node flaps if it is lost twice within this time. It then gets no group back until this time
+/// has passed without a loss, because each loss of a leader stops its partitions for a second.
 const FLAP_WINDOW_MS: u64 = 60_000;
-/// A better connected voter gets a group after this many passes. By then all nodes have reported the fault.
+/// A better connected voter gets a group after this many passes. By then all nodes have reported
+/// the fault.
 const BROKEN_LINK_PASSES: u32 = 4;
 /// Leadership does not move for balance when a lost node is to be replaced within this time.
 const REPLACED_SOON_MS: u64 = 30_000;
@@ -189,9 +191,9 @@ impl Replicated {
         }
     }
 
-    /// Returns true if a group sends a heartbeat now. Heartbeats are much of the work of
-    /// an idle node, so every second one is sent only for a reason: a member has not acknowledged the
-    /// last one, or there is a commit to announce. On a busy node, the next append announces it.
+    /// Returns true if a group sends a heartbeat now. Heartbeats are much of the work of an idle
+    /// node, so every second one is sent only for a reason: a member has not acknowledged the last
+    /// one, or there is a commit to announce. On a busy node, the next append announces it.
     fn needs_heartbeat(
         &self,
         here: &LocalReplica,
@@ -271,8 +273,9 @@ impl Replicated {
         }
     }
 
-    /// Sets how many broken links each live node has. A group is led by one of its voters with the fewest. For
-    /// example, while the link between two of three nodes is cut, the third leads, so that all replicas stay current.
+    /// Sets how many broken links each live node has. A group is led by one of its voters with the
+    /// fewest. For example, while the link between two of three nodes is cut, the third leads, so
+    /// that all replicas stay current.
     pub fn set_broken_links(&self, counts: BTreeMap<NodeId, usize>) {
         *self.0.broken_links.lock() = counts;
     }
@@ -330,7 +333,8 @@ impl Replicated {
         here.log.evict_before(applied.saturating_sub(least / CACHED_ENTRIES_DIVISOR));
         let written = values + here.replica.store().archived_segment_count();
         let enough = least.max(written as u64 / VALUES_PER_ENTRY);
-        // Logs grow evenly. Without jitter, all replicas of all groups would write at the same moment.
+        // Logs grow evenly. Without jitter, all replicas of all groups would write at the same
+        // moment.
         let jitter = frozen_hash(&codec::encode(&(self.0.settings.seed, group, covered)));
         let enough = enough - jitter % (enough / 2).max(1);
         let requested = memory.snapshot_requested_at.entry(group).or_default();
@@ -471,10 +475,10 @@ impl Replicated {
         }
     }
 
-    /// Returns the node that should lead a group instead of this one: the first that comes before it in the plan, is
-    /// fit, and does not flap. If this node must go, any fit voter will do. The plan cannot decide then, because
-    /// group 0, which stores it, may be the group that waits. A node that loses its vote or stops
-    /// accepts a successor that is worse connected than itself.
+    /// Returns the node that should lead a group instead of this one: the first that comes before
+    /// it in the plan, is fit, and does not flap. If this node must go, any fit voter will do. The
+    /// plan cannot decide then, because group 0, which stores it, may be the group that waits. A
+    /// node that loses its vote or stops accepts a successor that is worse connected than itself.
     fn preferred_successor(
         &self,
         known: Option<&ClusterInfo>,

@@ -105,8 +105,8 @@ impl Replicated {
         Ok(members.voters.contains(&node) || members.learners.contains(&node))
     }
 
-    /// Removes a replica, and returns whether all its data is deleted. Returns `None` and keeps it, if it has received
-    /// data since `given` was read. The caller holds `replica_change_lock`.
+    /// Removes a replica, and returns whether all its data is deleted. Returns `None` and keeps it,
+    /// if it has received data since `given` was read. The caller holds `replica_change_lock`.
     async fn remove_replica(&self, here: &Arc<LocalReplica>, given: u64) -> Option<bool> {
         let group = here.replica.group;
         let core = &self.0;

@@ -1,5 +1,5 @@
-//! Appends a sweep to the log of each group that this node leads, when one is due. `state::sweep` has the
-//! rules. Also drops the images of finished backups.
+//! Appends a sweep to the log of each group that this node leads, when one is due. `state::sweep`
+//! has the rules. Also drops the images of finished backups.
 
 use crate::contract::Ledger;
 use crate::replicated::state::SystemOp;

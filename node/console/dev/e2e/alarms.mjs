@@ -1,5 +1,5 @@
-// Support releases held earnings, and takes over an emergency that no dispatch centre confirms. Axe checks both
-// pages here, because the demo of `accessibility.mjs` has neither for certain.
+// Support releases held earnings, and takes over an emergency that no dispatch centre confirms. Axe checks
+// both pages here, because the demo of `accessibility.mjs` has neither for certain.
 
 import assert from 'node:assert/strict';
 import { COUNT_NOTES } from '../browser.mjs';

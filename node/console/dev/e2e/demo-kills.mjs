@@ -4,7 +4,9 @@
 
 import { browser, eventually, NODE, run, start, stop } from '../demo.mjs';
 
-/** A town with fewer cars than riders. Until the test ends it, one node after another is down for up to 10 s. */
+/**
+ * A town with fewer cars than riders. Until the test ends it, one node after another is down for up to 10 s.
+ */
 const TOWN = '--riders 44 --fleet-size 40 --share-pct 0 --operations 20 --speed 4 --roads --kills 1000';
 
 /** XPath: a car is on the way, and a rider waits. */
@@ -21,7 +23,9 @@ const PARTITIONS = "//tr[th = 'NODE']/td[@class = 'leader']";
 /** XPath: a partition has no leader. */
 const LEADERLESS = "//td[@class = 'lost']";
 
-/** Runs in the page. It lets the test pause the page, because some moments are shorter than a picture takes. */
+/**
+ * Runs in the page. It lets the test pause the page, because some moments are shorter than a picture takes.
+ */
 function instrument() {
     const { read } = ReadableStreamDefaultReader.prototype;
     const now = performance.now.bind(performance);

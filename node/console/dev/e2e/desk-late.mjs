@@ -51,7 +51,8 @@ await scenario({ nodes: 3, settings: { policy: { ...PATIENT, booking_ttl_ms: 4_0
     assert.equal(await desk.run('return window.notes'), NOTES_OF_A_SOUND);
     assert(await desk.run('return window.row.isConnected'), 'the job has left the list');
 
-    // A driver who declines is not asked again. After a new search, the dispatcher's choice is still on the job.
+    // A driver who declines is not asked again. After a new search, the dispatcher's choice is still on the
+    // job.
     await stage.api('POST', `/v1/offers/${offer.offer_id}/decline`, {}, { token: dee.token });
     await desk.see('1 driver had an offer, and none accepted.', '.job.late');
     await desk.keys('Alt+j', 's');

@@ -1,4 +1,5 @@
-// The desk promises jobs to a car, and books a ride home from an airport 100 km beyond the border and the map.
+// The desk promises jobs to a car, and books a ride home from an airport 100 km beyond the border and the
+// map.
 
 import assert from 'node:assert/strict';
 import { assertDocumented, driveTo, openPhone, PATIENT } from '../phones.mjs';

@@ -68,7 +68,8 @@ await scenario({ sms: true, settings: { policy } }, async (stage) => {
     await second.see('Ada Lind', '.jobs');
     console.log(`the second desk had the job ${Date.now() - first.created_at_ms} ms after the booking`);
 
-    // The dispatcher changes the note and agrees on a price, and ends the trip for a driver whose phone is dead.
+    // The dispatcher changes the note and agrees on a price, and ends the trip for a driver whose phone is
+    // dead.
     await change('e', 'Edit the booking', 'Control+a', 'Gate C', 'Tab', 'Tab', 'Tab', 'Tab', '19,50');
     await becomes(first, 'it is changed', (it) => it.note === 'Gate C' && it.agreed_minor === 1_950);
     const dee = await stage.driver({ vehicle: { call_sign: '12', boxes: 2, capabilities: ['shared'] } });

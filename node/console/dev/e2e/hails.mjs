@@ -1,5 +1,6 @@
-// A driver is hailed and paid by terminal, and the office confirms the slip. Then the desk books a ride for a caller
-// who gives neither a number nor a destination. The driver's page is in Portuguese, and the amounts are large.
+// A driver is hailed and paid by terminal, and the office confirms the slip. Then the desk books a ride for a
+// caller who gives neither a number nor a destination. The driver's page is in Portuguese, and the amounts
+// are large.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

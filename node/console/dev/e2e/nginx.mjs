@@ -1,4 +1,5 @@
-// A ride through nginx with TLS. Its configuration is the one in the guide, with this machine's addresses and files.
+// A ride through nginx with TLS. Its configuration is the one in the guide, with this machine's addresses and
+// files.
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';

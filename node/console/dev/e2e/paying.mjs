@@ -1,5 +1,5 @@
-// A rider pays for three rides, through a payment service that takes seconds and a bank that wants each charge confirmed.
-// Each fare and each tip is charged once.
+// A rider pays for three rides, through a payment service that takes seconds and a bank that wants each
+// charge confirmed. Each fare and each tip is charged once.
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -57,7 +57,10 @@ async function confirmAtBank(stage, rider, dee) {
     return [fare.total_minor];
 }
 
-/** Staff triple a price. The payer objects through their link, the office settles for 5.00, and the payer pays there. */
+/**
+ * Staff triple a price. The payer objects through their link, the office settles for 5.00, and the payer pays
+ * there.
+ */
 async function objectByLink(stage, page, ada, dee) {
     const body = {
         pickup: { ...corner(2, 7), address: 'Cedar Avenue 7' },
@@ -102,7 +105,10 @@ async function objectByLink(stage, page, ada, dee) {
     return [500];
 }
 
-/** The rider books 200 m and rides 900 m, of which 500 m have no fix. They pay the waiting bill, and add a tip. */
+/**
+ * The rider books 200 m and rides 900 m, of which 500 m have no fix. They pay the waiting bill, and add a
+ * tip.
+ */
 async function rideThroughTunnel(stage, rider, ada, driver) {
     const body = { pickup: north(0), destination: north(200), payment_method: 'CARD' };
     const { booking_id } = await stage.api('POST', '/v1/bookings', body, { token: ada.token });

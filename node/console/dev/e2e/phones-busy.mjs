@@ -1,4 +1,5 @@
-// The only car is busy. A rider books anyway, waits, and gets it when it comes free. Then its driver misses an offer.
+// The only car is busy. A rider books anyway, waits, and gets it when it comes free. Then its driver misses
+// an offer.
 
 import { assertDocumented, choosePlace, driveTo, openPhone, PATIENT, setPolicy } from '../phones.mjs';
 import { PLACES, scenario } from '../stage.mjs';

@@ -1,5 +1,5 @@
-// Both pages handle each kind of ride, and each kind of price: stops with taximeter, extras and cash; a parcel
-// at a fixed price; a no-show; a shared ride; and a ride for later.
+// Both pages handle each kind of ride, and each kind of price: stops with taximeter, extras and cash; a
+// parcel at a fixed price; a no-show; a shared ride; and a ride for later.
 
 import assert from 'node:assert/strict';
 import { assertDocumented, choosePlace, driveTo, openPhone, PATIENT, setPolicy } from '../phones.mjs';

@@ -1,5 +1,6 @@
-// A driver works with a hidden page, while a script posts what Traccar Client would. They get one push, accept
-// after an ordinary offer would have ended, and are paid for the route. With HANSOM_FULL=1, all takes real time.
+// A driver works with a hidden page, while a script posts what Traccar Client would. They get one push,
+// accept after an ordinary offer would have ended, and are paid for the route. With HANSOM_FULL=1, all takes
+// real time.
 
 import assert from 'node:assert/strict';
 import { createECDH, randomBytes } from 'node:crypto';
@@ -19,7 +20,10 @@ const settings = () => ({ channels: { web_push: { ...WEB_PUSH, hosts: ['127.0.0.
 
 const SHIFT = `import(new URL('shift.js', document.querySelector('script[src]').src))`;
 
-/** Headless Chromium has no screen to lock. The cluster knows a visible page by its socket, so this waits for that. */
+/**
+ * Headless Chromium has no screen to lock. The cluster knows a visible page by its socket, so this waits for
+ * that.
+ */
 async function setHidden(page, hidden) {
     await page.run(
         `Object.defineProperty(document, 'hidden', { value: arguments[0], configurable: true });

@@ -1,6 +1,6 @@
 // Phones lose their network. An SOS that is pressed meanwhile arrives afterwards, also across a reload, and a
-// driver is told of the time without positions. A whole ride without a network costs what the phone has shown.
-// The service worker shows a push.
+// driver is told of the time without positions. A whole ride without a network costs what the phone has
+// shown. The service worker shows a push.
 
 import assert from 'node:assert/strict';
 import { assertDocumented, driveTo, openPhone, PATIENT, setPolicy, WEB_PUSH } from '../phones.mjs';
@@ -15,7 +15,9 @@ const settings = ({ url, nodes }) => ({
     channels: { web_push: WEB_PUSH },
 });
 
-/** The driver takes all steps without a network, and drives back before it returns. The office gets the cash. */
+/**
+ * The driver takes all steps without a network, and drives back before it returns. The office gets the cash.
+ */
 async function rideOffline(stage, driver, { token }) {
     const tariff = {
         per_distance_minor: 10_000,

@@ -1,6 +1,6 @@
-// The driver's page passes the script for all phones, and brings a trip to a second region after the first has
-// died. That includes a step which its sealed copy lacks, and the end of a trip that has left the screen. Other
-// drivers lose the region directly after each kind of step, with no copy but that in its response.
+// The driver's page passes the script for all phones, and brings a trip to a second region after the first
+// has died. That includes a step which its sealed copy lacks, and the end of a trip that has left the screen.
+// Other drivers lose the region directly after each kind of step, with no copy but that in its response.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -11,7 +11,9 @@ const SCRIPT = new URL('../../../../api/fixtures/phone-backup.json', import.meta
 /** An expression for the module with the page's tables. */
 const STORE = `import(new URL('../phone/store.js', document.querySelector('script[src]').src))`;
 
-/** Runs in the page, on its real table. Returns each request of a case, and what is stored after its response. */
+/**
+ * Runs in the page, on its real table. Returns each request of a case, and what is stored after its response.
+ */
 async function runCase({ stored, exchanges }) {
     const app = document.querySelector('script[src]').src;
     const [{ exchange }, { Table }] = await Promise.all(
@@ -66,7 +68,10 @@ async function storedCopy(page, version) {
     return `/v1/trips/${copy.split('@')[0]}`;
 }
 
-/** Waits until a phone has a version of its trip, and lets it get no later one, as if the region could seal none. */
+/**
+ * Waits until a phone has a version of its trip, and lets it get no later one, as if the region could seal
+ * none.
+ */
 async function lastCopy(page, version) {
     const path = await storedCopy(page, version);
     await loseResponses(page, '/backup', { sent: false });

@@ -98,7 +98,8 @@ await scenario({}, async (stage) => {
         ...['quotes', 'bookings', 'trips/*/rating'].map((path) => `POST /v1/${path}`),
         ...times(periods(STREAM_S), 'GET /v1/bookings/*/stream'),
     ]);
-    // It reads before each stream and at its first event, and after the end, and after the note, which may come twice.
+    // It reads before each stream and at its first event, and after the end, and after the note, which may
+    // come twice.
     await assertAtMost(guest, [
         ...times(3 + 2 * periods(STREAM_S), 'GET /v1/track'),
         ...times(periods(STREAM_S), 'GET /v1/track/stream'),

@@ -107,7 +107,8 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await save();
     assert.equal((await stage.api('GET', '/v1/zones')).zones[0].ring.length, 5);
 
-    // A new class with a tariff and a fixed price of its own. The more specific price wins, whichever came first.
+    // A new class with a tariff and a fixed price of its own. The more specific price wins, whichever came
+    // first.
     await edit('classes', 'New class');
     await save({ Name: 'Large van', Seats: '8' });
     await edit('tariffs', 'New tariff');

@@ -33,7 +33,8 @@ const RATE_LIMITED_MESSAGE: &str =
 /// How often senders may come. Reading a request can take milliseconds, so one sender could
 /// otherwise keep the threads of the service busy.
 pub struct SosRateLimits {
-    /// The address is a part of the key, so that the thief of a token cannot use up its owner's rate.
+    /// The address is a part of the key, so that the thief of a token cannot use up its owner's
+    /// rate.
     senders: Limiter<(Holder, ClientAddress)>,
     in_flight: FairPool,
 }

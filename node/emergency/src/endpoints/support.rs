@@ -124,7 +124,8 @@ pub(crate) struct TrailQuery {
 }
 
 access!(trail: DISPATCHER | SUPPORT, Platform);
-/// Returns where the caller was, in the order in which the phone recorded it, and where their car was.
+/// Returns where the caller was, in the order in which the phone recorded it, and where their car
+/// was.
 ///
 /// For support and operators.
 #[utoipa::path(

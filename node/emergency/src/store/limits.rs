@@ -3,9 +3,9 @@
 //! * A token may be stolen, so each rider or driver has a limit. The caller who comes after it may
 //!   be the honest one: their emergency is accepted as one without a valid token, and an agent
 //!   checks it.
-//! * Each verified incident calls the dispatch centre, and a tenant can invent any number of people.
-//!   So each tenant has limits too, which nobody outside it can use up. Most of that room is
-//!   reserved for people without an open incident.
+//! * Each verified incident calls the dispatch centre, and a tenant can invent any number of
+//!   people. So each tenant has limits too, which nobody outside it can use up. Most of that room
+//!   is reserved for people without an open incident.
 //! * An anonymous emergency needs no proof, so each address has a few places. Many phones share
 //!   an address, so its limit never refuses a caller with a valid token. Nothing refuses an alarm
 //!   of the cluster itself.
@@ -31,19 +31,20 @@ const TENANT_NAMED_MAX: usize = 50;
 const TENANT_MAX: usize = 200;
 /// Maximum number of open anonymous incidents that began at this node and count against tokens.
 const ANONYMOUS_BY_TOKENS_MAX: usize = 2_048;
-/// From this many of them on, each person may open only one. It then takes about 1,300 accounts to fill
-/// their tenant's share.
+/// From this many of them on, each person may open only one. It then takes about 1,300 accounts to
+/// fill their tenant's share.
 const TOKEN_REPEATS_MAX: usize = 256;
 /// Maximum number of open anonymous incidents that began at this node and count against addresses.
 const ANONYMOUS_BY_ADDRESSES_MAX: usize = 1_000;
-/// From this many open anonymous incidents of all nodes on, each person or address may open only one. They must not
-/// refuse a first one, because a node does not know who holds those of other nodes, or those from before its start.
+/// From this many open anonymous incidents of all nodes on, each person or address may open only
+/// one. They must not refuse a first one, because a node does not know who holds those of other
+/// nodes, or those from before its start.
 const CROWDED_THRESHOLD: usize = 4_000;
 /// Maximum number of anonymous incidents that one address, or one token beyond its limit, can open
 /// at one node.
 const ANONYMOUS_PER_SENDER_MAX: usize = 16;
-/// From this many open incidents of addresses on, each address may open only one. It then takes over
-/// 500 addresses to fill the rest.
+/// From this many open incidents of addresses on, each address may open only one. It then takes
+/// over 500 addresses to fill the rest.
 const STRICT_QUOTA_THRESHOLD: usize = ANONYMOUS_BY_ADDRESSES_MAX / 2;
 /// Maximum number of entries of senders who are not the caller: positions for a quarter of an hour.
 const UNVERIFIED_ENTRIES_MAX: u32 = 2_000;
@@ -78,8 +79,8 @@ const AUTHENTICATED_QUOTA: Quota =
 /// one more request.
 const ANONYMOUS_QUOTA: Quota =
     Quota { positions: 7_200, others: 100, sources: 100, bytes: 32 << 10 };
-/// During a flood, until an agent takes the incident over: the tap, and positions for a minute. No request
-/// exceeds it by more than one entry, so it is about 15 KB.
+/// During a flood, until an agent takes the incident over: the tap, and positions for a minute. No
+/// request exceeds it by more than one entry, so it is about 15 KB.
 const FLOOD_QUOTA: Quota = Quota { positions: 120, others: 10, sources: 30, bytes: 2 << 10 };
 /// It is a flood if the open anonymous incidents have this size together, as much as 120 full ones.
 const FLOOD_BYTES: u64 = 64_000_000;
@@ -109,7 +110,8 @@ fn is_rationed(table: &Table, incident: &Incident, entries: &[Entry]) -> bool {
         }
 }
 
-/// Returns what is stored of a request's entries. `verifies` is true if its token verifies the incident.
+/// Returns what is stored of a request's entries. `verifies` is true if its token verifies the
+/// incident.
 pub(super) fn fit_request(
     table: &Table,
     known: Option<&Incident>,

@@ -19,7 +19,8 @@ use tokio::sync::oneshot;
 pub const HANDSHAKES_MAX: usize = 1_024;
 /// Maximum number of connections that the token of one rider or driver protects. An app has a few.
 const PROTECTED_PER_PARTY_MAX: usize = 32;
-/// The connections of a phone that are protected even on a crowded listener: a socket and two others.
+/// The connections of a phone that are protected even on a crowded listener: a socket and two
+/// others.
 const PROTECTED_PER_PARTY_MIN: usize = 3;
 /// One in this many connections is never protected, so that a new client can show their token.
 const UNPROTECTED_DIVISOR: usize = 32;
@@ -130,8 +131,8 @@ impl Connections {
 }
 
 impl ConnectionPermit {
-    /// Returns true if few further connections can be protected, as after the phones of a dead node have
-    /// arrived. Strangers cannot cause that.
+    /// Returns true if few further connections can be protected, as after the phones of a dead node
+    /// have arrived. Strangers cannot cause that.
     pub fn is_listener_crowded(&self) -> bool {
         let Connections { max, table, .. } = &*self.connections;
         table.lock().authenticated.len() > max - max / CROWDED_DIVISOR

@@ -66,8 +66,8 @@ impl Net for Tcp {
             let socket = if at.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
             // A restarted node can bind its old port at once.
             socket.set_reuseaddr(true)?;
-            // Accepted sockets inherit this. Without it, the connections of a peer that has lost power
-            // would count against the limit for ever.
+            // Accepted sockets inherit this. Without it, the connections of a peer that has lost
+            // power would count against the limit for ever.
             socket.set_keepalive(true)?;
             socket.bind(at)?;
             Ok(Box::new(socket.listen(BACKLOG)?) as Box<dyn Listener>)
@@ -75,8 +75,8 @@ impl Net for Tcp {
     }
 }
 
-/// Makes the current runtime watch a socket that another one has accepted. Otherwise each message would
-/// wake the threads of both. A simulated stream stays as it is.
+/// Makes the current runtime watch a socket that another one has accepted. Otherwise each message
+/// would wake the threads of both. A simulated stream stays as it is.
 pub fn adopt(stream: BoxStream) -> io::Result<BoxStream> {
     if !(&*stream as &dyn Any).is::<TcpStream>() {
         return Ok(stream);

@@ -1,7 +1,8 @@
 //! The last known addresses of other nodes, and the task that dials nodes which start again.
 //!
 //! Gossip may consider a node dead that can still be reached, and a replica must be called in any
-//! case. The order is: the live address, the last known address, the address from before the last restart.
+//! case. The order is: the live address, the last known address, the address from before the last
+//! restart.
 
 use super::pool::Pool;
 use membership::View;

@@ -1,5 +1,6 @@
-//! The handshake at the start of every connection between nodes: `Noise_NNpsk0_25519_ChaChaPoly_SHA256`
-//! of the [Noise Protocol Framework](https://noiseprotocol.org/noise.html), by the crate `snow`. Its
+//! The handshake at the start of every connection between nodes:
+//! `Noise_NNpsk0_25519_ChaChaPoly_SHA256` of the
+//! [Noise Protocol Framework](https://noiseprotocol.org/noise.html), by the crate `snow`. Its
 //! pre-shared key comes from the cluster key. Until it has ended, no byte reaches tarpc.
 //!
 //! ```text
@@ -9,8 +10,8 @@
 //! ```
 //!
 //! The Hello is in clear, so that a refusal can say what is wrong. It is the prologue of the
-//! handshake, so nobody can change it. An attacker can replay the first message, so the listener admits
-//! the dialler only after the last one. Both sides use ephemeral keys, so a recording stays
+//! handshake, so nobody can change it. An attacker can replay the first message, so the listener
+//! admits the dialler only after the last one. Both sides use ephemeral keys, so a recording stays
 //! unreadable even if the cluster key is exposed later.
 //!
 //! The dialler uses the first of its keys, and the listener tries all of its own.

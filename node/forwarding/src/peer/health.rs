@@ -1,8 +1,8 @@
 //! Health checks of the links to all live members. [`membership::links`] draws the conclusions.
 //!
 //! A check uses the two connections that rides depend on. The one for consensus must respond within
-//! Raft's time limit. It has its own thread, so that load does not look like a slow network. The one
-//! for calls fails only if nearly all calls have gone unanswered for several seconds.
+//! Raft's time limit. It has its own thread, so that load does not look like a slow network. The
+//! one for calls fails only if nearly all calls have gone unanswered for several seconds.
 
 use super::pool::Pool;
 use futures_util::future::join_all;
@@ -27,7 +27,8 @@ pub struct HealthChecker {
 }
 
 impl HealthChecker {
-    /// Checks the links, gossips the result, and tells the ledger which nodes are fit to lead. Never returns.
+    /// Checks the links, gossips the result, and tells the ledger which nodes are fit to lead.
+    /// Never returns.
     pub async fn run(self) {
         let mut monitor = LinkMonitor::default();
         let mut ticks = tokio::time::interval(CHECK_INTERVAL);
@@ -48,10 +49,10 @@ impl HealthChecker {
         }
     }
 
-    /// Gossips which groups this node leads, and tells the ledger what the others lead. A detour needs that: its
-    /// sender may be cut off from a group, and its relay may have no replica. So does a node with a stalled
-    /// disk, which has left its groups, and a follower that must tell whether it misses entries.
-    /// Otherwise Raft suffices.
+    /// Gossips which groups this node leads, and tells the ledger what the others lead. A detour
+    /// needs that: its sender may be cut off from a group, and its relay may have no replica. So
+    /// does a node with a stalled disk, which has left its groups, and a follower that must tell
+    /// whether it misses entries. Otherwise Raft suffices.
     fn exchange_leaders(&self, view: &View) {
         let is_needed = view.members().iter().any(|member| !member.unreachable.is_empty())
             || self.ledger.has_out_of_sync_member();

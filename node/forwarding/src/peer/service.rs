@@ -260,7 +260,8 @@ async fn serve_calls(stream: BoxStream, from: SocketAddr, handler: Handler) {
     let mut requests =
         Box::pin(channel.max_concurrent_requests(REQUESTS_PER_CONNECTION_MAX).requests());
     let mut tasks = JoinSet::new();
-    // As on the dialling side, the limit of requests bounds this task's work, and tokio's budget does not.
+    // As on the dialling side, the limit of requests bounds this task's work, and tokio's budget
+    // does not.
     while let Some(request) = tokio::task::coop::unconstrained(requests.next()).await {
         while tasks.try_join_next().is_some() {}
         match request {

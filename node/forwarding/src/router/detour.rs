@@ -12,8 +12,9 @@ use std::net::SocketAddr;
 const RELAY_ATTEMPTS_MAX: usize = 3;
 
 impl NodeRouter {
-    /// Calls the owner: directly, or through another member if the link fails its health checks or has no
-    /// connection. The request may be sent twice, but takes effect once, as with every RETRY.
+    /// Calls the owner: directly, or through another member if the link fails its health checks or
+    /// has no connection. The request may be sent twice, but takes effect once, as with every
+    /// RETRY.
     pub(super) async fn call(
         &self,
         to: NodeId,

@@ -1,9 +1,10 @@
 //! Finds the owner of a request. The request is served here, forwarded to the owner, or refused
 //! with the id of the likely owner.
 //!
-//! Any node accepts any request. The owner of a stored record is the Raft leader of its partition. The owner of a map cell follows from the hash ring. The owner of a socket is the node that holds it.
-//! A request is forwarded at most twice. A node that only relays it reads the envelope's header and
-//! not the payload.
+//! Any node accepts any request. The owner of a stored record is the Raft leader of its partition.
+//! The owner of a map cell follows from the hash ring. The owner of a socket is the node that holds
+//! it. A request is forwarded at most twice. A node that only relays it reads the envelope's header
+//! and not the payload.
 
 mod decide;
 mod detour;
@@ -36,15 +37,17 @@ use std::time::Duration;
 
 /// The upper limit on the timeout that a sender can set for a request, in milliseconds.
 pub(crate) const DEADLINE_MAX_MS: u32 = 10_000;
-/// The time reserved for a response to travel back one hop, in milliseconds. The next node waits this much less, so
-/// that its refusal arrives before the sender gives up.
+/// The time reserved for a response to travel back one hop, in milliseconds. The next node waits
+/// this much less, so that its refusal arrives before the sender gives up.
 const HOP_MARGIN_MS: u32 = 1;
-/// The pause before a request is sent again to an owner that was starting or stopping, in milliseconds.
+/// The pause before a request is sent again to an owner that was starting or stopping, in
+/// milliseconds.
 const RETRY_INTERVAL_MS: u32 = 50;
 /// Rate limit for logging forwarded requests that failed.
 const FAILURE_LOGS_PER_SECOND: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
 
-/// The router of a node. During startup, it responds with `NOT_READY` if a request needs the partitions before they are known, or a local service before it has started.
+/// The router of a node. During startup, it responds with `NOT_READY` if a request needs the
+/// partitions before they are known, or a local service before it has started.
 #[derive(Debug)]
 pub struct NodeRouter {
     me: NodeId,
@@ -77,7 +80,8 @@ pub struct Refused {
 }
 
 impl<T> Served<T> {
-    /// Returns the response. The error includes the refusing node and the hop count, for the HTTP headers.
+    /// Returns the response. The error includes the refusing node and the hop count, for the HTTP
+    /// headers.
     pub fn value(self) -> Result<T, Refused> {
         let Self { result, by, hops } = self;
         result.map_err(|refusal| Refused { refusal, by, hops })
@@ -134,7 +138,8 @@ impl NodeRouter {
         self.respond(request.wrap(), context).await.and_then(|bytes| decode_response(&bytes))
     }
 
-    /// Submits a command to the partition of the record that it targets. Returns the updated record.
+    /// Submits a command to the partition of the record that it targets. Returns the updated
+    /// record.
     pub async fn submit<T: TryFrom<Entity, Error = Refusal>>(
         &self,
         command: Command,
@@ -173,7 +178,8 @@ impl NodeRouter {
         }
     }
 
-    /// Boxes the future of `serve_or_forward`. Nearly every handler awaits that future, and the box lets rustc check and compile it only once.
+    /// Boxes the future of `serve_or_forward`. Nearly every handler awaits that future, and the box
+    /// lets rustc check and compile it only once.
     fn respond(&self, request: Request, context: Context) -> BoxFuture<'_, Served<Vec<u8>>> {
         Box::pin(self.serve_or_forward(request, context))
     }
@@ -202,7 +208,8 @@ impl NodeRouter {
                 Ok(envelope) => self.forward(to, at, envelope).await,
                 Err(refusal) => return here(Err(refusal)),
             };
-            // If the owner is starting or stopping, retry: it will soon be ready, or be replaced. Callers that address a specific node handle that case themselves.
+            // If the owner is starting or stopping, retry: it will soon be ready, or be replaced.
+            // Callers that address a specific node handle that case themselves.
             let may_retry = is_from_unready_peer(&reply) && !matches!(route, Route::Node(_));
             let left_ms = self.remaining_ms(deadline).saturating_sub(RETRY_INTERVAL_MS);
             if !may_retry || left_ms < RETRY_INTERVAL_MS {
@@ -267,7 +274,8 @@ impl NodeRouter {
         let reply = self.call(to, at, Envelope { hops, ..envelope }).await;
         let reply =
             reply.unwrap_or_else(|refusal| ResponseEnvelope::seal(self.me, hops - 1, Err(refusal)));
-        // If the receiver forwarded the request again, our leader hint was stale. Remember the node that responded.
+        // If the receiver forwarded the request again, our leader hint was stale. Remember the node
+        // that responded.
         if let (Route::Slot(slot), Some(partitions)) = (route, self.partitions.get()) {
             match &reply.result {
                 // An overloaded leader is still the leader, so keep the hint.
@@ -294,7 +302,8 @@ impl NodeRouter {
         hops: u8,
     ) -> Result<Vec<u8>, Refusal> {
         let request_name = request.name();
-        // Ledger and emergency requests always go straight to their node, so counting their hops would hide how often requests are forwarded.
+        // Ledger and emergency requests always go straight to their node, so counting their hops
+        // would hide how often requests are forwarded.
         let is_direct = matches!(request, Request::Ledger(_) | Request::Sos(_));
         let result = with_deadline(context, self.services.serve(request, context)).await;
         let labels = RequestLabels { request: request_name, outcome: outcome(&result) };
@@ -363,7 +372,8 @@ impl Serve for NodeRouter {
         Box::pin(async move {
             let was_serving = self.is_serving();
             let mut reply = self.relay(envelope).await;
-            // Put our node id in the error message. The peer may relay the message to a client, who would take "this node" to mean the peer.
+            // Put our node id in the error message. The peer may relay the message to a client, who
+            // would take "this node" to mean the peer.
             if let Err(refusal @ Refusal { code: Code::NotReady, .. }) = &mut reply.result
                 && reply.served_by == self.me
                 && !(was_serving && self.is_serving())
@@ -371,7 +381,8 @@ impl Serve for NodeRouter {
                 let detail = format!("the owner {} is starting or stopping", self.me);
                 *refusal = Refusal { owner: Some(self.me), ..Refusal::new(Code::NotReady, detail) };
             }
-            // Log only clients' requests. Internal requests fail by the thousand during a failover, and no client will ask about their trace ids.
+            // Log only clients' requests. Internal requests fail by the thousand during a failover,
+            // and no client will ask about their trace ids.
             if let Err(Refusal { code, .. }) = reply.result
                 && matches!(code, Code::NotOwner | Code::Retry | Code::NotReady | Code::BadPeer)
                 && !matches!(subject, Subject::Node(_))

@@ -90,8 +90,8 @@ pub struct TokenRules {
     #[arg(long, env = "HANSOM_AUTH_SUBJECT_CLAIM", default_value = "sub", value_name = "CLAIM")]
     pub auth_subject_claim: ClaimPath,
 
-    /// Claim with the name of the tenant in the tokens of your issuer, for --tenants. Users must not
-    /// be able to choose or change the claim.
+    /// Claim with the name of the tenant in the tokens of your issuer, for --tenants. Users must
+    /// not be able to choose or change the claim.
     #[arg(long, env = "HANSOM_AUTH_TENANT_CLAIM", default_value = "tenant", value_name = "CLAIM")]
     pub auth_tenant_claim: ClaimPath,
 }

@@ -21,7 +21,8 @@ impl Verifier {
 
     /// Signs a token, and returns it with its end. `None` if this node cannot sign.
     ///
-    /// The first shared secret signs, because during a rotation other nodes may still lack the last.
+    /// The first shared secret signs, because during a rotation other nodes may still lack the
+    /// last.
     pub fn issue(
         &self,
         role: Role,

@@ -22,12 +22,13 @@
 //! beside them, so an unsupported key is skipped with a warning. If only one key is left, tokens
 //! need no key id.
 //!
-//! A node also signs tokens, for people who sign in by invitation (`issue`). Those of staff have the
-//! claim `member`, and are valid only while the document `staff` gives their subject that role.
+//! A node also signs tokens, for people who sign in by invitation (`issue`). Those of staff have
+//! the claim `member`, and are valid only while the document `staff` gives their subject that role.
 //!
-//! Riders and drivers act for themselves. A gateway acts for any rider or driver. Dispatchers, support
-//! and accountants may call the endpoints of their [`StaffRole`]. An operator may do everything. Without keys, the headers `X-User-ID`
-//! and `X-Driver-ID` are trusted. That is for development only, and the node logs a warning.
+//! Riders and drivers act for themselves. A gateway acts for any rider or driver. Dispatchers,
+//! support and accountants may call the endpoints of their [`StaffRole`]. An operator may do
+//! everything. Without keys, the headers `X-User-ID` and `X-Driver-ID` are trusted. That is for
+//! development only, and the node logs a warning.
 
 mod claims;
 mod issue;
@@ -460,7 +461,8 @@ impl Verifier {
         Ok(held)
     }
 
-    /// Checks whether a verified token is still valid. Long connections call this every few seconds.
+    /// Checks whether a verified token is still valid. Long connections call this every few
+    /// seconds.
     pub fn revalidate(&self, token: &VerifiedToken) -> Result<(), TokenError> {
         let is_from_future = token.verified_at > self.clock.latest().plus_ms(CLOCK_SKEW_LEEWAY_MS);
         if is_from_future || token.until < self.clock.trusted() {
@@ -473,8 +475,8 @@ impl Verifier {
     }
 
     /// Returns the holder of a token in an emergency. The app of a rider or driver has no time to
-    /// renew its token then, so theirs counts for a week after its end, and also after a revocation.
-    /// `None` if it is not valid.
+    /// renew its token then, so theirs counts for a week after its end, and also after a
+    /// revocation. `None` if it is not valid.
     pub(crate) fn identify_in_emergency(&self, token: &str) -> Option<VerifiedToken> {
         let held = self.verify_ignoring_expiry(token).ok()?;
         let is_valid = match held.identity.party() {

@@ -1,8 +1,10 @@
-//! The document `revoked`, and the one check whether a lock-out has ended a token, link or invitation.
+//! The document `revoked`, and the one check whether a lock-out has ended a token, link or
+//! invitation.
 //!
-//! A person's [`Generation`] is stored in their partition, which no check of a token reads. So a lock-out also
-//! publishes it in this document, which every node has in memory. The entry stays until all older tokens
-//! have expired. Its numbers only grow, so regions merge their documents by union.
+//! A person's [`Generation`] is stored in their partition, which no check of a token reads. So a
+//! lock-out also publishes it in this document, which every node has in memory. The entry stays
+//! until all older tokens have expired. Its numbers only grow, so regions merge their documents by
+//! union.
 
 use super::staff::Staff;
 use super::{CLOCK_SKEW_LEEWAY_MS, GATEWAY_HOURS_MAX, TokenError, Verifier};
@@ -28,7 +30,8 @@ const REVOCATIONS_PER_QUOTA_MAX: usize = 100;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revoked(BTreeMap<String, Revocation>);
 
-/// The holder's generation, when the entry expires, and whose quota it uses. It is an array in JSON, to save room.
+/// The holder's generation, when the entry expires, and whose quota it uses. It is an array in
+/// JSON, to save room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revocation(pub Generation, pub WallMs, #[serde(default)] pub Quota);
 
@@ -40,8 +43,8 @@ impl Quota {
     /// The platform's operators, who may fill the whole document.
     const OPERATORS: Self = Self(0);
 
-    /// Returns the quota of an author. A tenant has one for its operators and one for all its other clients, so
-    /// that its support cannot keep its operators from locking them out.
+    /// Returns the quota of an author. A tenant has one for its operators and one for all its other
+    /// clients, so that its support cannot keep its operators from locking them out.
     pub fn of(scope: Scope, is_operator: bool, author: &str) -> Self {
         let name = match scope {
             Scope::All if is_operator => return Self::OPERATORS,
@@ -53,8 +56,8 @@ impl Quota {
     }
 }
 
-/// Returns whom the document names for a token. Staff and programs are named by a hash of tenant and subject,
-/// so a revocation covers each role that they have had.
+/// Returns whom the document names for a token. Staff and programs are named by a hash of tenant
+/// and subject, so a revocation covers each role that they have had.
 pub fn holder(party: Option<Party>, scope: Scope, subject: &str) -> Person {
     party.map_or_else(|| Person::staff(&json!([scope, subject]).to_string()), Person::Party)
 }
@@ -63,7 +66,8 @@ impl Revoked {
     /// Adds a revocation, and drops those that have expired.
     ///
     /// # Errors
-    /// `TOO_MANY_REVOCATIONS` if a further holder has no room. Known holders can always be revoked again.
+    /// `TOO_MANY_REVOCATIONS` if a further holder has no room. Known holders can always be revoked
+    /// again.
     pub fn with(
         self,
         holder: Person,
@@ -136,16 +140,17 @@ impl Verifier {
         u64::from(hours) * 3_600_000 + 2 * CLOCK_SKEW_LEEWAY_MS
     }
 
-    /// Returns the generation that the document requires of a holder. `None` without a revocation in force.
+    /// Returns the generation that the document requires of a holder. `None` without a revocation
+    /// in force.
     pub fn min_generation(&self, holder: Person) -> Option<Generation> {
         let revoked = self.revoked.get()?.load();
         let Revocation(generation, until, _) = *revoked.0.get(&holder.to_string())?;
         (self.clock.trusted() < until).then_some(generation)
     }
 
-    /// Refuses a token, link or invitation whose holder was locked out since, has left the staff, or has another
-    /// role or tenant by now. It reads only memory. A node that has no documents yet refuses nothing, so
-    /// that agents reach emergencies while it starts.
+    /// Refuses a token, link or invitation whose holder was locked out since, has left the staff,
+    /// or has another role or tenant by now. It reads only memory. A node that has no documents yet
+    /// refuses nothing, so that agents reach emergencies while it starts.
     pub fn check_grant(&self, grant: Grant) -> Result<(), TokenError> {
         if Some(grant.generation) < self.min_generation(grant.holder) {
             return Err(TokenError::Revoked);

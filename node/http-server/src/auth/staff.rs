@@ -51,7 +51,8 @@ pub fn is_valid_id(text: &str) -> bool {
         && text.chars().all(|c| is_plain(c) || matches!(c, '.' | '-'))
 }
 
-/// Returns the hash by which tokens, links and invitations refer to a member in one role and tenant.
+/// Returns the hash by which tokens, links and invitations refer to a member in one role and
+/// tenant.
 pub(super) fn entry_hash(id: &str, role: Role, tenant: Option<&str>) -> u64 {
     Digest::of(&json!([id, role, tenant]).to_string()).prefix()
 }

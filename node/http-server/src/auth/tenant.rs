@@ -1,4 +1,5 @@
-//! The claim `tenant`. In a cluster with tenants every token needs it, and other clusters ignore it.
+//! The claim `tenant`. In a cluster with tenants every token needs it, and other clusters ignore
+//! it.
 
 use super::{TokenError, Verifier};
 use arc_swap::ArcSwap;

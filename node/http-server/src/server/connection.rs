@@ -1,14 +1,17 @@
-//! Serves the requests of one connection, and frees hyper's buffers whenever the connection only waits.
+//! Serves the requests of one connection, and frees hyper's buffers whenever the connection only
+//! waits.
 //!
-//! hyper keeps two buffers of 8 KiB for as long as it has a connection. A phone's connection nearly always waits: for
-//! its next request, or for the next server-sent event. So hyper gets the stream when a request arrives, and loses it
-//! when the response is flushed. For server-sent events it writes only the head, and this module writes the chunks.
+//! hyper keeps two buffers of 8 KiB for as long as it has a connection. A phone's connection nearly
+//! always waits: for its next request, or for the next server-sent event. So hyper gets the stream
+//! when a request arrives, and loses it when the response is flushed. For server-sent events it
+//! writes only the head, and this module writes the chunks.
 //!
-//! With `hansom bench city --drivers 6000`, this saves 11 % of the memory that the fleet adds to three nodes: 630 MiB
-//! against 711, in medians of four and three runs. It saves no CPU.
+//! With `hansom bench city --drivers 6000`, this saves 11 % of the memory that the fleet adds to
+//! three nodes: 630 MiB against 711, in medians of four and three runs. It saves no CPU.
 //!
-//! Taking the stream in the middle of a message would let a body pass for a request. So in every unusual case, such as
-//! HTTP/1.0, an upgrade or a body that was not read to its end, hyper keeps the connection.
+//! Taking the stream in the middle of a message would let a body pass for a request. So in every
+//! unusual case, such as HTTP/1.0, an upgrade or a body that was not read to its end, hyper keeps
+//! the connection.
 
 use super::stream::{ClientStream, Progress};
 use crate::security_headers;
@@ -70,7 +73,8 @@ async fn serve_until_idle(
             let kind = response.headers().get(CONTENT_TYPE);
             let has_events = is_get && kind.is_some_and(|kind| kind == "text/event-stream");
             if is_crowded && !has_events {
-                // Idle connections give way to streams. The response to an upgrade has this header already.
+                // Idle connections give way to streams. The response to an upgrade has this header
+                // already.
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().entry(CONNECTION).or_insert(close);
             }
@@ -132,7 +136,8 @@ fn track_response(
     response.map(|body| TrackedBody { body, progress: Some(progress), is_request: false })
 }
 
-/// Writes a body in the chunked transfer coding (RFC 9112, 7.1). Fails as soon as the client is gone.
+/// Writes a body in the chunked transfer coding (RFC 9112, 7.1). Fails as soon as the client is
+/// gone.
 async fn send_events(client: &mut ClientStream, events: Body) -> io::Result<()> {
     let mut events = events.into_data_stream();
     loop {

@@ -96,8 +96,8 @@ impl ClientStream {
         }
     }
 
-    /// Waits until there are bytes to read, and holds no buffer meanwhile. Fails at the end of the stream.
-    /// The future may be dropped at its await.
+    /// Waits until there are bytes to read, and holds no buffer meanwhile. Fails at the end of the
+    /// stream. The future may be dropped at its await.
     pub(super) async fn read_ahead(&mut self) -> io::Result<()> {
         poll_fn(|cx| {
             if self.unread.is_empty() {

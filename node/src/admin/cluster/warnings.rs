@@ -71,7 +71,8 @@ fn partition_warning(kind: WarningKind, groups: &[GroupId], text: String) -> Opt
     Some(Warning { kind, node: None, partition, text })
 }
 
-/// A node in a minority cannot know whether the others are down. So it must not advise to replace them.
+/// A node in a minority cannot know whether the others are down. So it must not advise to replace
+/// them.
 fn isolated_node(state: &ClusterState) -> Option<Warning> {
     let me = state.isolated_node?;
     let lost = state

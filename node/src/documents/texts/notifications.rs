@@ -1,5 +1,6 @@
-//! The texts of notifications. English, Hindi and Portuguese are built in. An entry `notice.NAME.title` or
-//! `notice.NAME.text` of a document replaces one of them, or adds it in another language.
+//! The texts of notifications. English, Hindi and Portuguese are built in. An entry
+//! `notice.NAME.title` or `notice.NAME.text` of a document replaces one of them, or adds it in
+//! another language.
 
 use super::{BUILT_IN_LANGUAGE, Table, Texts};
 use crate::input::language::Language;
@@ -48,7 +49,8 @@ impl<'a> Sender<'a> {
         Self { language: language.map(String::as_str), name: seller.map(|it| it.name.as_str()) }
     }
 
-    /// Begins an SMS with the firm's name. Tenants may share a number, so links in it are broken up.
+    /// Begins an SMS with the firm's name. Tenants may share a number, so links in it are broken
+    /// up.
     pub(crate) fn prepend_name(self, sms: &mut String) {
         if let Some(name) = self.name {
             *sms = format!("{}: {sms}", links::defang_links(name));

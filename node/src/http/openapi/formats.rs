@@ -54,8 +54,8 @@ fn reference(name: &str) -> String {
     format!("#/components/schemas/{name}")
 }
 
-/// Removes the schemas of ids and kinds of text from the components: strings without a list of values.
-/// Generated clients would make a type of each.
+/// Removes the schemas of ids and kinds of text from the components: strings without a list of
+/// values. Generated clients would make a type of each.
 fn take_ids(document: &mut OpenApi) -> IdSchemas {
     let mut ids = IdSchemas::new();
     let Some(components) = &mut document.components else { return ids };

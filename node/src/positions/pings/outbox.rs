@@ -33,8 +33,9 @@ const CALL_TIMEOUT_MS: u32 = 1_000;
 
 /// Returns the longest delay of a ping for which no client waits, in milliseconds.
 ///
-/// A call costs as much as dozens of pings. So a node with more peers calls each one less often. A car in a
-/// city moves 1 to 3 m in this time. Each value divides a second, so a phone's pings all wait equally long.
+/// A call costs as much as dozens of pings. So a node with more peers calls each one less often. A
+/// car in a city moves 1 to 3 m in this time. Each value divides a second, so a phone's pings all
+/// wait equally long.
 const fn flush_interval_ms(members: usize) -> u64 {
     match members {
         0..=3 => 100,
@@ -246,13 +247,15 @@ impl Outbox {
 }
 
 impl PingQueue {
-    /// Adds a ping. If this one or an older one is dropped for it, returns that ping and its result.
+    /// Adds a ping. If this one or an older one is dropped for it, returns that ping and its
+    /// result.
     fn add(&mut self, new: QueuedPing) -> Option<(QueuedPing, PingResult)> {
         if let Some(place) = self.index_by_driver.get(&new.ping.driver) {
             let known = &mut self.queue[*place - self.dequeued];
             let older =
                 if new.ping.at > known.ping.at { std::mem::replace(known, new) } else { new };
-            // The cell never sees the older ping, so its fix travels on if it is the one that counts.
+            // The cell never sees the older ping, so its fix travels on if it is the one that
+            // counts.
             let Ping { at, from_tracker, .. } = known.ping;
             if let Some(kept) =
                 quality::keep(older.ping.quality(), known.ping.quality(), at.since(older.ping.at))

@@ -160,7 +160,8 @@ impl DriverStream {
             }
             Push::Offer(_) | Push::Trip { .. } | Push::Advice(_) => return Vec::new(),
         };
-        // The driver had no other job when they got this offer. So earlier ones have ended, even if their end was not pushed.
+        // The driver had no other job when they got this offer. So earlier ones have ended, even if
+        // their end was not pushed.
         let over = |offer| self.ended_offer.is_some_and(|ended| !is_later(offer, ended));
         let free = self.jobs().iter().all(|job| over(job.offer)) || !self.pending_events.is_empty();
         let free = free && self.ended_offer.is_none_or(|ended| is_later(offer.id, ended));

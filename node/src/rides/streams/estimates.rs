@@ -1,8 +1,9 @@
 //! The estimated driving times that riders' streams send with each position.
 //!
-//! A search of the roads costs more than sending the position, and its result changes slowly. So an estimate is
-//! kept for 15 seconds, or until the car has moved by a tenth of its distance to the goal. At 10 m/s, a car that is
-//! 3 km away gets a new estimate every 15 seconds, and one on its last 100 m gets one every second.
+//! A search of the roads costs more than sending the position, and its result changes slowly. So an
+//! estimate is kept for 15 seconds, or until the car has moved by a tenth of its distance to the
+//! goal. At 10 m/s, a car that is 3 km away gets a new estimate every 15 seconds, and one on its
+//! last 100 m gets one every second.
 
 use domain::geo::distance_m;
 use proto::record::CityId;
@@ -35,7 +36,8 @@ struct Estimate {
 pub(super) struct ArrivalEstimates(BTreeMap<DriverDestination, Estimate>);
 
 impl ArrivalEstimates {
-    /// Renews the outdated estimates of these ways, and forgets all other ways. Call it once a second.
+    /// Renews the outdated estimates of these ways, and forgets all other ways. Call it once a
+    /// second.
     pub(super) async fn update(
         &mut self,
         ways: BTreeSet<DriverDestination>,
@@ -68,7 +70,8 @@ impl ArrivalEstimates {
         }
     }
 
-    /// Returns the estimated driving time in seconds. `None` if the car has not been located lately.
+    /// Returns the estimated driving time in seconds. `None` if the car has not been located
+    /// lately.
     pub(super) fn eta_s(&self, way: DriverDestination) -> Option<u32> {
         self.0.get(&way).map(|estimate| estimate.eta_s)
     }
@@ -81,7 +84,8 @@ mod tests {
     use proto::WallMs;
     use std::cell::Cell;
 
-    /// Returns how many searches an update makes before it yields. All cars are equally far from their goal.
+    /// Returns how many searches an update makes before it yields. All cars are equally far from
+    /// their goal.
     fn count_searches(estimates: &mut ArrivalEstimates, cars: usize, away_m: i32) -> usize {
         let [goal, point] = [0, away_m].map(|m| Point::from_e7(90 * m, 0).unwrap());
         let fix = |driver| LastPosition {

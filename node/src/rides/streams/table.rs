@@ -62,7 +62,8 @@ pub(super) enum Next {
 /// The number of a stream's client, and the stream's own number. Newer streams have greater ones.
 pub(super) type StreamId = (u64, u64);
 
-/// The messages that wait for a reader. They are boxed, because even an empty channel has room for 32 values.
+/// The messages that wait for a reader. They are boxed, because even an empty channel has room for
+/// 32 values.
 pub(crate) type Updates<T> = mpsc::Receiver<Box<T>>;
 
 struct OpenStream<S: StreamState> {
@@ -79,8 +80,9 @@ pub(super) struct Table<S: StreamState> {
     due: BTreeSet<StreamId>,
     /// The records that each stream has asked about, with the turn in which it last did.
     followed: BTreeMap<(Topic, StreamId), u64>,
-    /// The streams that are polled in each turn, until the leaders have nothing new for any of their
-    /// queries. The value counts the open queries of this turn, and is `None` if another turn is needed.
+    /// The streams that are polled in each turn, until the leaders have nothing new for any of
+    /// their queries. The value counts the open queries of this turn, and is `None` if another turn
+    /// is needed.
     active: BTreeMap<StreamId, Option<usize>>,
     /// The latest turn.
     turn: u64,
@@ -189,7 +191,8 @@ impl<S: StreamState> Table<S> {
         }
     }
 
-    /// Polls all streams that follow these slots in the next turn, because their changes are unknown.
+    /// Polls all streams that follow these slots in the next turn, because their changes are
+    /// unknown.
     pub(super) fn activate_where(&mut self, is_affected: impl Fn(Slot) -> bool) {
         for (id, open) in &self.streams {
             if open.state.queries().iter().any(|query| is_affected(query.of.slot())) {
@@ -208,7 +211,8 @@ impl<S: StreamState> Table<S> {
         queries
     }
 
-    /// Marks the streams that follow these records to be polled at once. Returns true if there are any.
+    /// Marks the streams that follow these records to be polled at once. Returns true if there are
+    /// any.
     pub(super) fn wake(&mut self, subjects: &[Topic]) -> bool {
         for subject in subjects {
             let streams =

@@ -39,7 +39,8 @@ impl CarView {
         Self { shared: trip.as_ref().filter(is_shared).cloned().map(Box::new), ..Self::default() }
     }
 
-    /// Returns the approach if it is wanted and has changed, and the position if the reader may see it.
+    /// Returns the approach if it is wanted and has changed, and the position if the reader may see
+    /// it.
     pub(crate) async fn update(
         &mut self,
         app: &App,

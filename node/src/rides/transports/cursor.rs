@@ -67,7 +67,8 @@ fn part(part: Option<impl fmt::Display>) -> String {
     part.map_or_else(|| NONE.to_owned(), |part| part.to_string())
 }
 
-/// Writes a driver's position as text, with the current time. The last part shows that it is complete.
+/// Writes a driver's position as text, with the current time. The last part shows that it is
+/// complete.
 pub(crate) fn encode_driver_cursor(own: RegionId, now: WallMs, place: &DriverCursor) -> String {
     let DriverCursor { mark: Mark { index, n }, jobs, offer_sent_early } = place;
     let jobs =

@@ -111,9 +111,10 @@ access!(follow: RIDER | GATEWAY | DISPATCHER | SUPPORT, Booking, unmetered, esse
 /// * `SAFETY_CHECK`: ask the rider whether they are safe, and send their answer to
 ///   `/v1/trips/{id}/safety-check`.
 ///
-/// With `state=true`, a `booking` event with `CHANGED` brings the changes that have no event of their
-/// own, such as a note, a price or the status of the payment. A shared ride also gets `approach`,
-/// with a `CarApproach`. There is no `end` or `replaced`: close the stream when you need no more.
+/// With `state=true`, a `booking` event with `CHANGED` brings the changes that have no event of
+/// their own, such as a note, a price or the status of the payment. A shared ride also gets
+/// `approach`, with a `CarApproach`. There is no `end` or `replaced`: close the stream when you
+/// need no more.
 ///
 /// The node closes a stream after a minute, or when its token is no longer valid. It also closes a
 /// rider's oldest stream if the rider opens a ninth one at this node. Reconnect to any node with

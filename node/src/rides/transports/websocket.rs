@@ -52,8 +52,8 @@ use tokio_tungstenite::tungstenite::error::ProtocolError;
 /// The largest message from an app, in bytes: a batch of a hundred positions. One with all fields
 /// and digits has 189 bytes, and perhaps further fields, which the node ignores.
 const MESSAGE_BYTES_MAX: usize = 32 << 10;
-/// The size of a socket's read buffer, in bytes: a few positions. It grows for a longer message. The default of the
-/// library, 128 KiB, needs half a gigabyte for 4,000 phones.
+/// The size of a socket's read buffer, in bytes: a few positions. It grows for a longer message.
+/// The default of the library, 128 KiB, needs half a gigabyte for 4,000 phones.
 const READ_BUFFER: usize = 512;
 /// How often the node sends a heartbeat to the phone and checks its token.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
@@ -138,16 +138,16 @@ access!(open: DRIVER | GATEWAY, Driver, unmetered, essential);
 ///   connection is lost. Open another one.
 /// * `error`: a message, or some of its positions, was refused. It has `code` and `detail`.
 ///
-/// With `state=true`, the app also gets `driver_state` with the `driver`, and `trip_state` with each
-/// `trip`: after `hello`, and after every change. They may be repeated. `cursor` then comes every 5
-/// seconds, and replaces the pong below.
+/// With `state=true`, the app also gets `driver_state` with the `driver`, and `trip_state` with
+/// each `trip`: after `hello`, and after every change. They may be repeated. `cursor` then comes
+/// every 5 seconds, and replaces the pong below.
 ///
 /// Most messages have a `cursor`. To reconnect, send the last one to any node, as `?cursor=` or
 /// `Last-Event-ID`. The app then gets all missed messages in order. The stream begins with the
 /// current state if the cursor is missing, unknown or older than 20 hours.
 ///
-/// Every 5 seconds the node sends a WebSocket ping, or an unsolicited pong if it has just heard from
-/// the app.
+/// Every 5 seconds the node sends a WebSocket ping, or an unsolicited pong if it has just heard
+/// from the app.
 ///
 /// A browser cannot send `Authorization` here. A web app offers two subprotocols instead: `hansom`,
 /// and `hansom.token.` with the token behind it. The node responds with `hansom`.
@@ -273,7 +273,8 @@ impl OpenSocket {
         let _ = timeout(LINGER, rest).await;
     }
 
-    /// Rare steps run in boxed futures, because each socket would keep the room for them while it waits.
+    /// Rare steps run in boxed futures, because each socket would keep the room for them while it
+    /// waits.
     async fn event_loop(&mut self, socket: &mut WebSocket) -> Result<(), CloseReason> {
         let mut every = interval(HEARTBEAT_INTERVAL);
         every.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -373,7 +374,8 @@ impl OpenSocket {
                 Box::pin(itinerary::add_to_offer(app, *context, offer)).await;
             }
         } else if let DriverMessage::Itinerary { itinerary, .. } = message.body_mut() {
-            // The app must not drive by an old itinerary. It gets the current one after it has reconnected.
+            // The app must not drive by an old itinerary. It gets the current one after it has
+            // reconnected.
             let read = Box::pin(DriverTrips::read(app, *context, *driver)).await;
             let again = |_| {
                 CloseReason::ClosedByServer(

@@ -8,8 +8,8 @@ use proto::record::matching::explain::{
 };
 use proto::record::{Attempt, AttemptError, AttemptStatus, Booking, Offer, OfferState};
 
-/// Lists all offers of a booking. A rider could locate a car by booking and cancelling at three places, so only
-/// the office and the driver of an offer see its distance.
+/// Lists all offers of a booking. A rider could locate a car by booking and cancelling at three
+/// places, so only the office and the driver of an offer see its distance.
 pub(super) fn offers(reader: Reader, booking: &Booking) -> Vec<api::BookingOffer> {
     let made = |(offer, state): &(Offer, OfferState)| {
         let comes = matches!(state, OfferState::Accepted | OfferState::Reassigned { .. });

@@ -1,6 +1,6 @@
 //! What rider and driver may see of each other. During a ride and for half an hour after it, they
-//! can call each other, for example about a bag on the back seat. Then phone numbers are hidden, and
-//! staff pass on messages. After a day, the driver sees only approximate places.
+//! can call each other, for example about a bag on the back seat. Then phone numbers are hidden,
+//! and staff pass on messages. After a day, the driver sees only approximate places.
 
 use domain::rides::history::coarsen;
 use http_server::reader::Relation;
@@ -68,7 +68,8 @@ pub(super) fn redact_booking(reader: Relation, mut booking: Booking, now: WallMs
     if reader != Relation::Driver {
         return booking;
     }
-    // The driver finds passenger, note and phone numbers in the trip, for as long as they need them.
+    // The driver finds passenger, note and phone numbers in the trip, for as long as they need
+    // them.
     (booking.desk, booking.preassigned) = (None, None);
     booking.delivery.iter_mut().for_each(|delivery| delivery.phone = None);
     if booking.state.is_over() && are_places_hidden(booking.updated_at, now) {

@@ -110,14 +110,14 @@ pub(crate) struct TripDetails {
     pub(crate) payment: Option<api::PaymentStatus>,
 }
 
-/// Returns why a trip is marked for the office. Its driver sees the reasons that follow from this ride, but not that the
-/// payer has used up their allowance.
+/// Returns why a trip is marked for the office. Its driver sees the reasons that follow from this
+/// ride, but not that the payer has used up their allowance.
 fn visible_review(relation: Relation, trip: &Trip) -> Option<ReviewReason> {
     trip.review.filter(|reason| relation != Relation::Driver || *reason != ReviewReason::Allowance)
 }
 
-/// Returns the status of a trip's payment. A driver sees that the fare is not collected yet, and why only if the reason
-/// is the ride.
+/// Returns the status of a trip's payment. A driver sees that the fare is not collected yet, and
+/// why only if the reason is the ride.
 fn visible_status(
     relation: Relation,
     trip: &Trip,
@@ -344,8 +344,8 @@ fn late_tip(relation: Relation, tip: &Payment) -> Option<api::LateTip> {
     })
 }
 
-/// Returns the receipt of a trip, or `TRIP_NOT_OVER`. `payments` are those of its bill and of its late tip, as far as they
-/// exist. A driver sees no refunds.
+/// Returns the receipt of a trip, or `TRIP_NOT_OVER`. `payments` are those of its bill and of its
+/// late tip, as far as they exist. A driver sees no refunds.
 pub(crate) fn receipt(
     reader: Reader,
     trip: Trip,
@@ -405,8 +405,9 @@ pub(crate) fn receipt(
     })
 }
 
-/// Shows an entry of a driver's history. It has rounded places, because it outlives an erasure of the rider. If
-/// the `full` trip is given, the places come from there. If its `payment` is given, the amounts do.
+/// Shows an entry of a driver's history. It has rounded places, because it outlives an erasure of
+/// the rider. If the `full` trip is given, the places come from there. If its `payment` is given,
+/// the amounts do.
 pub(crate) fn past_trip(
     reader: Reader,
     driven: PastTrip,

@@ -112,7 +112,8 @@ impl RegionMetrics {
         }
     }
 
-    /// Sets the lag of the people or bookings that go to a region, or of the documents that come from it.
+    /// Sets the lag of the people or bookings that go to a region, or of the documents that come
+    /// from it.
     pub(crate) fn set_lag(&self, other: RegionId, of: &'static str, lag_ms: u64) {
         let lag_s = Duration::from_millis(lag_ms).as_secs_f64();
         self.lags.get_or_create(&LagLabels { other: other.get(), of }).set(lag_s);

@@ -1,4 +1,5 @@
-//! The jobs of the dispatch desk. A job is a booking with all that a dispatcher needs to know of it.
+//! The jobs of the dispatch desk. A job is a booking with all that a dispatcher needs to know of
+//! it.
 
 use crate::record::payments::PaymentState;
 use crate::record::{Booking, CityId, Phone, Trip};
@@ -30,7 +31,8 @@ pub struct JobPage {
 /// A booking, with the records of its partition that belong to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeskJob {
-    /// The booking. It has no attempts, and only the offers that are pending or went to its promised driver.
+    /// The booking. It has no attempts, and only the offers that are pending or went to its
+    /// promised driver.
     pub booking: Booking,
     /// Its current or last trip.
     pub trip: Option<Trip>,

@@ -287,7 +287,8 @@ pub struct NodeStats {
     pub lacks: Vec<String>,
     /// `None` if the node knows of no damage.
     pub damage: Option<Damage>,
-    /// How far the machine's clock is ahead of the other machines or of the agreed time, in milliseconds.
+    /// How far the machine's clock is ahead of the other machines or of the agreed time, in
+    /// milliseconds.
     pub clock_ahead_ms: i64,
     pub is_time_in_doubt: bool,
     pub disk_fault: Option<DiskFault>,
@@ -301,7 +302,8 @@ pub struct NodeStats {
     pub ride_history_bytes: Option<u64>,
 }
 
-/// What is wrong with a node's disk. `latency_ms` is how long a write takes to become durable, or has waited so far.
+/// What is wrong with a node's disk. `latency_ms` is how long a write takes to become durable, or
+/// has waited so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiskFault {
     /// Writes take longer than Raft waits for a response.

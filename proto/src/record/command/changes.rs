@@ -23,8 +23,8 @@ pub struct RiderChanges {
     /// Whether the rider has an account.
     pub account: Option<bool>,
     pub daily_allowance_minor: Option<Option<u32>>,
-    /// The calling code that the SMS service gives to numbers without one, such as 351. Adding this code to a number
-    /// does not make it another number.
+    /// The calling code that the SMS service gives to numbers without one, such as 351. Adding this
+    /// code to a number does not make it another number.
     pub calling_code: Option<u16>,
 }
 

@@ -75,7 +75,8 @@ pub struct NewRoute {
 pub struct CarLocation {
     /// The last position. `None` if there is none, or if the step needs none.
     pub at: Option<Point>,
-    /// When the car was last found elsewhere, or not at all, although its driver said that they waited.
+    /// When the car was last found elsewhere, or not at all, although its driver said that they
+    /// waited.
     pub away_at: Option<WallMs>,
     /// Whether the trip that this one follows is over. Another partition has that trip.
     pub is_clear: bool,

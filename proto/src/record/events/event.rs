@@ -167,25 +167,28 @@ pub enum EventKind {
     Erased,
     /// The subject is a surge table that will stay in the archive.
     SupplyCounted,
-    /// The subject, a piece of a trail, has new points. They are personal data, and the event log is
-    /// not sealed, so the event only says where they are.
+    /// The subject, a piece of a trail, has new points. They are personal data, and the event log
+    /// is not sealed, so the event only says where they are.
     TrailExtended {
         /// The number of points that the piece had before.
         skip: u32,
         /// The number of new points.
         count: u32,
     },
-    /// A dispatcher has booked for later, or changed a booking. The subject, its rider, gets a confirmation.
+    /// A dispatcher has booked for later, or changed a booking. The subject, its rider, gets a
+    /// confirmation.
     BookingConfirmed {
         booking: BookingId,
         /// If it is the last of several rides: their number, and the first pickup.
         series: Option<(u8, WallMs)>,
     },
-    /// A wallet ride has come from another region, and is paid in another way here. The subject is its rider.
+    /// A wallet ride has come from another region, and is paid in another way here. The subject is
+    /// its rider.
     PaymentMethodChanged { booking: BookingId },
     /// Staff have given a booking's passenger another phone number. The subject is its rider.
     PassengerChanged { booking: BookingId },
-    /// The note or the price of a booking has changed after a driver accepted it. The subject is its rider.
+    /// The note or the price of a booking has changed after a driver accepted it. The subject is
+    /// its rider.
     JobChanged { booking: BookingId },
 }
 

@@ -15,8 +15,8 @@ pub struct QueuePlace {
     /// When the driver took the place, by the partition's clock: on arrival, or when moved to the
     /// tail.
     pub since: WallMs,
-    /// The value of [`refused`](crate::record::Driver::refused) from which further refusals count. `None`
-    /// until the driver's record was read.
+    /// The value of [`refused`](crate::record::Driver::refused) from which further refusals count.
+    /// `None` until the driver's record was read.
     pub refused: Option<u32>,
 }
 

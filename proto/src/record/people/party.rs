@@ -56,8 +56,8 @@ pub struct Profile {
     pub locale: Option<String>,
     /// Whether the rider wants a ride without conversation. The driver of a trip sees it.
     pub quiet_ride: bool,
-    /// Whether the rider is a business, such as a hotel. It may have many bookings at once, may pay by
-    /// invoice, and gets no strikes.
+    /// Whether the rider is a business, such as a hotel. It may have many bookings at once, may pay
+    /// by invoice, and gets no strikes.
     pub account: bool,
     /// The rider's own daily allowance, in place of the tariff's.
     pub daily_allowance_minor: Option<u32>,
@@ -77,8 +77,8 @@ impl Rating {
     /// Minimum number of ratings for their mean to be meaningful.
     const SIGNIFICANT_COUNT: u32 = 5;
 
-    /// Returns how far the mean is below five stars, in tenths of a star: 0 to 40. It is 0 with fewer
-    /// than five ratings, so that a new driver has no disadvantage.
+    /// Returns how far the mean is below five stars, in tenths of a star: 0 to 40. It is 0 with
+    /// fewer than five ratings, so that a new driver has no disadvantage.
     pub fn gap(self) -> u8 {
         if self.count < Self::SIGNIFICANT_COUNT {
             return 0;

@@ -17,11 +17,13 @@ pub const TYPES_MAX: usize = 16;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct VehicleType(NonZeroU64);
 
-/// The characters of a name. It is packed as a numeral in bijective base 37, and 37^12 is below 2^63.
+/// The characters of a name. It is packed as a numeral in bijective base 37, and 37^12 is below
+/// 2^63.
 const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
 const BASE: u64 = DIGITS.len() as u64;
 const NAME_MAX: usize = 12;
-/// The names of [`VehicleType::BUILT_IN`]. They have the numbers from 1, and packed names follow them.
+/// The names of [`VehicleType::BUILT_IN`]. They have the numbers from 1, and packed names follow
+/// them.
 const SHORT_NAMES: [&str; 4] = ["AUTO", "SEDAN", "SUV", "BIKE"];
 const SHORT_MAX: u64 = SHORT_NAMES.len() as u64;
 

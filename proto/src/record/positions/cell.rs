@@ -26,8 +26,8 @@ pub struct Ping {
     pub at: WallMs,
     /// How long before `at` the phone measured the position, in milliseconds.
     pub fix_age_ms: u32,
-    /// True if a tracker app has sent it from the background. Those send less often, so it stays fresh for longer.
-    /// Nodes send it to each other in the format of [`super::pings`].
+    /// True if a tracker app has sent it from the background. Those send less often, so it stays
+    /// fresh for longer. Nodes send it to each other in the format of [`super::pings`].
     #[serde(skip)]
     pub from_tracker: bool,
 }
@@ -56,7 +56,8 @@ pub struct Quality {
 }
 
 impl Quality {
-    /// Returns what dispatch adds to the distance of the car, in metres: 0 unless the fix is coarse.
+    /// Returns what dispatch adds to the distance of the car, in metres: 0 unless the fix is
+    /// coarse.
     pub const fn inaccuracy_m(self) -> u16 {
         if is_coarse(self.accuracy_m) { self.accuracy_m } else { 0 }
     }
@@ -201,8 +202,8 @@ pub struct Competition {
 }
 
 impl Competition {
-    /// Combines the counts of two owners. A waiting booking is posted with both, and a recent one is counted only by
-    /// the owner of its pickup.
+    /// Combines the counts of two owners. A waiting booking is posted with both, and a recent one
+    /// is counted only by the owner of its pickup.
     #[must_use]
     pub fn merge(self, other: Self) -> Self {
         Self {
@@ -221,8 +222,8 @@ pub enum StatusFilter {
     Free,
     /// Free drivers whose wait began before this time, and who have had no advice since.
     Rested(WallMs),
-    /// Free drivers, for a result that strangers see. Distances are measured to blurred positions, so a caller
-    /// learns no exact one by moving the circle until a car drops out.
+    /// Free drivers, for a result that strangers see. Distances are measured to blurred positions,
+    /// so a caller learns no exact one by moving the circle until a car drops out.
     FreeBlurred,
 }
 
@@ -262,7 +263,8 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Returns the driver at another place than their own, such as a blurred one or their next stop.
+    /// Returns the driver at another place than their own, such as a blurred one or their next
+    /// stop.
     #[must_use]
     pub const fn moved_to(self, point: Point) -> Self {
         Self { point, course: None, ..self }
@@ -299,7 +301,8 @@ pub struct SharingQuery {
     pub requirements: Requirements,
     /// Drivers without a ping for longer than this are left out, in milliseconds.
     pub fresh_ms: u32,
-    /// True for a result that strangers see. The search then uses and returns blurred positions and stops.
+    /// True for a result that strangers see. The search then uses and returns blurred positions and
+    /// stops.
     pub blurred: bool,
 }
 

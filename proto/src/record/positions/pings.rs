@@ -40,8 +40,8 @@ pub enum BadPing {
     Place(#[from] OutOfRange),
 }
 
-/// Appends a ping. A time beyond [`TIMESTAMP_MAX_MS`] is written as [`TIMESTAMP_MAX_MS`]. A heading of 360 degrees or
-/// more is reduced to the same direction below 360.
+/// Appends a ping. A time beyond [`TIMESTAMP_MAX_MS`] is written as [`TIMESTAMP_MAX_MS`]. A heading
+/// of 360 degrees or more is reduced to the same direction below 360.
 pub fn put(ping: &Ping, to: &mut Vec<u8>) {
     let Ping { driver, point, heading_deg, speed_cms, accuracy_m, at, fix_age_ms, from_tracker } =
         *ping;

@@ -152,18 +152,19 @@ pub struct Tariff {
     /// costs `per_paused_minute_minor`.
     #[serde(default = "Tariff::usual_wait_free_ms")]
     pub wait_free_ms: u32,
-    /// How much is charged automatically to one payer in a UTC day, beyond the prices that they have accepted. `None`
-    /// derives it from the prices above.
+    /// How much is charged automatically to one payer in a UTC day, beyond the prices that they
+    /// have accepted. `None` derives it from the prices above.
     #[serde(default)]
     pub daily_allowance_minor: Option<u32>,
     /// How long a payer can object to a waiting bill before it is charged, in milliseconds.
     #[serde(default = "Tariff::usual_notice_ms")]
     pub notice_ms: u32,
-    /// The unit of `per_distance_minor`. A price per mile is not converted, because that would round it.
+    /// The unit of `per_distance_minor`. A price per mile is not converted, because that would
+    /// round it.
     #[serde(default)]
     pub distance_unit: DistanceUnit,
-    /// A measured price with its tax is rounded to a multiple of this, so that coins can pay it. It is
-    /// `None` below feature level 2.
+    /// A measured price with its tax is rounded to a multiple of this, so that coins can pay it. It
+    /// is `None` below feature level 2.
     #[serde(default)]
     pub round_to_minor: Option<u32>,
 }
@@ -198,18 +199,20 @@ pub struct Quote {
     pub surge_bp: u32,
     /// `None` for a ride without a destination.
     pub estimate: Option<Estimate>,
-    /// The price if the estimate is right, with tax and without the tip. Without an estimate, it is the lowest fare.
+    /// The price if the estimate is right, with tax and without the tip. Without an estimate, it is
+    /// the lowest fare.
     pub total_minor: u64,
     /// The discount of a shared ride, in basis points of the fare with surge.
     pub discount_bp: u32,
     /// The price that staff have agreed with the rider, tax included. It replaces any other.
     pub agreed_minor: Option<u32>,
-    /// Whether the tariff's fixed price is only the lowest price of this ride, because it has a stop or a detour.
+    /// Whether the tariff's fixed price is only the lowest price of this ride, because it has a
+    /// stop or a detour.
     pub fixed_is_minimum: bool,
     /// What the rider adds for the driver.
     pub tip_minor: Option<u32>,
-    /// Whether the payer has made the booking, or a later change, personally. Staff cannot accept a price for them,
-    /// and the sender of an SMS may be forged.
+    /// Whether the payer has made the booking, or a later change, personally. Staff cannot accept a
+    /// price for them, and the sender of an SMS may be forged.
     pub is_accepted: bool,
     /// The [baseline](Self::baseline), if staff or the driver have changed the quote since.
     pub original: Option<Baseline>,
@@ -225,7 +228,8 @@ pub struct Estimate {
 /// The ride that its payer expects: as it was booked, or as they last changed it themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Baseline {
-    /// With tax and without the tip. `None` if the ride had neither a destination nor an agreed price.
+    /// With tax and without the tip. `None` if the ride had neither a destination nor an agreed
+    /// price.
     pub price_minor: Option<u64>,
     /// `None` if the ride had no destination.
     pub distance_m: Option<u32>,
@@ -293,8 +297,8 @@ impl Fare {
         metered_minor + self.agreed_minor + self.waiting_minor
     }
 
-    /// Returns what [`Tariff::round_to_minor`] has added to the lines. It can be negative, and includes
-    /// tax if the lines do.
+    /// Returns what [`Tariff::round_to_minor`] has added to the lines. It can be negative, and
+    /// includes tax if the lines do.
     pub const fn rounding_minor(&self) -> i64 {
         let rounded_minor =
             if self.tax_included { self.price_minor() } else { self.subtotal_minor };
@@ -306,18 +310,21 @@ impl Fare {
         self.subtotal_minor + self.tax_minor
     }
 
-    /// Returns what the driver receives: the subtotal less the platform's share, the extras and the tip.
+    /// Returns what the driver receives: the subtotal less the platform's share, the extras and the
+    /// tip.
     pub const fn driver_minor(&self) -> u64 {
         self.subtotal_minor - self.platform_minor + self.extras_minor + self.tip_minor
     }
 }
 
-/// Why a ride is marked for the office. With any reason but the last, a bill by card or wallet waits.
+/// Why a ride is marked for the office. With any reason but the last, a bill by card or wallet
+/// waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReviewReason {
     /// The bill is more than twice the quote.
     AboveQuote,
-    /// The car was not seen to drive half of the quoted distance, or it waited for the rider at a guessed pin.
+    /// The car was not seen to drive half of the quoted distance, or it waited for the rider at a
+    /// guessed pin.
     Unproven,
     /// The bill exceeds what is left of the payer's daily allowance.
     Allowance,

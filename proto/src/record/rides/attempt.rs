@@ -56,7 +56,8 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    /// Returns why the attempt found no driver. `None` if it found one, was cancelled, or is still running.
+    /// Returns why the attempt found no driver. `None` if it found one, was cancelled, or is still
+    /// running.
     pub const fn error(&self) -> Option<AttemptError> {
         if let AttemptStatus::Expired { why } = self.status { Some(why) } else { None }
     }

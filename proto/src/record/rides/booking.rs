@@ -62,7 +62,8 @@ pub enum BookingOrigin {
 }
 
 impl BookingOrigin {
-    /// Returns true if the rider has called or written to the firm, and so follows the ride without an app.
+    /// Returns true if the rider has called or written to the firm, and so follows the ride without
+    /// an app.
     pub const fn is_call(self) -> bool {
         matches!(self, Self::Desk | Self::Sms)
     }
@@ -88,7 +89,8 @@ pub struct BookingDetails {
     /// The goods, if the booking is a delivery.
     pub delivery: Option<Box<Delivery>>,
     pub desk: Option<Box<DeskDetails>>,
-    /// How many rides the caller's confirmation covers, this one included. Nothing is sent for no rides.
+    /// How many rides the caller's confirmation covers, this one included. Nothing is sent for no
+    /// rides.
     pub confirm_rides: u8,
 }
 
@@ -127,8 +129,8 @@ pub struct Passenger {
 pub struct Schedule {
     /// When the rider wants the car.
     pub pickup_at: WallMs,
-    /// When the leader must look at the booking next: to open it, or to tell the rider that it has no
-    /// driver at `pickup_at`. `None` after both.
+    /// When the leader must look at the booking next: to open it, or to tell the rider that it has
+    /// no driver at `pickup_at`. `None` after both.
     pub due_at: Option<WallMs>,
 }
 
@@ -264,8 +266,8 @@ pub struct Transfer {
     /// Greater than that of all earlier transfers of the booking.
     pub version: u64,
     pub state: TransferState,
-    /// Is set while the transfer has interrupted the booking's search. Until the search resumes, the booking is
-    /// [`BookingState::Scheduled`].
+    /// Is set while the transfer has interrupted the booking's search. Until the search resumes,
+    /// the booking is [`BookingState::Scheduled`].
     pub interruption: Option<Interruption>,
 }
 
@@ -299,17 +301,18 @@ pub struct Booking {
     pub destination: Option<Place>,
     pub requirements: Requirements,
     pub method: Method,
-    /// The method that the client named, where the policy leaves all fares to [`Method::External`]. The driver sees
-    /// it, and no rule reads it.
+    /// The method that the client named, where the policy leaves all fares to [`Method::External`].
+    /// The driver sees it, and no rule reads it.
     pub external_method: Option<Method>,
-    /// The rider's [`tier`](crate::record::Rider::tier) when they booked, for the rules of the policy.
+    /// The rider's [`tier`](crate::record::Rider::tier) when they booked, for the rules of the
+    /// policy.
     pub tier: u8,
     /// The current state.
     pub state: BookingState,
     /// The current attempt, from 1; 0 before the first. Never decreases.
     pub attempt: u16,
-    /// The offers, oldest first. A driver who missed one can appear again. Beyond [`OFFERS_MAX`], the oldest
-    /// offers that were repeated since are dropped.
+    /// The offers, oldest first. A driver who missed one can appear again. Beyond [`OFFERS_MAX`],
+    /// the oldest offers that were repeated since are dropped.
     pub offers: Vec<(Offer, OfferState)>,
     /// The current or last trip. `None` if there was none yet.
     pub trip: Option<TripId>,
@@ -332,15 +335,15 @@ pub struct Booking {
     /// The card that the rider had saved when they booked. It is charged even if they remove or
     /// replace it during the ride.
     pub card: Option<Card>,
-    /// Stops between pickup and destination. They follow the changes of its trip, as `destination` and
-    /// `quote` do.
+    /// Stops between pickup and destination. They follow the changes of its trip, as `destination`
+    /// and `quote` do.
     pub stops: Vec<Place>,
     /// The goods, if the booking is a delivery.
     pub delivery: Option<Box<Delivery>>,
     /// The times of a booking for later.
     pub schedule: Option<Schedule>,
-    /// When its search began. The age of a booking counts from here. Until a booking for later opens,
-    /// this is `created_at`.
+    /// When its search began. The age of a booking counts from here. Until a booking for later
+    /// opens, this is `created_at`.
     pub opened_at: WallMs,
     pub desk: Option<Box<DeskDetails>>,
     /// It stays after the driver has declined.
@@ -353,7 +356,8 @@ pub struct Booking {
     pub variants: Variants,
     /// `None` unless its city has moved to another region.
     pub transfer: Option<Transfer>,
-    /// True if the last SMS to its caller or passenger has failed. They have no app, so the desk must ring them.
+    /// True if the last SMS to its caller or passenger has failed. They have no app, so the desk
+    /// must ring them.
     pub sms_failed: bool,
 }
 

@@ -40,8 +40,8 @@ pub struct Job {
 pub enum JobState {
     /// The driver has an offer to answer. A timer can end the job.
     Offered,
-    /// The driver accepted. Only the booking's response or the end of the trip ends the job; no timer
-    /// does.
+    /// The driver accepted. Only the booking's response or the end of the trip ends the job; no
+    /// timer does.
     Accepted {
         /// The idempotency key of the accept request, hashed.
         key: Option<u64>,
@@ -97,8 +97,9 @@ pub struct Driver {
     /// The offers and trips that the driver is committed to, at most
     /// [`JOBS_MAX`](super::itinerary::JOBS_MAX). At most one has no trip.
     pub jobs: Vec<Job>,
-    /// The pickup and the drop-off of each job, in the planned order. A stop stays here after it was
-    /// served, because only its trip knows that. The order is advice: a driver may take another one.
+    /// The pickup and the drop-off of each job, in the planned order. A stop stays here after it
+    /// was served, because only its trip knows that. The order is advice: a driver may take another
+    /// one.
     pub order: Vec<(OfferId, Action)>,
     /// The last offers that ended, oldest first, at most [`OUTCOMES_MAX`].
     pub outcomes: VecDeque<(OfferId, OfferEnd)>,
@@ -117,7 +118,8 @@ pub struct Driver {
     /// offer or let it expire. The latest of these counts. Valid only while the driver is on duty
     /// and has no ride.
     pub idle_since: WallMs,
-    /// True if the driver has let an offer expire, and has not answered one, ended a ride or gone online since.
+    /// True if the driver has let an offer expire, and has not answered one, ended a ride or gone
+    /// online since.
     pub has_missed_offer: bool,
     /// The ratings by riders.
     pub rating: Rating,
@@ -182,8 +184,8 @@ pub enum NextStop {
     Dropoff {
         /// The place.
         at: Point,
-        /// True if the driver may be offered a next ride near the place. They may not while the ride is
-        /// paused or if they have further stops.
+        /// True if the driver may be offered a next ride near the place. They may not while the
+        /// ride is paused or if they have further stops.
         counts: bool,
     },
     /// The rider is aboard, and has named no destination.
@@ -261,8 +263,8 @@ impl Driver {
         }
     }
 
-    /// Returns the driver's availability according to the record, which does not know the progress of
-    /// trips.
+    /// Returns the driver's availability according to the record, which does not know the progress
+    /// of trips.
     pub fn availability(&self) -> DriverAvailability {
         let next_stop = self.accepted().next().map(|job| NextStop::Pickup(job.offer.pickup));
         DriverAvailability {

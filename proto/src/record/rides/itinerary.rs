@@ -1,7 +1,8 @@
 //! The stops that a car has ahead, and the places where those of a new booking go among them.
 //!
-//! A private ride, a next ride, a shared ride and a parcel all add a pickup and a drop-off to a driver's
-//! itinerary. They differ in their [`SharingMode`], and in the [`Placement`] of the two stops.
+//! A private ride, a next ride, a shared ride and a parcel all add a pickup and a drop-off to a
+//! driver's itinerary. They differ in their [`SharingMode`], and in the [`Placement`] of the two
+//! stops.
 
 use crate::record::people::vehicle::Vehicle;
 use crate::units::{Point, WallMs};
@@ -53,8 +54,8 @@ pub struct JobSpec {
     pub dropoff_by: WallMs,
 }
 
-/// Where the two stops of an offer go in the driver's itinerary. A driver who has become free since the
-/// search takes an offer with any placement.
+/// Where the two stops of an offer go in the driver's itinerary. A driver who has become free since
+/// the search takes an offer with any placement.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Placement {
     /// The driver must have no other job.
@@ -84,8 +85,8 @@ pub enum Stage {
     Over,
 }
 
-/// What a trip tells its driver's partition about its remaining stops. It is soft state, so it costs no
-/// log entry.
+/// What a trip tells its driver's partition about its remaining stops. It is soft state, so it
+/// costs no log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// The number of the trip's last transition. The highest wins.
@@ -123,15 +124,15 @@ pub struct Itinerary {
     pub stops: Vec<Stop>,
     /// The sharing mode of all its jobs.
     pub sharing: SharingMode,
-    /// Seats or boxes that no job takes. A job takes them from its offer to its end, so no order of the
-    /// stops can overfill the car.
+    /// Seats or boxes that no job takes. A job takes them from its offer to its end, so no order of
+    /// the stops can overfill the car.
     pub room: u8,
 }
 
 /// Where the two stops of a booking go in an itinerary.
 ///
-/// The places count from the end. So they keep their meaning if the car serves its first stop while the
-/// driver considers the offer. The default appends both stops.
+/// The places count from the end. So they keep their meaning if the car serves its first stop while
+/// the driver considers the offer. The default appends both stops.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Insertion {
     /// How many of the other stops follow the pickup.
@@ -141,8 +142,8 @@ pub struct Insertion {
 }
 
 impl Insertion {
-    /// Adds the two stops to the others, whose order stays. If fewer are left than were counted, the new
-    /// ones come first. The pickup always comes before the drop-off.
+    /// Adds the two stops to the others, whose order stays. If fewer are left than were counted,
+    /// the new ones come first. The pickup always comes before the drop-off.
     pub fn apply<T>(self, stops: &mut Vec<T>, pickup: T, dropoff: T) {
         let pickup_at = stops.len().saturating_sub(self.after_pickup.into());
         let dropoff_at = stops.len().saturating_sub(self.after_dropoff.into());

@@ -16,8 +16,8 @@ pub struct Rider {
     pub external_id: Option<String>,
     /// The name that drivers see. Several riders may have the same.
     pub name: String,
-    /// The active ride, from the start of its search to the end of its trip. If a dispatcher has booked
-    /// further rides, it is one of those under way.
+    /// The active ride, from the start of its search to the end of its trip. If a dispatcher has
+    /// booked further rides, it is one of those under way.
     pub active: Option<BookingId>,
     /// The rider's phone number, code, language and preferences.
     pub profile: Profile,
@@ -35,16 +35,18 @@ pub struct Rider {
     pub owed: Option<OwedRating>,
     /// The saved card.
     pub card: Option<Card>,
-    /// The unpaid payments, oldest first, at most [`UNPAID_MAX`](crate::record::payments::UNPAID_MAX).
+    /// The unpaid payments, oldest first, at most
+    /// [`UNPAID_MAX`](crate::record::payments::UNPAID_MAX).
     pub unpaid: Vec<Unpaid>,
-    /// An outbox: the payments that were collected or reduced, until their drivers' partitions have acknowledged that.
-    /// An entry stays for a moment, or as long as that partition is down.
+    /// An outbox: the payments that were collected or reduced, until their drivers' partitions have
+    /// acknowledged that. An entry stays for a moment, or as long as that partition is down.
     pub earnings: Vec<Earning>,
     /// The rides for later that have not opened, at most
     /// [`DESK_SCHEDULED_MAX`](super::booking::DESK_SCHEDULED_MAX).
     pub scheduled: Vec<BookingId>,
-    /// The deliveries that have not ended, all such bookings of an account, and a dispatcher's rides that
-    /// run beside the active one. At [`DELIVERIES_MAX`](super::delivery::DELIVERIES_MAX), new ones are refused.
+    /// The deliveries that have not ended, all such bookings of an account, and a dispatcher's
+    /// rides that run beside the active one. At
+    /// [`DELIVERIES_MAX`](super::delivery::DELIVERIES_MAX), new ones are refused.
     pub beside: Vec<BookingId>,
     pub wallet: Wallet,
     pub allowance_used: AllowanceUsed,

@@ -21,8 +21,8 @@ pub struct TrailPoint {
 }
 
 /// Some points of a trail. A car keeps its speed and a phone its rhythm, so each point is stored as
-/// its difference to where the two before it would put it (delta-of-delta encoding), in zigzag LEB128
-/// integers. A point of a moving car takes four to seven bytes, and loses no precision.
+/// its difference to where the two before it would put it (delta-of-delta encoding), in zigzag
+/// LEB128 integers. A point of a moving car takes four to seven bytes, and loses no precision.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrailPiece(bytes::Bytes);
 

@@ -63,7 +63,8 @@ pub struct Transition {
     pub region: RegionId,
     /// The subject of the member of staff who sent the step, in their own name or for a party.
     pub staff: Option<String>,
-    /// How long before `at` the driver took the step, in milliseconds. `None` unless it arrived late.
+    /// How long before `at` the driver took the step, in milliseconds. `None` unless it arrived
+    /// late.
     pub age_ms: Option<u32>,
 }
 
@@ -206,7 +207,8 @@ pub struct Trip {
     /// The highest mean speed of the ride, in km/h, from the policy at its assignment. With 0, the
     /// driver's steps are not compared with time and positions.
     pub top_speed_kmh: u32,
-    /// Whether the car was not at the pickup when the trip was cancelled, although its driver had reported the arrival.
+    /// Whether the car was not at the pickup when the trip was cancelled, although its driver had
+    /// reported the arrival.
     pub was_away: bool,
     /// What the trip takes of the car, and its deadlines.
     pub spec: JobSpec,
@@ -216,7 +218,8 @@ pub struct Trip {
     pub route: Route,
     /// When the rider wants the car. `None` if that is at once.
     pub pickup_at: Option<WallMs>,
-    /// How long the driver waits for a rider or a recipient before they may give up, in milliseconds.
+    /// How long the driver waits for a rider or a recipient before they may give up, in
+    /// milliseconds.
     pub no_show_ms: u32,
     /// The goods, if the trip is a delivery.
     pub handover: Option<Box<Handover>>,
@@ -226,14 +229,16 @@ pub struct Trip {
     pub review: Option<ReviewReason>,
     /// The number of the slip, if the rider paid at a card terminal.
     pub terminal_slip: Option<String>,
-    /// The region that stores this record. It differs from that of the id if a phone has brought the trip here.
+    /// The region that stores this record. It differs from that of the id if a phone has brought
+    /// the trip here.
     pub region: RegionId,
     /// The last edit since the last transition.
     pub last_edit: Option<Edit>,
 }
 
-/// Identifies a change of a ride that is no transition, such as a new price. It is a hybrid logical timestamp: each edit
-/// is greater than the one before under any clock, and the later of two regions' edits is the greater one.
+/// Identifies a change of a ride that is no transition, such as a new price. It is a hybrid logical
+/// timestamp: each edit is greater than the one before under any clock, and the later of two
+/// regions' edits is the greater one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Edit {
     pub at: WallMs,
@@ -249,7 +254,8 @@ pub struct Route {
     pub version: u8,
     /// How often they were changed.
     pub changes: u8,
-    /// `Some` once the rates are locked: the tariff's `fixed_minor` at that time. No change makes the ride cheaper than that.
+    /// `Some` once the rates are locked: the tariff's `fixed_minor` at that time. No change makes
+    /// the ride cheaper than that.
     pub locked_fixed_minor: Option<u32>,
 }
 
@@ -287,8 +293,9 @@ pub struct Ending {
 }
 
 impl Trip {
-    /// Returns the next place of this trip: the pickup, a stop on the way, or its end. `None` if the
-    /// trip is over, or if the rider is aboard without a destination. A shared car may serve other trips first.
+    /// Returns the next place of this trip: the pickup, a stop on the way, or its end. `None` if
+    /// the trip is over, or if the rider is aboard without a destination. A shared car may serve
+    /// other trips first.
     pub fn heading(&self) -> Option<Point> {
         let Progress { stage, via, dropoff, .. } = self.progress();
         match stage {

@@ -29,8 +29,8 @@ pub(crate) fn compass_words() -> Vec<&'static str> {
     section("[compass]").collect()
 }
 
-/// Splits a text into the address of a building, and the part of it that only the driver needs. For example,
-/// `4 Mill Road, Apt 2` becomes `4 Mill Road` and `Apt 2`.
+/// Splits a text into the address of a building, and the part of it that only the driver needs. For
+/// example, `4 Mill Road, Apt 2` becomes `4 Mill Road` and `Apt 2`.
 pub(super) fn split_unit(text: &str) -> (String, Option<String>) {
     let text = text.replace('#', " # ").replace(',', ", ");
     // Each part keeps its comma, so that `2nd floor, 21201` names no floor 21201.

@@ -27,7 +27,8 @@ pub(super) fn splits(text: &str) -> Vec<[Vec<String>; 2]> {
 
 /// The place where two typed streets meet.
 pub(super) struct Corner {
-    /// The typos, the incomplete words, the incomplete names, and the distance in metres. The lowest comes first.
+    /// The typos, the incomplete words, the incomplete names, and the distance in metres. The
+    /// lowest comes first.
     order: (u32, u32, u32, u32),
     pub(super) found: Found,
 }

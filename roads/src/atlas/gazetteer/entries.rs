@@ -1,5 +1,5 @@
-//! Makes the entries of the index from a map. A street has one in each locality that it passes. Its houses
-//! there belong to that entry, so they share all its names and postcodes.
+//! Makes the entries of the index from a map. A street has one in each locality that it passes. Its
+//! houses there belong to that entry, so they share all its names and postcodes.
 
 use super::localities::{Area, Localities};
 use super::spellings::spellings;
@@ -107,7 +107,8 @@ struct Streets {
 }
 
 impl Streets {
-    /// Adds a part of a street, or only its names if the street has an entry there. Returns the entry.
+    /// Adds a part of a street, or only its names if the street has an entry there. Returns the
+    /// entry.
     fn add(&mut self, part: Entry) -> usize {
         let same = self.near(&part.names[0], part.found.at).into_iter().find(|it| {
             self.entries[*it].area == part.area && self.entries[*it].names[0] == part.names[0]

@@ -1,5 +1,5 @@
-//! Says in which town, village or district a place is. Extracts cut their borders, and many have none.
-//! So the postal address decides, or else the nearest centre.
+//! Says in which town, village or district a place is. Extracts cut their borders, and many have
+//! none. So the postal address decides, or else the nearest centre.
 
 use super::words::words;
 use crate::feature::{Feature, Kind};

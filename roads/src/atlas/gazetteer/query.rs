@@ -1,5 +1,5 @@
-//! Ranks an entry for a text. Each typed word is a word of one name, a part of the house number, a further
-//! word of the address, or unmatched.
+//! Ranks an entry for a text. Each typed word is a word of one name, a part of the house number, a
+//! further word of the address, or unmatched.
 
 use super::abbreviations::compass_words;
 use super::entries::{Entry, House};
@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 
 /// The cost of an unmatched word. A typo costs 1.
 const UNMATCHED_COST: u32 = 2;
-/// The cost of an incomplete name beside unmatched words. It outweighs one word that fits by chance, as
-/// "The Crown" does in `mill road 4 at the back`.
+/// The cost of an incomplete name beside unmatched words. It outweighs one word that fits by
+/// chance, as "The Crown" does in `mill road 4 at the back`.
 const INCOMPLETE_COST: u32 = 3;
 /// Beside unmatched words, a name must fit a word with this many bytes, or be complete. One Han
 /// character is enough.
@@ -159,8 +159,9 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Returns the typed points of the compass that name another half of a street, as `s` does for "North Mill
-    /// Road". Such a word is neither the letter of a house nor the beginning of "Street".
+    /// Returns the typed points of the compass that name another half of a street, as `s` does for
+    /// "North Mill Road". Such a word is neither the letter of a house nor the beginning of
+    /// "Street".
     fn contradictions(&self, name: &[String], fitting: WordSet) -> WordSet {
         let (compass, typed) = &self.compass;
         let others = typed & !fitting;
@@ -198,7 +199,8 @@ impl<'a> Query<'a> {
                 ..it
             })
             .collect();
-        // The names of a place may be mixed, as in `hotel aurora`. A street's alias could swallow a house number.
+        // The names of a place may be mixed, as in `hotel aurora`. A street's alias could swallow a
+        // house number.
         let mixed = fits
             .iter()
             .filter(|_| kind != FoundKind::Street)
@@ -263,8 +265,8 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Returns the houses that fit the typed number, and the nearest one if none has it. Without a number,
-    /// the only result has no house. `name` and `address` are the words that these fit.
+    /// Returns the houses that fit the typed number, and the nearest one if none has it. Without a
+    /// number, the only result has no house. `name` and `address` are the words that these fit.
     fn match_house_numbers(
         &self,
         entry: &'a Entry,
@@ -277,7 +279,8 @@ impl<'a> Query<'a> {
         };
         let postcodes = address & self.typed.words_where(is_postcode);
         let free = self.numbers & !name & !postcodes & !((postcodes << 1) & address);
-        // In `flat 2, 10 mill road`, the number beside the name counts, unless there is a house 2-10.
+        // In `flat 2, 10 mill road`, the number beside the name counts, unless there is a house
+        // 2-10.
         let first = word_positions(free)
             .filter(|_| entry.found.kind == FoundKind::Street)
             .min_by_key(|at| {

@@ -1,6 +1,6 @@
-//! Compares typed words with those of the map. Words are folded to lower-case ASCII, so `sao joao` finds
-//! "São João". Han characters are not folded, because many have the same Latin reading: both 駅
-//! (station) and 医 (medicine) would be `yi`. Each is a word of its own.
+//! Compares typed words with those of the map. Words are folded to lower-case ASCII, so `sao joao`
+//! finds "São João". Han characters are not folded, because many have the same Latin reading: both
+//! 駅 (station) and 医 (medicine) would be `yi`. Each is a word of its own.
 
 use super::abbreviations::synonyms;
 
@@ -74,7 +74,8 @@ pub(super) fn is_number(word: &str) -> bool {
     word.starts_with(|first: char| first.is_ascii_digit())
 }
 
-/// Returns true if `typed` begins `word` after one letter is removed, added or replaced, or two are swapped.
+/// Returns true if `typed` begins `word` after one letter is removed, added or replaced, or two are
+/// swapped.
 fn begins_with_typo(word: &[u8], typed: &[u8]) -> bool {
     let same = word.iter().zip(typed).take_while(|(a, b)| a == b).count();
     match (&word[same..], &typed[same..]) {
@@ -98,7 +99,8 @@ pub(super) fn is_typo(word: &str, typed: &str) -> bool {
         && begins_with_typo(word.as_bytes(), typed.as_bytes())
 }
 
-/// Returns the words of a text that begin no word of `facts`. It checks a result of another geocoder.
+/// Returns the words of a text that begin no word of `facts`. It checks a result of another
+/// geocoder.
 pub fn unmatched_words(text: &str, facts: &[String]) -> Vec<String> {
     let known: Vec<String> = facts.iter().flat_map(|fact| words(fact)).collect();
     let mut typed = words(text);
@@ -166,7 +168,8 @@ impl<'a> QueryText<'a> {
         word_positions(self.all()).filter(|at| test(&self.words[*at])).map(|at| 1 << at).sum()
     }
 
-    /// Gives typed words a word of the name each, the best fits first. A number fits only as a whole.
+    /// Gives typed words a word of the name each, the best fits first. A number fits only as a
+    /// whole.
     pub(super) fn fit_name(&self, name: &[String]) -> WordMatches {
         let mut free: WordSet = (1 << name.len().min(WORDS_MAX)) - 1;
         let mut left = self.all();
@@ -193,7 +196,8 @@ impl<'a> QueryText<'a> {
         }
     }
 
-    /// Compares with further words about a place. This is stricter, so that Newton is not Newtonmore.
+    /// Compares with further words about a place. This is stricter, so that Newton is not
+    /// Newtonmore.
     pub(super) fn fit_extra_words(&self, words: &[String]) -> WordMatches {
         if words.is_empty() {
             return WordMatches::default();

@@ -1,5 +1,5 @@
-//! An accountant who reads the daybook and the accounts when everything else is over. So they change
-//! nothing in the course of a run.
+//! An accountant who reads the daybook and the accounts when everything else is over. So they
+//! change nothing in the course of a run.
 
 use crate::clients::phone::Phone;
 use crate::clients::{City, POLL_INTERVAL};
@@ -22,8 +22,8 @@ const DAYS: [&str; 3] = [
 const CITIES: [u16; 2] = [1, 2];
 /// Rows in a page. It is small, so that a daybook has several.
 const PAGE: usize = 16;
-/// How long the last row may take. A rider's partition writes it when it learns that the driver is free,
-/// and a new leader looks for such work every five seconds.
+/// How long the last row may take. A rider's partition writes it when it learns that the driver is
+/// free, and a new leader looks for such work every five seconds.
 const LAST_ROW_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Returns what is still wrong with the daybook when the time is over.

@@ -1,5 +1,5 @@
-//! Work for the queue and trail actors, so that injected panics can hit them. The riders and drivers
-//! of a run use neither.
+//! Work for the queue and trail actors, so that injected panics can hit them. The riders and
+//! drivers of a run use neither.
 //!
 //! # Not done
 //! No invariant checks the order of the queue or the contents of trails.

@@ -1,5 +1,5 @@
-//! A job that takes backups while faults happen. It restores each one, starts a ledger on it, and checks what
-//! that has.
+//! A job that takes backups while faults happen. It restores each one, starts a ledger on it, and
+//! checks what that has.
 
 use super::City;
 use crate::clients::phone::Phone;

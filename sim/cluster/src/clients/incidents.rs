@@ -1,5 +1,5 @@
-//! Emergencies in a run with faults. Callers press the emergency button, and their phones do what `proto`
-//! says. Support takes over and closes. At the end, all nodes must show the same.
+//! Emergencies in a run with faults. Callers press the emergency button, and their phones do what
+//! `proto` says. Support takes over and closes. At the end, all nodes must show the same.
 
 use super::{CITY_CENTRE, City, ms, now_ms};
 use crate::clients::phone::{get_once, sos_once};
@@ -151,7 +151,8 @@ async fn call(city: Rc<City>, number: usize, bits: u64) {
         match step {
             Step::Done => return,
             Step::Send(request) => {
-                // Phones know listeners by host name, so they also reach a machine that has replaced a lost one.
+                // Phones know listeners by host name, so they also reach a machine that has
+                // replaced a lost one.
                 let nodes = city.lines.known_nodes();
                 let node = nodes[request.listener % nodes.len()];
                 responses.push(send(node, caller.incident(), request));

@@ -97,7 +97,8 @@ pub async fn open(node: usize, layer: &str) -> io::Result<Lines<BufReader<TcpStr
     Ok(BufReader::new(stream).lines())
 }
 
-/// Waits for the next event of a layer. The node sends each event as one chunk, so no line is divided.
+/// Waits for the next event of a layer. The node sends each event as one chunk, so no line is
+/// divided.
 pub async fn next_event(map: &mut Lines<BufReader<TcpStream>>, layer: &str) -> io::Result<Value> {
     let mut is_next = false;
     while let Some(line) = map.next_line().await? {

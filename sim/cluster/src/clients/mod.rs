@@ -77,8 +77,8 @@ pub enum Workload {
     /// Riders book until all faults have ended, cancel some bookings, and want more drivers than
     /// there are. Drivers decline offers, ignore them, and cancel trips.
     Chaotic,
-    /// Drivers behave as in a run with faults. Riders arrive at a constant rate, whatever happens to them:
-    /// see `rush`.
+    /// Drivers behave as in a run with faults. Riders arrive at a constant rate, whatever happens
+    /// to them: see `rush`.
     Rush,
 }
 
@@ -477,8 +477,8 @@ impl City {
         }
     }
 
-    /// Waits until nothing is pending, and returns the time since the end of all faults. Reports what is
-    /// still pending when the time is over.
+    /// Waits until nothing is pending, and returns the time since the end of all faults. Reports
+    /// what is still pending when the time is over.
     async fn wait_for_convergence(&self) -> Option<Duration> {
         let mut phone = self.phone("inspector");
         let until = self.deadline().max(libc_overrides::now() + converged::CLEANUP_GRACE);
@@ -601,7 +601,8 @@ pub fn expect_success(doing: &str, response: Result<Value, Refused>) -> Value {
     response.unwrap_or_else(|refused| panic!("{doing} was refused: {refused:?}"))
 }
 
-/// A random place, at most about this many metres north or south, and east or west, of [`CITY_CENTRE`].
+/// A random place, at most about this many metres north or south, and east or west, of
+/// [`CITY_CENTRE`].
 pub fn place(rng: &mut SeededRng, metres: usize) -> Value {
     // A hundred-thousandth of a degree is about a metre.
     let mut off = |base: f64| {

@@ -1,5 +1,5 @@
-//! The network of the clients. It carries the requests of the shipped client over turmoil's streams,
-//! and checks every response on the way.
+//! The network of the clients. It carries the requests of the shipped client over turmoil's
+//! streams, and checks every response on the way.
 
 use crate::invariants::Violation;
 use crate::invariants::responses::{self, ResponseClass};
@@ -70,8 +70,8 @@ impl ClientNetwork {
     }
 }
 
-/// Counts a try that its client gives up after a long wait. One that is dropped at once is no retry:
-/// at the end of a run, drivers are stopped in the middle of their requests.
+/// Counts a try that its client gives up after a long wait. One that is dropped at once is no
+/// retry: at the end of a run, drivers are stopped in the middle of their requests.
 struct PendingAttempt<'a> {
     traffic: &'a Mutex<Traffic>,
     since: Option<Duration>,

@@ -1,5 +1,5 @@
-//! The operators of a run with faults. They create two cities side by side, change prices, turn surge off and
-//! on, and offer bookings to drivers of their choice. `inspector` observes meanwhile.
+//! The operators of a run with faults. They create two cities side by side, change prices, turn
+//! surge off and on, and offer bookings to drivers of their choice. `inspector` observes meanwhile.
 
 mod inspector;
 
@@ -104,7 +104,8 @@ fn city_of(value: &Value) -> u16 {
     value["city_id"].as_u64().and_then(|city| city.try_into().ok()).unwrap_or(0)
 }
 
-/// Checks that each booking belongs to the city of its pickup, and that only its drivers got offers.
+/// Checks that each booking belongs to the city of its pickup, and that only its drivers got
+/// offers.
 pub async fn check_cities(city: &City, at_end: &AtEnd) {
     let mut phone = city.phone("reader");
     let mut rides = Vec::new();

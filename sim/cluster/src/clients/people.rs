@@ -195,8 +195,8 @@ pub(super) async fn drive(city: Rc<City>, n: usize) {
     }
 }
 
-/// Hails one car after the other, whatever its driver is doing. A driver's app treats the offer as any other, so the
-/// checker sees these trips too, and finds a car that is double-booked.
+/// Hails one car after the other, whatever its driver is doing. A driver's app treats the offer as
+/// any other, so the checker sees these trips too, and finds a car that is double-booked.
 pub(super) async fn hail(city: Rc<City>) {
     let mut phone = city.phone("street");
     while !city.is_closing() {
@@ -228,8 +228,8 @@ pub(super) async fn hail(city: Rc<City>) {
     }
 }
 
-/// Runs a rider who books once from the outskirts, when the cluster has recovered from all faults. All
-/// cars are free and far away then, which is the test of [`sim_harness::checker::liveness`].
+/// Runs a rider who books once from the outskirts, when the cluster has recovered from all faults.
+/// All cars are free and far away then, which is the test of [`sim_harness::checker::liveness`].
 pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
     let body = json!({ "name": name, "external_id": name });
     let me: RiderId =

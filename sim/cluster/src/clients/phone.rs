@@ -1,5 +1,5 @@
-//! A client for any JSON request, for the operators, probes and adversaries of a run. Its retries are
-//! those of the shipped client. It can also send a request to one node once.
+//! A client for any JSON request, for the operators, probes and adversaries of a run. Its retries
+//! are those of the shipped client. It can also send a request to one node once.
 
 use super::network::{ClientNetwork, Traffic};
 use crate::invariants::responses::ResponseClass;
@@ -40,8 +40,8 @@ pub enum RetryMode {
 }
 
 impl RetryMode {
-    /// Returns the timeout of one try, in milliseconds. In a rush hour, healthy nodes respond within
-    /// 0.3 s.
+    /// Returns the timeout of one try, in milliseconds. In a rush hour, healthy nodes respond
+    /// within 0.3 s.
     pub fn try_ms(self) -> u64 {
         match self {
             Self::UntilEndOfRun => 4_000,
@@ -227,7 +227,8 @@ impl Phone {
         self.try_at(node, ATTEMPT_TIMEOUT, method, path, &key, body).await.ok()
     }
 
-    /// Sends a request to this node once. The error says whether it was refused, or got no response.
+    /// Sends a request to this node once. The error says whether it was refused, or got no
+    /// response.
     pub async fn try_at(
         &mut self,
         node: usize,

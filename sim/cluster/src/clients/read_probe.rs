@@ -1,6 +1,6 @@
-//! A client that checks that reads are linearizable. A leader that is cut off believes for a moment that
-//! it still leads, although it has a successor. Riders and drivers rarely read from it just then, so
-//! this client waits for such moments.
+//! A client that checks that reads are linearizable. A leader that is cut off believes for a moment
+//! that it still leads, although it has a successor. Riders and drivers rarely read from it just
+//! then, so this client waits for such moments.
 
 use super::City;
 use crate::clients::phone::get_once;

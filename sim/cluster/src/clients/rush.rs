@@ -1,6 +1,6 @@
 //! A rush hour: riders arrive at a constant rate, even if nodes cannot keep up, and each request
-//! costs a node time. A short series of faults delays the nodes. Afterwards, riders must be served as before
-//! (`invariants::recovered`).
+//! costs a node time. A short series of faults delays the nodes. Afterwards, riders must be served
+//! as before (`invariants::recovered`).
 //!
 //! The model of cost: a node serves the requests of clients one after the other, each in
 //! [`RUSH_REQUEST_TAKES`](crate::plan::schedule::RUSH_REQUEST_TAKES) (`net`). A request whose
@@ -15,8 +15,8 @@
 //! retry budget does not help here: it only restrains a client with many calls, such as a gateway.
 //!
 //! # Not done
-//! The nodes' own admission control (`domain::load_shedding`) measures how long ready tasks wait. In the
-//! simulation they never wait, so it has no effect.
+//! The nodes' own admission control (`domain::load_shedding`) measures how long ready tasks wait.
+//! In the simulation they never wait, so it has no effect.
 
 use super::{City, place, text};
 use crate::clients::people::drive;

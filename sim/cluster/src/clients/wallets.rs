@@ -1,7 +1,9 @@
-//! Riders with wallets, who split their fares. Each friend pays their share from two phones at once.
+//! Riders with wallets, who split their fares. Each friend pays their share from two phones at
+//! once.
 //!
-//! At the end, the riders have together what they paid in less their wallet rides and tips, and the account
-//! `wallets` says the same. The shares of each split sum to its fare, and each confirmed one has arrived.
+//! At the end, the riders have together what they paid in less their wallet rides and tips, and the
+//! account `wallets` says the same. The shares of each split sum to its fare, and each confirmed
+//! one has arrived.
 
 use crate::clients::phone::{Party, Phone};
 use crate::clients::{City, expect_success};
@@ -34,7 +36,8 @@ pub(super) async fn fund(city: &City, rider: RiderId) {
     );
 }
 
-/// Lets the rider with the number `n` split their last fare with the next two riders, if it is paid.
+/// Lets the rider with the number `n` split their last fare with the next two riders, if it is
+/// paid.
 pub(super) async fn split_last_fare(city: &City, phone: &mut Phone, n: usize) {
     let Ok(page) = phone.get(&format!("/v1/riders/{}/bookings?limit=1", rider(n))).await else {
         return;

@@ -1,5 +1,5 @@
-//! The daybook is complete. Every booking that has ended has exactly one ride row. For rides that the
-//! cluster collects, commission and tax of the rows are what the accounts have.
+//! The daybook is complete. Every booking that has ended has exactly one ride row. For rides that
+//! the cluster collects, commission and tax of the rows are what the accounts have.
 
 use super::Violation;
 use api::{Accounts, DaybookOutcome, DaybookRow};

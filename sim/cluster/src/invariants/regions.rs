@@ -30,8 +30,8 @@ pub fn check(observations: &[Observation], at_end: &AtEnd) -> (Vec<Violation>, u
     (found, lost.restored.len())
 }
 
-/// Whether a driver has a trip whose rider is not aboard yet. Such a trip cannot end while no region
-/// serves, so it goes on in the next one.
+/// Whether a driver has a trip whose rider is not aboard yet. Such a trip cannot end while no
+/// region serves, so it goes on in the next one.
 pub fn has_trip_before_pickup(observations: &[Observation]) -> bool {
     let mut trips = must_go_on(observations);
     for Observation { operation, .. } in observations {

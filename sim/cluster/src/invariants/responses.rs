@@ -31,8 +31,8 @@ pub fn classify(request: &str, status: u16, body: &Value) -> Result<ResponseClas
     }
 }
 
-/// Checks the refusal of a `POST` by an honest rider or driver. It must say that the request came too
-/// late, or that the price or a debt needs the rider's attention.
+/// Checks the refusal of a `POST` by an honest rider or driver. It must say that the request came
+/// too late, or that the price or a debt needs the rider's attention.
 pub fn of_honest_client(path: &str, problem: &Value, moved: bool) -> Option<Violation> {
     const LATE: [&str; 4] = ["OFFER_EXPIRED", "OFFER_TAKEN", "BOOKING_ENDED", "TRIP_CANCELLED"];
     // The next region names the lost one for a ride that it lacks.
@@ -49,8 +49,8 @@ pub fn of_honest_client(path: &str, problem: &Value, moved: bool) -> Option<Viol
         "cancel" if path.starts_with("/v1/bookings") => {
             ["BOOKING_ENDED", "CANNOT_CANCEL_IN_PROGRESS"].contains(&code)
         }
-        // The offer has ended, and the driver has accepted another: the one before a next ride, or a
-        // newer one that their phone showed while they were still answering this one.
+        // The offer has ended, and the driver has accepted another: the one before a next ride, or
+        // a newer one that their phone showed while they were still answering this one.
         "accept" if code == "DRIVER_BUSY" => true,
         // The start was lost with the region before the phone had its copy. The driver repeats it.
         "end" if moved && code == "TRIP_NOT_STARTED" => true,

@@ -1,5 +1,6 @@
-//! A restored backup has everything that was acknowledged before it began. Its partitions fit together: none has
-//! the effect of a change that another one lacks. Within each, drivers' jobs fit and the books balance.
+//! A restored backup has everything that was acknowledged before it began. Its partitions fit
+//! together: none has the effect of a change that another one lacks. Within each, drivers' jobs fit
+//! and the books balance.
 
 use super::Violation;
 use domain::machine::Machine;
@@ -64,8 +65,8 @@ impl Records {
     }
 }
 
-/// Checks a ledger that leads all partitions of a backup. `before` is what clients had observed when the backup
-/// was requested.
+/// Checks a ledger that leads all partitions of a backup. `before` is what clients had observed
+/// when the backup was requested.
 ///
 /// # Panics
 /// If an invariant within a partition is violated.

@@ -85,8 +85,8 @@ pub enum Fault {
     FailingDisk(NodeSelector),
     /// A wall clock is wrong by this many milliseconds. Monotonic time stays right.
     ClockJump(NodeSelector, i64),
-    /// All machines lose power. This one starts at once with such a clock, and so do the others with
-    /// right ones, but for one that stays off until the fault ends.
+    /// All machines lose power. This one starts at once with such a clock, and so do the others
+    /// with right ones, but for one that stays off until the fault ends.
     ClockAtStart(NodeSelector, i64),
     /// A node joins.
     Join,
@@ -100,7 +100,8 @@ pub enum Fault {
     /// id.
     Blank(NodeSelector),
     /// The region in use loses all machines, and an operator takes its city in the next one. At the
-    /// end, all clients go there. If the region `returns`, it does so a little later, with its disks.
+    /// end, all clients go there. If the region `returns`, it does so a little later, with its
+    /// disks.
     RegionLoss { returns: bool },
 }
 

@@ -1,10 +1,10 @@
 //! The budget of a plain ride: the log entries, messages between nodes and syncs that it causes.
 //!
-//! These counts decide how many rides a core carries, and a simulation counts them exactly. If a change
-//! needs more, raise the limit in the same commit and say why. If it needs fewer, lower it.
+//! These counts decide how many rides a core carries, and a simulation counts them exactly. If a
+//! change needs more, raise the limit in the same commit and say why. If it needs fewer, lower it.
 //!
-//! The rides run one after the other, so nothing is batched. A busy cluster needs far fewer frames and
-//! syncs for each ride; `hansom bench rides` counts those.
+//! The rides run one after the other, so nothing is batched. A busy cluster needs far fewer frames
+//! and syncs for each ride; `hansom bench rides` counts those.
 
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, fetch_metrics};

@@ -105,7 +105,8 @@ async fn ride(rider: &Party) {
     assert_eq!(summary["review_reason"], Value::Null, "{receipt}");
 }
 
-/// Puts the machines into each of these states, the last one for over a minute, and then corrects them.
+/// Puts the machines into each of these states, the last one for over a minute, and then corrects
+/// them.
 fn leaves_no_harm(states: &'static [Machines]) {
     let sink = Arc::new(SimulatedSink::new(1));
     sink.end_faults();

@@ -1,5 +1,5 @@
-//! With the default policy, a rider whom a car could serve gets that car. All places are on one meridian, given in
-//! metres north of the pickup. Without a road file, a kilometre takes 217 s.
+//! With the default policy, a rider whom a car could serve gets that car. All places are on one
+//! meridian, given in metres north of the pickup. Without a road file, a kilometre takes 217 s.
 
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};

@@ -1,5 +1,6 @@
-//! With default settings, the healthy nodes serve all towns while a node, its disk or some links are broken, and
-//! their warnings say what is wrong. Each town has one car, and a ring key of its own.
+//! With default settings, the healthy nodes serve all towns while a node, its disk or some links
+//! are broken, and their warnings say what is wrong. Each town has one car, and a ring key of its
+//! own.
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -62,7 +63,8 @@ pub(crate) async fn expect_warning(named: &[&str]) -> turmoil::Result {
     Ok(())
 }
 
-/// Returns when a town books: as the fault begins, and then `later_rides` times until it has lasted 40 s.
+/// Returns when a town books: as the fault begins, and then `later_rides` times until it has lasted
+/// 40 s.
 fn booking_times(later_rides: u32) -> impl Iterator<Item = Duration> {
     (0..=later_rides).map(|number| FAULT_AT + LONG_FAULT * number / LATER_RIDES)
 }
@@ -157,8 +159,8 @@ fn all_towns_ride_at_all_nodes_while_one_link_is_cut() {
     all_towns_ride(&[0, 1, 2], &["n1", "n2"], |sim| sim.partition("n1", "n2"));
 }
 
-/// Some partitions have no replica on `n2`. Where their planned leader is cut off from the other two replicas, Raft
-/// tells neither it nor `n2` who leads now.
+/// Some partitions have no replica on `n2`. Where their planned leader is cut off from the other
+/// two replicas, Raft tells neither it nor `n2` who leads now.
 #[test]
 fn all_towns_ride_while_two_pairs_reach_each_other_only_through_the_fifth_node() {
     const NODES: [usize; 5] = [0, 1, 2, 3, 4];

@@ -1,10 +1,12 @@
 //! More nodes carry more rides: clusters of 6, 12 and 24 nodes under a load that grows with them.
 //!
-//! Each node brings two partitions, 20 drivers on WebSockets, 290 km² of city and a ride every two seconds. If capacity
-//! grows with the nodes, then a ride costs about the same at each size, and the busiest node does little more than the
-//! mean. Simulated work takes no time, so this proves counts, and says nothing about CPU.
+//! Each node brings two partitions, 20 drivers on WebSockets, 290 km² of city and a ride every two
+//! seconds. If capacity grows with the nodes, then a ride costs about the same at each size, and
+//! the busiest node does little more than the mean. Simulated work takes no time, so this proves
+//! counts, and says nothing about CPU.
 //!
-//! `HANSOM_FULL=1 cargo t-sim --test it scale -- --nocapture` includes 24 nodes, and prints the counts of each node.
+//! `HANSOM_FULL=1 cargo t-sim --test it scale -- --nocapture` includes 24 nodes, and prints the
+//! counts of each node.
 
 #![expect(clippy::unwrap_used, reason = "nothing fails in these runs")]
 
@@ -41,7 +43,8 @@ const RIDES_PER_NODE: u32 = 10;
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// The length of the period at rest, and of the one with rides.
 const PERIOD: Duration = RIDE_INTERVAL.saturating_mul(RIDES_PER_NODE).saturating_add(SETTLE_TIME);
-/// In a burst of two seconds, each node gets this many requests for quotes. The city has only sedans.
+/// In a burst of two seconds, each node gets this many requests for quotes. The city has only
+/// sedans.
 const QUOTES_PER_NODE: u32 = 20;
 const QUOTE_BURST: Duration = Duration::from_secs(2);
 const TEST_TIMEOUT: Duration = Duration::from_secs(200);
@@ -137,7 +140,8 @@ impl City {
         phone
     }
 
-    /// Lets each rider send one request for a ride from a driver's stand, at even intervals within `time`.
+    /// Lets each rider send one request for a ride from a driver's stand, at even intervals within
+    /// `time`.
     async fn request(&self, riders: &mut [Phone], path: &str, time: Duration) {
         let gap = time / u32::try_from(riders.len()).unwrap();
         let requests = (0..).zip(riders).zip(&self.stands).map(async |((n, rider), stand)| {
@@ -184,7 +188,8 @@ struct Counts {
 }
 
 impl Counts {
-    /// Returns what each node has counted beyond its count at rest, divided by its share of the rides.
+    /// Returns what each node has counted beyond its count at rest, divided by its share of the
+    /// rides.
     fn per_ride(&self, metric: Metric) -> Vec<f64> {
         let both = self.with_rides.growth(metric).into_iter().zip(self.at_rest.growth(metric));
         both.map(|(busy, idle)| (busy - idle) / f64::from(RIDES_PER_NODE)).collect()
@@ -199,7 +204,8 @@ fn max(values: &[f64]) -> f64 {
     values.iter().copied().fold(0.0, f64::max)
 }
 
-/// Returns how many partitions a node holds and leads, once it is ready and leads those that it should.
+/// Returns how many partitions a node holds and leads, once it is ready and leads those that it
+/// should.
 async fn share_of(node: usize) -> Option<(usize, usize)> {
     matches!(get_once(node, "/readyz").await, Ok((200, _))).then_some(())?;
     let (_, view) = get_once(node, "/v1/cluster/partitions").await.ok()?;
@@ -272,8 +278,9 @@ fn a_ride_costs_about_the_same_on_more_nodes_and_no_node_does_much_more_than_its
         check("most replicas", most(&counts.replicas), (3 * PARTITIONS_PER_NODE) as f64);
         check("most leaders", most(&counts.leaders), PARTITIONS_PER_NODE as f64);
         check("log entries per ride", mean(&counts.per_ride(COMMANDS)), 11.5);
-        // The forwards include all polls of streams. A node with a replica serves most of those itself, which is true of
-        // every second partition among 6 nodes, and of every eighth among 24.
+        // The forwards include all polls of streams. A node with a replica serves most of those
+        // itself, which is true of every second partition among 6 nodes, and of every eighth
+        // among 24.
         let costs = [("frames", FRAMES, 1.3), ("syncs", SYNCS, 1.3), ("forwards", FORWARDS, 1.4)];
         for (name, metric, growth_max) in costs {
             let (limit, each) =

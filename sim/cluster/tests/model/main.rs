@@ -1,6 +1,6 @@
 //! An exhaustive search of the saga as a model: two bookings, two drivers, two attempts each. It
-//! covers shared rides, `next` (a driver accepts a ride that follows the current one) and `Reassign` (a booking
-//! changes to a better driver before the pickup).
+//! covers shared rides, `next` (a driver accepts a ride that follows the current one) and
+//! `Reassign` (a booking changes to a better driver before the pickup).
 //!
 //! Messages may be lost, late, repeated and out of order, and any node may crash between any two
 //! steps. So a message is a *fact*: a bit that is set when a record first justifies it, and never

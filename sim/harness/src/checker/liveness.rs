@@ -4,21 +4,22 @@
 //! A booking certainly had no offer between two responses that showed the same offers, none of them
 //! pending. A car is available to it while all of this holds:
 //!
-//! * It belongs to the booking's city, is within the pickup cap, and would arrive within the rider's remaining wait.
-//!   All simulated cars fit all simulated riders.
+//! * It belongs to the booking's city, is within the pickup cap, and would arrive within the
+//!   rider's remaining wait. All simulated cars fit all simulated riders.
 //! * It has had neither a trip nor an offer for [`Limits::idle_ms`], and its phone sends positions.
 //! * Its driver has not declined the booking, and any backoff after a missed offer is over.
 //! * Its driver does not rest after too many offers.
 //!
-//! After its first minute, a booking searches less often. A car that becomes free wakes it, and counts at once. A car
-//! that becomes available in another way, such as by the end of a backoff, counts [`SEARCH_BACKOFF_MS`] later.
+//! After its first minute, a booking searches less often. A car that becomes free wakes it, and
+//! counts at once. A car that becomes available in another way, such as by the end of a backoff,
+//! counts [`SEARCH_BACKOFF_MS`] later.
 //!
 //! An offer to a silent phone helps nobody. So the same limit holds until the first offer reaches a
 //! phone, with the lifetime of one offer added for each silent driver who was asked.
 //!
 //! The caller names the periods in which this limit need not hold: its faults ([`with_recovery`]),
-//! and on real machines their [`overloads`]. [`Coverage`] says how many bookings were left to check.
-//! In those periods, [`availability`] checks a longer limit.
+//! and on real machines their [`overloads`]. [`Coverage`] says how many bookings were left to
+//! check. In those periods, [`availability`] checks a longer limit.
 //!
 //! # Not done
 //! * Queue zones and vehicle classes: no simulated rider uses them.
@@ -50,7 +51,8 @@ pub const OFFER_WITHIN_MS: u64 = 4_000;
 /// How long a fault has effects after its end. A cell that has missed the message that a driver is
 /// free asks again within this time.
 pub const RECOVERY_MS: u64 = 15_000;
-/// If more bookings than this wait, load shedding may defer their searches although no read is slow.
+/// If more bookings than this wait, load shedding may defer their searches although no read is
+/// slow.
 const WAITING_MAX: usize = 100;
 /// A phone that reconnects within this time has no gap in its positions.
 const RECONNECT_MS: u64 = 1_000;
@@ -64,7 +66,8 @@ const BACKOFF_TIMES_MAX: u64 = 12;
 pub const SEARCH_BACKOFF_MS: u64 = 20_000;
 const MINUTE_MS: u64 = 60_000;
 
-/// What the policy of a run promises. Times are those of the history, except for the reach and the wait.
+/// What the policy of a run promises. Times are those of the history, except for the reach and the
+/// wait.
 #[derive(Debug, Clone)]
 pub struct Limits {
     /// How long a booking may lack an offer while a car is available.
@@ -181,7 +184,8 @@ pub fn check(
         });
         let violation =
             violation.or_else(|| check_delivery(&evidence, &fleet, &waits[0], &excluded));
-        // Most offers come before the first poll. So what counts is a car at the time of the request.
+        // Most offers come before the first poll. So what counts is a car at the time of the
+        // request.
         let is_checked = waits.iter().filter_map(|wait| {
             let since_request = wait.search.sent_ms..wait.period.end + 1;
             let (_, period) = fleet.available(wait, since_request, 1).next()?;
@@ -269,8 +273,8 @@ impl CarLog {
         !reporting.gaps(during).is_empty()
     }
 
-    /// Returns when and where the car was idle and reporting to a healthy node, in order of time. Where no
-    /// booking is woken, that begins `unnoticed_ms` later.
+    /// Returns when and where the car was idle and reporting to a healthy node, in order of time.
+    /// Where no booking is woken, that begins `unnoticed_ms` later.
     fn free(
         &self,
         limits: &Limits,
@@ -394,7 +398,8 @@ impl<'a> Fleet<'a> {
         Self { limits, cars: evidence.cars.iter().filter_map(car).collect() }
     }
 
-    /// Returns the parts of `during` in which one car was available to a booking for `least_ms` or more.
+    /// Returns the parts of `during` in which one car was available to a booking for `least_ms` or
+    /// more.
     fn available(
         &self,
         wait: &WaitForOffer<'_>,

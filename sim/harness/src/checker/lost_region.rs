@@ -22,8 +22,8 @@ pub struct LostRegion {
     pub under_way: BTreeSet<TripId>,
     /// Trips under way of which a phone had a copy.
     pub stored: BTreeSet<TripId>,
-    /// How many steps were confirmed to a driver, and not on their phone. A response lacks its copy only if the
-    /// region could not read the trip in time.
+    /// How many steps were confirmed to a driver, and not on their phone. A response lacks its copy
+    /// only if the region could not read the trip in time.
     pub steps_not_stored: usize,
     /// Stored trips that the next region has, with all steps of the copy.
     pub restored: BTreeSet<TripId>,

@@ -4,11 +4,11 @@
 //!
 //! 1. **Nothing acknowledged is missing.** Every driver, booking, assignment, arrival, start, end
 //!    and cancellation that was acknowledged to a client is in the final state.
-//! 2. **A private ride stays private, and no car is overfilled.** A driver has several trips at once
-//!    only if all their riders share, and fit into the car together. By the clients: a driver
+//! 2. **A private ride stays private, and no car is overfilled.** A driver has several trips at
+//!    once only if all their riders share, and fit into the car together. By the clients: a driver
 //!    certainly has a trip from the 201 response until they *first request* to end it, or its rider
-//!    first requests to cancel it. By the final state: from the first to the last transition of each
-//!    trip. A next ride counts from its first step.
+//!    first requests to cancel it. By the final state: from the first to the last transition of
+//!    each trip. A next ride counts from its first step.
 //! 3. **No booking has two drivers**, by accepts or by trips that were not cancelled. It may change
 //!    from a driver on the way to a better one, at the moment in which it gets that one.
 //! 4. **Every booking ends**, and every rider who booked got a response.
@@ -475,7 +475,8 @@ fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violat
     report_overlaps(by_records, at_end, CLOCK_SKEW_TOLERANCE_MS, Evidence::Records, found);
 }
 
-/// Reports each interval that begins during others, unless their riders share the car and fit into it.
+/// Reports each interval that begins during others, unless their riders share the car and fit into
+/// it.
 fn report_overlaps(
     spans: BTreeMap<DriverId, Vec<BusyInterval>>,
     at_end: &AtEnd,

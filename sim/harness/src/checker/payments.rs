@@ -2,21 +2,25 @@
 //! provider's statement.
 //!
 //! 1. **Once.** The provider has charged each payment at most once. The amount is the total in the
-//!    response that ended the trip, or what the office has settled it for, or the late tip that the payer gave.
+//!    response that ended the trip, or what the office has settled it for, or the late tip that the
+//!    payer gave.
 //! 2. **Owed.** Each charge belongs to a trip with a bill.
 //! 3. **Agreed.** At the end no payment is under way. A payment is paid exactly if the provider has
 //!    charged it or the driver got cash, and never both. `hansom payments reconcile` finds no
 //!    difference.
 //! 4. **Refunded.** The provider has made exactly the refunds that the cluster confirmed.
 //! 5. **Balanced.** The accounts of each partition sum to zero in every response. At the end
-//!    nothing is on its way to a driver, `provider` is what the provider says, and `invoiced` is what
-//!    the rides on account cost.
+//!    nothing is on its way to a driver, `provider` is what the provider says, and `invoiced` is
+//!    what the rides on account cost.
 //! 6. **Earned.** A driver's balance and held earnings are the sum of their parts of all trips,
-//!    less the cash that they got. A settlement reduces a part in proportion, and a collected tip adds to it.
+//!    less the cash that they got. A settlement reduces a part in proportion, and a collected tip
+//!    adds to it.
 //! 7. **Blocked.** After a failed fare, the rider's own next booking is refused until the card is
-//!    charged or the office waives the fare. The desk is exempt, so only riders' bookings are evidence.
-//! 8. **Decided.** The first decision about a waiting bill wins. An acknowledged settlement is final, no objection is
-//!    accepted after a decision, and an acknowledged objection stops the timer.
+//!    charged or the office waives the fare. The desk is exempt, so only riders' bookings are
+//!    evidence.
+//! 8. **Decided.** The first decision about a waiting bill wins. An acknowledged settlement is
+//!    final, no objection is accepted after a decision, and an acknowledged objection stops the
+//!    timer.
 
 use super::Violation;
 use crate::history::{
@@ -151,7 +155,8 @@ fn charges_are_owed_and_made_once(
     }
 }
 
-/// Compares payments with what was requested. The other checks can then rely on settled amounts and tips.
+/// Compares payments with what was requested. The other checks can then rely on settled amounts and
+/// tips.
 fn requests_decide_payments(
     observations: &[Observation],
     at_end: &PaymentsAtEnd,

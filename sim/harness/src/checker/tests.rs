@@ -383,7 +383,8 @@ fn a_driver_bound_to_a_booking_that_is_over_was_left_behind() {
     run.is_guilty_of(&["left bound", &driver(2).to_string(), &booking(1).to_string()]);
 }
 
-/// Returns the violated invariants if one driver has rides with these shared seats at the same time.
+/// Returns the violated invariants if one driver has rides with these shared seats at the same
+/// time.
 fn together(rides: &[Option<u8>]) -> Vec<&'static str> {
     let mut run = Run::default();
     for (n, seats) in (1..).zip(rides) {

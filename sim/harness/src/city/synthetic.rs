@@ -46,8 +46,8 @@ const DETOUR_FACTOR: f64 = 1.3;
 const RADIUS_M: f64 = 3_000.0;
 /// The density of the fleet in the even town.
 const CARS_PER_KM2: f64 = 100.0;
-/// The density of the fleet in a district. Where many riders wait, nodes send a car from five minutes
-/// away at most, which covers about 5 km².
+/// The density of the fleet in a district. Where many riders wait, nodes send a car from five
+/// minutes away at most, which covers about 5 km².
 const DISTRICT_CARS_PER_KM2: f64 = 10.0;
 /// The driving time of a ride in a district, in milliseconds. A run lasts until its last ride ends.
 const DISTRICT_RIDE_MS: RangeInclusive<u64> = 60_000..=180_000;
@@ -86,8 +86,8 @@ pub fn town(plan: TownSpec) -> City {
     town_of_shape(plan, USUAL)
 }
 
-/// Creates a town without busy places. Its area grows with the fleet, so a search finds as many cars
-/// in a large one as in a small one.
+/// Creates a town without busy places. Its area grows with the fleet, so a search finds as many
+/// cars in a large one as in a small one.
 pub fn uniform_town(plan: TownSpec) -> City {
     let radius_m = radius_m(plan.fleet, CARS_PER_KM2);
     town_of_shape(plan, DemandPattern { radius_m, busy_share: 0.0 })
@@ -220,8 +220,8 @@ pub fn on_streets(plan: TownSpec, roads: Roads) -> City {
     City { name, requests, fleet, roads: Routes::streets(roads), references: Vec::new() }
 }
 
-/// Creates cars and short rides on the streets around `centre`, at most `radius_max_m` away. A small
-/// fleet gets a smaller district, so that each rider has a free car within reach.
+/// Creates cars and short rides on the streets around `centre`, at most `radius_max_m` away. A
+/// small fleet gets a smaller district, so that each rider has a free car within reach.
 pub fn district(plan: TownSpec, roads: Roads, centre: Point, radius_max_m: f64) -> City {
     let radius_m =
         radius_m(plan.fleet, DISTRICT_CARS_PER_KM2).max(HOTSPOT_RADIUS_M).min(radius_max_m);

@@ -1,6 +1,6 @@
-//! The addresses of the nodes for clients. A node index is a position in the cluster that one node has.
-//! When another node replaces it, that node takes over the node index with its own addresses. Clients
-//! then find the new node there, as behind a load balancer.
+//! The addresses of the nodes for clients. A node index is a position in the cluster that one node
+//! has. When another node replaces it, that node takes over the node index with its own addresses.
+//! Clients then find the new node there, as behind a load balancer.
 
 use api::client::Seeds;
 use parking_lot::RwLock;

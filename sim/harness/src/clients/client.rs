@@ -1,7 +1,7 @@
 //! The HTTP client of all riders and drivers: the Rust client of `proto`, which here sends each
-//! request to another node. Every node must respond, so none is preferred. Calls with a natural end,
-//! such as an accept, have their own time limit. All others are tried for a minute, because the
-//! checker needs their result, also after the restart of a node.
+//! request to another node. Every node must respond, so none is preferred. Calls with a natural
+//! end, such as an accept, have their own time limit. All others are tried for a minute, because
+//! the checker needs their result, also after the restart of a node.
 
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::counters::ClientCounters;
@@ -177,8 +177,8 @@ pub(crate) fn build_client_with_transport(
 struct AttemptCounter<'a> {
     client: &'a Client,
     name: String,
-    /// The node index of the node that the request went to, and whether the ring was stable when it was
-    /// sent.
+    /// The node index of the node that the request went to, and whether the ring was stable when it
+    /// was sent.
     node_index: Option<usize>,
     stable: bool,
     /// When the last try was sent.

@@ -21,7 +21,8 @@ use tokio::sync::{Semaphore, watch};
 /// information.
 pub(crate) const PING_PERIOD_MIN_S: f64 = 0.25;
 
-/// Maximum number of pings a second that one process should send if it shares two cores with the cluster.
+/// Maximum number of pings a second that one process should send if it shares two cores with the
+/// cluster.
 pub(crate) const PINGS_PER_SECOND_MAX: f64 = 3_000.0;
 
 /// What all clients share.
@@ -55,8 +56,8 @@ impl ClientContext {
         self.habits.races_for_bills && !*self.winding_down.borrow()
     }
 
-    /// Whether riders and drivers may cancel now. If a region is lost before the driver's phone knows
-    /// of a cancellation, the trip rightly goes on, and no invariant could be checked.
+    /// Whether riders and drivers may cancel now. If a region is lost before the driver's phone
+    /// knows of a cancellation, the trip rightly goes on, and no invariant could be checked.
     pub(crate) fn may_cancel(&self) -> bool {
         self.exchanges.is_none() || self.region.has_changed()
     }
@@ -79,7 +80,8 @@ pub struct Habits {
     pub ping_ms: u64,
     /// The longest interval between the positions of a phone, in wall time.
     pub ping_period_max: Duration,
-    /// The pause between two polls of a rider who has a driver, in wall time. A constant load sets its own.
+    /// The pause between two polls of a rider who has a driver, in wall time. A constant load sets
+    /// its own.
     pub riding_poll: Duration,
     /// Whether each booking is declined once at most, so that none expires while there are drivers.
     pub declines_once: bool,
@@ -89,21 +91,24 @@ pub struct Habits {
     pub sharing: f64,
     /// Probability that a driver cancels a trip that they have accepted.
     pub driver_cancels: f64,
-    /// Probability that a rider cancels a booking within its first seconds, with or without a driver.
+    /// Probability that a rider cancels a booking within its first seconds, with or without a
+    /// driver.
     pub rider_cancels: f64,
-    /// Whether riders request a quote before each booking. Otherwise they do so only when a node refuses
-    /// a booking because of its price.
+    /// Whether riders request a quote before each booking. Otherwise they do so only when a node
+    /// refuses a booking because of its price.
     pub quotes_first: bool,
     /// The longest time that a rider looks at a price before booking, in wall time.
     pub reads_price_ms: u64,
-    /// One card in this many is declined at first, one needs the cardholder's authentication, and one
-    /// payment in this many is refunded. As many rides get a late tip.
+    /// One card in this many is declined at first, one needs the cardholder's authentication, and
+    /// one payment in this many is refunded. As many rides get a late tip.
     pub payment_trouble_one_in: usize,
-    /// Whether many bills wait, and payer, office and timer race for them. Otherwise riders pay such a bill at once.
+    /// Whether many bills wait, and payer, office and timer race for them. Otherwise riders pay
+    /// such a bill at once.
     pub races_for_bills: bool,
     /// Whether some riders promise a tip.
     pub tips: bool,
-    /// The name of an extra in the policy, which drivers add to some rides. All rides must be private then.
+    /// The name of an extra in the policy, which drivers add to some rides. All rides must be
+    /// private then.
     pub extra: Option<&'static str>,
     /// After this wall time without a message, an app takes its WebSocket for broken.
     pub silence_max: Duration,
@@ -157,8 +162,8 @@ impl Habits {
     }
 
     /// Returns the ping interval in wall time. It is scaled with the city, and long enough that the
-    /// whole fleet sends less than 3,000 pings a second. It never exceeds `ping_period_max`, so that
-    /// nodes do not work with older positions.
+    /// whole fleet sends less than 3,000 pings a second. It never exceeds `ping_period_max`, so
+    /// that nodes do not work with older positions.
     pub fn ping_period(&self, fleet: usize) -> Duration {
         let scaled_s = self.ping_ms as f64 / 1000.0 / self.speed;
         let crowd_s = fleet as f64 / PINGS_PER_SECOND_MAX;

@@ -35,8 +35,8 @@ impl Counter {
     }
 }
 
-/// Maximum number of values that [`Samples`] keeps. A second of the busiest benchmark has some thousands,
-/// and most runs never read them.
+/// Maximum number of values that [`Samples`] keeps. A second of the busiest benchmark has some
+/// thousands, and most runs never read them.
 const SAMPLES_MAX: usize = 1 << 16;
 
 /// Durations since they were last taken, in milliseconds unless their name says otherwise.

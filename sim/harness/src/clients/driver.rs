@@ -1,5 +1,5 @@
-//! A simulated driver. Its phone sends positions and responds to offers ([`phone`]), and stores copies
-//! of the trips ([`copies`]). Its car carries out the accepted trips ([`trips`]).
+//! A simulated driver. Its phone sends positions and responds to offers ([`phone`]), and stores
+//! copies of the trips ([`copies`]). Its car carries out the accepted trips ([`trips`]).
 //!
 //! The simulated driver never hides a bug of the cluster. It accepts every offer, even with a
 //! rider aboard. So an offer that should not exist becomes an accepted trip in the history. If the
@@ -28,13 +28,13 @@ use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
-/// Maximum number of trips that wait for the car. A correct cluster gives four. The others are room for the
-/// bugs of a broken one, so that they are driven and recorded.
+/// Maximum number of trips that wait for the car. A correct cluster gives four. The others are room
+/// for the bugs of a broken one, so that they are driven and recorded.
 const TRIPS_MAX: usize = 8;
 /// Maximum number of offers that are responded to at the same time, for the same reason.
 const RESPONSES_MAX: usize = 4;
-/// Number of remembered offers, so that a repeated one is not responded to again. A driver's record in
-/// the cluster remembers as many.
+/// Number of remembered offers, so that a repeated one is not responded to again. A driver's record
+/// in the cluster remembers as many.
 const OFFERS_MAX: usize = 32;
 
 /// The state that the tasks of a driver share.

@@ -1,5 +1,5 @@
-//! Rides at a real car's speed, for [`crate::checker::bills`]. The other simulated cars are too fast
-//! for their bills to mean anything.
+//! Rides at a real car's speed, for [`crate::checker::bills`]. The other simulated cars are too
+//! fast for their bills to mean anything.
 
 use super::client::Client;
 use super::register::{sedan, send_expecting_success};

@@ -1,6 +1,6 @@
 //! How simulated riders pay: their app saves a card, follows the payment after the ride, and pays
-//! again after a decline. Some rides are paid in cash. An operator refunds some cards. Some bills wait, and some riders
-//! add a tip.
+//! again after a decline. Some rides are paid in cash. An operator refunds some cards. Some bills
+//! wait, and some riders add a tip.
 
 mod bills;
 mod records;
@@ -44,7 +44,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// After so many reads without a result, the app asks the provider through a node. The bank may
 /// wait for the payer, and the response that said so may be lost.
 const POLLS_PER_REFRESH: u32 = 4;
-/// The limits of requests that wait for the provider. A node responds to them after 8 s at the latest.
+/// The limits of requests that wait for the provider. A node responds to them after 8 s at the
+/// latest.
 const RETRY_POLICY: RetryPolicy =
     RetryPolicy { tries: 50, timeout_ms: 60_000, attempt_timeout_ms: 10_000 };
 /// Maximum number of riders who pay at the same time at the end.
@@ -204,8 +205,8 @@ impl Payments {
             tokio::time::timeout(Duration::from_millis(FINAL_PAYMENT_TIMEOUT_MS), paid).await;
     }
 
-    /// Follows a payment until it is final, and returns that status. `None` if it takes longer than `within_ms`, or if the
-    /// bill still waits after its race.
+    /// Follows a payment until it is final, and returns that status. `None` if it takes longer than
+    /// `within_ms`, or if the bill still waits after its race.
     async fn follow(
         &self,
         payment: PaymentId,

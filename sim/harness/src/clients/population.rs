@@ -1,5 +1,6 @@
-//! Riders and drivers that a caller starts one by one. The deterministic simulation runs them beside
-//! its own operators and probes, so both kinds of tests share these clients and the shipped retries.
+//! Riders and drivers that a caller starts one by one. The deterministic simulation runs them
+//! beside its own operators and probes, so both kinds of tests share these clients and the shipped
+//! retries.
 
 use super::addresses::NodeAddresses;
 use super::client::Client;
@@ -146,8 +147,8 @@ impl Population {
         readback::read_back(&self.context.client, &self.context.history.read(), self.seed).await
     }
 
-    /// Lets riders pay what they still owe, and reads all records of payments. `None` if nobody pays
-    /// by card.
+    /// Lets riders pay what they still owe, and reads all records of payments. `None` if nobody
+    /// pays by card.
     pub async fn settle_payments(&self, drivers: &[DriverId]) -> Option<PaymentsAtEnd> {
         let payments = self.context.payments.as_ref()?;
         payments.finish(self.seed).await;

@@ -123,8 +123,8 @@ impl ActiveRegion {
     }
 }
 
-/// Returns when the phone of a driver has left the region in use, because no node responds any more.
-/// `known` is the list of regions that the phone has stored.
+/// Returns when the phone of a driver has left the region in use, because no node responds any
+/// more. `known` is the list of regions that the phone has stored.
 pub async fn left_by_phone(
     driver: DriverId,
     known: Regions,

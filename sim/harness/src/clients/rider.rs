@@ -27,8 +27,8 @@ const PRICES_MAX: usize = 20;
 /// How long a rider's app asks for the outcome of a booking that the rider has given up. It is
 /// twice as long as nodes may take to restart, and on a full machine they take 20 s.
 const OUTCOME_TIMEOUT_MS: u64 = 60_000;
-/// One failed try makes the outcome of such a round unknown, even if all later tries get 429. So the
-/// app asks for up to this many rounds, but only while the cluster sheds load.
+/// One failed try makes the outcome of such a round unknown, even if all later tries get 429. So
+/// the app asks for up to this many rounds, but only while the cluster sheds load.
 const OUTCOME_ROUNDS_MAX: usize = 5;
 
 /// How often a rider books again where no region serves them yet: for a hundred seconds.
@@ -296,7 +296,8 @@ async fn book(
             && is_debt(&failure)
             && let Some(payments) = &context.payments
         {
-            // An earlier payment failed after the rider had stopped following it, or too many bills wait.
+            // An earlier payment failed after the rider had stopped following it, or too many bills
+            // wait.
             payments.pay_debts(rider, rng).await;
             continue;
         }

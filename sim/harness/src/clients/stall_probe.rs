@@ -1,5 +1,5 @@
-//! Notes in the history when a node, or this process, is slow or down. Riders poll too seldom to notice
-//! each stall, and [`crate::checker::liveness`] must not blame dispatch for one.
+//! Notes in the history when a node, or this process, is slow or down. Riders poll too seldom to
+//! notice each stall, and [`crate::checker::liveness`] must not blame dispatch for one.
 
 use super::client::Client;
 use crate::history::History;

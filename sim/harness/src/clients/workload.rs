@@ -53,8 +53,8 @@ const EXCHANGES_MAX: usize = 256;
 const SOCKETS_TIMEOUT_MS: u64 = 30_000;
 const SOCKET_MS: u64 = 10;
 /// The run counts as stuck if nothing happens for too long after the last request: no trip, no
-/// response, not even a retry. The limit is the maximum wait of a rider, in city time, plus this, in
-/// wall time. This is three times as long as the partitions of a killed node do not serve.
+/// response, not even a retry. The limit is the maximum wait of a rider, in city time, plus this,
+/// in wall time. This is three times as long as the partitions of a killed node do not serve.
 const STALL_TIMEOUT_MS: u64 = 15_000;
 /// How often this is checked.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);

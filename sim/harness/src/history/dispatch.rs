@@ -34,7 +34,8 @@ pub enum DispatchObservation {
         /// When the request was first sent, in milliseconds of the run.
         sent_ms: u64,
     },
-    /// A rider saw for the first time that their booking has had an offer, or has ended without one.
+    /// A rider saw for the first time that their booking has had an offer, or has ended without
+    /// one.
     WaitEnded {
         #[serde(serialize_with = "as_text")]
         booking: BookingId,
@@ -90,7 +91,8 @@ pub struct EndedOffer {
 }
 
 impl Searching {
-    /// Reads a response. `None` if the booking does not wait for an offer, or its drivers are hidden.
+    /// Reads a response. `None` if the booking does not wait for an offer, or its drivers are
+    /// hidden.
     pub fn of(booking: &Booking, replaced: &[Booking], sent_ms: u64) -> Option<Self> {
         let is_offered = booking.offers.iter().any(|made| made.status == OfferStatus::Pending);
         if booking.status != BookingStatus::Pending || is_offered {

@@ -374,7 +374,8 @@ pub enum PhoneObservation {
 }
 
 impl Operation {
-    /// Returns the trip and the number of a step that was confirmed to its driver. The acceptance is step 1.
+    /// Returns the trip and the number of a step that was confirmed to its driver. The acceptance
+    /// is step 1.
     pub const fn confirmed_step(&self) -> Option<(TripId, u32)> {
         if let Self::AcceptAcked { trip, .. } = self {
             return Some((*trip, 1));

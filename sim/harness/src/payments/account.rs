@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, VecDeque};
 /// Texts that the merchant attaches to an object.
 pub type Metadata = BTreeMap<String, String>;
 
-/// Maximum number of objects of an account, about a gigabyte. An emulator that has more must be restarted.
+/// Maximum number of objects of an account, about a gigabyte. An emulator that has more must be
+/// restarted.
 const OBJECTS_MAX: u64 = 2_000_000;
 /// The largest amount of a payment, in minor units.
 const AMOUNT_MAX: u64 = 99_999_999;
@@ -123,7 +124,8 @@ pub struct Intent {
     /// The card of the next or current attempt.
     pub card: Option<String>,
     pub status: IntentStatus,
-    /// Where the bank's page sends the browser. Without it, the cardholder authenticates in the app.
+    /// Where the bank's page sends the browser. Without it, the cardholder authenticates in the
+    /// app.
     pub return_url: Option<String>,
     /// Why the last attempt was declined. Any update clears it.
     pub declined: Option<Decline>,

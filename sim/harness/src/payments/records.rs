@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The money of a driver.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Earnings {
-    /// The sums of the driver's parts of all past trips as settled, with late tips, less the cash that they got.
+    /// The sums of the driver's parts of all past trips as settled, with late tips, less the cash
+    /// that they got.
     pub earned: Sums,
     /// The balances, with what is held.
     pub balances: Sums,

@@ -76,8 +76,8 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// If a node shows a closed incident as open after this time, the agent closes it again. The only
-    /// disk that had the closing may have been replaced.
+    /// If a node shows a closed incident as open after this time, the agent closes it again. The
+    /// only disk that had the closing may have been replaced.
     pub const LOST_AFTER_MS: u64 = 15_000;
 
     /// Removes and returns what happened.

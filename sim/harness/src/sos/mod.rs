@@ -48,8 +48,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const FINISH_TIMEOUT_MS: u64 = 20_000;
 /// All nodes show the same this long after the last change.
 const CONVERGENCE_TIMEOUT_MS: u64 = 5_000;
-/// Maximum number of callers, and drivers whose apps are checked, at the same time. Each caller takes some
-/// 20 s.
+/// Maximum number of callers, and drivers whose apps are checked, at the same time. Each caller
+/// takes some 20 s.
 const TASKS_MAX: usize = 1_024;
 
 /// The emergencies of a run.

@@ -71,8 +71,8 @@ fn ours(town: &Town, seeds: u64) -> Score {
     Score::mean(&(1..=seeds).map(run).collect::<Vec<_>>())
 }
 
-/// Area, cars and riders are ten times as many. Limits that count bookings would treat the two cities
-/// differently.
+/// Area, cars and riders are ten times as many. Limits that count bookings would treat the two
+/// cities differently.
 #[test]
 fn a_city_of_ten_times_the_size_gets_the_same_decisions() {
     // Half of the riders get no car.

@@ -67,8 +67,8 @@ pub struct Summary {
     pub penalised_pct: f64,
 }
 
-/// Returns the policies: `batch` every 2 s, `lookahead`, the nearest car at once and in the order of requests, ours, and
-/// its variants. `--only` leaves out some of them, but never `batch`.
+/// Returns the policies: `batch` every 2 s, `lookahead`, the nearest car at once and in the order
+/// of requests, ours, and its variants. `--only` leaves out some of them, but never `batch`.
 pub fn contenders(args: &Args) -> Result<Vec<Contender>, InvalidSetting> {
     let terms = args.terms();
     let mut all = vec![Contender::quick_batch(terms)];

@@ -228,8 +228,8 @@ fn write_advice(table: &Table, out: &mut String) {
         writeln!(out, "\nAdvice to idle drivers. Driving includes the advised ways.\n\n{grid}\n");
 }
 
-/// Says which policy is better, from the differences of ours to another one. Riders served count first,
-/// and the penalised wait only if they are a tie.
+/// Says which policy is better, from the differences of ours to another one. Riders served count
+/// first, and the penalised wait only if they are a tie.
 fn verdict(share: &Difference, penalised: &Difference) -> &'static str {
     match (share.sign(TIE_SHARE), penalised.sign(0.0)) {
         (Greater, Greater) => "ours serves more riders, but they wait longer",

@@ -1,4 +1,5 @@
-//! Advice to idle drivers, and the way of those who follow it. Advice arrives at once, and is never lost.
+//! Advice to idle drivers, and the way of those who follow it. Advice arrives at once, and is never
+//! lost.
 
 use super::cells::IdleTimes;
 use super::rides::requirements;

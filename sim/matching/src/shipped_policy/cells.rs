@@ -36,8 +36,8 @@ struct RemainingWork {
     itinerary: Option<Itinerary>,
 }
 
-/// The drivers of one ring key. Free and busy ones are apart, so that a search in a shortage does not
-/// spend its time on thousands of busy cars.
+/// The drivers of one ring key. Free and busy ones are apart, so that a search in a shortage does
+/// not spend its time on thousands of busy cars.
 struct Area {
     /// The surroundings of the middle of the cell.
     around: FlatProjection,
@@ -122,8 +122,8 @@ impl Cells {
         self.update_driver(driver, point, DriverStatus::Free, RemainingWork::default(), rest, now)
     }
 
-    /// Moves a driver with riders to a place on their way. `ends` is the end of the ride if it is their
-    /// last one.
+    /// Moves a driver with riders to a place on their way. `ends` is the end of the ride if it is
+    /// their last one.
     pub(in crate::shipped_policy) fn move_busy_driver(
         &mut self,
         driver: DriverId,

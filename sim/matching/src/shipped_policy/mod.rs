@@ -9,7 +9,8 @@
 //!   with a rider is in it near the end of the ride, and pings every `PING_MS`. The actors estimate
 //!   from its last ping. A car with shared rides is in it all the time.
 //! * There is one demand board for the city instead of one for each ring key. Posts and wakes are
-//!   by circle, so the same bookings are woken. Recent bookings are counted by ring key, as in a cluster.
+//!   by circle, so the same bookings are woken. Recent bookings are counted by ring key, as in a
+//!   cluster.
 //! * A command takes the time of two messages. There is no log and no disk.
 //! * A better driver before the pickup replaces the first one at once. In a cluster, they get an
 //!   offer first.
@@ -85,7 +86,8 @@ impl ShippedPolicy {
     }
 }
 
-/// The values in which a policy differs from the shipped one, each as in `reassign_max=0 (shipped: 1)`.
+/// The values in which a policy differs from the shipped one, each as in
+/// `reassign_max=0 (shipped: 1)`.
 #[derive(Debug, Clone, Default, serde::Serialize)]
 pub struct PolicyChanges(pub Vec<String>);
 
@@ -515,8 +517,8 @@ impl PolicyRun<'_, '_> {
         self.queue.push(heard_ms, SimEvent::Step(rider, incarnation, held));
     }
 
-    /// Returns whether a driver can get the offer of a candidate. An insertion fits only the jobs that
-    /// the search has seen.
+    /// Returns whether a driver can get the offer of a candidate. An insertion fits only the jobs
+    /// that the search has seen.
     fn can_take(&self, candidate: &RankedCandidate) -> bool {
         let car = car_of(candidate.driver);
         let DriverActor { held, version, .. } = self.driver_actors[car];

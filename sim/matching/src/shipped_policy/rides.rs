@@ -109,7 +109,8 @@ impl PolicyRun<'_, '_> {
         Prospect::ending(candidate, eta_ms, left_ms)
     }
 
-    /// Handles a position from a car with riders. Its phone goes on while a booking may want the car.
+    /// Handles a position from a car with riders. Its phone goes on while a booking may want the
+    /// car.
     pub(in crate::shipped_policy) fn ping(&mut self, now_ms: u64, car: usize) {
         self.driver_actors[car].is_pinging = false;
         if self.fleet.is_ending(car) || self.is_shared(car) {

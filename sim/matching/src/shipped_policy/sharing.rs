@@ -14,7 +14,8 @@ use proto::record::rides::itinerary::{
 use proto::{MonoMs, WallMs};
 
 /// The time from a search to the acceptance of a driver who responds at once, in milliseconds. The
-/// insertion starts where the car is by then, because a car that has missed its turn needs a block more.
+/// insertion starts where the car is by then, because a car that has missed its turn needs a block
+/// more.
 const LEAD_MS: u64 = 2_000;
 
 impl PolicyRun<'_, '_> {

@@ -68,7 +68,8 @@ fn no_car_has_two_riders_at_once_and_none_comes_after_the_wait_and_the_longest_d
     crate::shipped_policy::run(&mut fleet, &ours(300_000), draws, &FrozenClock);
     let mut rides: BTreeMap<usize, Vec<(u64, u64)>> = BTreeMap::new();
     for (rider, request) in fleet.riders.iter().zip(&town.requests).filter(|(it, _)| it.served) {
-        // A spare car may start at the end of the wait. Messages take some milliseconds after the estimate.
+        // A spare car may start at the end of the wait. Messages take some milliseconds after the
+        // estimate.
         assert!(rider.pickup_ms - request.at_ms <= 2 * 300_000 + 1_000, "{rider:?}");
         let over_ms = rider.pickup_ms + u64::from(town.network.ms(request.from, request.to));
         rides.entry(rider.car.unwrap()).or_default().push((rider.pickup_ms, over_ms));

@@ -1,12 +1,13 @@
 //! `hansom bench city`: how many drivers a cluster keeps online, in real time, with tokens and
 //! default settings. Two thirds of them are on a ride, which their rider watches.
 //!
-//! [`CityArgs`] says when a fleet *holds*. A free car is always near, so the time of an offer counts
-//! from when the rider sends the booking.
+//! [`CityArgs`] says when a fleet *holds*. A free car is always near, so the time of an offer
+//! counts from when the rider sends the booking.
 //!
-//! This file grows the fleet and measures it. Each `worker` is a process with `driver`s and `rider`s,
-//! whose `phone`s read what the `script` lists. They are not those of [`sim_harness::clients`], which record
-//! a history, and would need much of the CPU that they share with the nodes.
+//! This file grows the fleet and measures it. Each `worker` is a process with `driver`s and
+//! `rider`s, whose `phone`s read what the `script` lists. They are not those of
+//! [`sim_harness::clients`], which record a history, and would need much of the CPU that they share
+//! with the nodes.
 //!
 //! # Not done
 //!
@@ -97,7 +98,8 @@ pub struct CityArgs {
     /// Measure the last fleet again with so many times the polls. Refused reads are not repeated.
     #[arg(long, requires = "polling", value_name = "TIMES,...", value_delimiter = ',', value_parser = value_parser!(u64).range(2..=100))]
     overload: Vec<u64>,
-    /// Let each phone send a position every so many milliseconds [default: as the driver's page does]
+    /// Let each phone send a position every so many milliseconds [default: as the driver's page
+    /// does]
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(100..=5_000))]
     ping_ms: Option<u64>,
     /// Kill a node at the end, and measure when the last fleet holds again.

@@ -28,7 +28,8 @@ use std::time::Duration;
 /// What else is measured in the same run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Baseline {
-    /// A local redis-server with plain GEOADD, and with four commands for each ping, at 16 and 64 pings a batch
+    /// A local redis-server with plain GEOADD, and with four commands for each ping, at 16 and 64
+    /// pings a batch
     Redis,
 }
 

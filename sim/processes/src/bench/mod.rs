@@ -1,6 +1,6 @@
-//! `hansom bench city`, `ingest`, `nearby` and `rides`: put load on real node processes through their
-//! public listeners. All benchmarks share the medians of several runs, a table, JSON, and
-//! the description of the machine.
+//! `hansom bench city`, `ingest`, `nearby` and `rides`: put load on real node processes through
+//! their public listeners. All benchmarks share the medians of several runs, a table, JSON, and the
+//! description of the machine.
 //!
 //! The load generators are cheap on purpose, because they share the machine with the nodes. Bytes
 //! are written by hand (`edge` and `raw_http`), one loop (`connection`) serves every protocol, and
@@ -79,8 +79,8 @@ impl BenchError {
     }
 }
 
-/// A benchmark's future. It is boxed, because the calling crate would compile the body of an `async fn`
-/// again.
+/// A benchmark's future. It is boxed, because the calling crate would compile the body of an
+/// `async fn` again.
 pub type BenchFuture = LocalBoxFuture<'static, Result<(), BenchError>>;
 
 /// Measures how many drivers a cluster keeps online, and prints the result.

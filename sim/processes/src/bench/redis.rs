@@ -1,6 +1,6 @@
-//! The same positions for a Redis server, in each [`Layout`]. All commands of a batch are sent in one
-//! write, and the replies are counted. The protocol (RESP) is written by hand, as cheaply as that of the
-//! nodes.
+//! The same positions for a Redis server, in each [`Layout`]. All commands of a batch are sent in
+//! one write, and the replies are counted. The protocol (RESP) is written by hand, as cheaply as
+//! that of the nodes.
 
 use super::BenchError;
 use super::baseline_server::BaselineServer;
@@ -15,11 +15,11 @@ use std::sync::Arc;
 /// How Redis stores the positions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout {
-    /// One GEOADD for a whole batch, into one key. That is the least work: it stores no time, so it can
-    /// neither reject an older position nor expire a silent driver.
+    /// One GEOADD for a whole batch, into one key. That is the least work: it stores no time, so it
+    /// can neither reject an older position nor expire a silent driver.
     GeoAdd,
-    /// A sorted set for each cell. Each ping needs four commands: HGET of the driver's cell, ZREM from
-    /// it, ZADD to the new one, and HSET of the position.
+    /// A sorted set for each cell. Each ping needs four commands: HGET of the driver's cell, ZREM
+    /// from it, ZADD to the new one, and HSET of the position.
     Cells,
 }
 

@@ -5,8 +5,8 @@
 //! A ride is a booking, an offer, an accept, and the steps arrive, start and end, over the API that
 //! phones use. Offers and timeouts have their real length. Only the drives are short, so that some
 //! thousand cars can complete a hundred rides a second. Riders arrive at the given rate, whether or
-//! not earlier ones were served. They are spread evenly over the town, and the fleet is large enough
-//! for the rate. Otherwise riders run out of near cars before the nodes run out of CPU.
+//! not earlier ones were served. They are spread evenly over the town, and the fleet is large
+//! enough for the rate. Otherwise riders run out of near cars before the nodes run out of CPU.
 //!
 //! * `script`: the order of all steps. `search`: chooses the next rate to try. `recovery`: decides
 //!   whether the rate has recovered.
@@ -77,8 +77,8 @@ pub struct RidesArgs {
     /// How long the load continues after each disturbance, in seconds. The first 15 do not count.
     #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(45..=3_600))]
     pub recover: u64,
-    /// Number of cars, each with its own WebSocket [default: 20 for each ride a second of --rate, and
-    /// at least 4,000]
+    /// Number of cars, each with its own WebSocket [default: 20 for each ride a second of --rate,
+    /// and at least 4,000]
     ///
     /// The search for the capacity ends at one ride a second for 20 cars.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=20_000))]
@@ -196,7 +196,8 @@ pub struct Row {
     pub before_per_s: f64,
     /// Assigned rides a second during the disturbance.
     pub during_per_s: f64,
-    /// Assigned rides a second in the worst 30 seconds, which begin at least 15 seconds after the end.
+    /// Assigned rides a second in the worst 30 seconds, which begin at least 15 seconds after the
+    /// end.
     pub worst_per_s: f64,
     /// The worst rate in percent of the rate at which riders arrive.
     pub kept_pct: f64,
@@ -218,7 +219,8 @@ pub struct Row {
     /// Duration of tries that must be repeated for another reason, in the worst second, in
     /// milliseconds.
     pub retry_ms: f64,
-    /// The highest share of CPU time that other machines took from this one within five seconds, in percent.
+    /// The highest share of CPU time that other machines took from this one within five seconds, in
+    /// percent.
     pub stolen_pct: f64,
 }
 
@@ -398,7 +400,8 @@ async fn run_scenario(
     ));
     let people = workload.register(&city).await?;
     let open = workload.open(city, &people).await?;
-    // The rides that are under way at the end would add nothing to the report, so the city never closes.
+    // The rides that are under way at the end would add nothing to the report, so the city never
+    // closes.
     let (_close, closing) = channel::channel(false);
     let clients = async {
         open.run(closing).await;

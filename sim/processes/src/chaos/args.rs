@@ -56,9 +56,9 @@ pub struct Args {
     pub no_faults: bool,
 
     /// How links are cut. `namespaces` gives each node its own network, and needs root or user
-    /// namespaces. `proxies` stand between the nodes on loopback. `direct` needs only 127.0.0.1, and
-    /// leaves out the faults of links. `auto` uses the first that is permitted.
-    /// Nothing outside this process's namespaces or loopback is changed.
+    /// namespaces. `proxies` stand between the nodes on loopback. `direct` needs only 127.0.0.1,
+    /// and leaves out the faults of links. `auto` uses the first that is permitted. Nothing outside
+    /// this process's namespaces or loopback is changed.
     #[arg(long, default_value = "auto", value_name = "HOW")]
     pub net: Net,
 

@@ -1,4 +1,5 @@
-//! Takes backups while faults happen. At the end, the last one replaces the cluster, and must pass the checker.
+//! Takes backups while faults happen. At the end, the last one replaces the cluster, and must pass
+//! the checker.
 
 use crate::demo::Failure;
 use crate::nodes::injector::FaultInjector;
@@ -64,7 +65,8 @@ impl<'a> Backups<'a> {
         }
     }
 
-    /// Takes a last backup, deletes all disks, and checks the restored node like the cluster before it.
+    /// Takes a last backup, deletes all disks, and checks the restored node like the cluster before
+    /// it.
     pub(super) async fn restore_and_check(
         &self,
         client: &Client,

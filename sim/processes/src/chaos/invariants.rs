@@ -1,7 +1,7 @@
-//! The invariants of a run besides those of [`sim_harness::checker`]. The cluster recovers from every
-//! fault, gives no unexpected responses, sends no notification twice, and serves locations on both
-//! sides of every network partition. Also decides whether the run is valid. All are pure functions
-//! of the evidence.
+//! The invariants of a run besides those of [`sim_harness::checker`]. The cluster recovers from
+//! every fault, gives no unexpected responses, sends no notification twice, and serves locations on
+//! both sides of every network partition. Also decides whether the run is valid. All are pure
+//! functions of the evidence.
 
 use super::fault::Kind;
 use super::fault_record::{FaultRecord, FaultStats};

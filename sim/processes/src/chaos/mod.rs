@@ -1,5 +1,5 @@
-//! `hansom chaos`: runs simulated riders and drivers against real nodes, injects machine and network faults, and checks
-//! what the clients observed.
+//! `hansom chaos`: runs simulated riders and drivers against real nodes, injects machine and
+//! network faults, and checks what the clients observed.
 //!
 //! ```text
 //! flags -> own namespaces, or proxies -> nodes -> users registered
@@ -8,9 +8,11 @@
 //!      -> report.html, report.json, history.jsonl
 //! ```
 //!
-//! * `args`: the command line. [`fault`]: the kinds of faults, and their random order. `fault_runner`: executes them.
-//!   [`fault_record`]: the result of each fault. `cut_links`: which links a network partition cuts.
-//! * `network`: links that can be cut and slowed down. `cpu_limit`: CPU starvation and full disks. `fake_time`: clocks that can be set.
+//! * `args`: the command line. [`fault`]: the kinds of faults, and their random order.
+//!   `fault_runner`: executes them. [`fault_record`]: the result of each fault. `cut_links`: which
+//!   links a network partition cuts.
+//! * `network`: links that can be cut and slowed down. `cpu_limit`: CPU starvation and full disks.
+//!   `fake_time`: clocks that can be set.
 //! * `backups`: takes backups during the run, and restores the last one.
 //! * [`notifications`]: emulated push and SMS services.
 //! * [`locate`], [`counter_series`]: measurements during the whole run. [`invariants`]: what must
@@ -20,7 +22,8 @@
 //! # Limits
 //! * **Power is not cut**: what a killed process has written stays in the page cache. The
 //!   deterministic simulation covers this.
-//! * With `--net proxies`, packet loss on a TCP stream is only emulated as a delay, and no disk can be full.
+//! * With `--net proxies`, packet loss on a TCP stream is only emulated as a delay, and no disk can
+//!   be full.
 
 mod args;
 mod backups;
@@ -66,9 +69,11 @@ use sim_harness::random::SeededRng;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Runs `hansom chaos`. Returns true if the verdict is GREEN: the run was valid, and violated no invariant.
+/// Runs `hansom chaos`. Returns true if the verdict is GREEN: the run was valid, and violated no
+/// invariant.
 ///
-/// The future is boxed to save compile time: the body of an `async fn` would be compiled again in the calling crate.
+/// The future is boxed to save compile time: the body of an `async fn` would be compiled again in
+/// the calling crate.
 pub fn run(args: Args, clock: Arc<dyn Clock>) -> LocalBoxFuture<'static, Result<bool, DemoError>> {
     Box::pin(async move {
         let settings = args.check()?;
@@ -87,7 +92,8 @@ impl Settings {
     async fn run(mut self, clock: Arc<dyn Clock>) -> Result<bool, DemoError> {
         let net = self.choose_net()?;
         if net == Net::Namespaces && !self.is_in_namespace {
-            // `enter` re-executes this program inside the new namespaces, so it returns only on failure.
+            // `enter` re-executes this program inside the new namespaces, so it returns only on
+            // failure.
             return Err(system_error(
                 "enter new namespaces",
                 namespaces::enter(INSIDE_NAMESPACE_FLAG),
@@ -159,7 +165,8 @@ impl Settings {
         }
     }
 
-    /// Mounts a small disk that the fault `full-disk` can fill, for the node at `node_index`. Returns `None` if that fault is not selected, or if the mount fails.
+    /// Mounts a small disk that the fault `full-disk` can fill, for the node at `node_index`.
+    /// Returns `None` if that fault is not selected, or if the mount fails.
     fn mount_small_disk(&self, run_dir: &Path, node_index: usize) -> Option<SmallDisk> {
         if !self.kinds.contains(&Kind::FullDisk) {
             return None;
@@ -175,7 +182,8 @@ impl Settings {
         }
     }
 
-    /// Starts the outside services and the nodes, runs the scenario, and writes the report. The nodes are killed at the end.
+    /// Starts the outside services and the nodes, runs the scenario, and writes the report. The
+    /// nodes are killed at the end.
     async fn run_cluster(
         mut self,
         network: &Network,

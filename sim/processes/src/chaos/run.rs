@@ -74,7 +74,8 @@ const REQUESTS: usize = 20_000;
 const WALLET_ONE_IN: usize = 8;
 /// How long the load continues after the last fault.
 const COOL_DOWN: Duration = Duration::from_secs(3);
-/// How far north of the first town's middle the honest rides are, in degrees: just inside its border.
+/// How far north of the first town's middle the honest rides are, in degrees: just inside its
+/// border.
 const HONEST_RIDES_NORTH: f64 = 0.047;
 
 impl Settings {

@@ -69,9 +69,9 @@ pub struct Args {
     #[arg(long, value_name = "N")]
     pub fleet_size: Option<usize>,
 
-    /// Open the city of an OpenStreetMap extract (.osm.pbf, .osm, .osm.gz) to visitors, until Ctrl-C.
-    /// Simulated cars drive on its streets in real time, and serve the rides that you book at the desk
-    /// or on the rider's page. Nothing is checked, and only you kill nodes.
+    /// Open the city of an OpenStreetMap extract (.osm.pbf, .osm, .osm.gz) to visitors, until
+    /// Ctrl-C. Simulated cars drive on its streets in real time, and serve the rides that you book
+    /// at the desk or on the rider's page. Nothing is checked, and only you kill nodes.
     #[arg(long, value_name = "FILE", help_heading = "City from files", conflicts_with_all = [
         "data", "demand", "fleet", "network", "roads", "seconds", "bookings", "kills",
         "kill_all", "regions", "riders", "operations", "no_page", "sink", "details", "json",
@@ -139,9 +139,9 @@ pub struct Args {
     #[arg(long, help_heading = "Faults")]
     pub kill_all: bool,
 
-    /// Run two regions: clusters of their own, of which the first copies its people to the second. After half
-    /// of the bookings, the first one loses all nodes and disks. The second one gets the trips from
-    /// the drivers' phones, and the rides go on.
+    /// Run two regions: clusters of their own, of which the first copies its people to the second.
+    /// After half of the bookings, the first one loses all nodes and disks. The second one gets the
+    /// trips from the drivers' phones, and the rides go on.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=2), help_heading = "Faults")]
     pub regions: u16,
 
@@ -255,8 +255,8 @@ Examples:
 const NODES: u16 = 3;
 /// The share of riders that a run must serve if no flag sets load, speed, data or faults.
 const SERVED_MIN: f64 = 0.95;
-/// How long riders of a town that is sized for the machine wait for a driver. A failover does not get
-/// faster with the city: at speed 20, one of 5 s costs a rider 100 s, and they may meet both.
+/// How long riders of a town that is sized for the machine wait for a driver. A failover does not
+/// get faster with the city: at speed 20, one of 5 s costs a rider 100 s, and they may meet both.
 const SIZED_PATIENCE_MS: u64 = 900_000;
 /// How long they take to get in, and to get out.
 const SIZED_BOARDING_MS: u64 = 15_000;

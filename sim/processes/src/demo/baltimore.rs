@@ -1,5 +1,5 @@
-//! The town of `hansom demo`: the streets east of Baltimore's harbour, with invented cars and riders.
-//! The extract is part of the binary, so the demo needs neither a file nor a network.
+//! The town of `hansom demo`: the streets east of Baltimore's harbour, with invented cars and
+//! riders. The extract is part of the binary, so the demo needs neither a file nor a network.
 
 use super::output::RunDir;
 use super::{DemoError, documents, osm};

@@ -1,5 +1,6 @@
-//! Chooses the size and the speed of a demo's city, by how much this build does on this machine. On a
-//! slow machine, a city that is too large or too fast shows an overloaded cluster instead of rides.
+//! Chooses the size and the speed of a demo's city, by how much this build does on this machine. On
+//! a slow machine, a city that is too large or too fast shows an overloaded cluster instead of
+//! rides.
 
 use proto::codec;
 use proto::units::{Clock, WallMs};
@@ -26,7 +27,8 @@ const MEASURE_MS: u64 = 400;
 const PINGS: u64 = 64;
 /// The capacity for each unit of speed, if flags or files set the size of the city.
 const MESSAGES_PER_SPEED: f64 = 1_000.0;
-/// The capacity for one booking a second. It leaves CPU for a node that catches up, and for a browser.
+/// The capacity for one booking a second. It leaves CPU for a node that catches up, and for a
+/// browser.
 const MESSAGES_PER_BOOKING: f64 = 4_500.0;
 
 /// Messages that all cores together write and read in a second. Two cores at 2 GHz manage 11,000

@@ -1,5 +1,5 @@
-//! `hansom demo --osm`: makes a city from an OpenStreetMap extract, and opens it to visitors at once. It
-//! runs in real time, no node is killed, and nothing is checked.
+//! `hansom demo --osm`: makes a city from an OpenStreetMap extract, and opens it to visitors at
+//! once. It runs in real time, no node is killed, and nothing is checked.
 
 use super::output::RunDir;
 use super::page::DemoPage;
@@ -22,7 +22,8 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The city has a car for every so many kilometres of streets, each direction counted, within these limits.
+/// The city has a car for every so many kilometres of streets, each direction counted, within these
+/// limits.
 const KM_PER_CAR: u64 = 20;
 const CARS: RangeInclusive<usize> = 18..=200;
 /// Number of rides that the riders take in turn.

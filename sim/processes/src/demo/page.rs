@@ -35,7 +35,8 @@ use tokio::task::JoinSet;
 
 /// The usual port.
 const PORT: u16 = 8_000;
-/// Maximum number of connections at once. Each has at most one request in progress. A browser opens six.
+/// Maximum number of connections at once. Each has at most one request in progress. A browser opens
+/// six.
 const CONNECTIONS_MAX: usize = 96;
 /// The pause after the operating system failed to accept a connection.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);

@@ -1,7 +1,7 @@
-//! `--regions 2`: two clusters of their own. People register in region 1, which copies them. In the middle
-//! of the run, region 1 loses all nodes and disks. An operator lets region 2 serve the city. The
-//! phones of drivers and riders move there, drivers' phones bring the trips back, and the rides go
-//! on.
+//! `--regions 2`: two clusters of their own. People register in region 1, which copies them. In the
+//! middle of the run, region 1 loses all nodes and disks. An operator lets region 2 serve the city.
+//! The phones of drivers and riders move there, drivers' phones bring the trips back, and the rides
+//! go on.
 //!
 //! ```text
 //! nodes of both -> regions file -> people registered in region 1 -> WebSockets to region 1

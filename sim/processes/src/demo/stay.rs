@@ -1,6 +1,6 @@
-//! The phase for visitors: after the report if they ask for it, or at once with `--osm`. All drivers
-//! go on, and some riders book again and again to keep the map alive. Nothing is checked, so a
-//! visitor can book a ride, which a simulated car serves, and kill nodes.
+//! The phase for visitors: after the report if they ask for it, or at once with `--osm`. All
+//! drivers go on, and some riders book again and again to keep the map alive. Nothing is checked,
+//! so a visitor can book a ride, which a simulated car serves, and kill nodes.
 
 use super::page::DemoPage;
 use super::page::timeline::Timeline;
@@ -32,7 +32,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// Maximum number of riders. A third of the run's load leaves room for a browser on the same machine.
+/// Maximum number of riders. A third of the run's load leaves room for a browser on the same
+/// machine.
 const RIDERS_MAX: usize = 40;
 /// How long the demo waits in a terminal for the visitor to ask it to stay.
 const OFFER_DURATION: Duration = Duration::from_secs(20);
@@ -162,8 +163,8 @@ impl Town {
     }
 }
 
-/// Kills and restarts the nodes that the visitor chooses. Each kill waits for all replicas, because a
-/// second fault could cost a partition its majority.
+/// Kills and restarts the nodes that the visitor chooses. Each kill waits for all replicas, because
+/// a second fault could cost a partition its majority.
 async fn kill_on_request(
     injector: &FaultInjector,
     client: &Client,

@@ -1,5 +1,5 @@
-//! A consumer of the events that a cluster sends to NATS JetStream. It knows only `docs/guides/operators/events.md`,
-//! and takes each message once with the consumer's rule.
+//! A consumer of the events that a cluster sends to NATS JetStream. It knows only
+//! `docs/guides/operators/events.md`, and takes each message once with the consumer's rule.
 //!
 //! `nats`: a client that reads a stream. `server`: a NATS server that fails now and then.
 

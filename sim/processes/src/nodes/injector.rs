@@ -1,5 +1,5 @@
-//! The fault injector for node processes. It kills and restarts them, and waits until they are ready
-//! and every partition has all its replicas. `hansom chaos` calls it with random faults, and
+//! The fault injector for node processes. It kills and restarts them, and waits until they are
+//! ready and every partition has all its replicas. `hansom chaos` calls it with random faults, and
 //! `hansom demo` with a fixed schedule.
 
 pub(crate) mod crash;

@@ -11,7 +11,8 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 /// tests.
 const FIRST_PORT: u32 = 22_000;
 const PORT_COUNT: u32 = 10_000;
-/// Maximum number of ports that are tried. With half of the range taken, all tries fail once in 10^30 cases.
+/// Maximum number of ports that are tried. With half of the range taken, all tries fail once in
+/// 10^30 cases.
 const TRIES_MAX: usize = 100;
 
 /// Returns a loopback address that was free a moment ago, and is not among `taken`.

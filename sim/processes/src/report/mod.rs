@@ -208,8 +208,8 @@ pub struct Report {
     pub void: Option<String>,
     /// The share of riders that the run had to serve, from 0 to 1. `None` if any share will do.
     pub served_min: Option<f64>,
-    /// Whether the run is valid, no invariant is violated, all nodes recovered, and enough riders were
-    /// served.
+    /// Whether the run is valid, no invariant is violated, all nodes recovered, and enough riders
+    /// were served.
     pub green: bool,
 }
 

@@ -172,8 +172,9 @@ impl Link {
         }
     }
 
-    /// Returns true if a connection has been silent for too long. If the network has worked all that
-    /// time, the peer is only busy. Closing the connection would then fail all of its calls in vain.
+    /// Returns true if a connection has been silent for too long. If the network has worked all
+    /// that time, the peer is only busy. Closing the connection would then fail all of its calls in
+    /// vain.
     fn is_stalled(&self, connection: &Connection, now: MonoMs) -> bool {
         let Some(silent_since) = connection.silent_since() else { return false };
         let is_busy =
@@ -254,8 +255,8 @@ struct Outage {
 }
 
 impl Outage {
-    /// Records a failed dial. Returns true once for a failure of the network, and once for a refused
-    /// handshake.
+    /// Records a failed dial. Returns true once for a failure of the network, and once for a
+    /// refused handshake.
     fn should_warn(&mut self, error: &HandshakeError, now: MonoMs) -> bool {
         let may_be_restart = now.since(*self.since.get_or_insert(now)) < RESTART_GRACE_MS;
         let logged = match error {
@@ -367,8 +368,9 @@ impl Connector {
             unanswered_since: AtomicU64::new(0),
             dead: Notify::new(),
         });
-        // One task carries all calls to the peer. Within tokio's budget, it would move only a few dozen in
-        // each pass through a long run queue. The lane's limit of calls bounds its work instead.
+        // One task carries all calls to the peer. Within tokio's budget, it would move only a few
+        // dozen in each pass through a long run queue. The lane's limit of calls bounds its work
+        // instead.
         let dispatch = unconstrained(opened.dispatch);
         Ok((connection, async move {
             if let Err(error) = dispatch.await {

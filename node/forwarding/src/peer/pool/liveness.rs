@@ -1,9 +1,9 @@
 //! Tells a busy peer from a broken one, on [`Lane::Calls`](super::Lane::Calls).
 //!
-//! Calls wait behind all other work on both nodes, so under overload any one of them may be late. If
-//! that counted as a fault, the busiest node would lose its cells and overload the next one. So a
-//! peer is judged by all of its responses over several seconds. The network is judged by the lane for
-//! consensus, which has its own thread.
+//! Calls wait behind all other work on both nodes, so under overload any one of them may be late.
+//! If that counted as a fault, the busiest node would lose its cells and overload the next one. So
+//! a peer is judged by all of its responses over several seconds. The network is judged by the lane
+//! for consensus, which has its own thread.
 
 use proto::MonoMs;
 
@@ -21,8 +21,8 @@ pub(super) struct Liveness {
     pub(super) calls: u64,
     pub(super) responses: u64,
     round_began_at: Option<MonoMs>,
-    /// The time of the rounds without progress, less that of the others. A peer that runs for only a
-    /// moment now and then does not clear it.
+    /// The time of the rounds without progress, less that of the others. A peer that runs for only
+    /// a moment now and then does not clear it.
     stuck_ms: u64,
     /// The first and the last check in a row that the lane for consensus has passed.
     reachable: Option<(MonoMs, MonoMs)>,

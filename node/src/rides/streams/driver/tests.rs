@@ -514,7 +514,8 @@ fn a_phone_with_four_trips_is_told_each_step_once_and_in_the_order_of_its_trip()
         while jobs.iter().any(|job| !job.is_empty()) {
             match rng.below(8) {
                 0..=2 => {
-                    // A driver gets one question at a time, so the first three moments stay together.
+                    // A driver gets one question at a time, so the first three moments stay
+                    // together.
                     let job = &mut jobs[rng.below(4)];
                     let is_put =
                         matches!(job.front(), Some(HistoryEntry::Log(EventKind::OfferPut { .. })));

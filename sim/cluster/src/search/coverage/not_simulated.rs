@@ -1,4 +1,6 @@
-//! Lists the commands that an ordinary simulation does not exercise, each with a test that covers it instead. `cargo sim --require-coverage` requires every other command to occur in the simulation.
+//! Lists the commands that an ordinary simulation does not exercise, each with a test that covers
+//! it instead. `cargo sim --require-coverage` requires every other command to occur in the
+//! simulation.
 
 struct CoveringTest {
     commands: &'static [&'static str],
@@ -145,7 +147,8 @@ const TESTS: &[CoveringTest] = &[
     },
 ];
 
-/// Returns the name of the test that covers a command. `None` if the simulation itself must cover the command.
+/// Returns the name of the test that covers a command. `None` if the simulation itself must cover
+/// the command.
 pub(super) fn covering_test(command: &str) -> Option<&'static str> {
     TESTS.iter().find(|test| test.commands.contains(&command)).map(|test| test.name)
 }

@@ -247,7 +247,8 @@ impl Driver {
         node.post(self.caller(), &format!("/v1/drivers/{}/online", self.id), json!({})).await
     }
 
-    /// Reports a position at the pickup of all riders, and returns the first offer, if there is one.
+    /// Reports a position at the pickup of all riders, and returns the first offer, if there is
+    /// one.
     pub(super) async fn look_for_offer(&self, node: Node) -> Option<Value> {
         let path = format!("/v1/drivers/{}", self.id);
         let fix = json!({ "lat": CITY_CENTRE.0, "lng": CITY_CENTRE.1, "ts": now_ms() });

@@ -2,8 +2,8 @@
 //! within [`WITHIN_MS`], if one car was available to it all that time.** A car does not count while
 //! its phone is connected to an unhealthy node.
 //!
-//! The wait for the first offer begins with the first try of the booking request, and lasts until the
-//! rider or a driver sees an offer. So it includes the times in which no node responded.
+//! The wait for the first offer begins with the first try of the booking request, and lasts until
+//! the rider or a driver sees an offer. So it includes the times in which no node responded.
 
 use super::periods::Periods;
 use super::{Fleet, IndexedHistory, Limits, WaitForOffer};

@@ -46,7 +46,8 @@ pub(super) fn more_than(
     let (mut starts, mut ends): (Vec<u64>, Vec<u64>) = periods.map(|it| (it.start, it.end)).unzip();
     starts.sort_unstable();
     ends.sort_unstable();
-    // From start number `n + count` to end number `n`, over `count` more have begun than have ended.
+    // From start number `n + count` to end number `n`, over `count` more have begun than have
+    // ended.
     let crowded = starts.into_iter().skip(count).zip(ends).map(|(start, end)| start..end);
     crowded.filter(|period| !period.is_empty()).collect()
 }

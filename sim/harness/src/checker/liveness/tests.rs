@@ -188,7 +188,8 @@ fn a_driver_who_missed_the_offer_counts_after_the_backoff_and_one_who_declined_n
         let offers: Vec<_> = (0..count).map(ended).collect();
         Town::with_car(1.0).waits(1, 100_000..100_000 + waits_ms, &offers).breaks_invariant()
     };
-    // Nothing wakes a booking when a backoff ends. After a minute, its next search may be 20 s later.
+    // Nothing wakes a booking when a backoff ends. After a minute, its next search may be 20 s
+    // later.
     for (missed, backoff_ms) in [(1, 10_000), (2, 20_000), (4, 100_000), (9, 140_000)] {
         assert!(!breaks_invariant(false, missed, backoff_ms + 3_999), "{missed}");
         assert!(breaks_invariant(false, missed, backoff_ms + 4_000), "{missed}");

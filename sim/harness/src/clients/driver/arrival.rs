@@ -1,8 +1,8 @@
-//! What a driver's phone does first in a new region. It gives its trips back to the cluster, and the
-//! car goes on with them. A driver without a trip goes on duty.
+//! What a driver's phone does first in a new region. It gives its trips back to the cluster, and
+//! the car goes on with them. A driver without a trip goes on duty.
 //!
-//! A copy may lack the last steps that the lost region confirmed, even the end. So only what the new
-//! region says about a trip counts, and the car repeats the steps that are missing there.
+//! A copy may lack the last steps that the lost region confirmed, even the end. So only what the
+//! new region says about a trip counts, and the car repeats the steps that are missing there.
 
 use super::DriverState;
 use super::copies::pause;
@@ -76,8 +76,8 @@ async fn go_on_duty(context: &ClientContext, me: &DriverState, rng: &mut SeededR
     }
 }
 
-/// Waits until the phone has arrived in the region in use. Then returns the car's trips and those in its
-/// queue, each once and as that region has it now. Leaves out those that are lost or over.
+/// Waits until the phone has arrived in the region in use. Then returns the car's trips and those
+/// in its queue, each once and as that region has it now. Leaves out those that are lost or over.
 pub(super) async fn trips_after(
     context: &ClientContext,
     me: &DriverState,

@@ -1,5 +1,5 @@
-//! The copies of trips on a driver's phone. The response to each step brings a new copy. After other changes, the
-//! phone gets one by an exchange in the background.
+//! The copies of trips on a driver's phone. The response to each step brings a new copy. After
+//! other changes, the phone gets one by an exchange in the background.
 
 use super::DriverState;
 use crate::clients::context::ClientContext;

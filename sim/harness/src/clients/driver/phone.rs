@@ -221,8 +221,8 @@ fn handle_message(
             me.copies.expire();
             me.cancelled_trip.send_replace(Some(trip_id));
         }
-        // An unknown trip: the response to the accept was lost for good. But while an accept is still
-        // under way, its response will bring the trip.
+        // An unknown trip: the response to the accept was lost for good. But while an accept is
+        // still under way, its response will bring the trip.
         DriverMessage::Trip { trip_id, .. } => on_trip(context, me, trip_id, rng, jobs),
         DriverMessage::Error { code, detail: _ } => {
             context.counters.count_outcome(&format!("socket error {code}"))

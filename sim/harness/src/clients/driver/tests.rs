@@ -1,5 +1,6 @@
-//! Mostly a driver whose region is lost after it has confirmed a step, and before the phone has a copy of it.
-//! The regions are a stub and time is paused, so each race goes the same way in every run.
+//! Mostly a driver whose region is lost after it has confirmed a step, and before the phone has a
+//! copy of it. The regions are a stub and time is paused, so each race goes the same way in every
+//! run.
 
 use super::*;
 use crate::city::travel::Routes;
@@ -92,8 +93,9 @@ fn trip(number: u64, status: TripStatus, method: &str) -> Trip {
     Trip { trip_id, status, payment_method, ..serde_json::from_value(example("end")).unwrap() }
 }
 
-/// Lets a car serve trips, and loses the region after the next step of the first one. `meanwhile` runs
-/// just before the loss. The next region restores the trips as they were, and all must end there.
+/// Lets a car serve trips, and loses the region after the next step of the first one. `meanwhile`
+/// runs just before the loss. The next region restores the trips as they were, and all must end
+/// there.
 async fn all_end_in_the_next_region(trips: &[Trip], meanwhile: impl FnOnce(&DriverState)) {
     let copies: BTreeMap<_, _> = trips.iter().map(|trip| (trip.trip_id, trip.clone())).collect();
     let stub = Arc::new(Stub(Mutex::new(copies.clone())));

@@ -30,8 +30,8 @@ const WIND_DOWN_DELAY_MAX: Duration = Duration::from_millis(600);
 /// How long a driver waits before they try again to begin a next ride.
 const TOO_EARLY_PAUSE: Duration = Duration::from_millis(200);
 
-/// Probability that a phone has no position at the start or the end of a ride, in runs that race for bills. The trail
-/// of a short ride then shows less than half of the way, so its bill waits.
+/// Probability that a phone has no position at the start or the end of a ride, in runs that race
+/// for bills. The trail of a short ride then shows less than half of the way, so its bill waits.
 const NO_POSITION: f64 = 0.3;
 
 /// Why the car has not served a stop.
@@ -91,7 +91,8 @@ pub(in crate::clients::driver) async fn serve_trips(
     }
 }
 
-/// Takes out the trip whose next stop comes first. Trips that the itinerary does not have come last, in their order.
+/// Takes out the trip whose next stop comes first. Trips that the itinerary does not have come
+/// last, in their order.
 fn take_next_trip(me: &DriverState, trips: &mut Vec<Trip>) -> Option<Trip> {
     let order = me.order.borrow();
     let place = |trip: &Trip| {
@@ -106,8 +107,9 @@ const fn is_fetching(trip: &Trip) -> bool {
     matches!(trip.status, TripStatus::DriverAssigned | TripStatus::DriverArrived)
 }
 
-/// Serves the pickup or the drop-off of a trip, and updates its status. An adopted trip may be further along. Steps
-/// that are done are not repeated. `region` is the one that the trip's status comes from.
+/// Serves the pickup or the drop-off of a trip, and updates its status. An adopted trip may be
+/// further along. Steps that are done are not repeated. `region` is the one that the trip's status
+/// comes from.
 async fn serve_stop(
     context: &ClientContext,
     me: &DriverState,
@@ -142,7 +144,8 @@ async fn serve_stop(
     wait_in_place(context, me, id, context.habits.boarding_ms).await?;
     tokio::select! {
         biased;
-        // The next region would accept the start even if it lacks the arrival, which would stay lost.
+        // The next region would accept the start even if it lacks the arrival, which would stay
+        // lost.
         () = context.region.wait_for_change(region), if context.exchanges.is_some() => {
             return Err(MissedStop::Rerouted);
         }
@@ -248,7 +251,8 @@ pub(super) async fn step(
     me.wait_for_signal().await;
     let driver = me.id;
     let api = &context.client.api;
-    // Where riders pay, the trail must cover the ride. These cars go far between two live positions.
+    // Where riders pay, the trail must cover the ride. These cars go far between two live
+    // positions.
     let has_position =
         context.payments.is_some() && !(context.races_for_bills() && rng.chance(NO_POSITION));
     let here = has_position.then(|| me.position(context.city_clock.now()).into());

@@ -7,14 +7,15 @@ use api::{NewSettlement, Payment, PaymentStatus};
 use proto::{PaymentId, RiderId};
 use std::ops::Range;
 
-/// The node flag that lets the timer race for a waiting bill. Leaders look for due bills every five seconds, so it
-/// fires one to six seconds after the ride.
+/// The node flag that lets the timer race for a waiting bill. Leaders look for due bills every five
+/// seconds, so it fires one to six seconds after the ride.
 pub const SHORT_NOTICE_FLAG: &str = "--set=policy.tariff.notice_ms=1000";
 /// When payer and office act, in milliseconds after the payer has seen the bill.
 const DECIDES_AFTER_MS: Range<u64> = 0..2_500;
 
 impl Payments {
-    /// Lets payer and office act on a waiting bill at random times. Each of them may also do nothing.
+    /// Lets payer and office act on a waiting bill at random times. Each of them may also do
+    /// nothing.
     pub(super) async fn race(&self, bill: &Payment, rider: RiderId, rng: &mut SeededRng) {
         use PaymentRequest::{Object, Pay, Settle};
         let payer = [Some(Pay), Some(Object), None][rng.below(3)];

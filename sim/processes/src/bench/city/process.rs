@@ -1,6 +1,6 @@
 //! A process with a part of the phones. Each phone needs a socket, and a process may open only so
-//! many files. The benchmark and its workers exchange lines of JSON: first a [`WorkerSpec`], then an
-//! [`Order`] and a [`WorkerReply`] each second. A worker ends with its standard input.
+//! many files. The benchmark and its workers exchange lines of JSON: first a [`WorkerSpec`], then
+//! an [`Order`] and a [`WorkerReply`] each second. A worker ends with its standard input.
 
 use super::phone::Phone;
 use super::pool::ConnectionPool;

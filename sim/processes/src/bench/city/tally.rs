@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 /// The time from sending a booking until a driver must have its offer, in milliseconds.
 pub(super) const OFFER_DEADLINE_MS: u64 = 1_000;
-/// The greatest age of a position beyond its phone's interval, and the longest time of a request with its retries.
+/// The greatest age of a position beyond its phone's interval, and the longest time of a request
+/// with its retries.
 pub(super) const DEADLINE_MS: u64 = 2_000;
 /// The timer of the driver's page, and how often it sends a position on the way to a pickup.
 pub(super) const TICK_MS: u64 = 1_000;
@@ -46,7 +47,8 @@ pub(super) struct Tally {
     pub(super) reads: u64,
     /// The latency of each response with status 429.
     pub(super) refusals_ms: Vec<f64>,
-    /// The number of failed attempts, by endpoint and cause. Also counts rides that are marked for review.
+    /// The number of failed attempts, by endpoint and cause. Also counts rides that are marked for
+    /// review.
     pub(super) errors: BTreeMap<String, u64>,
 }
 

@@ -133,7 +133,8 @@ impl Sampler<'_> {
         self.seconds.lock().clone()
     }
 
-    /// Lets the nodes come to rest, and returns the CPU time of all of them then, in percent of a core.
+    /// Lets the nodes come to rest, and returns the CPU time of all of them then, in percent of a
+    /// core.
     pub(super) async fn cpu_at_rest_pct(&self) -> f64 {
         tokio::time::sleep(IDLE_PERIOD).await;
         let before = self.read_totals().await;

@@ -296,8 +296,8 @@ fn median(seconds: &[SecondStats], when: &Range<u64>, of: fn(&SecondStats) -> f6
     Distribution::of(within(seconds, when).map(of).filter(|figure| *figure > 0.0).collect()).p50
 }
 
-/// Returns the figures that tell why a rate did not hold. With idle time and many failed claims, the
-/// riders lack cars. Without idle time, the machine is full.
+/// Returns the figures that tell why a rate did not hold. With idle time and many failed claims,
+/// the riders lack cars. Without idle time, the machine is full.
 fn describe_bottleneck(seconds: &[SecondStats], when: &Range<u64>) -> String {
     let mean = |of| mean(seconds, when, of);
     let requested = mean(|second| second.requested as f64).max(f64::MIN_POSITIVE);

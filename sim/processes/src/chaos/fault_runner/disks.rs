@@ -1,5 +1,5 @@
-//! Faults of stored data. Nobody repairs them: [`FaultRunner::restart_exited_nodes`] only restarts a node that has ended, as systemd
-//! does.
+//! Faults of stored data. Nobody repairs them: [`FaultRunner::restart_exited_nodes`] only restarts
+//! a node that has ended, as systemd does.
 
 use super::super::fault::{Fault, Kind};
 use super::super::fault_record::FaultRecord;
@@ -15,7 +15,8 @@ use std::{fs, io};
 const STORES: [&str; 4] = ["log", "snapshots", "pages", "incidents"];
 /// Smaller files hold names and settings. A node with such damage stops, and says what to do.
 const FILE_BYTES_MIN: u64 = 1_024;
-/// A node that has been ready for this long has read all that it reads at its start, and heard from its peers.
+/// A node that has been ready for this long has read all that it reads at its start, and heard from
+/// its peers.
 const STARTUP_SCAN_DURATION: Duration = Duration::from_secs(3);
 
 fn files(path: &Path) -> Vec<PathBuf> {

@@ -38,7 +38,8 @@ impl FaultRunner<'_> {
         wrong
     }
 
-    /// Waits a while for a node to lead. After a fault of its links, it leads nothing for some seconds.
+    /// Waits a while for a node to lead. After a fault of its links, it leads nothing for some
+    /// seconds.
     pub(super) async fn wait_until_leads(&self, node_index: usize) {
         let node = self.injector.cluster().name(node_index);
         let until_ms = self.board.ms() + READY_TIMEOUT_MS;

@@ -185,8 +185,8 @@ impl Proxies {
             };
         let write = async {
             while let Some((due, piece)) = waiting.recv().await {
-                // Even a sleep of 0 ms waits for a tick of the timer. On a busy machine, pieces would
-                // then come faster than they leave, and a healthy link would seem dead.
+                // Even a sleep of 0 ms waits for a tick of the timer. On a busy machine, pieces
+                // would then come faster than they leave, and a healthy link would seem dead.
                 if let left_ms @ 1.. = due.since(self.0.clock.mono()) {
                     tokio::time::sleep(Duration::from_millis(left_ms)).await;
                 }

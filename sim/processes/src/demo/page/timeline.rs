@@ -25,8 +25,8 @@ use tokio::time::timeout;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of events of progress. If there are more, every second one is removed.
 const PROGRESS_MAX: usize = 600;
-/// Maximum number of events in all, of some 150 bytes each. A kill causes some thirty. Beyond this, the
-/// oldest ones after `start` are removed.
+/// Maximum number of events in all, of some 150 bytes each. A kill causes some thirty. Beyond this,
+/// the oldest ones after `start` are removed.
 const EVENTS_MAX: usize = 20_000;
 /// Interval of comments while nothing happens, so that a closed tab is noticed.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);

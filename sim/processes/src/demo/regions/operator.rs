@@ -72,8 +72,8 @@ impl RegionOperator {
         Ok(())
     }
 
-    /// Starts a drill: the next region tries to restore the trips under way, with load. If that fails, the
-    /// report lacks its result.
+    /// Starts a drill: the next region tries to restore the trips under way, with load. If that
+    /// fails, the report lacks its result.
     pub(super) async fn drill(&self, nodes: &NodeAddresses, crowd: usize) {
         let within_s = DRILL_S + crowd / PHONES_PER_S;
         let url = format!("http://{}/v1/regions/drill?load=true&within_s={within_s}", nodes.at(0));

@@ -1,4 +1,5 @@
-//! Kills nodes with SIGKILL, starts them again, and measures how long their partitions do not serve.
+//! Kills nodes with SIGKILL, starts them again, and measures how long their partitions do not
+//! serve.
 
 use super::FaultInjector;
 use crate::nodes::process::ClusterError;

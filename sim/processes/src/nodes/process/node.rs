@@ -58,7 +58,8 @@ impl Node {
         format!("n{}", self.member)
     }
 
-    /// Returns true if the node has set its files aside, and so joins as a new one at its next start.
+    /// Returns true if the node has set its files aside, and so joins as a new one at its next
+    /// start.
     pub(super) fn has_set_aside(&self) -> bool {
         let mut entries = std::fs::read_dir(&self.data).into_iter().flatten().flatten();
         !self.data.join("log").exists()
