@@ -23,7 +23,7 @@ services:
   # Writes the settings and new keys at the first start, and keeps them after that.
   init:
     <<: *container
-    build: { context: ., dockerfile: packaging/container/Dockerfile, args: { ORIGIN: source } }
+    build: { context: ., dockerfile: packaging/container/Dockerfile, target: source }
     command: [init, /etc/hansom, --if-missing, --seeds, "a:7101,b:7101,c:7101"]
     volumes: ["config:/etc/hansom"]
 

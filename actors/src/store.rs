@@ -140,10 +140,10 @@ impl Store {
         let mut proposal = Proposal::new(idempotency, command);
         proposal.secret = proposal.command.may_add_person().then(|| self.env.rng.secret());
         if let Some(idempotency) = idempotency {
-            // The stored responses for old idempotency keys move to the archive, which the state
-            // machine cannot read. So we look the key up here, and tell the state machine up to
-            // which log position we have searched. That position is read first, so that the lookup
-            // covers every response up to it.
+            // The state machine detects a repeated request by its stored response, but cannot read
+            // the archive, to which old responses move. So look the key up here, and tell the state
+            // machine up to which log position there is no response. Read that position first, so
+            // that the lookup covers everything up to it.
             let (mut searched_until, _) =
                 partitions.ledger().applied_until(group).map_err(refusal)?;
             let party = self.idempotency_owner(proposal.command.subject())?;
@@ -199,7 +199,7 @@ impl Store {
 
     /// Handles a command for a booking that is already archived, and so can no longer change. A
     /// repeated request gets its stored response. Any other command runs on a temporary copy of the
-    /// booking.
+    /// booking, only to compute its response.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only rides are archived and changed")]
     async fn respond_from_history(
         &self,

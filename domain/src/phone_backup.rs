@@ -66,8 +66,8 @@ pub enum RegionTrip {
 #[derive(Debug, Clone, Copy)]
 pub struct PhoneReport<'a> {
     /// The keys of trips under way. Once a phone knows that a trip has ended, it omits all keys of
-    /// that trip. Otherwise a region with an older version could find its own key here, and let the
-    /// trip go on.
+    /// that trip, so that the region asks for the values and learns of the end. If the phone listed
+    /// an old key, a region with that same version would let the trip go on.
     pub keys: &'a [BackupKey],
     /// The keys of the values that the phone has sent. `None` if the trip's values were not
     /// requested yet.
@@ -91,9 +91,9 @@ pub enum Step {
         /// Versions from before the trip ended.
         delete: Vec<BackupKey>,
     },
-    /// The region restores the trip, or merges both versions. Afterwards, call [`decide`] with an
-    /// empty list of values. With the same values, it would return `Restore` for ever if the
-    /// region's version has won.
+    /// The region restores the trip from the phone's copy, or merges that copy with its own. Then
+    /// call [`decide`] again with an empty list of values. Otherwise a copy that lost the merge
+    /// would still look new, and `decide` would return `Restore` for ever.
     Restore {
         /// The key of the copy to restore.
         from: BackupKey,
@@ -193,7 +193,7 @@ pub fn adopt(ours: &mut Trip, theirs: Trip) {
 /// Returns true if it is too late to restore a trip: the trip is too old, or the rider has already
 /// had this trip or a later one. `others` are the rider's known trips.
 pub fn is_outdated(trip: TripId, mut others: impl Iterator<Item = TripId>, now: WallMs) -> bool {
-    // Ids of different regions do not sort by time.
+    // Compare creation times first, because ids from different regions do not sort by time.
     let creation = |trip: TripId| (trip.created_at(), trip);
     now.since(trip.created_at()) > RESTORABLE_MS
         || others.any(|other| creation(other) >= creation(trip))

@@ -39,8 +39,8 @@ const NEEDED_MIN_US: u64 = 6_000;
 /// The share of their time that threads may wait for a CPU core before the batching interval grows,
 /// in percent.
 const CPU_WAIT_TARGET_PCT: u64 = 20;
-/// Each measurement of CPU wait changes the batching interval by (wait - target) / this divisor. A
-/// thread that waits for 40 % of a second adds 10 ms.
+/// Each measurement of CPU wait changes the batching interval by (wait - target) / this divisor.
+/// For example, waiting 400 ms in one second, against a target of 200 ms, adds 10 ms.
 const GAIN_DIVISOR: u64 = 20;
 
 /// A node's adaptive batching interval. Clones share the same value. `Pace::default()` always has
@@ -50,7 +50,9 @@ pub struct Pace(Arc<PaceState>);
 
 #[derive(Debug, Default)]
 struct PaceState {
+    /// The longest batching interval.
     max_us: u64,
+    /// The interval that a shortage of CPU calls for. It grows while threads wait for a core.
     needed_us: AtomicU64,
     entries_per_s: AtomicU32,
     open_sockets: AtomicU32,

@@ -17,7 +17,8 @@ import {
     takeToken,
     token,
 } from './api.js';
-import { h, icon, mark, show } from './dom.js';
+import { h, mark, show } from './dom.js';
+import { icon } from './icons.js';
 import { pageOf, time } from './format.js';
 import { onIncidents, openIncidents, watchIncidents } from './incidents.js';
 import { readWarnings, warningCount } from './live.js';

@@ -5,7 +5,7 @@
 /** @import { Track } from './tracks.js' */
 /** @import { LiveCell } from './dev/types' */
 
-import { PERSON } from './dom.js';
+import { PERSON } from './icons.js';
 import { duration } from './format.js';
 import { signOf } from './names.js';
 import { outlined, palette, sign, size } from './palette.js';

@@ -4,7 +4,7 @@
 /** @import { Point } from './geo.js' */
 
 import { BaseMap } from './base-map.js';
-import { h, icon } from './dom.js';
+import { h, outlineIcon } from './dom.js';
 import { latOf, lngOf, pointOf } from './geo.js';
 import { outlined, palette, roundedBox, sign, size } from './palette.js';
 import { t } from './texts.js';
@@ -78,19 +78,19 @@ export class StreetMap {
             signal,
         );
         this.#view = view;
-        const zoom = (/** @type {'plus' | 'minus'} */ image, /** @type {string} */ name, by = 1.8) => {
+        const zoom = (/** @type {string} */ outline, /** @type {string} */ name, by = 1.8) => {
             const onclick = () => {
                 view.wasMoved = true;
                 view.zoom(by);
             };
-            return h('button', { type: 'button', 'aria-label': name, onclick }, icon(image));
+            return h('button', { type: 'button', 'aria-label': name, onclick }, outlineIcon(outline));
         };
         this.element.append(
             h(
                 'div',
                 { class: 'map-zoom' },
-                zoom('plus', t('Zoom in')),
-                zoom('minus', t('Zoom out'), 1 / 1.8),
+                zoom('M12 5v14M5 12h14', t('Zoom in')),
+                zoom('M5 12h14', t('Zoom out'), 1 / 1.8),
             ),
         );
         void base.info.then(({ bounds }) => {

@@ -4,7 +4,8 @@
 /** @import { Child } from './dom.js' */
 
 import { curl, newKey, Refusal } from './api.js';
-import { glyph, h, icon, show } from './dom.js';
+import { h, show } from './dom.js';
+import { glyph, icon } from './icons.js';
 import { pageOf, sentence, short, words } from './format.js';
 
 /**

@@ -263,19 +263,6 @@ fn table<'a>(manifest: &'a str, header: &'a str) -> impl Iterator<Item = (usize,
         .filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
 }
 
-/// The text after the first `#` outside quotes.
-fn comment(line: &str) -> &str {
-    let mut quoted = false;
-    for (at, c) in line.char_indices() {
-        match c {
-            '"' => quoted = !quoted,
-            '#' if !quoted => return line[at + 1..].trim(),
-            _ => {}
-        }
-    }
-    ""
-}
-
 /// The output of a cargo command in the root.
 fn cargo(arguments: &[&str]) -> String {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
@@ -374,7 +361,9 @@ fn every_dependency_is_named_once_and_says_why() {
     for (path, manifest) in files(&["Cargo.toml"]) {
         for (number, line) in table(&manifest, "[workspace.dependencies]") {
             let ours = line.contains("path = ");
-            if !ours && comment(line).len() < REASON_CHARS_MIN {
+            let above = manifest.lines().take(number - 1).collect::<Vec<_>>();
+            let reason = above.iter().rev().map_while(|line| line.strip_prefix("# "));
+            if !ours && reason.map(str::len).sum::<usize>() < REASON_CHARS_MIN {
                 wrong.push(format!("{path}:{number} has no reason: {line}"));
             }
         }

@@ -56,8 +56,8 @@ use waiting_cars::WaitingCars;
 /// client gets `RETRY`.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// How long a new booking may hold its load-shedding permit while it looks for its first driver. An
-/// expired permit is returned at the booking's next event.
+/// How long a new booking may count against the node's limit on new bookings, which it does by
+/// holding a permit. No timer enforces this: the actor checks it at each event.
 const PERMIT_TIMEOUT_MS: u64 = 2_000;
 
 /// The channel that tells an operator whether their offer has reserved the driver. It carries
@@ -84,8 +84,8 @@ pub(crate) enum Message {
     /// Mark the booking as expired, because no driver was found. Also sent to retry after a failed
     /// commit.
     Expire,
-    /// Return the search attempts so far, one for each radius, to be stored in the booking's
-    /// record.
+    /// Reply with the search attempts so far, one for each radius, so that the caller can store
+    /// them in the booking's record.
     Attempts(oneshot::Sender<Vec<Attempt>>),
     /// Return the details of the search: which drivers were considered, and with what result.
     Explain(oneshot::Sender<Explanation>),
@@ -195,7 +195,7 @@ impl Actor for DispatchActor {
     }
 
     /// If the actor stops in mid-search, for example after a change of leader, saves which drivers
-    /// it has considered so far.
+    /// it has considered, so that the search can still be explained later.
     fn stopped(&mut self) {
         if let Some(running) = &self.running {
             self.save_explanation(running);
@@ -246,9 +246,9 @@ impl DispatchActor {
 
     async fn begin(&mut self, ctx: &Context<Self>, booking: Booking) {
         let now = self.env.clock.mono();
-        // A forward jump of the wall clock must not expire a scheduled ride, so its age uses
-        // `trusted()`, which ignores a doubtful jump. Other bookings use the wall clock, because
-        // their riders may really have left long ago.
+        // Choose the clock for the booking's age, which decides when it expires. A scheduled ride
+        // must survive a false jump of the wall clock, so it uses `trusted()`, which ignores
+        // unconfirmed jumps. Other bookings follow the jump: if it is real, their riders have left.
         let wall = if booking.schedule.is_some() {
             self.env.clock.trusted()
         } else {
@@ -317,10 +317,10 @@ impl DispatchActor {
         let has_timed_out = matches!(&event, Event::SearchCompleted(found) if found.partial)
             || matches!(event, Event::ClaimCompleted(_, None) | Event::HoldCompleted(_, None));
         running.dispatch.step(now, event, &mut effects);
-        // A booking that only waits for a free car returns its load-shedding permit. The exception
-        // is a booking whose request has timed out while this node is overloaded, because that
-        // booking is still part of the load. On a healthy node, a timeout points to an unresponsive
-        // peer, which must not use up the permits.
+        // Permits limit how many new bookings this node works on. A booking that only waits for a
+        // free car causes no work, so it returns its permit. But it keeps the permit if it waits
+        // because a request has timed out while this node is overloaded. On a healthy node, a
+        // timeout is the peer's fault, and must not block new bookings.
         let is_delayed = has_timed_out && self.matcher.shedder.overload().is_far_behind();
         let waits_for_car = running.dispatch.is_idle() && !is_delayed;
         self.permit.take_if(|(_, until)| is_offer_delivered || waits_for_car || now >= *until);
@@ -444,8 +444,9 @@ impl DispatchActor {
                 SearchPurpose::Booking,
             );
             let (mut found, shared) = join(alone, sharing).await;
-            // A car that serves other bookings cannot wait for a scheduled pickup, and must not
-            // jump a queue of drivers.
+            // Add the cars that could share this ride. Skip those that would arrive before a
+            // scheduled pickup, because their other riders cannot wait. Skip all of them if the
+            // candidates come from a queue of drivers, which no car may jump.
             let may_join = |car: &Prospect| car.eta_ms >= early_ms && !found.queued;
             found.candidates.extend(shared.into_iter().filter(may_join));
             debug!(candidates = found.candidates.len(), found.partial, "search completed");
@@ -469,13 +470,13 @@ impl DispatchActor {
         let driver = candidate.driver;
         self.offers.spawn_record(ctx, offer, command, move |offers, ctx, recorded| {
             if matches!(recorded, Err(Code::BookingEnded | Code::BookingAssigned)) {
-                // The actor normally gets `BookingResolved`, but that message may have been lost.
-                // For a resolved booking, `Expire` changes nothing and only reads the result.
+                // The booking needs no driver any more, but `BookingResolved` may have been lost.
+                // Send `Expire`, which leaves such a booking unchanged, and ends the search.
                 ctx.send(Message::Expire);
             }
             let offer = match recorded {
-                // The booking already has an offer to this driver, which was committed after its
-                // proposal had timed out. That offer is still unsent, so use it.
+                // This error can mean that the booking already has an offer to this driver, from a
+                // proposal that timed out but was committed. That offer is unsent, so use it.
                 Err(Code::OfferExpired) => offers.pending_offer_to(id, driver),
                 recorded => recorded.ok(),
             };
@@ -664,8 +665,8 @@ impl Dispatcher {
         }
     }
 
-    /// Tells a waiting booking that a driver has become free. If the booking's search is already
-    /// over, tells the car's map cell again to remove the booking from its waiting list.
+    /// Tells a waiting booking that a driver has become free. If the booking no longer searches,
+    /// the car's map cell has an outdated entry on its waiting list, and is told to remove it.
     pub(crate) fn wake(&self, booking: BookingId, car: Candidate) {
         if !self.actors.send_if_running(booking, Message::Wake(car)) {
             withdraw(&self.offers.peers, booking, Circle::at(car.point), SearchEnd::Unassigned);

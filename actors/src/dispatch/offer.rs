@@ -31,8 +31,8 @@ use tracing::debug;
 const DELIVERY_TIMEOUT_MS: u64 = 4_000;
 /// Timeout of one `HoldDriver` request, in milliseconds. It allows one commit, even on a busy disk.
 const HOLD_TIMEOUT_MS: u32 = 1_000;
-/// The longest backoff between tries of `HoldDriver`, in milliseconds. An overloaded node refuses
-/// at once, and hundreds of offers may be retrying against it.
+/// The longest backoff between tries of `HoldDriver`, in milliseconds. With a shorter one, hundreds
+/// of retrying offers could flood a node that is already overloaded.
 const HOLD_BACKOFF_MAX_MS: u64 = 400;
 /// The delays between the four tries to record an offer. Each try waits at most a second for the
 /// ledger.
@@ -41,9 +41,9 @@ const RECORD_RETRY_DELAYS: [Duration; 3] = [Duration::from_millis(BACKOFF_MIN_MS
 /// Calls `record`, and retries while the outcome of the commit is unknown and `is_running` returns
 /// true. [`RECORD_RETRY_DELAYS`] limits the retries.
 ///
-/// The ledger may commit an offer after the proposal has timed out. That offer would stay unsent,
-/// and block the booking's further offers to the driver. The retries end when the booking's actor
-/// stops, because the next actor sends only the offers that were committed before it started.
+/// The ledger may commit an offer after the proposal has timed out. Without a retry, the actor
+/// would not learn of that offer, which would stay unsent and block further offers to the driver. A
+/// stopped actor must not retry, because its successor reads the offers only when it starts.
 async fn retry_until_known<T, F>(
     record: impl Fn() -> F,
     is_running: impl Fn() -> bool,
@@ -99,8 +99,8 @@ impl Offers {
     /// those claims. The replica may lag, so its record counts only if it is newer than the search
     /// result.
     pub(super) fn busy_since_search(&self, found: &RankedCandidate) -> Option<Event> {
-        // Skip a driver who would take this ride after their current one, and so is known to be
-        // busy. Also skip version 0, which means that the version is unknown.
+        // Skip this check if the driver would take the ride after their current one, and so is
+        // expected to be busy. Also skip it if the search did not know the record's version (0).
         if found.is_next || found.version == 0 {
             return None;
         }

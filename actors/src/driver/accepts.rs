@@ -52,8 +52,8 @@ impl DriverActor {
                 if waiters.len() < ACCEPT_WAITERS_MAX {
                     waiters.push(to);
                 } else {
-                    // The acceptance is already committed, and `OVERLOADED` would tell the client
-                    // that nothing has changed.
+                    // Too many callers are waiting. Reply `RETRY`, because `OVERLOADED` would tell
+                    // the client that nothing has changed, although the acceptance is committed.
                     reply(to, Err(Code::Retry.into()));
                 }
             }

@@ -26,8 +26,8 @@ impl DriverActor {
         if !self.is_free()
             && let Some(driver) = self.store.read_local(Key::Driver(self.id))
         {
-            // The cached record may be stale, because a command can be committed after its proposal
-            // has timed out.
+            // Update the cached record before treating the driver as busy. A command that freed
+            // them may have been committed after its proposal had timed out.
             self.set_record(driver);
         }
         // A booking may claim a busy driver, if its ride fits with the driver's remaining stops. If

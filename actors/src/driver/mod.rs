@@ -40,8 +40,8 @@ use std::time::Duration;
 use tracing::debug;
 use tracker::DriverTracker;
 
-/// How long a driver's actor may be idle before it stops. It stops even during a trip, because each
-/// actor takes about 10 KB.
+/// How long a driver's actor may be idle before it stops, which frees about 10 KB. It stops even
+/// during a trip, and the next message starts it again.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) enum Message {
@@ -96,8 +96,8 @@ pub(crate) enum Message {
     /// Reload the driver's record, and resume its unfinished offers and acceptances. Sent when this
     /// node becomes the partition's leader, or when the outcome of a command is unknown.
     Recover,
-    /// This actor has restarted after a failure, so the position index may have missed the driver's
-    /// last change.
+    /// This actor has restarted after a failure. Like `Recover`, but also sends the driver's
+    /// availability to the position index, which may have missed the last change.
     Restarted,
     /// The final response to `AssignBooking`: the new trip, or why the driver did not get the
     /// booking.
@@ -172,8 +172,8 @@ impl Actor for DriverActor {
             }
         }
         if let Message::Readmit { copy, offer, trip, after, reply: to } = message {
-            // Skip `penalise`: a restored record may count old refusals and cancellations, which
-            // must not cause a new penalty.
+            // Return before `penalise` runs below. A record that is restored from the phone's
+            // backup may contain old refusals and cancellations, which would look like new ones.
             let response = self.readmit(ctx, copy, offer, trip, after).await;
             reply(to, response);
             return;
@@ -204,8 +204,8 @@ impl Actor for DriverActor {
                 let had_no_trip = ended.is_none();
                 let response = self.release(ctx, offer, ended, with_strike).await;
                 if had_no_trip {
-                    // Reply only after the queued messages to the phone are flushed, so that none
-                    // about this offer follows the reply.
+                    // The offer may still be queued for the driver's phone. Flush that queue before
+                    // replying, so that the offer is not sent after its release is confirmed.
                     let flushed = self.phone.wait_until_flushed();
                     ctx.spawn(async move {
                         flushed.await;
@@ -366,7 +366,8 @@ impl DriverActor {
             return;
         }
         self.request_assignment(ctx, driver, job);
-        // Callers that wait for the outcome of another offer must retry.
+        // The actor tracks only one assignment at a time. If this one replaces another, tell the
+        // callers that wait for the other to retry.
         let waiters = self.assigning.replace((job.offer.id, Vec::new()));
         for to in waiters.into_iter().flat_map(|(_, waiters)| waiters) {
             reply(to, Err(Code::Retry.into()));

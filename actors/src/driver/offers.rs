@@ -116,7 +116,8 @@ impl DriverActor {
         let known = |known: &Driver| driver::outcome(known, offer).is_some();
         let is_over = !was_held && self.record.as_ref().is_some_and(known);
         if is_over && !self.env.seeded_bugs.has(SeededBug::ReleasePostsAgain) {
-            // An ended offer never reopens, so even a stale record proves that it is released.
+            // The cached record shows that the offer has ended, so there is nothing to commit. That
+            // holds even if the cache is stale, because an ended offer never reopens.
             return Ok(());
         }
         self.propose(None, Command::Release { driver, offer, ended, with_strike }).await?;

@@ -166,7 +166,8 @@ impl Processor {
             Err(StepError::Provider(error)) => error,
         };
         if error == ProviderError::TooSmall && payment.intent.is_none() {
-            // No card can be charged so small an amount, so it must not become the rider's debt.
+            // Write the amount off. No card can be charged so little, so the rider could not clear
+            // it if it became a debt.
             let minor = payment.total_minor;
             warn!(
                 payment = %self.id, amount_minor = minor,
@@ -283,15 +284,15 @@ impl Processor {
     /// a second intent could charge the rider twice.
     ///
     /// Such an intent can exist if the cluster was restored from a backup, or if the ride also
-    /// ended in another region. Idempotency keys are not enough: they cover only the same attempt
-    /// on the same day, and one region may have delayed its charge for longer.
+    /// ended in another region. Idempotency keys are not enough: each attempt has its own key, and
+    /// the provider forgets a key after a day.
     async fn find_unrecorded_intent(
         &self,
         payment: &Payment,
         new: &NewIntent,
     ) -> Result<Option<Intent>, ProviderError> {
-        // A creation time in the future comes from a wrong clock, so that trip may also be older
-        // than the restore from backup.
+        // A restore from backup can have lost the intent only if the trip is older than the
+        // restore. A creation time in the future is wrong, so assume that such a trip is older too.
         let created_at = self.id.created_at();
         let is_restored = (self.env.recovered_at)()
             .is_some_and(|at| created_at <= at || self.env.clock.wall() < created_at);
@@ -301,7 +302,8 @@ impl Processor {
         let found = self.call(|provider| provider.find(new.clone())).await?;
         Ok(found.filter(|intent| match intent.state {
             IntentState::Succeeded | IntentState::Processing => true,
-            // If staff have changed the bill, this unpaid intent may still have the old amount.
+            // Reuse an unpaid intent only if staff have not changed the bill, because the intent
+            // may still have the old amount.
             IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating(_) => {
                 payment.total_minor == payment.billed_minor
             }

@@ -4,9 +4,9 @@
 //! (*pings*) fill the index again. Until then, searches also read another replica.
 //!
 //! Pings and searches come up to a million times a second, so they bypass the mailbox. They lock
-//! the cell and call the index directly, and a ping is acknowledged after that. A message would
-//! cost more than its content: a bare call to a ractor actor takes some 500 ns, and a whole ping
-//! takes 300 to 700.
+//! the cell and call the index directly, and a ping is acknowledged after that. The mailbox would
+//! about double a ping's cost: an empty call to a ractor actor takes some 500 ns, and a whole ping
+//! takes 300 to 700 ns.
 //!
 //! The actor handles the work that is rare, slow or must be ordered. It removes old entries, asks
 //! the drivers' partitions who is available, and notifies waiting bookings when a driver becomes
@@ -146,8 +146,8 @@ impl Actor for SupplyActor {
     }
 
     fn started(&self, ctx: &Context<Self>) {
-        // Hundreds of cells may be created at the same moment, so each cell offsets its ticks by a
-        // hash of its id.
+        // Offset the ticks by a hash of the cell's id, so that hundreds of cells that are created
+        // together do not all tick at the same moment.
         let phase_ms = frozen_hash(&self.cell.ring_key.to_be_bytes()) % TICK_MS;
         ctx.send_after(Duration::from_millis(TICK_MS + phase_ms), Message::Tick);
     }

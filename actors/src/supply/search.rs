@@ -37,9 +37,9 @@ use tokio::time::timeout;
 
 /// How long a node may take to search its cells, excluding the network round trip, in milliseconds.
 const SEARCH_WORK_MS: u32 = 20;
-/// How long a booking's search waits for a cell's owner before it sends a hedged request to the
-/// replicas, in microseconds. The owner's response is better, because only the owner knows the
-/// competing bookings. So the delay allows for message batching on two busy nodes.
+/// How long a booking's search waits for a cell's owner before it also asks the other replicas, in
+/// microseconds. Only the owner knows the competing bookings, so its response is worth waiting for,
+/// even if both nodes are busy and delay their messages to batch them.
 const BOOKING_HEDGE_DELAY_US: u64 = 50_000;
 
 /// Searches for cars in the cells of all nodes.
@@ -71,7 +71,7 @@ pub struct NearbyQuery {
     /// Also returns drivers whose rides end in the circle within this many milliseconds. 0 returns
     /// none.
     pub within_ms: u32,
-    /// Whose drivers to return.
+    /// Whether to return the drivers of one tenant, or of all.
     pub scope: Scope,
 }
 
@@ -85,7 +85,7 @@ pub struct NearbyResult {
     /// Drivers whose rides end in the circle soon, each at the position where their ride ends.
     /// Empty if `within_ms` is 0.
     pub expected: Vec<Prospect>,
-    /// See [`Found::busy`].
+    /// A few nearby drivers who would fit if they were not busy. See [`Found::busy`].
     pub busy: Vec<Candidate>,
     /// True if a queried node failed or timed out, so there may be more drivers.
     pub partial: bool,
@@ -289,8 +289,8 @@ impl Searcher {
     /// has just taken over a cell may not know all cars there yet, so the results of that cell's
     /// other replicas are added.
     async fn query_owner(&self, request: Search) -> Option<Result<Found, Refusal>> {
-        // A search beyond the normal maximum radius already goes to all nodes, and each node
-        // includes the cells that it replicates.
+        // A far search (beyond the normal maximum radius) needs no extra requests to replicas. It
+        // already goes to all nodes, and each node includes the cells that it replicates.
         let is_far = request.radius_m > SEARCH_RADIUS_MAX_M || request.ring_keys.is_empty();
         if self.topology.replica_count <= 1 || is_far {
             return self.query_one(request).await;
@@ -330,9 +330,8 @@ impl Searcher {
         };
         let response = match unhedged {
             Some(Some(Ok(found))) => Some(Ok(found)),
-            // If the owner fails, query the replicas instead. But when most of these fallback
-            // queries fail too, the cluster is overloaded, and the budget for hedged requests
-            // limits them.
+            // The owner has failed, so query the replicas instead, if `replace_owner` allows it. It
+            // rations these queries when most of them fail too, which is a sign of overload.
             Some(refused) if !self.hedge.lock().replace_owner() => refused,
             Some(refused) => self.query_instead_of_owner(request).await.map(Ok).or(refused),
             None => {

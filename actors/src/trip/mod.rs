@@ -53,7 +53,8 @@ pub(crate) enum Message {
     Recover,
     /// The driver has been released.
     Released,
-    /// Check a trip whose driver is still on an earlier ride, or is waiting at the pickup.
+    /// Check whether the driver's earlier ride delays this trip too long, or whether a waiting
+    /// driver is still at the pickup.
     Check,
     /// The position of the car that should be waiting at the pickup, and the time of the lookup.
     CarLocated(WallMs, Option<LastPosition>),
@@ -96,9 +97,9 @@ impl Actor for TripActor {
                     Err(refusal) if refusal.code.retryable() => {
                         ctx.send_after(RETRY_DELAY, Message::Recover);
                     }
-                    // The driver has not waited long enough at the pickup. This actor should be
-                    // checking the car's position during that wait, but is not, for example after a
-                    // change of leader. `Recover` starts the checks.
+                    // The step requires a longer wait at the pickup. But a wait counts only while
+                    // this actor checks the car's position, and those checks are not running, for
+                    // example after a change of leader. `Recover` starts them.
                     Err(refusal) if refusal.code == Code::WaitLonger && !self.watch.is_active() => {
                         ctx.send(Message::Recover);
                     }

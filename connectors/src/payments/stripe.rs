@@ -37,8 +37,8 @@ const RESPONSE_MAX: usize = 4 << 20;
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 /// How many characters of Stripe's error message are logged.
 const REASON_MAX: usize = 200;
-/// The version of the API that the bodies below describe. Each request names it, or Stripe would
-/// use the account's default version.
+/// The version of Stripe's API that our structs match. Each request names it, or Stripe would use
+/// the account's default version.
 const API_VERSION: &str = "2024-06-20";
 /// Each error of the service has one of these types (<https://docs.stripe.com/api/errors>).
 const ERROR_TYPES: [&str; 4] =
@@ -378,8 +378,9 @@ impl Stripe {
         let request = self.post("payment_intents", &form).header("Idempotency-Key", &new.key);
         match self.send(request).await {
             Ok(body) => parse_intent(&self.settings, body),
-            // Another region has ended the trip before, with another amount. Use that region's
-            // intent, because a second one would charge the rider again.
+            // Stripe has seen this key with other parameters, because another region has already
+            // billed the trip with a different amount. Use that region's intent, since a second one
+            // would charge the rider again.
             Err(StripeError { key_reused: true, error, .. }) => self.find(new).await?.ok_or(error),
             Err(error) => Err(error.into()),
         }
@@ -437,7 +438,7 @@ impl Stripe {
         let request = self.post(url_path!("payment_intents/{}/cancel", id), &[]);
         match self.update_intent(request, is_immutable).await {
             Ok(intent) => Ok(intent),
-            // An intent that does not exist can't be charged.
+            // Treat an intent that Stripe does not know as cancelled, since it cannot be charged.
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => {
                 Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled })
             }
@@ -478,7 +479,7 @@ impl Stripe {
     pub(super) async fn returned(&self, id: &str) -> Result<Returned, ProviderError> {
         let refunded_minor = self.sum("refunds", id, &["succeeded"]).await?;
         let disputed_minor = match self.sum("disputes", id, &WITHDRAWN_STATUSES).await {
-            // Not every service with this API has disputes.
+            // Some Stripe-compatible services have no endpoint for disputes, so count none.
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => 0,
             sum => sum?,
         };
@@ -529,8 +530,8 @@ impl Stripe {
                 response => return Ok(response?),
             }
         }
-        // Send no idempotency key, because the service would repeat a 500 response for a day. A
-        // retry may thus create a duplicate customer, which is harmless.
+        // Send no idempotency key: after a 500, Stripe would replay that error for the same key for
+        // a day. A retry may thus create a duplicate customer, which is harmless.
         let request = self.post("customers", &[("metadata[rider]", rider.to_string())]);
         let new: CustomerBody = self.send(request).await?;
         Ok(post(validate_id(new.id)?).await?)

@@ -28,9 +28,9 @@ const FALSE_ALARM_MS: u64 = 1_000;
 /// tenth of a core, so they are not what overloads a node.
 const ALLOWANCE_RATE: u64 = 5_000;
 const ALLOWANCE_BURST_MS: u64 = 1_000;
-/// The allowance pauses while this many bookings are in progress. Each then takes over two seconds,
-/// so its calls miss their deadlines, and further bookings would only prolong the overload.
-const ALLOWANCE_PERMITS_MAX: u64 = 10;
+/// The allowance may exceed the limit by this many bookings in progress. It reaches that only if
+/// bookings take seconds. Their calls then miss deadlines, and more would prolong the overload.
+const ALLOWANCE_PERMITS_MAX: u64 = 6;
 /// One permit. The limit has fractions, because it changes by about a percent in each window.
 const PERMIT: u64 = 10_000;
 const PERMITS_MIN: u64 = 4;
@@ -61,7 +61,7 @@ impl BookingLimit {
 
     pub(super) fn admits(&mut self, now: MonoMs) -> bool {
         let Some(limit) = &mut self.limit else { return true };
-        let has_allowance = self.in_progress < ALLOWANCE_PERMITS_MAX
+        let has_allowance = self.in_progress < limit.permits / PERMIT + ALLOWANCE_PERMITS_MAX
             && self.allowance.admits(now, ALLOWANCE_RATE, ALLOWANCE_BURST_MS);
         let is_admitted = has_allowance || self.in_progress < limit.permits / PERMIT;
         if !is_admitted {

@@ -132,7 +132,8 @@ impl Machine {
             booking::sync_with_trip(booking, &trip, events);
             booking::copy_route(booking, &trip);
             booking.desk = copy.desk;
-            // A tracking link that either region has revoked stays revoked.
+            // Revoking a booking's tracking links raises their generation. Keep the higher one, so
+            // that a link that either region has revoked stays revoked.
             booking.link_generation = booking.link_generation.max(copy.link_generation);
             Ok(())
         })?;
@@ -148,8 +149,8 @@ impl Machine {
         let last = rider.as_ref().and_then(|rider| rider.last_trip).map(|last| last.trip);
         let last = last.filter(|last| !booking_of(*last).is_some_and(Booking::is_by_dispatcher));
         let known = self.bookings.get(&trip.booking);
-        // Some rides, such as deliveries, may run concurrently. Only a later trip of the same
-        // booking supersedes such a ride.
+        // A rider may have several rides of some kinds at once, such as deliveries. So only a later
+        // trip of the same booking supersedes such a ride.
         let allows_concurrent_rides = rider.is_some_and(|rider| !rider::is_exclusive(&rider, copy));
         let others = if allows_concurrent_rides {
             [known.and_then(|booking| booking.trip), None]

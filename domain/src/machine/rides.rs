@@ -333,7 +333,8 @@ impl Machine {
         let trip = self.trips.edit(&id).ok_or(Code::TripNotFound)?;
         let mut events = Vec::new();
         let is_rerouted = matches!(step, TripStep::Reroute(_));
-        // A new route has a new price, which staff cannot accept on the rider's behalf.
+        // A new route has a new price, which only the rider can accept. So if staff change the
+        // route, even in the rider's name, record the step as the system's.
         let by = if is_rerouted && staff.is_some() { Initiator::System } else { by };
         let is_clear = car.is_clear || self.seeded_bugs.has(SeededBug::NextStartsEarly);
         let report = car.report.filter(|_| !self.seeded_bugs.has(SeededBug::StepAgeIgnored));
@@ -490,7 +491,8 @@ impl Machine {
         // then too late to search again.
         let rider = self.riders.edit(&next.rider).ok_or(Code::BookingEnded)?;
         if has_expired {
-            // The rider may have booked the same ride again, or have been banned.
+            // Check the rider anew: since the booking expired, they may have booked again or have
+            // been banned.
             if rider.active.is_some() && rider::is_exclusive(rider, &old) {
                 return Err(Code::RiderBusy);
             }
@@ -536,8 +538,8 @@ impl Machine {
                 *newest = TrailPiece::pack(&[newest.points(), new].concat());
                 let extended = EventKind::TrailExtended { skip, count };
                 effects.emit(Key::TripTrail(id, since), [extended]);
-                // A piece's key contains its start time. So archive only a piece from an earlier
-                // batch, or the next piece could get the same key.
+                // Archive a full piece, unless it began in this batch. Pieces are keyed by their
+                // start time, so the next piece could then get the same key.
                 if since != at && newest.len() >= history::TRAIL_POINTS {
                     self.archive_trail(id, rider, effects);
                 }

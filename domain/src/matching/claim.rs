@@ -23,9 +23,9 @@ use std::collections::VecDeque;
 /// its claim when a response was lost. Repeats beyond this limit get `Lost`.
 pub const REPEATED_CLAIMS_MAX: usize = 4;
 
-/// How long a booking still waits for a response after the claim window has closed, in
-/// milliseconds. With the default policy, the reservation then lasts another 200 ms, in which the
-/// offer can be stored.
+/// How long a booking still waits for the response to its claim after the window for competing
+/// claims has closed, in milliseconds. With the default policy, even a grant that arrives this late
+/// leaves 200 ms to store the offer before the driver's reservation expires.
 const RESPONSE_GRACE_MS: u32 = 300;
 
 /// How long an unaccepted offer counts against `offers_per_minute_max`, in milliseconds.

@@ -78,26 +78,28 @@ pub const SEARCH_BACKOFF_MAX_MS: u64 = 20_000;
 /// How long the candidates from a search may be used, in milliseconds. After that, other bookings
 /// have probably taken them.
 pub const CANDIDATES_TTL_MS: u64 = 1_200;
-/// Number of candidates that one search returns if few offers are pending at once.
+/// Number of candidates that a search of the smallest radius returns, unless the policy needs more
+/// for its simultaneous offers.
 pub const CANDIDATES: u16 = 32;
 /// Maximum number of candidates that one search returns.
 ///
-/// Of the drivers that are near in a straight line, few may be near by road. In Manhattan with
-/// 3,500 cars, some riders got no driver. For half of their searches a free car was in reach, but
-/// not among the first 32. At some 60 bytes each, a response stays below 8 KB.
+/// Searches select drivers by straight-line distance, but few of those may be near by road, so the
+/// limit is high. With a limit of 32 and 3,500 cars in Manhattan, some riders got no driver,
+/// although a free car was in reach for half of their searches. At some 60 bytes a candidate, a
+/// response stays below 8 KB.
 pub const CANDIDATES_MAX: u16 = 128;
 /// How often a booking may lose a driver to a competing booking before it pauses. The limit is
 /// multiplied by the number of simultaneous offers.
 pub const CLAIM_ROUNDS: u32 = 8;
-/// Maximum number of concurrent requests that one booking sends to make its offers. The largest
-/// fan-out that a policy allows needs two such batches. They take some 20 ms on an idle node, and
-/// half a second if the drivers wait for competing claims.
+/// Maximum number of concurrent requests that one booking sends to make its offers. Even a policy
+/// with the most simultaneous offers needs only two batches of this size. Those take some 20 ms on
+/// an idle node, and half a second if the driver actors wait for competing claims.
 pub const IN_FLIGHT_MAX: usize = 32;
 /// Both the booking and the driver actor time an offer out. The booking waits this much longer, in
 /// milliseconds, so that even a last-moment response normally arrives first.
 pub const OFFER_GRACE_MS: u64 = 2_000;
-/// The priority of a claim on a driver whom staff have chosen, in milliseconds. It is one day,
-/// which outranks every waiting booking.
+/// The priority of a claim on a driver whom staff have chosen. A priority is subtracted from the
+/// claim's cost in milliseconds, so one day outranks every waiting booking.
 pub const MANUAL_PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 /// When a booking runs out of nearby drivers, it makes a *far search*, which queries all nodes.
@@ -282,7 +284,8 @@ impl Dispatch {
             }
             Event::DriverFreed(prospect) => self.on_driver_freed(now, &prospect),
             Event::RingChanged => {
-                // Wait a little, so that the other nodes have the new ring too.
+                // Cells may have new owners, so search again soon. Wait a little first, so that the
+                // other nodes have the new ring too.
                 self.next_search_at = self.next_search_at.min(now.plus_ms(POLL_INTERVAL_MS));
             }
             Event::BookingResolved(winner) => {
@@ -328,7 +331,8 @@ impl Dispatch {
             radius_m: self.radius_m(),
             priority_ms: cost::priority_ms(&self.policy, factors),
             reach_ms: cost::reach_ms(&self.policy, factors),
-            // The entry must not expire even if the next search, which renews it, is late.
+            // Each search renews the entry. Let it live for almost two pauses between searches, so
+            // that it survives if the next search is late.
             ttl_ms: 2 * self.backoff_ms(now) - SEARCH_BACKOFF_MS,
         }
     }

@@ -36,8 +36,9 @@ use proto::{Code, PaymentId, WallMs};
 /// How long a payment can be refunded, in milliseconds: 120 days, the usual deadline for
 /// chargebacks.
 pub const REFUNDABLE_MS: u64 = 120 * 24 * 60 * 60 * 1_000;
-/// A rider with this many bills that await approval can't book by card or wallet. Otherwise they
-/// could ride on an empty wallet, by booking short rides and going far.
+/// A rider with this many bills that await approval can't book by card or wallet. Such bills are
+/// not debts yet. So without a limit, a rider could keep riding without paying, by booking short
+/// rides and going so far that each bill needs approval.
 const WAITING_BILLS_MAX: usize = 3;
 /// How long the payer can try a failed tip again, in milliseconds.
 const FAILED_TIP_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -87,8 +88,8 @@ pub fn open(
     at: WallMs,
 ) -> Option<Payment> {
     let bill = trip.bill.filter(|_| is_charged(trip))?;
-    // If a driver reports unpaid cash, the card is not charged on their word alone. The rider must
-    // start that payment.
+    // Use the saved card only for a card ride. If a driver reports unpaid cash, their word alone
+    // must not charge the card: the rider has to start that payment.
     let card = card.filter(|_| trip.collection == Collection::Card);
     let charge_at = at.plus_ms(trip.quote.tariff.notice_ms.into());
     let state = match action {
@@ -207,7 +208,7 @@ pub fn check_settlement(payment: &Payment, minor: u64) -> Result<(), Code> {
 
 /// Sets what the payer is to pay, and reduces the driver's part in proportion. A bill that awaited
 /// approval is then collected, and a failed bill remains a debt. An amount of 0 writes the bill
-/// off. `intent` is as for [`write_off`].
+/// off. The caller must first cancel any payment intent at the provider, and pass it as `intent`.
 pub fn settle_bill(
     payment: &mut Payment,
     minor: u64,
@@ -280,7 +281,9 @@ pub fn pay_again(
         if payment.collection == Collection::Card && card.is_none() && payment.card.is_none() {
             return Err(Code::CardMissing); // The bill keeps waiting, so its payer can still object.
         }
-        payment.attempt += 1; // Attempt 1 means that the payer is absent, and cannot authenticate.
+        // Skip attempt 1, which tells the provider that the payer is absent. This payer is present,
+        // and can authenticate the charge.
+        payment.attempt += 1;
         end_wait(payment, card, at);
         return Ok(());
     }
@@ -311,8 +314,9 @@ pub fn write_off(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Res
     Ok(())
 }
 
-/// Marks a payment as paid in cash at the office. `intent` is as for [`write_off`]. The payment
-/// forgets its card, so that a refund is in cash too.
+/// Marks a payment as paid in cash at the office. The caller must first cancel any payment intent
+/// at the provider, and pass it as `intent`. The payment forgets its card, so that a refund is in
+/// cash too.
 pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Result<(), Code> {
     if payment.intent.as_deref() != intent {
         return Err(Code::Retry);

@@ -1,12 +1,12 @@
-//! The in-memory index of the drivers in one *ring key*, which is the large H3 cell that the hash
-//! ring assigns to a node. Drivers are grouped in *buckets*, one for each H3 cell of resolution 8
-//! (r8). A *ping* is a position update from a phone, and its *fix* is the GPS reading in it.
+//! The in-memory index of the drivers in one large H3 cell. The hash ring assigns such cells to
+//! nodes, so we call them *ring keys*. Within it, drivers are grouped in *buckets*, one for each
+//! small cell of resolution 8 (r8).
 //!
-//! A ping costs one lookup by driver and, nearly always, one multiplication that shows that the
-//! driver is still in the same cell. Then only the position and the time of receipt change. H3 is
-//! called only when that quick test ([`CellShape`]) fails for all known cells, for about one ping
-//! in thirty. Among pings that arrive within [`REORDER_WINDOW_MS`], the newest phone timestamp
-//! wins. [`quality::keep`] decides whether its fix replaces the known one.
+//! A *ping* is a position update from a phone, and its *fix* is the GPS reading in it. Most pings
+//! need only a lookup of the driver, and a cheap geometric test ([`CellShape`]) that they are still
+//! in their bucket's cell. H3 is called only if that test matches no known small cell, for about
+//! one ping in thirty. Among pings that arrive within [`REORDER_WINDOW_MS`], the newest phone
+//! timestamp wins. [`quality::keep`] decides whether its fix replaces the known one.
 //!
 //! A driver is in exactly one bucket. A driver who has moved to another ring key, or is not
 //! registered, leaves a tombstone until [`Supply::expire`] removes it. Searches skip tombstones.
@@ -148,14 +148,15 @@ struct Entry {
     /// `None` until the driver's partition has reported their availability.
     known: Option<IndexedAvailability>,
     quality: Quality,
-    /// How long before `seen` the last in-order ping arrived, in milliseconds, or [`FROM_TRACKER`].
-    /// Out-of-order pings advance `seen`, and so raise this above 0.
+    /// How long before `seen` the last in-order ping arrived, in milliseconds. The reorder window
+    /// counts from that arrival, whereas out-of-order pings also advance `seen`. For a GPS tracker
+    /// app, this is [`FROM_TRACKER`] instead.
     reorder_ms: u16,
     /// Index in `buckets`, or [`NO_BUCKET`].
     bucket: u16,
     /// Index in the bucket's `slots`, in three little-endian bytes. See [`Entry::place`].
     place: [u8; 3],
-    /// Half the heading of a moving car, in degrees, 1 to 180. 0 if there is none.
+    /// A moving car's heading in degrees, halved to fit a byte: 1 to 180, or 0 for no heading.
     half_heading: u8,
 }
 
@@ -180,9 +181,9 @@ pub struct Supply {
     verify_ms: u64,
     /// See [`Supply::keep_courses`].
     keeps_courses: bool,
-    /// Each driver's index in `entries`. An unkeyed hash is safe here: ids are hashes themselves,
-    /// and a client that invents ids fills one ring key at most. No code iterates over the map, so
-    /// its order cannot break determinism.
+    /// Each driver's index in `entries`. The hasher needs no protection against hash flooding: ids
+    /// are hashes themselves, and a client that invents ids can at most fill this index. No code
+    /// iterates over the map, so its order cannot break determinism.
     slot_of: FxHashMap<DriverId, u32>,
     entries: Vec<Entry>,
     /// When each driver became idle, in seconds since 1970. Few searches read this, so it is kept
@@ -202,10 +203,10 @@ pub struct Supply {
     /// item reaches the top.
     by_seen: BinaryHeap<Reverse<(MonoMs, u32)>>,
     /// Where drivers with a ride are going, by slot. This is kept outside `Entry`, whose cache line
-    /// is full. No code iterates over the map.
+    /// is full. No code iterates over the map, so its order cannot break determinism.
     stops: FxHashMap<u32, NextStop>,
     /// The itineraries of cars that have room for a further booking, by slot. No code iterates over
-    /// the map.
+    /// the map, so its order cannot break determinism.
     itineraries: FxHashMap<u32, Itinerary>,
     /// The r7 cell and the vehicle type of drivers who went off duty.
     went_off_duty: Recent<DriverId, (CellIndex, VehicleType)>,
@@ -403,9 +404,9 @@ impl Supply {
         let slot = slot?;
         let entry = &self.entries[slot as usize];
         let here = entry.bucket != NO_BUCKET;
-        // A tombstone accepts a ping with an equal timestamp. The cell that the driver moved to may
-        // be merged into this index, and its old owner then hands over the very ping that caused
-        // the tombstone.
+        // Unlike a live entry, a tombstone accepts a ping with an equal timestamp. This index may
+        // take over the cell that the driver moved to. It is then handed the very ping that caused
+        // the tombstone, and must add the driver again.
         let stale = if here {
             ping.at <= entry.at && entry.ping_age_ms(now) < REORDER_WINDOW_MS
         } else {
@@ -446,8 +447,9 @@ impl Supply {
         let entry = &mut self.entries[slot as usize];
         let request_at = &mut self.request_at[slot as usize];
         if is_coarse(entry.quality.accuracy_m) && !is_coarse(ping.accuracy_m) {
-            // Tell the driver's partition of the accurate fix now, so that an inaccurate ping in
-            // another cell does not move the driver there.
+            // The fix has become accurate, so make the next availability request due now. It
+            // reports the fix to the driver's partition, which then keeps an inaccurate ping in
+            // another cell from moving the driver there.
             *request_at = entry.seen;
         }
         entry.point = ping.point;
@@ -467,7 +469,9 @@ impl Supply {
     fn refresh_last_seen(&mut self, slot: u32, now: MonoMs) {
         self.note_return(slot, now);
         let entry = &mut self.entries[slot as usize];
-        let now = now.max(entry.seen); // callers read the clock before the lock
+        // Never move `seen` back. Callers read the clock before they lock the index, so their times
+        // can arrive out of order.
+        let now = now.max(entry.seen);
         let bucket = &mut self.buckets[entry.bucket as usize];
         if let Some(known) = entry.known {
             self.areas[bucket.area as usize].record_ping(known, entry.seen, now);
@@ -507,7 +511,8 @@ impl Supply {
         let now = now.max(entry.seen);
         entry.seen = now;
         if old_bucket == NO_BUCKET {
-            // The driver's partition needs the new cell at once.
+            // The driver is new here. Make the availability request due at once, because it also
+            // tells the driver's partition where they are now.
             self.request_at[slot as usize] = now;
             self.len += 1;
         }
@@ -660,7 +665,8 @@ impl Entry {
     }
 
     /// Returns the pings from which another replica can rebuild this entry. The first has the
-    /// stored fix. If inaccurate fixes have been ignored since, a second ping stands for them.
+    /// stored fix. If inaccurate fixes have been ignored since, a second, inaccurate ping follows,
+    /// so that the replica also learns for how long they have been ignored.
     fn as_pings(&self) -> impl Iterator<Item = Ping> {
         let Self { driver, point, at, quality: Quality { age_ms, accuracy_m, held_ms }, .. } =
             *self;

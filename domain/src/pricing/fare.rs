@@ -34,7 +34,8 @@ use proto::record::{Booking, Initiator, TripState};
 const KM_MM: u64 = 1_000_000;
 /// A minute in milliseconds.
 const MINUTE_MS: u64 = 60_000;
-/// The odometer may differ from the GPS distance by a fifth plus this many metres.
+/// A bill marks the odometer reading as doubted if it differs from the GPS distance by more than a
+/// fifth plus this many metres.
 const ODOMETER_SLACK_M: u32 = 500;
 /// How late a driver may be before the rider can cancel free of charge, in milliseconds.
 const DRIVER_LATE_MS: u64 = 300_000;
@@ -44,9 +45,10 @@ pub(crate) const fn rounding_step(currency: Currency) -> u32 {
     if currency.decimals() == 3 { 10 } else { 1 }
 }
 
-/// Rounds a tariff's fixed amounts so that they can be charged in its currency. Operators set
-/// prices without a currency, which comes from the city. The limit from [`daily_allowance_minor`]
-/// is also frozen here, so that a later change of the destination cannot raise it.
+/// Rounds a tariff's fixed amounts so that they can be charged in its currency. This cannot happen
+/// when operators set the prices, because the currency comes from the ride's city. Also stores the
+/// result of [`daily_allowance_minor`] in the tariff, so that a later change of the destination
+/// cannot raise that limit.
 pub fn chargeable(tariff: Tariff) -> Tariff {
     let step = rounding_step(tariff.currency);
     let rounded = |minor: u32| minor.saturating_add(step / 2) / step * step;
@@ -65,9 +67,9 @@ pub fn chargeable(tariff: Tariff) -> Tariff {
     }
 }
 
-/// Returns the daily limit on automatic charges above the prices that a payer has accepted. It
-/// defaults to the greater of ten minimum fares and the fare for a one-hour, 30 km ride (60.00 with
-/// the default tariff). Deriving it from fares makes it fit any currency.
+/// Returns how much a payer may be charged per day, without being asked, beyond the prices that
+/// they have accepted. It defaults to the greater of ten minimum fares and the fare for a one-hour,
+/// 30 km ride (60.00 with the default tariff). Deriving it from fares makes it fit any currency.
 pub fn daily_allowance_minor(tariff: &Tariff) -> u32 {
     tariff.daily_allowance_minor.unwrap_or_else(|| {
         let long_ride_minor = fare(tariff, ONE_BP, 30 * KM_MM, 60 * MINUTE_MS, 0).lines_minor();
@@ -123,8 +125,8 @@ pub fn quoted_fare(quote: &Quote) -> Fare {
     }
 }
 
-/// Breaks a fixed, agreed or taximeter price down into a fare. Such a total includes tax, whatever
-/// the tariff says.
+/// Splits a fixed, agreed or taximeter price into subtotal and tax. Such a price includes tax,
+/// whatever the tariff says.
 fn fare_from_total(tariff: &Tariff, minor: u32, moving_ms: u64) -> Fare {
     let lines = Fare { agreed_minor: minor.into(), tax_included: true, ..Fare::default() };
     with_totals(tariff, lines, Some(minor.into()), moving_ms)

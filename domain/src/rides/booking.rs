@@ -225,8 +225,8 @@ pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<Even
     }
 }
 
-/// Updates a booking after its trip has changed. Any pending offer to reassign the booking to a
-/// better driver ends, because a booking keeps its driver from the pickup on.
+/// Updates a booking after its trip has changed. Also ends any pending offer to a better driver,
+/// because the driver can be changed only while they are on their way to the pickup.
 pub fn sync_with_trip(booking: &mut Booking, trip: &Trip, events: &mut Vec<EventKind>) {
     let why = match trip.state {
         TripState::Cancelled => OfferCloseReason::Cancelled,
@@ -277,7 +277,9 @@ pub fn replace(
     next.replacements += 1;
     next.passed_over.push(driver);
     if next.promised_driver() != Some(driver) {
-        next.preassigned = None; // The rider must not wait for the preassigned driver a second time.
+        // Any preassigned driver has already had their turn, because another driver got the ride.
+        // Drop them, so that the rider does not wait for them a second time.
+        next.preassigned = None;
     }
     Some(next)
 }

@@ -313,8 +313,8 @@ pub fn confirm(driver: &mut Driver, offer: OfferId, trip: TripId) {
         && let JobState::Accepted { trip: stored @ None, .. } = &mut job.state
     {
         *stored = Some(trip);
-        // If the car has room for another job, raise the version, so that the position index
-        // accepts the new availability.
+        // A shared car with room can take another offer from now on. Raise the version, so that the
+        // position index treats this availability as newer than the one that it has.
         driver.version += u64::from(itinerary::spare_capacity(driver).is_some());
     }
 }
@@ -350,7 +350,8 @@ pub fn reserve_for_restored_trip(
     driver.jobs = jobs;
     driver.order = stops_by_deadline(driver);
     driver.duty = Duty::Online;
-    // These events tell the event stream to the driver's app which booking to follow.
+    // Emit the events of a normal offer and its acceptance, because the stream to the driver's app
+    // learns from them which booking to follow.
     events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
     events.push(EventKind::OfferAccepted { offer: offer.id });
     emit_availability(driver, events);

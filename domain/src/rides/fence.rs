@@ -65,8 +65,8 @@ impl StaleRide {
     }
 }
 
-/// The status of a stale trip in the other regions. Only regions with an older fence, or with no
-/// fence, are asked.
+/// What other regions say about a trip that is still open here from before an outage. Only regions
+/// with an older fence or none are asked, so that two regions never redirect to each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RemoteStatus {
     /// The given region has restored the trip from the driver's phone.
@@ -117,8 +117,8 @@ pub const fn decide(ride: StaleRide, action: Action) -> Verdict {
     use {Action::*, RemoteStatus::*, StaleRide::*};
     match (ride, action) {
         (Search, Dispatch | Assign) => Verdict::Cancel,
-        // A booking cannot be transferred while an offer is pending, so `Assign` must get a
-        // response.
+        // Serve `Assign` even for a booking that must move to another region. Deferring it would
+        // leave the offer pending, and a pending offer blocks the transfer.
         (Search | Transfer, Read | DriverStep | Change) | (Transfer, Assign) => Verdict::Serve,
         (Transfer | Trip(_), Dispatch) => Verdict::Defer,
         (Trip(_), Assign) => Verdict::EndOffer,
@@ -139,8 +139,9 @@ pub fn was_cancelled_as_stale(booking: &Booking) -> bool {
     is_outdated && booking.trip.is_none()
 }
 
-/// Returns true if the search for a booking could have lasted until `at`. After that the rider has
-/// stopped waiting, so a message about the lost booking would only confuse them.
+/// Returns true if the rider may still be waiting at `at`, because the booking's search would not
+/// have timed out yet. Telling them any later that an outage has lost their booking would only
+/// confuse them.
 pub fn may_still_wait(usual: &Policy, booking: &Booking, at: WallMs) -> bool {
     let policy = schedule::policy_of(usual, booking);
     at.since(booking.opened_at) < u64::from(policy.booking_ttl_ms.max(policy.rider_wait_ms))

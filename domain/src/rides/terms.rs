@@ -177,7 +177,8 @@ fn choose_method(
 ) -> Result<(Method, Option<Method>), Refusal> {
     let refuse = |why: &str| Err(Refusal::bad_request("payment_method", why));
     let is_street = request.rider.is_street();
-    // A card or a wallet needs a known payer, and a quote that bounds the bill.
+    // A street hail or a ride without a destination cannot be paid by card or wallet. Those need a
+    // known payer, and a quoted price that bounds the bill.
     let is_paid_in_car = is_street || request.details.destination.is_none();
     let usual = if is_paid_in_car { Method::Cash } else { policy.default_payment().method };
     let named = request.method.unwrap_or(usual);
@@ -207,14 +208,14 @@ pub fn decide(plan: &Plan, facts: &Facts) -> Result<BookingDraft, Refusal> {
     facts.drive.map_or(Ok(()), |drive| ride.check_length(drive))?;
     let origin = request.details.origin;
     let mut quote = plan.accepted_quote(facts)?;
-    // Phone and street customers have no card to charge a cancellation fee to, and a debt would
-    // block their next booking.
+    // Waive the cancellation fee for street hails and for phone customers who pay cash. They have
+    // no card to charge, so the fee would become a debt that blocks their next booking.
     if origin.is_call() && *method == Method::Cash || request.rider.is_street() {
         quote.tariff.cancel_fee_minor = 0;
     }
     quote.is_accepted = origin == BookingOrigin::App && !request.is_sent_by_staff;
-    // Any invalid field of a new booking is a `BAD_REQUEST`. The error code is stored in the Raft
-    // log, so older nodes must be able to decode it.
+    // Report an invalid price or tip as `BAD_REQUEST`, like any invalid field of a new booking. The
+    // refusal is stored in the Raft log, and older nodes may not know a more specific code.
     let quote = desk::reprice_quote(quote, Some(request.agreed_minor), Some(request.tip_minor))
         .map_err(|refusal| Refusal { code: Code::BadRequest, ..refusal })?;
     // A wallet sets aside the highest price that the rider was shown, and the tip.

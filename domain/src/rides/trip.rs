@@ -84,7 +84,8 @@ pub fn create(
     at: WallMs,
     events: &mut Vec<EventKind>,
 ) -> Option<Trip> {
-    // A rider who booked by phone has no app, so they get the start code by SMS.
+    // A rider who booked by phone has no app, so they get the PIN that starts the trip by SMS. If
+    // no SMS can reach them, the trip needs no PIN.
     let has_passenger_phone = booking.passenger().is_some_and(|it| it.phone.is_some());
     let has_phone = has_passenger_phone || parties.rider.phone.is_some();
     let is_unreachable = booking.origin.is_call() && (booking.sms_failed || !has_phone);
@@ -93,7 +94,8 @@ pub fn create(
         _ if booking.rider.is_street() || is_unreachable => None,
         CodeRule::None => None,
         CodeRule::Trip(digits) => Some(digits),
-        // The rider's personal code is reused for every trip, so it is never sent by SMS.
+        // If the PIN goes out by SMS, use this trip's own digits. The rider's personal PIN is
+        // reused for every trip, so it must stay secret.
         CodeRule::RiderOr(digits) => Some(parties.pin.filter(|_| !is_texted).unwrap_or(digits)),
     };
     let accepted = |(_, state): &&(Offer, OfferState)| *state == OfferState::Accepted;
@@ -259,7 +261,9 @@ pub fn step(
         trip.bill = fare::bill(trip);
     }
     if to == TripState::Cancelled && trip.collection == Collection::CASH_DUE {
-        trip.collection = Collection::Card; // the driver does not meet the rider to collect a fee
+        // Charge any cancellation fee to the card, because the driver will not meet the rider to
+        // collect cash.
+        trip.collection = Collection::Card;
     }
     Ok(())
 }

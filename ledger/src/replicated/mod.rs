@@ -253,9 +253,9 @@ impl Replicated {
         let Ok(_permit) = self.0.proposals.try_acquire() else { return Err(Refused::Overloaded) };
         // A backup briefly pauses proposals, to get a consistent snapshot of all groups.
         self.wait_while_held(&local).await;
-        // When a doubt about the clock is resolved, the clock may jump to the correct time. Read
-        // `doubt()` before the time, so that a time from before the jump is never marked as
-        // trusted.
+        // The command records whether its time may be wrong (is *in doubt*). Read that flag before
+        // the time. Otherwise the clock could be corrected between the two reads, and the old,
+        // wrong time would be marked as trusted.
         let is_in_doubt = self.0.clock.doubt().is_some();
         let mut at = self.0.clock.wall();
         if self.0.settings.seeded_bugs.has(SeededBug::TimeNeverReturns) {

@@ -99,8 +99,8 @@ fn synced_writes_survive_the_loss_of_any_unsynced_sector() {
 
 #[test]
 fn a_store_that_lost_a_synced_sector_refuses_to_open_and_changes_no_file() {
-    // The only evidence that the third value was synced is in the unsynced batch after it. That
-    // value is write number 4, because a new store makes one write itself.
+    // Write a fourth, unsynced value, because only its batch records that the third was synced. The
+    // error below says `synced: 4` instead of 3, because a new store makes one write itself.
     let cut = PowerCut::after(&[300, 5_000, 2_000, 1_000], 3);
     for lost in sectors(0..cut.states[3].0) {
         let damaged = cut.copy_with_zeroed(lost.clone());

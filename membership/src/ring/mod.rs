@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 mod spread;
 
-/// Tokens (virtual nodes) per unit of a member's weight. The load varies between members by about 1
-/// / sqrt(tokens), which is 3 % here. In 1,000 random rings of three members, it varied by less
-/// than 8 %. Fifty members have 51,200 tokens, which take 0.6 MB, and a few milliseconds to sort at
-/// each membership change.
+/// Tokens (virtual nodes) per unit of a member's weight. More tokens spread the load more evenly:
+/// it varies between members by about 1/sqrt(tokens), which is 3 % here. In 1,000 random rings of
+/// three members, it varied by less than 8 %. Fifty members have 51,200 tokens, which take 0.6 MB,
+/// and a few milliseconds to sort at each membership change.
 pub const TOKENS_PER_WEIGHT: u32 = 1_024;
 /// The largest weight of a member. It limits a member to 16,384 tokens.
 pub const WEIGHT_MAX: u32 = 16;

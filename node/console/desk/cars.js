@@ -4,7 +4,8 @@
 /** @import { ListedDriver } from '../dev/types' */
 
 import { get, sleep } from '../api.js';
-import { glyph, h, show } from '../dom.js';
+import { h, show } from '../dom.js';
+import { glyph } from '../icons.js';
 import { duration, number } from '../format.js';
 import { seen } from '../sight.js';
 import { url } from '../url.js';

@@ -7,7 +7,8 @@
 /** @import { Draft, Place } from './draft.js' */
 
 import { newKey, Refusal, request, sleep } from '../api.js';
-import { h, icon, show } from '../dom.js';
+import { h, show } from '../dom.js';
+import { icon } from '../icons.js';
 import { distance, duration, money, sentence, words } from '../format.js';
 import { zoneOf } from '../names.js';
 import { placeInput } from '../place-input.js';

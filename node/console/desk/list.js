@@ -3,7 +3,8 @@
 
 /** @import { LiveJob } from '../dev/types' */
 
-import { glyph, h, show } from '../dom.js';
+import { h, show } from '../dom.js';
+import { glyph } from '../icons.js';
 import { country, duration, money, number, sentence, words } from '../format.js';
 import { emergencyNote } from '../incidents.js';
 import { zoneOf } from '../names.js';

@@ -6,7 +6,8 @@
 /** @typedef {{ lat: number, lng: number }} LatLng */
 
 import { BaseMap } from '../base-map.js';
-import { h, icon, show } from '../dom.js';
+import { h, show } from '../dom.js';
+import { icon } from '../icons.js';
 import { drawBookings, drawCars, drawItinerary, drawPlace, drawTrail } from '../draw.js';
 import { Box, latOf, lngOf, pointOf } from '../geo.js';
 import { marksOf } from '../itinerary.js';

@@ -5,7 +5,8 @@
 /** @import { Jobs } from './jobs.js' */
 
 import { get, sleep } from '../api.js';
-import { glyph, h, show } from '../dom.js';
+import { h, show } from '../dom.js';
+import { glyph } from '../icons.js';
 import { duration, money, sentence, some, words } from '../format.js';
 import { itineraryList } from '../itinerary.js';
 import { zoneOf } from '../names.js';

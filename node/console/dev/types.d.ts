@@ -158,6 +158,7 @@ export interface LiveCell {
     h3: string;
     outline: [number, number][];
     owner?: string | null;
+    parts?: Pick<LiveCell, 'outline' | 'owner'>[];
     free: number;
     waiting: number;
     recent: number;

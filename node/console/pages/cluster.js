@@ -5,7 +5,8 @@
 /** @import { LiveNode, LiveNodes, LivePartition, Partitions, Takeover } from '../dev/types' */
 
 import { get, request } from '../api.js';
-import { h, icon, s, show } from '../dom.js';
+import { h, s, show } from '../dom.js';
+import { icon } from '../icons.js';
 import { nodeColour } from '../draw.js';
 import { ago, duration, milliseconds, number, percent, some } from '../format.js';
 import { Live } from '../live.js';

@@ -3,7 +3,8 @@
 /** @import { Visit } from '../ui.js' */
 /** @import { Run } from '../run.js' */
 
-import { glyph, h, show } from '../dom.js';
+import { h, show } from '../dom.js';
+import { glyph } from '../icons.js';
 import { duration, milliseconds, number } from '../format.js';
 import { follow, losses, nodesOf, regionOf, spans } from '../run.js';
 import { ticks } from '../timeline.js';

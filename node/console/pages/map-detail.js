@@ -5,7 +5,8 @@
 /** @import { Booking, Driver, Incident, Itinerary } from '../dev/types' */
 
 import { get } from '../api.js';
-import { h, icon } from '../dom.js';
+import { h } from '../dom.js';
+import { icon } from '../icons.js';
 import { ago, number, words } from '../format.js';
 import { callerOf, openIncidents, placeOf } from '../incidents.js';
 import { itineraryList } from '../itinerary.js';

@@ -4,7 +4,8 @@
 /** @import { Cell, Emergency, Waiting } from '../draw.js' */
 /** @import { Point } from '../geo.js' */
 
-import { glyph, h, icon } from '../dom.js';
+import { h } from '../dom.js';
+import { glyph, icon } from '../icons.js';
 import { distance, duration, number } from '../format.js';
 import { metresAt } from '../geo.js';
 import { link, nodeLink, table } from '../ui.js';

@@ -7,7 +7,8 @@
 
 import { config, curl } from '../api.js';
 import { BaseMap } from '../base-map.js';
-import { glyph, h, icon, show } from '../dom.js';
+import { h, show } from '../dom.js';
+import { glyph, icon } from '../icons.js';
 import {
     drawBookings,
     drawCars,

@@ -4,7 +4,8 @@
 /** @import { SearchResults } from '../dev/types' */
 
 import { curl, request } from '../api.js';
-import { h, icon, show } from '../dom.js';
+import { h, show } from '../dom.js';
+import { icon } from '../icons.js';
 import { pageOf, short } from '../format.js';
 import { copy, empty, filled, head, stateText } from '../ui.js';
 import { url } from '../url.js';

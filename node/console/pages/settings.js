@@ -7,7 +7,8 @@
 /** @import { Visit } from '../ui.js' */
 
 import { get } from '../api.js';
-import { h, icon } from '../dom.js';
+import { h } from '../dom.js';
+import { icon } from '../icons.js';
 import { checklist } from '../settings/checklist.js';
 import { classes, equipment } from '../settings/classes.js';
 import { formView } from '../settings/form.js';

@@ -4,7 +4,8 @@
 /** @import { Page } from './store.js' */
 
 import { get } from '../api.js';
-import { glyph, h } from '../dom.js';
+import { h } from '../dom.js';
+import { glyph } from '../icons.js';
 import { some } from '../format.js';
 import { url } from '../url.js';
 import { notice } from './form.js';

@@ -7,7 +7,8 @@
 /** @import { Field, Values } from './fields.js' */
 
 import { newKey, Refusal } from '../api.js';
-import { h, icon, show } from '../dom.js';
+import { h, show } from '../dom.js';
+import { icon } from '../icons.js';
 import { sentence } from '../format.js';
 import { change, failure, say } from '../ui.js';
 import { Invalid } from './fields.js';

@@ -84,11 +84,12 @@ const CHANGE_BUFFER_SIZE: usize = 256;
 /// milliseconds. A subscriber may have missed the closing while it reconnected, because streams end
 /// each minute, and when their node stops.
 const RECENTLY_CLOSED_MS: u64 = 300_000;
-/// How many missing entries one response asks a phone to resend, at most. That many fit into its
-/// next request.
+/// The maximum number of missing entries that a response asks a phone to resend, so that they all
+/// fit into the phone's next request.
 const MISSING_ENTRIES_MAX: usize = 120;
 
-/// How many anonymous incidents are closed at the same time. Concurrent writes share an fsync.
+/// How many writes run concurrently when an agent closes anonymous incidents in bulk. Concurrent
+/// writes share an fsync.
 const CLOSE_CONCURRENCY: usize = 64;
 
 /// The person who calls for help, as identified by a token.
@@ -129,16 +130,16 @@ pub struct Sender {
 /// Where an incident's new entries come from.
 #[derive(Debug, Clone)]
 pub enum EntryOrigin {
-    /// An HTTP request. `address` identifies its IP address for quotas, and `token` the owner of
-    /// its token, if that is valid.
+    /// An HTTP request. Quotas identify its sender by IP address (`address`), and by the token's
+    /// owner (`token`) if it has a valid token.
     Request { address: Holder, token: Option<Holder> },
     /// An alarm that the cluster raised itself, with the rider's details. It is exempt from all
     /// limits.
     Cluster(Box<Caller>),
 }
 
-/// The sort key of the last incident on a page: whether it is listed before anonymous ones, when it
-/// was raised, and its id.
+/// The sort key of the last incident on a page: whether it has priority (it is neither anonymous
+/// nor closed), when it was raised, and its id.
 pub(crate) type ListCursor = (bool, WallMs, IncidentId);
 
 /// The service's access to the taxi firm's configuration. A node that has started without its peers
@@ -182,7 +183,7 @@ pub struct Sos {
     roads: OnceLock<Arc<Roads>>,
     /// The router through which a caller's records are read. Set once the node serves clients.
     records: OnceLock<Weak<dyn Router>>,
-    /// Set once the ledger is open.
+    /// Locates a caller's car. Set once the node has opened its Raft partitions.
     ledger: OnceLock<car::LedgerView>,
     /// For each incident, when to look up its caller's records next. `None` during a lookup.
     lookups: Mutex<BTreeMap<IncidentId, Option<MonoMs>>>,
@@ -361,7 +362,7 @@ impl Sos {
         self.peers().map_or_else(|| vec![self.node()], Peers::live)
     }
 
-    /// Returns true if the node can send messages by this service.
+    /// Returns true if this node is set up to send messages through `service`, such as SMS.
     fn has_channel(&self, service: Service) -> bool {
         self.simulated.is_some() || self.channels.has(service)
     }
@@ -524,8 +525,9 @@ impl Sos {
         Ok(copies.wait(members).await)
     }
 
-    /// Returns the response to a phone. `sent` is the highest entry number from `source` in the
-    /// request, and `copies` is how many disks have the entries.
+    /// Builds the response to a phone's upload, which lists the entries to resend. `source` is
+    /// `PHONE` for the incident's own caller, and `UNVERIFIED` for anyone else. `sent` is the
+    /// highest entry number in the upload, and `copies` is how many disks have stored it.
     fn receipt(
         &self,
         id: IncidentId,
@@ -584,7 +586,7 @@ impl Sos {
         )
     }
 
-    /// Returns the details of an incident. `events` are its entries without positions.
+    /// Returns the details of an incident. `events` are all its entries except position updates.
     fn details_view(
         &self,
         id: IncidentId,

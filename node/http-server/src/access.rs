@@ -99,12 +99,13 @@ pub struct Access {
     /// Lets an overloaded node refuse the request. By default, it sheds only `GET`s that are open
     /// to riders or drivers. For other reads that can wait, such as map tiles.
     pub sheddable: bool,
-    /// Exempts a `GET` from load shedding, because it delivers offers or replaces polling.
+    /// Exempts a `GET` from load shedding. For endpoints that deliver offers, and for streams,
+    /// whose clients would otherwise poll.
     pub essential: bool,
     /// Exempt from all shared limits, and served before the node is ready. For monitoring.
     pub unlimited: bool,
-    /// Records only forbidden requests in the [audit trail](super::audit). For position updates,
-    /// and for read-only requests without personal data.
+    /// Keeps requests out of the [audit trail](super::audit), unless they are refused as forbidden.
+    /// For position updates, and for read-only requests without personal data.
     pub unaudited: bool,
     /// Skips the check that a rider's device is still signed in, which by default precedes every
     /// write. For requests that change nothing, and for a call for help.

@@ -65,8 +65,8 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
         }
         Authentication::Public | Authentication::Emergency => {
             if is_sheddable {
-                // Release the permit at once. Otherwise slow anonymous requests could hold all
-                // permits, and starve riders' reads.
+                // Take a permit only to check for overload, and release it at once. Otherwise slow
+                // anonymous requests could hold all permits, and starve riders' reads.
                 drop(guard::admit_sheddable(http).await?);
             }
             return Ok(endpoint.run(request, state).await);
@@ -121,10 +121,10 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
     Ok(response)
 }
 
-/// Refuses a write from a rider's device that was signed out after it got its token. Tokens last 12
-/// hours, so when a phone number changes hands, the old device could otherwise book on the new
-/// owner's card. This reads the rider's partition, because the cluster-wide revocation list has no
-/// room for every sign-up.
+/// Refuses a write from a rider's device that was signed out, but whose 12-hour token is still
+/// valid. When a phone number's new owner signs up, the old device could otherwise book on their
+/// card. Such sign-outs are too many for the cluster-wide revocation list, so this reads the
+/// rider's partition.
 async fn check_device(http: &HttpState, principal: &Principal) -> Result<(), Problem> {
     let Some(token) = principal.token() else { return Ok(()) };
     let (Identity::Rider(_), Some(invited_at)) = (token.identity, token.device_invited_at) else {
@@ -205,8 +205,8 @@ async fn verify(verifier: Option<&Verifier>, token: Option<&str>) -> Result<Prin
 pub async fn authenticate(http: &HttpState, token: Option<&str>) -> Result<Principal, Problem> {
     let verified = verify(http.verifier.as_deref(), token).await;
     if matches!(verified, Err(TokenError::UnknownTenant)) {
-        // A node that has just started may not know the tenants yet. It must not respond with 401,
-        // because the app would sign out.
+        // A node that has just started may not know the tenants yet. Respond with `NOT_READY` then,
+        // because a 401 would make the app sign out.
         http.host.check_tenants_known()?;
     }
     let principal = verified.map_err(|why| unauthenticated(&why))?;
@@ -247,8 +247,8 @@ async fn authorize(
     Ok(principal)
 }
 
-/// Returns the rider and the driver in the headers. The driver comes last, and so wins if both are
-/// present.
+/// Returns the people whom the headers `X-User-ID` and `X-Driver-ID` name. A request acts for the
+/// last one returned, so the driver wins if both are present.
 fn named_parties(headers: &HeaderMap) -> impl Iterator<Item = Result<Party, Problem>> {
     let rider = party_header(headers, "x-user-id", Party::Rider);
     rider.into_iter().chain(party_header(headers, "x-driver-id", Party::Driver))
@@ -311,7 +311,8 @@ async fn people_of_ride(http: &HttpState, scope: Scope, path: &str) -> Vec<Party
     trip.iter().flat_map(|it| [Party::Rider(it.rider), Party::Driver(it.driver)]).collect()
 }
 
-/// Marks the request's connection as authenticated, which protects it from eviction.
+/// Marks the request's connection as authenticated, so that the server does not close it to make
+/// room for a new connection.
 fn mark_authenticated(request: &Request, principal: &Principal) {
     if let Some(connection) = request.extensions().get::<Arc<ConnectionPermit>>() {
         connection.mark_authenticated(principal.holder());

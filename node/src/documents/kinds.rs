@@ -189,6 +189,11 @@ impl CurrentDocuments {
         words
     }
 
+    /// Returns the first language of an `Accept-Language` header that a city lists.
+    pub(crate) fn city_language(&self, city: CityId, accepted: &str) -> Option<String> {
+        texts::negotiate_language(accepted, self.cities().about(city)?.languages).cloned()
+    }
+
     /// Returns the vehicle classes.
     pub(crate) fn vehicles(&self) -> Arc<Catalog> {
         self.vehicles.load_full()

@@ -178,7 +178,7 @@ fn set_lags(
     }
 }
 
-/// Pairs each sink with a limiter, which all partitions share.
+/// Pairs each sink with a limiter of concurrent deliveries, which all partitions share.
 fn with_limiters(targets: &Arc<Vec<ConfiguredSink>>) -> Vec<(ConfiguredSink, Arc<SinkLimiter>)> {
     targets.iter().map(|target| (target.clone(), Arc::default())).collect()
 }

@@ -10,7 +10,6 @@ use super::owner::LoginOwner;
 use super::tokens::{AnonymousRequest, check_secret};
 use crate::App;
 use crate::city_views::seller;
-use crate::documents::texts::negotiate_language;
 use crate::http::openapi;
 use crate::links::SignUpLink;
 use crate::scan::unread;
@@ -72,8 +71,7 @@ impl Firm {
     /// would not do, because messages exist in more languages than pages.
     fn language(&self, app: &App, headers: &HeaderMap) -> Option<String> {
         let accepted = headers.get(header::ACCEPT_LANGUAGE)?.to_str().ok()?;
-        let cities = app.documents.current().cities();
-        negotiate_language(accepted, cities.about(self.city)?.languages).cloned()
+        app.documents.current().city_language(self.city, accepted)
     }
 
     fn is_open(&self, app: &App) -> bool {

@@ -14,7 +14,7 @@ mod frames;
 mod limits;
 
 use crate::documents::Documents;
-use crate::matching::search::DriverSearch;
+use crate::driver_search::DriverSearch;
 use crate::positions::pings::Ingest;
 use crate::telemetry::metrics::Metrics;
 use forwarding::metrics::OutcomeLabels;

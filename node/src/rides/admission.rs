@@ -14,13 +14,13 @@ use proto::{MonoMs, NodeId, RiderId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The minimum time for which a refusal is cached, in milliseconds. A leader admits a limited
-/// number of new bookings at once, each for up to half a second. This time is much shorter, so that
-/// freed capacity is soon used again. If the refusal took longer than this to arrive, it is cached
-/// for its round-trip time, because a slow leader also frees capacity slowly.
+/// The minimum time for which a refusal is cached, in milliseconds. It is far below the half second
+/// for which a new booking can occupy a leader, so that freed capacity is soon used again. A
+/// refusal that took longer to arrive is cached for its round-trip time, because a slow leader also
+/// frees capacity slowly.
 const REFUSAL_TTL_MS: u64 = 50;
-/// The maximum time for which a refusal is cached, in milliseconds. A long round trip may be due to
-/// a failover, after which the new leader recovers at once.
+/// The maximum time for which a refusal is cached, in milliseconds. Slow refusals are cached for
+/// longer, but a very slow one may be due to a failover rather than to lasting overload.
 const REFUSAL_TTL_MAX_MS: u64 = 500;
 /// Maximum number of nodes whose refusals are stored, at some 150 bytes each. Bookings for any
 /// further nodes are always forwarded.
@@ -84,8 +84,9 @@ impl BookingAdmission {
         if let Err(refusal) = &served.result
             && refusal.code == Code::Overloaded
         {
-            // A forwarding node also refuses if it has too many calls in flight to the owner. Its
-            // refusal then names the owner as the overloaded node.
+            // Find out which node is overloaded. Usually it is the one that refused. But a node
+            // that refuses because it has too many calls in flight to the leader names that leader
+            // in `owner`.
             let node = refusal.owner.unwrap_or(served.by);
             self.overloaded.lock().record_refusal(sent_at, self.clock.mono(), node, refusal);
         }

@@ -207,8 +207,9 @@ pub(crate) async fn send(
     idempotency: Option<Idempotency>,
 ) -> Served<record::Booking> {
     let local_refusal = draft.as_ref().err().cloned();
-    // `WRONG_REGION` must not be stored under the idempotency key, because the city can move back
-    // to this region. Send `RETRY`, which is never stored.
+    // The partition stores our error under the idempotency key, and replays it to retries.
+    // `WRONG_REGION` must not be replayed, because the city can move back to this region. So send
+    // `RETRY` instead, which is never stored.
     let is_redirect =
         local_refusal.as_ref().is_some_and(|local_refusal| local_refusal.code == Code::WrongRegion);
     let draft = draft
@@ -299,7 +300,8 @@ pub(crate) async fn booking(
     }
     let mut offer = served.result.as_ref().ok().and_then(|it| views::open_offer(call.reader(), it));
     if let Some(offer) = &mut offer {
-        // Only the leader of the driver's partition knows how long the offer remains open.
+        // Fetch the offer's remaining time from the leader of the driver's partition, which runs
+        // the offer's timer.
         let request = GetDriver { driver: offer.driver };
         let driver = app.router.send(request, call.context()).await.result.ok();
         let held = driver.as_ref().and_then(|driver| driver.job(offer.id));

@@ -67,8 +67,8 @@ impl Queue {
         loop {
             let QueuedPush { push, written } = *self.waiting.recv().await?;
             match &push {
-                // This offer's `OfferEnded` has overtaken it, so skip the offer. Dropping `written`
-                // also notifies the sender.
+                // This offer's `OfferEnded` has overtaken it, so skip the offer. That drops
+                // `written`, which wakes anyone who waits for the offer to be written.
                 Push::Offer(offer) if self.ended_offers.contains(&offer.id) => continue,
                 Push::OfferEnded { offer, .. } => {
                     if self.ended_offers.len() == ENDED_OFFERS_MAX {
@@ -133,7 +133,8 @@ impl SocketRegistry {
 impl SocketRegistry {
     fn queue(&self, session: Session, waiting: QueuedPush) -> bool {
         let table = self.open.lock();
-        // The sender may address a socket that this node had before its last restart.
+        // Compare the whole session, because connection numbers are reused after a restart, and the
+        // sender may mean a socket from before it.
         let open = table.get(&session.connection).filter(|open| open.session == session);
         let sent = open.is_some_and(|open| open.queue.try_send(Box::new(waiting)).is_ok());
         drop(table);

@@ -434,8 +434,8 @@ async fn add_refusal_details(
         problem.route =
             read().await.and_then(|trip| views::route(call.reader(), trip).ok()).map(Box::new);
     } else if *refusal == Code::BadRequest.into() {
-        // Until all nodes are upgraded to feature level 2, both causes in this message are reported
-        // as `BadRequest`.
+        // Name both possible causes, because the state machine returns the same `BadRequest` for
+        // either until all nodes are upgraded to feature level 2.
         "a delivery needs its proof (otp or reference), or meter_minor is out of range"
             .clone_into(&mut refusal.detail);
     } else if refusal.code == Code::CashNotDue {

@@ -144,9 +144,8 @@ pub(crate) fn trail_upload(
     let mut newest =
         [*pings.last().ok_or_else(|| Problem::bad_request("locations", "is empty"))?];
     correct_future_times(now, &mut newest);
-    // If the phone's clock is slow, we have moved the timestamps forward above. Live pings keep the
-    // phone's time, so move the current position back again, or it would seem newer than the next
-    // pings.
+    // For the current position, undo the correction of a slow phone clock. Live pings keep the
+    // phone's time, so a corrected position would seem newer than the pings that follow it.
     let as_live = |ping: Ping| Ping { at: WallMs(ping.at.0.saturating_sub(behind_ms)), ..ping };
     let current = newest
         .into_iter()

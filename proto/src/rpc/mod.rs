@@ -135,16 +135,17 @@ Actors(ActorRequest) {
     Claim {
         driver: DriverId,
         booking: BookingId,
-        /// The cost of this driver for the booking, in milliseconds; less is better.
+        /// The cost by which the matcher ranked this driver for the booking, in milliseconds; less
+        /// is better.
         cost_ms: i64,
-        /// The booking's head start when the costs of competing claims are compared, in
-        /// milliseconds.
+        /// The booking's priority, in milliseconds. It is subtracted from `cost_ms` when several
+        /// bookings compete for the driver.
         priority_ms: i64,
         /// True if other bookings wait nearby. The driver's actor then collects competing claims
         /// before it grants one.
         contended: bool,
-        /// Set if the booking would join the driver's current rides. It is the version of the
-        /// driver's record on which that plan is based.
+        /// Set if the booking would be added to the driver's current rides. It is the version of
+        /// the driver's record that the search saw, so that an outdated plan can be detected.
         joins: Option<u64>,
     } -> ClaimResponse, |request| Route::Slot(request.driver.slot());
     /// Stores an offer in the driver's record, and pushes the offer to the driver's phone.
@@ -195,8 +196,9 @@ Actors(ActorRequest) {
     /// Creates a booking and starts the search for a driver.
     CreateBooking {
         rider: RiderId,
-        /// The booking to create, or the error if the node that the client called has rejected it.
-        /// The leader needs the request even then, because it may be a retry of a successful one.
+        /// The booking to create, or the error if the forwarding node has rejected it. A rejected
+        /// request is still sent, because it may be a retry of one that succeeded, and must then
+        /// get the stored response.
         draft: Result<Box<BookingDraft>, Code>,
         idempotency: Option<Idempotency>,
         /// A booking of this rider that is cancelled in the same log entry.
@@ -381,8 +383,8 @@ Actors(ActorRequest) {
         max: u16,
         /// The maximum age of positions, in milliseconds.
         fresh_ms: u32,
-        /// Drivers with a rider on board are returned too if their ride ends within this
-        /// straight-line distance, in metres. 0 turns this off.
+        /// Also return drivers with a rider on board who have at most this far left to the
+        /// drop-off, in metres in a straight line. 0 turns this off.
         ending_m: u32,
         /// The searching booking, which the cells register as waiting. It gets a [`Wake`] when a
         /// driver becomes free.
@@ -450,9 +452,9 @@ Actors(ActorRequest) {
         /// new cell, by the phone's clock. If the old cell has a newer position, it keeps the
         /// driver.
         moved: Vec<(u64, DriverId, WallMs)>,
-        /// Drivers who stay in their cell, because their position in another cell was older or
-        /// inaccurate. Each pair is the ring key of the cell that keeps the driver, and the
-        /// rejected sighting.
+        /// Drivers who were also seen in another cell, but have not moved there, because that
+        /// position was older or inaccurate. Each pair is the ring key of the driver's current
+        /// cell, and the rejected position.
         stayed: Vec<(u64, Sighting)>,
     } -> (), |request| Route::Node(request.node);
     /// Does what [`UpdateAvailability`] does, at a node with a copy of the cell.
@@ -483,8 +485,8 @@ Actors(ActorRequest) {
         /// Whose drivers and riders to count.
         scope: Scope,
     } -> Vec<AreaCount>, |request| Route::Node(request.node);
-    /// Returns the load per second on each of the node's H3 cells (resolution 8) since the last
-    /// request. Only the 8,192 busiest cells are returned.
+    /// Returns the load (a weighted count of pings and searches per second) on each of the node's
+    /// H3 cells of resolution 8, since the last request. Only the 8,192 busiest cells are returned.
     Loads {
         node: NodeId,
     } -> Vec<(u64, u64)>, |request| Route::Node(request.node);
@@ -516,8 +518,8 @@ Actors(ActorRequest) {
     GetQueue {
         zone: ZoneId,
     } -> Queue, |request| Route::Slot(request.zone.slot());
-    /// Returns how the node searched for a booking's driver, with one explanation for each Raft
-    /// term in which it recorded a search.
+    /// Returns the node's record of its search for a booking's driver. There is one explanation for
+    /// each Raft term in which the node ran that search.
     Explain {
         node: NodeId,
         booking: BookingId,
@@ -686,7 +688,7 @@ Actors(ActorRequest) {
     AdviseDriver {
         driver: DriverId,
         advice: Advice,
-        /// The driver must have been idle, without any advice, since before this time.
+        /// Skip the driver if they became idle, or last got advice, after this time.
         rested_before: WallMs,
     } -> bool, |request| Route::Slot(request.driver.slot());
 

@@ -29,6 +29,6 @@ pub mod run;
 pub mod search;
 pub mod world;
 
-/// The allocator of the shipped binary. It is faster than the system's here too.
+/// Use the same allocator as the shipped binary, because it also makes simulations faster.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -48,9 +48,9 @@ impl ScaledPolicy {
         scaled
     }
 
-    /// Lowers the time that dispatch must save to reassign a booking, to `reassign_gain_ms` of
-    /// simulated time. Also lets dispatch choose a driver who is still ending a trip without any
-    /// saving. Both cases then become frequent, and often coincide with faults.
+    /// Makes two rare cases frequent, so that they often coincide with faults. A booking changes
+    /// its driver to save as little as `reassign_gain_ms` of simulated time. And a driver who is
+    /// still ending a trip is preferred to a free one who would arrive only slightly later.
     pub fn with_small_gains(mut self, reassign_gain_ms: u64) -> Self {
         self.policy.next_gain_ms = 0;
         self.policy.reassign_gain_ms = wall_ms(reassign_gain_ms, self.speed);

@@ -58,8 +58,9 @@ async function rideOffline(stage, driver, { token }) {
     const { trip_id } = await stage.api('GET', `/v1/bookings/${booking_id}`);
     const { trip_summary, fare, transitions } = await stage.api('GET', `/v1/trips/${trip_id}`);
     assert.deepEqual([trip_summary.distance_km, trip_summary.distance_by], [0.12, 'trail']);
-    assert.deepEqual([shown_minor, fare.total_minor], [1_400, 1_400]);
-    assert(Math.abs(fare.rounding_minor + 15) <= 3, `rounded by ${fare.rounding_minor}`);
+    // 2.15 and 12.00, with 7 % tax, are 15.14.
+    assert.deepEqual([shown_minor, fare.total_minor], [1_500, 1_500]);
+    assert(Math.abs(fare.rounding_minor + 13) <= 3, `rounded by ${fare.rounding_minor}`);
     assert(transitions[2].age_ms > 0, 'the start counts from its press');
     await driver.click('Done');
 
@@ -68,7 +69,7 @@ async function rideOffline(stage, driver, { token }) {
     await office.fill('Token', stage.token('operator'));
     for (const label of ['Sign in', 'Paid in cash', 'Record the payment']) await office.click(label);
     await office.see('Refund');
-    await office.see(/Rounding.*Total\D+14\.00/s, '.receipt');
+    await office.see(/Rounding.*Total\D+15\.00/s, '.receipt');
 }
 
 await scenario({ settings }, async (stage) => {

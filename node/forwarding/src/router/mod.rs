@@ -274,8 +274,8 @@ impl NodeRouter {
         let reply = self.call(to, at, Envelope { hops, ..envelope }).await;
         let reply =
             reply.unwrap_or_else(|refusal| ResponseEnvelope::seal(self.me, hops - 1, Err(refusal)));
-        // If the receiver forwarded the request again, our leader hint was stale. Remember the node
-        // that responded.
+        // Update our hint of who leads the partition. Forget it after a retryable error. If the
+        // receiver passed the request on, remember the node that served it.
         if let (Route::Slot(slot), Some(partitions)) = (route, self.partitions.get()) {
             match &reply.result {
                 // An overloaded leader is still the leader, so keep the hint.
@@ -302,8 +302,8 @@ impl NodeRouter {
         hops: u8,
     ) -> Result<Vec<u8>, Refusal> {
         let request_name = request.name();
-        // Ledger and emergency requests always go straight to their node, so counting their hops
-        // would hide how often requests are forwarded.
+        // Leave ledger and emergency requests out of the hop metric. They always go straight to
+        // their node, and would hide how often other requests are forwarded.
         let is_direct = matches!(request, Request::Ledger(_) | Request::Sos(_));
         let result = with_deadline(context, self.services.serve(request, context)).await;
         let labels = RequestLabels { request: request_name, outcome: outcome(&result) };
