@@ -56,7 +56,7 @@ async function rideOffline(stage, driver, { token }) {
     await driver.see('Ride complete');
 
     const { trip_id } = await stage.api('GET', `/v1/bookings/${booking_id}`);
-    const { trip_summary, fare, transitions } = await stage.api('GET', `/v1/trips/${trip_id}`);
+    const { driver_id, trip_summary, fare, transitions } = await stage.api('GET', `/v1/trips/${trip_id}`);
     assert.deepEqual([trip_summary.distance_km, trip_summary.distance_by], [0.12, 'trail']);
     // 2.15 and 12.00, with 7 % tax, are 15.14.
     assert.deepEqual([shown_minor, fare.total_minor], [1_500, 1_500]);
@@ -69,7 +69,11 @@ async function rideOffline(stage, driver, { token }) {
     await office.fill('Token', stage.token('operator'));
     for (const label of ['Sign in', 'Paid in cash', 'Record the payment']) await office.click(label);
     await office.see('Refund');
-    await office.see(/Rounding.*Total\D+15\.00/s, '.receipt');
+    await office.see(/Rounding.*Billed\D+15\.00/s, '.receipt');
+    await eventually('the statement has the rounded fare', async () => {
+        const { entries } = await stage.api('GET', `/v1/drivers/${driver_id}/statement`);
+        return entries.some((entry) => entry.trip_id === trip_id && entry.total_minor === 1_500);
+    });
 }
 
 await scenario({ settings }, async (stage) => {
