@@ -306,6 +306,7 @@ fn finds_any_named_node_or_area_once_and_in_other_spellings() {
         "railway=station, name=恵比寿",
         "amenity=dentist, name=恵比寿医",
         "shop=bakery, name=𠮷田屋",
+        "shop=bakery, name=العقاد",
     ];
     let points = (100..).zip(points).map(|(id, text)| node(id, 50.0005, 8.0, &tags(text)));
     let roads = drawn(
@@ -338,6 +339,8 @@ fn finds_any_named_node_or_area_once_and_in_other_spellings() {
         ("𠮷田屋", "𠮷田屋", ""),
         ("𠮷田屋の前", "𠮷田屋", "の 前"),
         ("خلف Rustom Baug", "Rustom Baug", "خلف"),
+        ("خلف العقاد", "العقاد", "خلف"),
+        ("Rus`tom Ba'ug", "Rustom Baug", ""),
     ] {
         let found = Gazetteer::search(&[index], typed, options).remove(0);
         assert_eq!((&*found.name, &*found.unmatched.join(" ")), (name, unmatched), "{typed}");

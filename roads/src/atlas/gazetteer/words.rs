@@ -13,6 +13,8 @@ const TEXT_CHARS_MAX: usize = 200;
 const TYPO_LEN_MIN: usize = 3;
 /// Shorter words fit many others by chance, as a beginning or with a typo.
 pub(super) const LONG_WORD_LEN_MIN: usize = 5;
+/// These signs do not end a word. The Arabic letter ع is transliterated as the second.
+const APOSTROPHES: [char; 2] = ['\'', '`'];
 
 /// Some words of a text, as a bit for each position.
 pub(super) type WordSet = u32;
@@ -45,7 +47,7 @@ pub(super) fn as_typed(text: &str, folded: &[String]) -> Vec<String> {
         sign.is_whitespace()
             || sign.is_numeric()
             || is_han(sign)
-            || sign.is_ascii_punctuation() && sign != '\''
+            || sign.is_ascii_punctuation() && !APOSTROPHES.contains(&sign)
     };
     let original = |word: &String| {
         let find = |fits: &dyn Fn(&String) -> bool| {
@@ -63,7 +65,7 @@ pub(super) fn as_typed(text: &str, folded: &[String]) -> Vec<String> {
 }
 
 fn transliterated_words(text: &str) -> Vec<String> {
-    let folded = deunicode::deunicode(text).to_ascii_lowercase().replace('\'', "");
+    let folded = deunicode::deunicode(text).to_ascii_lowercase().replace(APOSTROPHES, "");
     let class = |byte: &u8| (byte.is_ascii_digit(), byte.is_ascii_alphabetic());
     let runs = folded.as_bytes().chunk_by(|a, b| class(a) == class(b));
     let words = runs.filter(|run| run[0].is_ascii_alphanumeric());
