@@ -116,12 +116,6 @@ impl Credentials {
         self.ca_file.as_ref().map_or(&[], |file| &file.authorities)
     }
 
-    /// Returns the builder of a client that trusts `--ca-file`.
-    fn client(&self) -> reqwest::ClientBuilder {
-        let authorities = self.authorities().iter().cloned();
-        authorities.fold(reqwest::Client::builder(), reqwest::ClientBuilder::add_root_certificate)
-    }
-
     /// Returns the token. An empty one counts as not given.
     fn text(&self) -> Option<&str> {
         let given = self.token.as_ref().or(self.token_file.as_ref().map(|file| &file.secret));
@@ -293,10 +287,19 @@ async fn open(
     send(target, node, request).await
 }
 
-/// Returns a client that waits this long for a response.
+/// Returns a client that trusts `--ca-file`, and waits this long for a response.
 fn client(target: &NodeOption, within: Duration) -> Result<reqwest::Client, ToolError> {
-    let built = target.bearer.client().timeout(within).build();
-    built.map_err(|source| ToolError::Unreachable { node: address(target, "").0, source })
+    let (node, _) = address(target, "");
+    let mut builder = reqwest::Client::builder().timeout(within);
+    for authority in target.bearer.authorities() {
+        builder = builder.add_root_certificate(authority.clone());
+    }
+    // Without TLS, the proxy in `HTTP_PROXY` could read the token. It could not reach a node on
+    // this machine either.
+    if !node.starts_with("https://") {
+        builder = builder.no_proxy();
+    }
+    builder.build().map_err(|source| ToolError::Unreachable { node, source })
 }
 
 /// Sends a request with the token, and turns a refusal into an error.

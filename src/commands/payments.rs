@@ -304,9 +304,7 @@ struct ClusterClient<'a> {
 
 impl<'a> ClusterClient<'a> {
     fn new(target: &'a NodeOption) -> Result<Self, ToolError> {
-        let client = target.bearer.client().timeout(RESPONSE_TIMEOUT).build();
-        let client = client
-            .map_err(|source| ToolError::Unreachable { node: target.node.clone(), source })?;
+        let client = super::client(target, RESPONSE_TIMEOUT)?;
         Ok(Self { client, target })
     }
 

@@ -234,7 +234,7 @@ fn takeover_message(view: &Regions, city: u16) -> String {
         if is_fenced(silent) {
             format!(
                 "region {silent} is down, and is now fenced: when it returns, it leaves its old \
-                 rides to this region\n\
+                 rides to this region, unless it is below feature level 2\n\
                  its rides for later wait until then; to get them sooner, see `hansom region \
                  recover --help`"
             )

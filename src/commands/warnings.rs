@@ -23,9 +23,8 @@ pub(super) struct Ring {
 /// Returns why a node is not ready; nothing if it does not tell.
 pub(super) async fn not_ready(target: &NodeOption) -> Vec<String> {
     let (_, url) = address(target, "/readyz");
-    let Ok(client) = target.bearer.client().build() else { return Vec::new() };
-    let request = client.get(url).timeout(RESPONSE_TIMEOUT).send();
-    let Ok(response) = request.await else { return Vec::new() };
+    let Ok(client) = super::client(target, RESPONSE_TIMEOUT) else { return Vec::new() };
+    let Ok(response) = client.get(url).send().await else { return Vec::new() };
     response.json::<Readiness>().await.map_or(Vec::new(), |readiness| readiness.reasons)
 }
 

@@ -26,8 +26,8 @@ async fn metrics_at_an_address_of_their_own_are_not_advertised_to_clients() {
     response.problem(404, "NO_SUCH_PATH");
     let detail = response.json["detail"].as_str().unwrap();
     assert!(!detail.contains(&own.port().to_string()), "{detail}");
-    let metrics = reqwest::get(format!("http://{own}/metrics")).await.unwrap();
-    assert!(metrics.text().await.unwrap().contains("hansom_"));
+    let metrics = testkit::Client::new(own).get("/metrics").await;
+    assert!(metrics.text.contains("hansom_"));
 }
 
 #[tokio::test]

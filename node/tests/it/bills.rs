@@ -3,6 +3,7 @@
 //! `domain/tests/it/bills` has the rules.
 
 use crate::firm::Firm;
+use crate::support::days_around_now;
 use serde_json::{Value, json};
 use testkit::{Client, Response, column, merged, north_of, place, until};
 
@@ -265,7 +266,8 @@ async fn the_office_settles_a_raised_price_and_all_that_follows_uses_its_amount(
     it.wait_for_earnings(960, 0).await;
     assert_eq!(it.statement_changes("REDUCTION").await, [-3_840]);
     assert_eq!(it.rider.read(&it.path("/receipt")).await["settled_minor"], 1_284);
-    let by_driver = it.dispatcher.read("/v1/daybook/totals?city=1&by=driver").await;
+    let totals = format!("/v1/daybook/totals?city=1&by=driver&{}", days_around_now());
+    let by_driver = it.dispatcher.read(&totals).await;
     let sums = ["total_minor", "driver_minor", "corrections_minor"];
     assert_eq!(sums.map(|sum| &by_driver["totals"][0][sum]), [1_284, 960, -1_296]);
 
@@ -348,7 +350,8 @@ async fn a_low_reading_in_cash_is_only_marked_and_the_daybook_filters_by_that() 
     }
     assert_eq!(it.office_list("holds").await, json!([]));
     let reasons = async |filter: &str| {
-        let page = it.dispatcher.read(&format!("/v1/daybook?city=1{filter}")).await;
+        let page =
+            it.dispatcher.read(&format!("/v1/daybook?city=1&{}{filter}", days_around_now())).await;
         column(&page["rows"], "review_reason")
     };
     until("the daybook has both", async || reasons("").await == json!([null, "LOW_PRICE"])).await;

@@ -518,7 +518,7 @@ fn fuzz_no_request_that_is_almost_right_ends_a_handler_or_gets_a_response_that_m
         assert_eq!(uncovered_endpoints(&good), BTreeSet::new(), "endpoints without a request");
         (node, good)
     });
-    let client = reqwest::Client::new();
+    let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let cases = match std::env::var("PROPTEST_CASES") {
         Ok(_) => ProptestConfig::default(),
         Err(_) => ProptestConfig::with_cases(CASES),

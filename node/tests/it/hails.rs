@@ -1,6 +1,6 @@
 //! Street hails, rides without a destination or a caller's number, and payments by terminal.
 
-use crate::support::{ClockAhead, TestNode, solo_with_clock};
+use crate::support::{ClockAhead, TestNode, days_around_now, solo_with_clock};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -106,7 +106,8 @@ async fn a_hail_is_billed_by_its_way_and_is_in_the_daybook_the_statement_and_the
     firm.step(&trip, "cash", json!({ "paid": true })).await.ok();
     firm.step(&trip, "rating", json!({ "stars": 1 })).await.problem(409, "RATING_CLOSED");
 
-    assert_eq!(&firm.first("/v1/daybook", "rows").await["total_minor"], total);
+    let daybook = format!("/v1/daybook?{}", days_around_now());
+    assert_eq!(&firm.first(&daybook, "rows").await["total_minor"], total);
     let entry = firm.first(&format!("/v1/drivers/{}/statement", firm.dee), "entries").await;
     assert_eq!(&entry["total_minor"], total);
     assert_eq!(entry["change_minor"], -firm.books("drivers").await);

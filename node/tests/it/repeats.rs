@@ -61,7 +61,8 @@ async fn an_idempotency_key_replays_its_response_from_the_archive() {
 
     // Only the last 64 responses are kept for each caller, so it takes several callers to fill the
     // table.
-    let client = Client::over(&reqwest::Client::new(), node.address);
+    let client =
+        Client::over(&reqwest::Client::builder().no_proxy().build().unwrap(), node.address);
     let fill = async |n| {
         let other = node.rider(&format!("other {n}")).await;
         for key in 0..RESPONSES_MAX / 18 {

@@ -13,7 +13,7 @@ async fn a_starting_node_refuses_clients_at_once_and_accepts_emergencies() {
     let environment = environment(&disks, 1);
     disks.set_stalled(true);
     // The client keeps its connections, as apps do.
-    let client = Client::over(&reqwest::Client::new(), http);
+    let client = Client::over(&reqwest::Client::builder().no_proxy().build().unwrap(), http);
     let sending = async {
         let probe = async || client.request("GET /healthz").try_send().await;
         eventually("there is a response", probe).await.expect(200);

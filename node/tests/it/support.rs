@@ -224,3 +224,11 @@ pub(crate) fn peer_pool(config: &Config, member: &TestNode) -> Arc<Pool> {
     let rng = Arc::new(SeededRandom::from_seed(1));
     Pool::new(Arc::new(Tcp), me, rng, Arc::new(SystemClock::new()))
 }
+
+/// Returns the query for the daybook of yesterday, today and tomorrow. Its default is today alone,
+/// but a test may run at midnight, or move its node's clock past it.
+pub(crate) fn days_around_now() -> String {
+    let now = jiff::Timestamp::from_millisecond(testkit::now_ms().cast_signed()).unwrap();
+    let day = jiff::SignedDuration::from_hours(24);
+    format!("from={}&to={}", (now - day).strftime("%F"), (now + day).strftime("%F"))
+}

@@ -2,6 +2,7 @@
 
 use crate::firm::Firm;
 use crate::prices::{book, firm, try_to_book};
+use crate::support::days_around_now;
 use serde_json::{Value, json};
 use testkit::{Client, column, text, until};
 
@@ -60,7 +61,8 @@ async fn a_fare_of_1000_splits_into_334_333_and_333_and_a_share_is_paid_once() {
     assert_eq!(column(&wallet["entries"], "change_minor"), json!([333, -1_000, 600, 900]));
 
     node.wait_until_free(&dee).await;
-    let rows = async || node.read("/v1/daybook?city=1&payment_method=WALLET").await["rows"].clone();
+    let daybook = format!("/v1/daybook?city=1&payment_method=WALLET&{}", days_around_now());
+    let rows = async || node.read(&daybook).await["rows"].clone();
     until("the daybook has it", async || column(&rows().await, "total_minor") == json!([1_000]))
         .await;
     node.stop().await;

@@ -143,7 +143,7 @@ impl Secrets {
 /// Calls each operation with each role of Birch: for nobody, for its own people and for those of
 /// Amber. Returns the calls that were served, or that show something of Amber.
 async fn breaches(birch: &Tenant, issuer: &Issuer, ride: &Ride, secrets: &Secrets) -> Vec<String> {
-    let client = reqwest::Client::new();
+    let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let mut found = Vec::new();
     for holder @ (role, _) in ROLES {
         let token = token(issuer, "birch", holder);

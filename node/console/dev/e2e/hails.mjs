@@ -48,9 +48,13 @@ await scenario({ sms: true, city: { currency: 'VND' } }, async (stage) => {
     await press('Confirm');
     await driver.see(pt['Your share, once the office has confirmed the slip']);
     await press('Done');
+    // The test may run at midnight.
+    const [from, to] = [-1, 1].map((days) =>
+        new Date(Date.now() + days * 86_400_000).toISOString().slice(0, 10),
+    );
     const row = await eventually(
         'the daybook has the ride',
-        async () => (await stage.api('GET', '/v1/daybook')).rows[0],
+        async () => (await stage.api('GET', `/v1/daybook?from=${from}&to=${to}`)).rows[0],
     );
     assert.deepEqual([row.payment_method, row.total_minor > 1_000_000], ['TERMINAL', true]);
     assert.equal(row.tip_minor, 50_000);

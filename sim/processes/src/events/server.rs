@@ -1,14 +1,18 @@
-//! A NATS server that is killed now and then. It stores every message before it acknowledges it.
+//! A NATS server that is killed now and then. It writes every message to a file before it
+//! acknowledges it. It need not sync them, because the page cache outlives the process.
 
 use sim_harness::random::SeededRng;
 use std::convert::Infallible;
-use std::io;
+use std::io::{
+    self,
+    ErrorKind::{NotFound, PermissionDenied},
+};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::{Child, Command};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 /// The name of the program.
 const PROGRAM: &str = "nats-server";
@@ -28,17 +32,15 @@ impl NatsServer {
     pub(crate) async fn start(at: IpAddr, home: &Path) -> io::Result<Option<Self>> {
         let directory = home.join("nats");
         std::fs::create_dir_all(&directory)?;
-        let store = directory.display();
-        let config = format!("jetstream {{ store_dir: \"{store}\", sync_interval: always }}\n");
-        std::fs::write(directory.join("server.conf"), config)?;
         // The system chooses a free port.
         let free = std::net::TcpListener::bind((at, 0))?.local_addr()?;
         let process = match spawn(&directory, free) {
             Ok(process) => process,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            // The search for a missing program is denied if `PATH` has an unreadable directory.
+            Err(error) if matches!(error.kind(), NotFound | PermissionDenied) => return Ok(None),
             Err(error) => return Err(error),
         };
-        let server = Self { at: free, directory, process };
+        let mut server = Self { at: free, directory, process };
         server.wait_listening().await?;
         Ok(Some(server))
     }
@@ -48,14 +50,21 @@ impl NatsServer {
         self.at.to_string()
     }
 
-    async fn wait_listening(&self) -> io::Result<()> {
+    /// Waits until the server listens. Otherwise the error has the last line of its log.
+    async fn wait_listening(&mut self) -> io::Result<()> {
         let connect = async {
             while tokio::net::TcpStream::connect(self.at).await.is_err() {
                 sleep(Duration::from_millis(50)).await;
             }
         };
-        let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the NATS server does not listen");
-        timeout(STARTUP_TIMEOUT, connect).await.map_err(late)
+        let failure = tokio::select! {
+            () = connect => return Ok(()),
+            status = self.process.wait() => format!("ended with {}", status?),
+            () = sleep(STARTUP_TIMEOUT) => "does not listen".to_owned(),
+        };
+        let log = std::fs::read_to_string(self.directory.join("log"))?;
+        let last_line = log.trim_end().lines().last().unwrap_or("its log is empty");
+        Err(io::Error::other(format!("{PROGRAM} {failure}: {last_line}")))
     }
 
     /// Kills and restarts the server at random times, until it is dropped.
@@ -83,7 +92,7 @@ impl NatsServer {
 fn spawn(directory: &Path, at: SocketAddr) -> io::Result<Child> {
     let log = std::fs::File::options().create(true).append(true).open(directory.join("log"))?;
     let mut command = Command::new(PROGRAM);
-    command.args(["-a", &at.ip().to_string(), "-p", &at.port().to_string(), "-c"]);
-    command.arg(directory.join("server.conf"));
+    command.args(["-a", &at.ip().to_string(), "-p", &at.port().to_string()]);
+    command.args(["--jetstream", "--store_dir"]).arg(directory);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).kill_on_drop(true).spawn()
 }
