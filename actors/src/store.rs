@@ -13,6 +13,7 @@ use domain::rides::booking::reassign;
 use domain::seeded_bugs::SeededBug;
 use ledger::{Partitions, Refused};
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::admin::desk::{JobPage, JobQuery};
 use proto::record::admin::list::{ListPage, ListQuery};
 use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
@@ -104,6 +105,19 @@ pub fn has_responded(partitions: &Partitions, rider: RiderId, key: u64) -> Resul
     Ok(stored_response(partitions, Party::Rider(rider), key)?.is_some())
 }
 
+/// Removes the rounding from the tariff of a ride that comes from another region.
+///
+/// That region may have level 2 while this one still has nodes of release 0.1.0. They could not
+/// decode the command, so the replicas would diverge. The ride goes on with an unrounded fare.
+fn remove_rounding(command: &mut Command) {
+    if let Command::AdoptBooking { booking } = command {
+        booking.quote.tariff.round_to_minor = None;
+    } else if let Command::Restore { copy, .. } = command {
+        copy.booking.quote.tariff.round_to_minor = None;
+        copy.trip.quote.tariff.round_to_minor = None;
+    }
+}
+
 /// Typed reads and proposals. Async reads are linearizable; [`Self::read_local`] reads the local
 /// replica.
 #[derive(Clone)]
@@ -134,6 +148,9 @@ impl Store {
     ) -> Result<Entity, Refusal> {
         if let Some(check) = self.fencing.check(&mut command) {
             check.await?;
+        }
+        if (self.env.level)() < Level::SECOND {
+            remove_rounding(&mut command);
         }
         let partitions = &self.partitions;
         let group = partitions.group(command.subject().slot());

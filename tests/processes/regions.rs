@@ -4,11 +4,13 @@
 mod copies;
 mod moves;
 mod returns;
+mod upgrade;
 
 use crate::restore::contains;
 use crate::support::commands::run;
-use crate::support::nodes::{Cluster, hansom};
+use crate::support::nodes::{Cluster, HANSOM, hansom};
 use crate::support::people::Caller;
+use crate::support::test_lock::ClusterPermit;
 use crate::support::tokens::{Issuer, authorization};
 use proto::{BookingId, PaymentId, RegionId, RiderId, TripId, WallMs};
 use rustix::process::Signal;
@@ -43,6 +45,11 @@ impl Regions {
     }
 
     async fn of(nodes: u64) -> Self {
+        Self::with_binary(nodes, Path::new(HANSOM)).await
+    }
+
+    /// Starts region 1 from this binary, and region 2 from the current build.
+    async fn with_binary(nodes: u64, binary: &Path) -> Self {
         let issuer = Issuer::new();
         let seals = tempfile::NamedTempFile::new().unwrap();
         std::fs::copy(issuer.keys(), seals.path()).unwrap();
@@ -50,12 +57,9 @@ impl Regions {
         let keys = format!("--auth-keys={}", issuer.keys().display());
         let seal = |file: &Path| format!("--seal-keys={}", file.display());
         let own = seal(&issuer.keys());
-        let one = Cluster::start_for(
-            nodes,
-            &["--region=1", &keys, &own, FAST_DRILL_FLAGS],
-            headers.clone(),
-        )
-        .await;
+        let flags = ["--region=1", &keys, &own, FAST_DRILL_FLAGS];
+        let mut one = Cluster::prepare(ClusterPermit::acquire(), nodes, &flags, headers.clone());
+        one.start_from(binary).await;
         let own = seal(seals.path());
         let two =
             Cluster::start_second(nodes, &["--region=2", &keys, &own, FAST_DRILL_FLAGS], headers)

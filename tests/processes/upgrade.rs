@@ -1,85 +1,142 @@
-//! A rolling upgrade, while clients continue. No acknowledged data is lost, replicas never differ,
-//! and the feature level rises only after the last node.
+//! A rolling upgrade, while paid rides run, an emergency is open and nodes are killed. No
+//! acknowledged data is lost, each ride is charged once, replicas never differ, and the feature
+//! level rises only after the last node.
 //!
-//! `HANSOM_PREVIOUS=/path/to/hansom` names the binary of the previous release. Without it, this
-//! build replaces itself. The ledger's tests in `levels.rs` have builds that apply commands
-//! differently.
+//! The script `tests/upgrade` runs this test with the binary of the previous release. Otherwise
+//! this build replaces itself.
 
+mod level_two;
+mod taxi;
+
+use crate::support::emulator::{Emulator, reconcile};
 use crate::support::load::Load;
-use crate::support::nodes::Cluster;
+use crate::support::nodes::{Cluster, HANSOM, previous_release, table_from};
+use futures_util::future::{join, join_all};
+use level_two::Features;
 use proto::machine::Level;
-use std::path::{Path, PathBuf};
-use testkit::{Ride, SQUARE, booking_body, eventually};
+use serde_json::{Value, json};
+use std::cell::Cell;
+use std::path::Path;
+use taxi::Taxi;
+use testkit::{LatLng, Ride, SQUARE, booking_body, eventually, merged, north_of};
 
-const CURRENT_BINARY: &str = env!("CARGO_BIN_EXE_hansom");
+/// Returns a place whose cars are too far from all other towns, and from the bookings of [`Load`].
+fn town(number: u8) -> LatLng {
+    north_of(SQUARE, 100_000.0 * f64::from(number + 1))
+}
 
 /// Waits until all nodes report this feature level of the cluster.
-async fn wait_for_level(cluster: &Cluster, level: u64) {
+async fn wait_for_level(cluster: &Cluster, level: Level) {
     for node in cluster.running() {
-        eventually(&format!("node {node} reports level {level}"), async || {
-            (cluster.get(node, "/v1/cluster").await.json["level"] == level).then_some(())
-        })
-        .await;
+        cluster.at(node).wait_for_field("/v1/cluster", "level", level.0).await;
     }
 }
 
-/// Replaces the binary of a node, and waits until it leads its partitions again.
-async fn replace(cluster: &mut Cluster, load: &Load, node: u64, binary: &Path) {
-    cluster.stop(node).await;
+/// Starts a node that is down, and waits until it leads its partitions again.
+async fn bring_back(cluster: &mut Cluster, load: &Load, node: u64) {
     load.wait_for_progress(5).await;
-    cluster.install(node, binary);
     cluster.restart(node).await;
     cluster.wait_until_balanced().await;
     load.wait_for_progress(20).await;
     cluster.wait_for_equal_replicas().await;
 }
 
-/// Assigns a ride to a driver on one node, whose rider is on another.
-async fn assign(cluster: &Cluster, driver_home: u64, rider_home: u64) -> Ride {
-    // The bookings of the load are too far away to get this driver.
-    let at = (SQUARE.0 + f64::from(u8::try_from(rider_home).unwrap()), SQUARE.1);
-    let driver = cluster.free_driver_at(driver_home, &format!("dee {rider_home}"), at).await;
-    let rider = cluster.rider_at(rider_home, &format!("ada {rider_home}")).await;
-    cluster.at(cluster.any()).ride(&rider, &driver, &booking_body(at)).await
+async fn replace(cluster: &mut Cluster, load: &Load, node: u64, binary: &Path) {
+    cluster.stop(node).await;
+    cluster.install(node, binary);
+    bring_back(cluster, load, node).await;
 }
 
-async fn finish(cluster: &Cluster, Ride { driver, booking, trip, .. }: Ride) {
-    cluster.step(&driver, &trip, &["arrive", "start", "end"]).await;
-    cluster.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
-    cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+/// Upgrades the last node, and kills the leader of group 0 as soon as it proposes the new level.
+async fn raise_level_with_a_crash(cluster: &mut Cluster, load: &Load, last: u64) {
+    cluster.stop(last).await;
+    cluster.install(last, Path::new(HANSOM));
+    cluster.spawn(last);
+    let proposal = format!("all nodes support it level={}", Level::KNOWN);
+    let has_proposed = |node: &u64| cluster.read_log(*node).contains(&proposal);
+    let leader = eventually("a node raises the level", async || (1..=3).find(has_proposed)).await;
+    cluster.kill(leader);
+    bring_back(cluster, load, leader).await;
+    wait_for_level(cluster, Level::KNOWN).await;
+}
+
+/// Starts a ride whose rider pays with this test card. Node 3 leads their partition, and node 1
+/// that of their driver.
+async fn start_ride(cluster: &Cluster, emulator: &Emulator, at: LatLng, card: &str) -> Ride {
+    let driver = cluster.free_driver_at(1, &format!("dee {card}"), at).await;
+    let rider = cluster.rider_at(3, &format!("ada {card}")).await;
+    emulator.save_card(cluster, &rider, card).await;
+    let ride = cluster.at(1).ride(&rider, &driver, &by_card(at)).await;
+    ride.step(&["arrive", "start"]).await;
+    ride
+}
+
+fn by_card(pickup: LatLng) -> Value {
+    merged(booking_body(pickup), json!({ "payment_method": "CARD" }))
+}
+
+fn payment_path(trip: &str) -> String {
+    format!("/v1/payments/{}", trip.replace("trp_", "pay_"))
 }
 
 #[tokio::test]
 async fn a_cluster_is_upgraded_node_by_node_under_load() {
-    let this = Path::new(CURRENT_BINARY);
-    let previous = std::env::var_os("HANSOM_PREVIOUS").map_or_else(|| this.into(), PathBuf::from);
-    assert!(previous.is_file(), "HANSOM_PREVIOUS is no file: {}", previous.display());
-    let mut cluster = Cluster::unstarted(3, &[]);
-    for node in 1..=3 {
-        cluster.install(node, &previous);
-        cluster.spawn(node);
-    }
-    cluster.wait_until_converged().await;
+    let this = Path::new(HANSOM);
+    let previous = previous_release();
+    let emulator = Emulator::start(&[]).await;
+    let mut cluster = Cluster::unstarted(3, &[&table_from("payments", emulator.file())]);
+    cluster.start_from(&previous).await;
     cluster.wait_until_balanced().await;
-    let view = cluster.get(1, "/v1/cluster").await.expect(200).json;
-    let before = view["members"][0]["level"].as_u64().unwrap();
-    wait_for_level(&cluster, before).await;
+    let mut view = cluster.at(1).read("/v1/cluster").await;
+    let old_level: Level = serde_json::from_value(view["members"][0]["level"].take()).unwrap();
+    wait_for_level(&cluster, old_level).await;
+    // The riders of `Load` have no card, so cash is the default.
+    cluster.set_policy(json!({ "payment_methods": ["CASH", "CARD"], "top_speed_kmh": 0 })).await;
+    let features = Features::prepare(&cluster, &emulator).await;
+    let taxis = join_all((1..=3).map(|home| Taxi::register(&cluster, &emulator, home))).await;
 
+    let mut trips = Vec::new();
     let load = Load::during(&mut cluster, async |cluster, load| {
-        let old_ride = assign(cluster, 1, 3).await;
-        // Until the level has risen, a node can go back.
-        for binary in [this, &previous, this] {
-            replace(cluster, load, 1, binary).await;
-        }
-        finish(cluster, assign(cluster, 3, 1).await).await;
-        replace(cluster, load, 2, this).await;
-        let mixed_ride = assign(cluster, 3, 2).await;
-        // Node 3 still has the previous release.
-        wait_for_level(cluster, before).await;
-        replace(cluster, load, 3, this).await;
-        finish(cluster, old_ride).await;
-        finish(cluster, mixed_ride).await;
+        let is_upgraded = Cell::new(false);
+        let upgrade = async {
+            // Until the level has risen, a node can go back.
+            for binary in [this, &previous, this] {
+                replace(cluster, load, 1, binary).await;
+            }
+            // Without node 2, each commit needs a node of each release.
+            cluster.kill(2);
+            cluster.install(2, this);
+            bring_back(cluster, load, 2).await;
+            wait_for_level(cluster, old_level).await;
+            if old_level < Level::SECOND {
+                features.assert_refused(cluster).await;
+            }
+            raise_level_with_a_crash(cluster, load, 3).await;
+            is_upgraded.set(true);
+        };
+        let rides = join_all(taxis.iter().map(|taxi| taxi.ride_until(load, &is_upgraded)));
+        trips = join(upgrade, rides).await.1.concat();
     });
-    load.await.is_kept(&cluster).await;
-    wait_for_level(&cluster, Level::KNOWN.0.into()).await;
+    Box::pin(load).await.is_kept(&cluster).await;
+
+    trips.extend(features.assert_served(&mut cluster).await);
+    for trip in &trips {
+        cluster.wait_for_field(&payment_path(trip), "status", "PAID").await;
+    }
+    let (status, report) = reconcile(&cluster, &emulator).await;
+    let each_once = format!("charges: {}, refunds: 0, differences: 0", trips.len());
+    assert!(status == 0 && report.starts_with(&each_once), "not {each_once}: {report}");
+    eprintln!("{each_once}");
+
+    if old_level < Level::KNOWN {
+        cluster.check();
+        cluster.stop(2).await;
+        cluster.install(2, &previous);
+        cluster.spawn(2);
+        let (_, log) = cluster.wait_for_exit(2).await;
+        assert!(log.contains("start a newer build"), "{log}");
+        cluster.install(2, this);
+        cluster.restart(2).await;
+    }
+    cluster.wait_for_equal_replicas().await;
 }

@@ -18,6 +18,7 @@ use membership::{Member, Membership, View};
 use parking_lot::Mutex;
 use proto::code::Code;
 use proto::envelope::Subject;
+use proto::machine::Level;
 use proto::record::command::{Command, TripStep};
 use proto::record::payments::Method;
 use proto::record::positions::cell::{Ping, StatusFilter};
@@ -54,6 +55,7 @@ struct World {
     runtime: Runtime,
     fakes: Arc<Fakes>,
     next_panic: Arc<Mutex<Option<(ActorKind, FailPoint)>>>,
+    level: Arc<Mutex<Level>>,
 }
 
 impl World {
@@ -71,6 +73,8 @@ impl World {
         let members = ids.iter().map(|id| Member::at(*id, "127.0.0.1:1".parse().unwrap()));
         let next_panic = Arc::new(Mutex::new(None));
         let armed = next_panic.clone();
+        let level = Arc::new(Mutex::new(Level::KNOWN));
+        let cluster_level = level.clone();
         let runtime = Runtime::start(RuntimeDeps {
             node: NODE,
             region: RegionId::FIRST,
@@ -96,7 +100,7 @@ impl World {
             monitor: Default::default(),
             may_have_left: Arc::new(|_| false),
             recovered_at: Arc::new(|| None),
-            level: Arc::new(|| proto::machine::Level::KNOWN),
+            level: Arc::new(move || *cluster_level.lock()),
             serves: Arc::new(|_| true),
             fencing: fakes.clone(),
             figures: Arc::new(Default::default),
@@ -106,7 +110,7 @@ impl World {
             })),
         });
         fakes.runtime.get_or_init(|| runtime.clone());
-        let world = Self { runtime, fakes, next_panic };
+        let world = Self { runtime, fakes, next_panic, level };
         world.add_rider(ada()).await;
         world
     }

@@ -78,9 +78,9 @@ pub const SEARCH_BACKOFF_MAX_MS: u64 = 20_000;
 /// How long the candidates from a search may be used, in milliseconds. After that, other bookings
 /// have probably taken them.
 pub const CANDIDATES_TTL_MS: u64 = 1_200;
-/// Number of candidates that a search of the smallest radius returns, unless the policy needs more
-/// for its simultaneous offers.
-pub const CANDIDATES: u16 = 32;
+/// How many candidates a search of the smallest radius asks for, unless the policy needs more for
+/// its simultaneous offers.
+pub const CANDIDATES_MIN: u16 = 32;
 /// Maximum number of candidates that one search returns.
 ///
 /// Searches select drivers by straight-line distance, but few of those may be near by road, so the
@@ -110,13 +110,13 @@ const FAR_SEARCH_INTERVAL_MS: u32 = 5_000;
 const SHORTAGE_FAR_SEARCH_INTERVAL_MS: u32 = 60_000;
 
 /// Returns how many candidates a search of this radius returns under a policy. At the smallest
-/// radius, that is twice the number of simultaneous offers, but at least [`CANDIDATES`]. Wider
+/// radius, that is twice the number of simultaneous offers, but at least [`CANDIDATES_MIN`]. Wider
 /// searches return [`CANDIDATES_MAX`].
 pub fn candidates_max(policy: &Policy, radius_m: u32) -> u16 {
     if radius_m >= SEARCH_RADII_M[1] {
         return CANDIDATES_MAX;
     }
-    policy.max_offers_per_attempt.saturating_mul(2).clamp(CANDIDATES, CANDIDATES_MAX)
+    policy.max_offers_per_attempt.saturating_mul(2).clamp(CANDIDATES_MIN, CANDIDATES_MAX)
 }
 
 /// Whether a new booking would find a car. Quotes show this to the rider.

@@ -189,7 +189,8 @@ pub struct Supply {
     /// When each driver became idle, in seconds since 1970. Few searches read this, so it is kept
     /// outside `Entry`, whose cache line is full.
     idle_since_s: Vec<u32>,
-    /// When each driver became idle or was last advised to move, whichever is later.
+    /// When each driver became idle, or was last advised to drive to a busier area, whichever is
+    /// later. Searches for drivers to reposition skip those who were just freed or advised.
     rests_since_s: Vec<u32>,
     /// The earliest time of the next request for each driver's availability.
     request_at: Vec<MonoMs>,

@@ -375,7 +375,7 @@ fn stops_by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
 }
 
 /// Frees the driver from an offer, whether or not they have accepted it. Returns the offer, or
-/// `None` if the driver did not have it.
+/// `None` if the driver did not have it. `ended` is the final state of its trip, if it had one.
 ///
 /// `Release` can overtake `Hold`. So an unknown offer is recorded as ended, and its late `Hold` is
 /// refused.

@@ -15,9 +15,8 @@ use proto::record::rides::trip::Ended;
 use proto::record::{Booking, BookingState, Reason};
 use proto::{RegionId, TripId, WallMs};
 
-/// When another region last took over a city while this region was unreachable. Rides from before
-/// then are stale. This epoch is a wall-clock time, so it can be compared with the creation times
-/// in ids.
+/// The wall-clock time of the last takeover of a city that this region missed. It serves as the
+/// epoch: a ride is stale if the creation time in its id is earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fence(pub WallMs);
 

@@ -357,8 +357,8 @@ fn apply_step(
     Ok(None)
 }
 
-/// Checks the proof that ends a delivery. Goods that were returned to the sender need no proof.
-/// Returns the reason to record with the transition.
+/// Checks the proof that ends a delivery, and stores its reference or counts a wrong code. Returned
+/// goods need no proof. The system may omit a required one, and gets [`Reason::WithoutProof`].
 fn check_delivery_proof(
     trip: &mut Trip,
     proof: Option<&Proof>,

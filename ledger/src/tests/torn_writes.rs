@@ -99,8 +99,8 @@ fn synced_writes_survive_the_loss_of_any_unsynced_sector() {
 
 #[test]
 fn a_store_that_lost_a_synced_sector_refuses_to_open_and_changes_no_file() {
-    // Write a fourth, unsynced value, because only its batch records that the third was synced. The
-    // error below says `synced: 4` instead of 3, because a new store makes one write itself.
+    // Each batch records how many earlier writes were synced. So after three synced values, one
+    // more write puts that count on disk. The count is 4, because a new store writes once itself.
     let cut = PowerCut::after(&[300, 5_000, 2_000, 1_000], 3);
     for lost in sectors(0..cut.states[3].0) {
         let damaged = cut.copy_with_zeroed(lost.clone());

@@ -78,9 +78,9 @@ class Node {
         return this.#child?.hasEnded === false;
     }
 
-    /** Starts it, and waits until it is ready. */
-    async start() {
-        this.#child = await Child.start(HANSOM, ['node', '--config', this.config]);
+    /** Starts it from a binary, and waits until it is ready. */
+    async start(program = HANSOM) {
+        this.#child = await Child.start(program, ['node', '--config', this.config]);
         await eventually(`${this.url} is ready`, async () => {
             if (!this.isUp) throw new Hopeless(`${this.url} has ended`);
             return (await fetch(`${this.url}/readyz`)).ok;
@@ -249,7 +249,9 @@ class Stage extends Region {
             const members = seeds.length === 1 ? { single: true } : { seeds: seeds.join() };
             for (const node of region.nodes) node.configure({ region: index + 1, ...members, ...all });
         }
-        await Promise.all(this.regions.flatMap(({ nodes }) => nodes.map((node) => node.start())));
+        await Promise.all(
+            this.regions.flatMap(({ nodes }) => nodes.map((node) => node.start(options.program))),
+        );
         const address = ({ nodes }) => ({
             nodes: nodes.map(({ http }) => http),
             phones: nodes.map(({ url }) => url),
@@ -271,11 +273,12 @@ class Stage extends Region {
     }
 
     /** Builds the roads and starts the outside services. Returns the settings that name them. */
-    async #surroundings({ roads, sms = false, payments = false }) {
+    async #surroundings({ program = HANSOM, roads, sms = false, payments = false }) {
         const settings = { roads: roads || undefined };
         if (roads === undefined) {
             settings.roads = join(scratch, 'town.roads');
-            hansom('roads', 'build', file('town.osm', townOsm()), '--output', settings.roads);
+            const build = ['roads', 'build', file('town.osm', townOsm()), '--output', settings.roads];
+            execFileSync(program, build, { stdio: 'pipe' });
         }
         if (sms) {
             this.sms = await smsStub();
@@ -315,6 +318,7 @@ class Stage extends Region {
  *
  * @param {object} options
  * @param {number} [options.nodes] the nodes of the first region, 1 by default
+ * @param {string} [options.program] another `hansom`, which builds the roads and first runs the nodes
  * @param {boolean} [options.secondRegion] adds `stage.second`, a region of one node that backs up city 1
  * @param {boolean} [options.signIn] `false` lets the nodes run without tokens
  * @param {boolean} [options.sms] adds `stage.sms`

@@ -75,7 +75,7 @@ function contents(run, rideLeader) {
         ),
         progress && !run.visit ? bar(progress) : null,
         run.visit ? visitorActions() : offerToStay(run),
-        run.start && h('a', { href: '#/demo' }, run.end ? 'The report of the checked run' : 'Timeline'),
+        run.start && h('a', { href: '#/demo' }, run.end ? 'The report of the automatic run' : 'Timeline'),
     ];
 }
 
@@ -167,7 +167,7 @@ function visitorActions() {
         'div',
         { class: 'turn', key: 'book' },
         h('button', { type: 'button', class: 'primary', disabled: !config.visitor, onclick }, 'Book a ride'),
-        h('p', 'A killed node restarts after 5 s. The checker does not run during your turn.'),
+        h('p', 'A killed node restarts after 5 s. Rides during your turn are not in the report.'),
     );
 }
 

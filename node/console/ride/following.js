@@ -297,7 +297,7 @@ function completed({ stars: given = 0, was_unpaid, payment }, trip) {
     return [
         lead(title, nameOf(delivery?.returned ? trip.pickup : trip.destination)),
         amountDue(
-            was_unpaid ? { ...trip, payment_method: 'CARD' } : trip,
+            was_unpaid ? { ...trip, payment_method: payment?.card ? 'CARD' : payment?.payment_method } : trip,
             (payment ?? fare)?.total_minor ?? 0,
         ),
         billNotes(trip_id),

@@ -22,7 +22,7 @@ import { readRider } from './rider.js';
  * @property {Route} [route] the way ahead
  * @property {string} [cursor]
  * @property {'asked' | 'answered'} [safety] the question whether the rider is safe
- * @property {boolean} [was_unpaid] true if the payment has failed, so that only a card can settle it
+ * @property {boolean} [was_unpaid] true if the payment has failed, so it may be settled by another method
  * @property {Payment} [payment] is read only if the bill has waited or failed, because the office may then
  *     reduce it
  * @property {boolean} [all_busy] true if the rider has to wait for a car to become free

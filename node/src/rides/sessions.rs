@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{mpsc, oneshot};
 
-/// Maximum number of messages that wait for one phone. A driver has at most one offer and one trip,
+/// Maximum number of messages that wait for one phone. A driver has at most four offers or trips,
 /// each with a few steps. A phone with this many unread messages has lost its connection, and gets
 /// the current state when it reconnects.
 pub const QUEUE_MAX: usize = 32;

@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn reserved_cancellation_reasons_from_clients_become_free_text() {
+    fn a_reason_code_that_the_caller_may_not_use_becomes_free_text() {
         let given = |text: &str, is_staff| reason(Some(text.into()), is_staff).unwrap();
         for (_, name) in Reason::NAMED {
             assert_eq!(given(name, false), Reason::remark(name));

@@ -108,6 +108,7 @@ impl Writer {
         let city = json!({
             "name": "Sampletown", "currency": "EUR", "languages": ["en"], "time_zone": "UTC",
             "rings": [ring.map(|[north, east]| [lat + north, lng + east])],
+            "distance_unit": "mi",
         });
         let methods = ["CARD", "CASH", "WALLET"];
         // The operator takes all steps, and no car moves. With a top speed, each bill would wait.
@@ -194,7 +195,10 @@ impl Writer {
         // A card that is declined leaves a debt.
         self.emulator.save_card(&self.cluster, bob, "pm_card_chargeDeclined").await;
         let (_, trip) = self.start(bob, dee, at, none()).await;
-        self.end(dee, &trip, none(), "FAILED").await;
+        let payment = self.end(dee, &trip, none(), "FAILED").await;
+        if round == "log" {
+            self.send(&format!("POST {payment}/objection"), none()).await;
+        }
 
         let driver = format!("/v1/drivers/{dee}");
         self.cluster.wait_for_field(&driver, "current_trip_id", Value::Null).await;
@@ -237,6 +241,16 @@ impl Writer {
         self.cluster.set_policy(json!({ "top_speed_kmh": 0 })).await;
         self.keep([tip, format!("/v1/riders/{kim}"), format!("/v1/drivers/{lee}/adjustments")]);
         self.keep(["/v1/holds".to_owned()]);
+    }
+
+    /// Makes the tariff round its fares, and ends a ride with it.
+    async fn rounded_fare(&mut self, at: LatLng) {
+        let mut tariff = self.cluster.at(1).read("/v1/policy").await["policy"]["tariff"].take();
+        tariff["round_to_minor"] = json!(70);
+        self.cluster.set_policy(json!({ "tariff": tariff })).await;
+        let (max, nia) = (&self.rider("max").await, &self.driver("nia", at).await);
+        let (_, trip) = self.start(max, nia, at, json!({ "payment_method": "CASH" })).await;
+        self.end(nia, &trip, json!({}), "PAID").await;
     }
 
     /// Signs a device in by invitation.
@@ -381,6 +395,7 @@ pub(super) async fn write(release: &Release) {
         }
     }
     Box::pin(writer.waiting_bills(north_of(SQUARE, 70_000.0))).await;
+    Box::pin(writer.rounded_fare(north_of(SQUARE, 100_000.0))).await;
     let at = north_of(SQUARE, 80_000.0);
     let (rider, driver) = (writer.rider("ida").await, writer.driver("jo", at).await);
     let (_, trip) = writer.start(&rider, &driver, at, json!({ "payment_method": "CASH" })).await;

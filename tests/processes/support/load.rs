@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
-use testkit::{Request, Response, SQUARE, booking_body, eventually};
+use testkit::{Client, Request, Response, SQUARE, booking_body, eventually};
 use tokio::task::{JoinHandle, LocalSet};
 use tokio::time::sleep;
 
@@ -69,25 +69,19 @@ impl Load {
         load
     }
 
-    /// Sends a request to one node after another, with the same key, until one serves it.
-    async fn send_with_retry(
-        &self,
-        from: usize,
-        request: impl Fn(&reqwest::Client, SocketAddr) -> Request,
-    ) -> String {
-        for turn in from.. {
-            let listener = self.addresses[turn % self.addresses.len()];
-            let response = request(&self.client, listener).try_send().await;
-            let again = |response: &Response| response.status == 503 || response.is_retryable();
-            if let Some(response) = response.filter(|response| !again(response)) {
-                let response = response.expect(201);
-                let ids = ["rider_id", "booking_id"];
-                let id = ids.iter().rev().find_map(|id| response.json[*id].as_str());
-                return id.unwrap().to_owned();
+    /// Sends a request to one node after another, until one serves it. `from` chooses the first
+    /// node. A request that changes something needs its own idempotency key.
+    pub(crate) async fn send(&self, from: usize, request: impl Fn(&Client) -> Request) -> Response {
+        let mut addresses = self.addresses.iter().cycle().skip(from);
+        loop {
+            let node = Client::over(&self.client, *addresses.next().unwrap());
+            match request(&node).try_send().await {
+                Some(response) if response.status != 503 && !response.is_retryable() => {
+                    return response;
+                }
+                _ => sleep(RETRY_DELAY).await,
             }
-            sleep(RETRY_DELAY).await;
         }
-        unreachable!("there is always another turn");
     }
 
     async fn run(self: Rc<Self>, client: usize) {
@@ -96,25 +90,18 @@ impl Load {
                 return;
             }
             let name = format!("eve {client} {n}");
-            let rider = self.send_with_retry(client + n, |client, listener| {
-                let body = json!({ "name": name, "external_id": name });
-                Request::new(client, listener, "POST /v1/riders").key("register").json(&body)
-            });
-            let rider = rider.await;
-            let booking = async {
-                let book = |client: &reqwest::Client, listener| {
-                    let request = Request::new(client, listener, "POST /v1/bookings")
-                        .rider(&rider)
-                        .key("book");
-                    request.json(&booking_body(SQUARE))
+            let person = json!({ "name": name, "external_id": name });
+            let register =
+                |node: &Client| node.request("POST /v1/riders").key("register").json(&person);
+            let rider = self.send(client + n, register).await.expect(201).text("rider_id");
+            let mut booking = None;
+            if n % BOOKS_ONE_IN == 0 {
+                let body = booking_body(SQUARE);
+                let book = |node: &Client| {
+                    node.request("POST /v1/bookings").rider(&rider).key("book").json(&body)
                 };
-                if n % BOOKS_ONE_IN == 0 {
-                    Some(self.send_with_retry(client + n, book).await)
-                } else {
-                    None
-                }
-            };
-            let booking = booking.await;
+                booking = Some(self.send(client + n, book).await.expect(201).text("booking_id"));
+            }
             self.acked.borrow_mut().push(Acked { name, rider, booking });
             sleep(REGISTRATION_INTERVAL).await;
         }

@@ -26,7 +26,8 @@ pub(crate) const SECRET: &str = "a secret of the process tests";
 /// A phone number of test riders. No log may contain it.
 pub(crate) const PHONE: &str = "+49 30 555 0142";
 
-const HANSOM: &str = env!("CARGO_BIN_EXE_hansom");
+/// The binary of this build.
+pub(crate) const HANSOM: &str = env!("CARGO_BIN_EXE_hansom");
 
 /// Number of ids that are read to check that all data is served. It is enough to reach partitions
 /// of each node.
@@ -54,11 +55,22 @@ pub(crate) fn hansom() -> Command {
     command_with_clean_env(Path::new(HANSOM))
 }
 
+/// Returns the binary of the previous release, which `HANSOM_PREVIOUS` names. Without that
+/// variable, this build stands in for it.
+pub(crate) fn previous_release() -> PathBuf {
+    let binary = std::env::var_os("HANSOM_PREVIOUS").map_or_else(|| HANSOM.into(), PathBuf::from);
+    assert!(binary.is_file(), "HANSOM_PREVIOUS is no file: {}", binary.display());
+    binary
+}
+
 pub(crate) fn command_with_clean_env(binary: &Path) -> Command {
     let mut command = Command::new(binary);
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("HANSOM_")) {
         command.env_remove(name);
     }
+    // No request without TLS may go to a proxy, which could read its token.
+    command.env("http_proxy", "http://proxy.invalid").env_remove("HTTP_PROXY");
+    command.env_remove("no_proxy").env_remove("NO_PROXY");
     command.stdin(Stdio::null());
     command
 }
@@ -261,6 +273,15 @@ impl Cluster {
     /// Installs another build on a node, from its next start on.
     pub(crate) fn install(&mut self, id: u64, binary: &Path) {
         self.installed.insert(id, binary.to_path_buf());
+    }
+
+    /// Starts all nodes of an unstarted cluster from this binary, and waits until they agree.
+    pub(crate) async fn start_from(&mut self, binary: &Path) {
+        for id in 1..self.next_id() {
+            self.install(id, binary);
+            self.spawn(id);
+        }
+        self.wait_until_converged().await;
     }
 
     /// SIGKILL: the node cannot send anything more.

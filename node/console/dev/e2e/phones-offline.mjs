@@ -149,6 +149,7 @@ await scenario({ settings }, async (stage) => {
     assert.equal(await driver.until(shown), push.title);
     await assertDocumented(stage);
     await rideOffline(stage, driver, ada);
+    await rider.see('Paid in cash');
 
     async function requestsToListener(page) {
         await page.check();

@@ -47,6 +47,7 @@ pub(crate) const PAUSE_BETWEEN_RIDES: Duration = Duration::from_millis(200);
 
 /// Maximum number of registrations at the same time.
 const REGISTRATION_CONCURRENCY: usize = 64;
+const FIRST_NAMES: [&str; 8] = ["Alex", "Dee", "Imani", "Jo", "Kim", "Noor", "Rui", "Sam"];
 /// Maximum number of phones that exchange copies of trips at the same time. A node serves 1,024.
 const EXCHANGES_MAX: usize = 256;
 /// How long the fleet may take to open its WebSockets, in wall time, and for each car.
@@ -219,6 +220,9 @@ impl Workload {
             .vehicle
             .capabilities
             .extend((self.habits.sharing > 0.0).then(|| "shared".to_owned()));
+        // A visitor of the demo sees both on the rider's page.
+        driver.name = format!("{} {}", FIRST_NAMES[number % FIRST_NAMES.len()], number + 1).into();
+        driver.vehicle.plate = Some(format!("CAB {:04}", number + 1).into());
         driver.vehicle.call_sign = Some((number + 1).to_string().into());
         let call = self.client.api.register_driver(&driver);
         let id = send_expecting_success(&self.client, call, &mut rng).await?.driver_id;
