@@ -104,7 +104,7 @@ impl BackupFixture {
             command
                 .env("AWS_ENDPOINT", endpoint)
                 .env("AWS_ALLOW_HTTP", "true")
-                .env("NO_PROXY", "*");
+                .env("no_proxy", "127.0.0.1");
         }
         let (status, out, stderr) = run(command).await;
         (status, format!("{out}{stderr}"))

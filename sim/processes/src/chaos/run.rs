@@ -348,6 +348,16 @@ impl Settings {
             .await;
             violations.extend(checker::bills::check(rides));
         }
+        let mut found = Vec::new();
+        if let (Some((_, consumer)), Some(services)) = (&events, &self.notifications) {
+            // A notification can arrive seconds before its event, if the sink was down.
+            let journal = services.journal();
+            let drained = consumer.drain(|received| {
+                let consumed = received.taken.iter().map(|taken| &taken.event.event_id);
+                invariants::check_notifications_match_events(&journal, consumed)
+            });
+            found = drained.await;
+        }
         let node_counters = injector.counters(&client, self.nodes).await;
         violations.extend(Box::pin(backups.restore_and_check(&client, &seen, seed)).await?);
         let run =
@@ -371,11 +381,6 @@ impl Settings {
         let panics = panics(&injector.cluster().logs());
         let journal =
             self.notifications.as_ref().map(NotificationServices::journal).unwrap_or_default();
-        let mut found = Vec::new();
-        if events.is_some() {
-            found
-                .extend(invariants::check_notifications_match_events(&journal, event_times.keys()));
-        }
         let report = ChaosReport::of(ChaosReportInputs {
             setup: self.setup(network, left_out),
             records: board.records(),

@@ -111,17 +111,23 @@ impl EventConsumer {
         }
     }
 
-    /// Waits for the last messages, and compares all with the records at the end.
-    pub(crate) async fn finish(&self, at_end: &AtEnd) -> (EventStats, Vec<Violation>) {
+    /// Repeats a check until it finds nothing, while the last messages arrive. Returns what it
+    /// still finds after [`DRAIN_TIMEOUT`].
+    pub(crate) async fn drain<T>(&self, check: impl Fn(&Received) -> Vec<T>) -> Vec<T> {
         let rounds = DRAIN_TIMEOUT.as_millis() / POLL_INTERVAL.as_millis();
         for _ in 0..rounds {
-            if check_events(&self.received.lock(), at_end).is_empty() {
-                break;
+            if check(&self.received.lock()).is_empty() {
+                return Vec::new();
             }
             sleep(POLL_INTERVAL).await;
         }
-        let received = self.received.lock();
-        (EventStats::of(&received), check_events(&received, at_end))
+        check(&self.received.lock())
+    }
+
+    /// Waits for the last messages, and compares all with the records at the end.
+    pub(crate) async fn finish(&self, at_end: &AtEnd) -> (EventStats, Vec<Violation>) {
+        let violations = self.drain(|received| check_events(received, at_end)).await;
+        (EventStats::of(&self.received.lock()), violations)
     }
 }
 
