@@ -37,8 +37,8 @@ async function check(page, content) {
         await command('/timeouts', { implicit: (implicit += CONTENT_MS) });
         return command('/element', { using: 'css selector', value: content });
     });
-    await browser.inEachView(async (view) => {
-        for (const violation of await browser.violations()) {
+    await browser.inEachView(async (view, rules) => {
+        for (const violation of await browser.violations(rules)) {
             faults += 1;
             console.error(`${page} ${view}: ${violation}`);
         }

@@ -9,6 +9,8 @@ import { Child, eventually, freePort, Hopeless, scratch, WAIT_MS } from './proce
 
 const SCREENSHOTS = new URL('../../../target/screenshots/', import.meta.url);
 const AXE_RULES = ['wcag2a', 'wcag2aa', 'wcag21aa', 'best-practice'];
+/** The rules whose result can differ between the themes, which change only colours. */
+const AXE_COLOUR_RULES = ['color-contrast', 'link-in-text-block'];
 const FLAGS = [
     '--headless=new',
     '--no-sandbox',
@@ -315,8 +317,9 @@ export class Page {
         return this.command('/actions', { actions: [{ type: 'key', id: 'keyboard', actions }] });
     }
 
-    /** Writes `target/screenshots/NAME.png`. */
+    /** Writes `target/screenshots/NAME.png`, except in CI, where nobody would see it. */
     async screenshot(name) {
+        if (process.env.CI) return;
         const { data } = this.#isWebKit
             ? { data: await send('GET', `${this.#session}/screenshot`) }
             : await this.tool('Page.captureScreenshot', { optimizeForSpeed: true });
@@ -325,11 +328,11 @@ export class Page {
     }
 
     /** Returns what axe finds wrong with the page as it is now, as one text for each rule. */
-    async violations() {
+    async violations(rules = AXE_RULES) {
         if (!(await this.run('return "axe" in window')))
             await this.run(createRequire(import.meta.url)('axe-core').source);
         const script = 'return axe.run(document, { runOnly: arguments[0], resultTypes: ["violations"] })';
-        const violations = await this.run(`${script}.then((result) => result.violations)`, AXE_RULES);
+        const violations = await this.run(`${script}.then((result) => result.violations)`, rules);
         return violations.map(({ id, help, nodes }) =>
             [`${id}: ${help}`, ...nodes.map(({ target }) => target)].join('\n    '),
         );
@@ -338,15 +341,20 @@ export class Page {
     /** Checks the page with axe in both themes, and writes `NAME-light.png` and `NAME-dark.png`. */
     async audit(name) {
         const found = [];
-        for (const theme of this.#theme === 'light' ? ['dark', 'light'] : ['light', 'dark']) {
+        const own = this.#theme === 'light' ? 'light' : 'dark';
+        for (const theme of [own === 'light' ? 'dark' : 'light', own]) {
             await this.theme(theme);
-            found.push(...(await this.violations()).map((text) => `${name}, ${theme}: ${text}`));
+            const violations = await this.violations(theme === own ? AXE_RULES : AXE_COLOUR_RULES);
+            found.push(...violations.map((text) => `${name}, ${theme}: ${text}`));
             await this.screenshot(`${name}-${theme}`);
         }
         assert(!found.length, found.join('\n'));
     }
 
-    /** Runs a step in four views: wide and narrow, light and dark. It gets a name such as `360-dark`. */
+    /**
+     * Runs a step in four views: wide and narrow, light and dark. It gets a name such as `360-dark`, and the
+     * rules of axe that this view needs.
+     */
     async inEachView(step) {
         const [size, theme] = [this.#size, this.#theme];
         for (const [width, height] of SIZES) {
@@ -354,7 +362,7 @@ export class Page {
             for (const theme of ['light', 'dark']) {
                 await this.theme(theme);
                 await this.run(DRAWN);
-                await step(`${width}-${theme}`);
+                await step(`${width}-${theme}`, theme === 'light' ? AXE_RULES : AXE_COLOUR_RULES);
             }
         }
         await this.resize(...size);
@@ -366,10 +374,10 @@ export class Page {
      * `NAME-VIEW.png`. With `axe: true`, axe also checks each view.
      */
     checkLayout(name, { axe = false } = {}) {
-        return this.inEachView(async (view) => {
+        return this.inEachView(async (view, rules) => {
             await this.screenshot(`${name}-${view}`);
             assert.deepEqual(await this.run(OVERFLOW), [0, 0], `${name}-${view} is larger than the window`);
-            const found = axe ? await this.violations() : [];
+            const found = axe ? await this.violations(rules) : [];
             assert(!found.length, `${name}-${view}: ${found.join('\n')}`);
         });
     }

@@ -25,7 +25,7 @@ try {
     await rider.open(await browser.until('window.riderPath'));
     await rider.see('Highlandtown');
     await rider.click('Book');
-    await rider.see('driver ');
+    await rider.see('CAB ');
     await browser.click('.leads button');
     await browser.see('was killed. Service was back in');
     await browser.screenshot('demo-visitor');
