@@ -218,9 +218,11 @@ async fn support_learns_of_a_rider_who_does_not_answer_whether_they_are_safe() {
     let question = stream.until("booking SAFETY_CHECK").await;
     assert_eq!(question.data["safety_check"], "DETOUR", "{}", question.data);
 
+    // Entries replicate in any order. So a node may list the incident because of another node's
+    // task for support, before it has the tap.
     let reported = eventually("support sees the rider at another node", async || {
         let list = cluster.get(3, "/v1/sos").await.expect(200);
-        list.json["incidents"].get(0).cloned()
+        list.json["incidents"].get(0).filter(|incident| incident["raised_at_ms"] != 0).cloned()
     })
     .await;
     assert_eq!(reported["verified"], false, "{reported}");
