@@ -33,6 +33,7 @@ use super::machine::{CpuTicks, Usage};
 use super::output::Measurements;
 use crate::report::progress::print_status;
 use crate::stats::Distribution;
+use api::client::Token;
 use clap::value_parser;
 use futures_util::future::try_join_all;
 use process::WorkerProcess;
@@ -53,11 +54,12 @@ use worker::{Order, WorkerSpec};
 const DRIVERS_PER_WORKER: usize = 8_000;
 /// Seconds between a change of the load and its measurement.
 const SETTLE_S: usize = 5;
+/// The longest wait for nodes to stop shedding positions, in seconds. They stop after 30 calm ones.
+const SHEDDING_WAIT_MAX_S: usize = 45;
 /// The shortest measurement after a node is killed, in seconds.
 const KILL_WINDOW_S: usize = 30;
 /// The set-up or a measurement is given up after so many seconds without progress.
 const STALL_S: usize = 90;
-const POSITIONS_SHED: &str = "hansom_positions_shed_total";
 const MIB: f64 = 1_048_576.0;
 
 /// The flags of `hansom bench city`.
@@ -145,6 +147,8 @@ pub(super) async fn run(
     print_status(&format!("starting {} nodes", args.nodes));
     let cluster =
         BenchCluster::start_program(program, args.nodes.into(), flags, Arc::clone(&clock)).await?;
+    let token = Token::new(&tokens::mint("service", "bench", clock.wall().0));
+    cluster.set_token(token.expect("a JWT is ASCII"));
     let count = args.drivers.last().map_or(1, |most| most.div_ceil(DRIVERS_PER_WORKER).max(1));
     let start_worker = async |index| {
         let (nodes, roads, ride_ms) =
@@ -234,7 +238,7 @@ impl Run<'_> {
             self.grow(Order { drivers, poll_factor: 0, ..self.order }).await?;
             self.grow(Order { riders: riders_of(drivers), ..self.order }).await?;
             self.order.poll_factor = 1;
-            self.wait(settle_s).await?;
+            self.settle(settle_s).await?;
             let row = self.measure(format!("{drivers} drivers"), seconds, offers).await?;
             let holds = row.holds;
             self.report.rows.push(row);
@@ -291,6 +295,23 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Waits for a period in which no node sheds positions. The set-up books rides as fast as it
+    /// can, so the nodes may still shed because of it, even if the fleet itself is small.
+    async fn settle(&mut self, period_s: usize) -> Result<(), BenchError> {
+        for _ in 0..SHEDDING_WAIT_MAX_S / period_s {
+            let before = self.positions_shed().await?;
+            self.wait(period_s).await?;
+            if self.positions_shed().await? <= before {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn positions_shed(&self) -> Result<f64, BenchError> {
+        Ok(self.cluster.counter("hansom_positions_shed_total").await?.iter().sum())
+    }
+
     /// Waits until all people of an order are there.
     async fn grow(&mut self, order: Order) -> Result<(), BenchError> {
         self.order = order;
@@ -328,7 +349,7 @@ impl Run<'_> {
         offers: u64,
     ) -> Result<Row, BenchError> {
         print_status(&format!("measuring: {what}; the nodes are processes {:?}", self.processes));
-        let shed_before = self.cluster.counter(POSITIONS_SHED).await;
+        let shed_before = self.positions_shed().await?;
         let (nodes_before, clients_before) = self.usage();
         let (ticks_before, began) = (CpuTicks::read(), self.clock.mono());
         // In a small fleet, a whole ride may pass between two offers.
@@ -349,8 +370,7 @@ impl Run<'_> {
             now.cpu_us.saturating_sub(before.cpu_us) as f64 / took_ms
         };
         let tally = Tally::sum(&seconds);
-        let shed = self.cluster.counter(POSITIONS_SHED).await;
-        let sheds_positions = shed.iter().zip(shed_before).any(|(now, before)| *now > before);
+        let sheds_positions = self.positions_shed().await? > shed_before;
         let holds = tally.holds() && seen >= offers && !sheds_positions;
         let refusals = Distribution::of(tally.refusals_ms);
         let row = Row {

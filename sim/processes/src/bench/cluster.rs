@@ -8,7 +8,7 @@ use super::raw_http::RawConnection;
 use crate::bench::raw_http;
 use crate::demo::raise_file_limit;
 use crate::nodes::process::{Cluster, ClusterError, ClusterSpec};
-use api::client::{Client, RetryPolicy};
+use api::client::{Client, RetryPolicy, Token};
 use parking_lot::Mutex;
 use proto::DriverId;
 use proto::units::Clock;
@@ -75,22 +75,25 @@ impl BenchCluster {
             .map_err(|error| BenchError::Protocol(error.to_string()))?;
         let stage = Self { cluster: Mutex::new(cluster), client, _directory: directory };
         for node_index in 0..nodes {
-            stage.wait_until_ready(node_index).await.map_err(|error| stage.with_logs(error))?;
+            stage.wait_for(node_index, "/readyz").await.map_err(|error| stage.with_logs(error))?;
         }
         Ok(stage)
     }
 
-    async fn wait_until_ready(&self, node_index: usize) -> Result<(), BenchError> {
+    /// Requests a path of a node until it responds with 200, and returns the body.
+    async fn wait_for(&self, node_index: usize, path: &'static str) -> Result<String, BenchError> {
         let waiting = async {
-            while self.text_of(node_index, "/readyz").await.is_none() {
+            loop {
+                if let Some(text) = self.text_of(node_index, path).await {
+                    return Ok::<_, ClusterError>(text);
+                }
                 self.check_running()?;
                 tokio::time::sleep(RETRY_DELAY).await;
             }
-            Ok::<_, ClusterError>(())
         };
         let waited = tokio::time::timeout(READY_TIMEOUT, waiting).await;
-        let late = || BenchError::Protocol(format!("no node was ready in {READY_TIMEOUT:?}"));
-        Ok(waited.map_err(|_| late())??)
+        let late = format!("a node did not serve {path} within {READY_TIMEOUT:?}");
+        Ok(waited.map_err(|_| BenchError::Protocol(late))??)
     }
 
     /// Adds the last lines of the nodes' logs to an error.
@@ -131,15 +134,22 @@ impl BenchCluster {
         Usage::of_all(&self.processes())
     }
 
-    /// Returns a counter of each node. It is 0 for a node that does not respond.
-    pub(super) async fn counter(&self, name: &str) -> Vec<f64> {
+    /// Sets the token with which metrics are read. Nodes that have `--auth-keys` require one.
+    pub(super) fn set_token(&self, token: Token) {
+        self.client.set_token(token);
+    }
+
+    /// Returns a counter of each running node, or 0 where a node's build has no such counter. Fails
+    /// if a node does not serve its metrics.
+    pub(super) async fn counter(&self, name: &str) -> Result<Vec<f64>, BenchError> {
         let mut each = Vec::new();
         for node_index in 0..self.addresses().len() {
-            let text = self.text_of(node_index, "/metrics").await.unwrap_or_default();
-            let counters = Counters::parse(&text);
-            each.push(counters.sum(name).unwrap_or_default());
+            if self.cluster.lock().process(node_index).is_some() {
+                let text = self.wait_for(node_index, "/metrics").await?;
+                each.push(Counters::parse(&text).sum(name).unwrap_or_default());
+            }
         }
-        each
+        Ok(each)
     }
 
     /// Kills a node with SIGKILL.

@@ -245,7 +245,7 @@ impl IngestBench<'_> {
         let what = plan.name();
         let pacing = self.pacing(window, plan.batch, protocols.len());
         let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
-        let applied_before = self.stage.counter("hansom_pings_applied_total").await;
+        let applied_before = self.stage.counter("hansom_pings_applied_total").await?;
         let duration = self.args.duration();
         let span = measure_usage(
             &phase,
@@ -257,7 +257,7 @@ impl IngestBench<'_> {
         )
         .await;
         let (protocols, samples) = load.wait_until_ended().await?;
-        let applied_after = self.stage.counter("hansom_pings_applied_total").await;
+        let applied_after = self.stage.counter("hansom_pings_applied_total").await?;
         let mut results = PingResults::default();
         protocols.iter().for_each(|protocol| results.add(protocol.results));
         self.at = protocols.iter().map(|protocol| protocol.car_group.at()).max().unwrap_or(self.at);
