@@ -167,6 +167,10 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
     assert_eq!(server.query(completed), "2|2|2");
     let assigned = "SELECT count(*), count(assigned_at), count(cancelled_at) FROM hansom_bookings";
     assert_eq!(server.query(assigned), "2|2|0");
+    // The sizing guide reads the bills of expired rides in this way.
+    let bills = "SELECT count(data -> 'fare'), count(DISTINCT booking_id) FROM hansom_events \
+                 WHERE topic = 'trip.completed'";
+    assert_eq!(server.query(bills), "2|2");
 
     // As after a backup was restored.
     server.query("DELETE FROM hansom_events WHERE topic = 'trip.started'");

@@ -3,7 +3,7 @@
 //!
 //! This measures a ride on disk, and leaves a data directory for `hansom node --single`:
 //! `HANSOM_RIDES=100000 HANSOM_DIR=/tmp/rides cargo test --release -p node --test it -- --nocapture
-//! takes_at_most` With `HANSOM_TRAIL_S=1`, rides have next to no trail, as after its expiry.
+//! takes_at_most`. With `HANSOM_TRAIL_S=0`, rides have no trail, as after its expiry.
 
 use domain::machine::Machine;
 use futures_util::future::join_all;
@@ -73,15 +73,16 @@ impl SingleNodeLedger {
         [mut log, snapshots]: [S; 2],
         index_store: Arc<dyn IndexStore>,
         sweep_ms: u64,
+        days_ago: u64,
     ) -> Self {
         let set = InitialSet {
             disks: vec![DISK],
-            layout: Layout { partitions: 1, replicas: 1, tenancy: proto::Tenancy::Single },
+            layout: Layout { partitions: 1, replicas: 3, tenancy: proto::Tenancy::Single },
         };
         let member = set.member_record_for(DISK).map(|record| ("hansom".to_owned(), record));
         NodeMetadata { disk: DISK, stored: None, member }.save(&mut log).await.unwrap();
         let system = forwarding::clock::SystemClock::new();
-        let now = AtomicU64::new(system.wall().0 - DAY_MS);
+        let now = AtomicU64::new(system.wall().0 - days_ago * DAY_MS);
         let clock = Arc::new(JumpingClock(system, now));
         let parts = Parts {
             log,
@@ -98,7 +99,7 @@ impl SingleNodeLedger {
             Replicated::open(Settings { retention, ..Settings::default() }, parts).await.unwrap();
         ledger.set_history_retention(HistoryRetention {
             trails_ms: 30 * DAY_MS,
-            rides_ms: 130 * DAY_MS,
+            rides_ms: days_ago.max(130) * DAY_MS,
             confirmed: WallMs(0),
         });
         ledger.leadership().wait_for(|led| led.len() == 2).await.unwrap();
@@ -217,6 +218,7 @@ impl InMemory {
             self.0.each_ref().map(MemoryDisk::open),
             Arc::clone(&self.1) as Arc<dyn IndexStore>,
             sweep_ms,
+            1,
         )
         .await
     }
@@ -360,7 +362,7 @@ fn used_bytes(path: &Path) -> u64 {
 /// `docs/results/storage.md`. In a small run they would mostly be journals, whose size is fixed.
 #[tokio::test(start_paused = true)]
 async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
-    const PAIRS: u64 = 50;
+    const RIDES_PER_DAY: u64 = 5_000;
     let rides = std::env::var("HANSOM_RIDES").map_or(400, |rides| rides.parse::<u64>().unwrap());
     let trail_s = std::env::var("HANSOM_TRAIL_S").map_or(15 * 60, |it| it.parse().unwrap());
     let temporary = tempfile::tempdir().unwrap();
@@ -369,16 +371,25 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     let stores = ["log", "snapshots"]
         .map(|it| Encrypted::open_directory(&dir.join(it), DISK, &keys).unwrap());
     let index_store = Arc::new(SledIndex::open(&dir.join("pages")).unwrap());
-    let solo =
-        SingleNodeLedger::open(stores, Arc::clone(&index_store) as Arc<dyn IndexStore>, DAY_MS / 2)
-            .await;
-    let register = async |n| solo.register(&format!("Ada Example {n}")).await;
-    let pairs = join_all((0..PAIRS).map(register)).await;
-    for _ in 0..rides / PAIRS {
-        let address = "1234 Example Avenue, Springfield, IL 62701";
-        join_all(pairs.iter().map(|pair| solo.ride(*pair, address, trail_s))).await;
+    let days = rides.div_ceil(RIDES_PER_DAY);
+    let index = Arc::clone(&index_store) as Arc<dyn IndexStore>;
+    let solo = SingleNodeLedger::open(stores, index, DAY_MS / 2, days + 3).await;
+    let mut pairs = Vec::new();
+    for n in 0..(rides / 8).min(10_000) {
+        pairs.push(solo.register(&format!("Ada Example {n}")).await);
     }
-    solo.pass(2 * DAY_MS).await;
+    let address = "1234 Example Avenue, Springfield, IL 62701";
+    let mut batches = pairs.chunks(250).cycle();
+    let mut done = 0;
+    for day in 1..=days {
+        while done < rides.min(day * RIDES_PER_DAY) {
+            let batch = batches.next().unwrap().iter();
+            done += join_all(batch.map(|it| solo.ride(*it, address, trail_s))).await.len() as u64;
+        }
+        solo.pass(DAY_MS).await;
+        println!("{done} of {rides} rides");
+    }
+    solo.pass(DAY_MS).await;
     solo.ledger.take_snapshot(GROUP).await.unwrap();
     let extents = solo.ledger.health().extents;
     let index = index_store.scan_back(b"", None, usize::MAX).unwrap();
@@ -389,5 +400,5 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     println!(
         "bytes of a ride: {parts:?} in records, trail and index; {files:?} in log, snapshots and pages"
     );
-    assert!(parts[1] > 4 * trail_s && parts.iter().sum::<u64>() <= 10_000, "{parts:?}");
+    assert!(parts[1] >= 4 * trail_s && parts.iter().sum::<u64>() <= 10_000, "{parts:?}");
 }
