@@ -166,7 +166,7 @@ impl Default for Overload {
 impl Overload {
     /// Returns true if some new bookings may be refused.
     pub fn limits_bookings(&self) -> bool {
-        self.new_bookings.age_ms().is_some()
+        self.new_bookings.is_active()
     }
 
     /// Returns true if riders should get their car's position less often.
@@ -343,10 +343,10 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_keeps_up_puts_nothing_off() {
+    fn a_node_that_keeps_up_has_only_its_ceilings() {
         let mut node = Node::default();
         node.windows(50, OVERLOAD_LAG_US);
-        assert_eq!(node.admitted(), (2_000, 3_000));
+        assert_eq!(node.admitted(), (2_000, 64));
     }
 
     #[test]
@@ -355,16 +355,39 @@ mod tests {
         (1..SAMPLES_PER_WINDOW).for_each(|_| node.wait(0));
         node.wait(u64::from(SAMPLES_PER_WINDOW) * OVERLOAD_LAG_US + u64::from(SAMPLES_PER_WINDOW));
         assert_eq!(node.overload.mean_us(), OVERLOAD_LAG_US + 1);
-        assert_eq!(node.admitted(), (1_500, 3_000));
+        assert_eq!(node.admitted(), (1_500, 64));
         node.wait(3_000_000);
         (1..SAMPLES_PER_WINDOW).for_each(|_| node.wait(0));
-        assert_eq!(node.admitted(), (1_125, 3_000), "a pause of three seconds");
+        assert_eq!(node.admitted(), (1_125, 64), "a pause of three seconds");
         node.windows(50, SEVERE_LAG_US);
-        assert_eq!(node.admitted(), (50, 3_000));
+        assert_eq!(node.admitted(), (50, 64));
         node.windows(2, SEVERE_LAG_US + 1);
         assert_eq!(node.admitted(), (50, 5), "five a second are always admitted");
         node.windows(200, 0);
-        assert_eq!(node.admitted(), (2_000, 3_000));
+        assert_eq!(node.admitted(), (2_000, 64));
+    }
+
+    #[test]
+    fn a_burst_is_admitted_only_as_fast_as_the_node_shows_that_it_keeps_up() {
+        let fill = |node: &mut Node, seconds, lag_us| -> usize {
+            let tenths = (0..10 * seconds).map(|_| {
+                node.run(100, lag_us);
+                (0..3_000).filter(|_| try_book(&mut node.overload, node.now)).count()
+            });
+            tenths.sum()
+        };
+        assert_eq!(fill(&mut Node::default(), 20, SEVERE_LAG_US), 64);
+
+        let mut node = Node::default();
+        assert_eq!(fill(&mut node, 2, 0), 64);
+        assert!(node.overload.limits_bookings(), "or the actors would not ask");
+        let in_progress = 64 + fill(&mut node, 11, 0);
+        assert!((1_000..1_500).contains(&in_progress), "{in_progress}");
+
+        (0..in_progress).for_each(|_| node.overload.end_booking());
+        assert!(!node.overload.limits_bookings());
+        node.run(60_000, 0);
+        assert_eq!(node.admitted().1, 64, "the next burst meets the lowest ceiling again");
     }
 
     #[test]

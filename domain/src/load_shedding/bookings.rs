@@ -7,6 +7,10 @@
 //!
 //! The limit itself follows the lag slowly. Most of a ride's cost comes seconds after its
 //! admission, so a fast controller would oscillate.
+//!
+//! The lag needs seconds to show a sudden burst. So a calm node has a ceiling too, at a multiple of
+//! its usual number of bookings in progress. Like TCP's slow start (RFC 5681), the ceiling grows
+//! exponentially while it is reached and the node keeps up.
 
 use super::TokenBucket;
 use proto::MonoMs;
@@ -34,12 +38,22 @@ const ALLOWANCE_PERMITS_MAX: u64 = 6;
 /// One permit. The limit has fractions, because it changes by about a percent in each window.
 const PERMIT: u64 = 10_000;
 const PERMITS_MIN: u64 = 4;
+/// The lowest ceiling of a calm node. It suffices for about 150 bookings a second.
+const CEILING_PERMITS_MIN: u64 = 64;
+/// The ceiling as a multiple of the usual number of bookings in progress.
+const CEILING_FACTOR: u64 = 4;
+/// The time constant of that moving average, in milliseconds. With the factor above, a ceiling that
+/// is reached doubles in about 2.5 s.
+const USUAL_TIME_CONSTANT_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct BookingLimit {
     /// `None` on a calm node.
     limit: Option<ActiveLimit>,
     in_progress: u64,
+    /// The exponential moving average of `in_progress` while the node keeps up, in fractions of a
+    /// [`PERMIT`].
+    usual: u64,
     allowance: TokenBucket,
 }
 
@@ -59,8 +73,17 @@ impl BookingLimit {
         self.limit.as_ref().map(|limit| limit.age_ms)
     }
 
+    /// Returns true if the next booking may be refused.
+    pub(super) fn is_active(&self) -> bool {
+        self.limit.is_some() || !self.is_below_ceiling()
+    }
+
+    fn is_below_ceiling(&self) -> bool {
+        self.in_progress < CEILING_PERMITS_MIN.max(CEILING_FACTOR * self.usual / PERMIT)
+    }
+
     pub(super) fn admits(&mut self, now: MonoMs) -> bool {
-        let Some(limit) = &mut self.limit else { return true };
+        let Some(limit) = &mut self.limit else { return self.is_below_ceiling() };
         let has_allowance = self.in_progress < limit.permits / PERMIT + ALLOWANCE_PERMITS_MAX
             && self.allowance.admits(now, ALLOWANCE_RATE, ALLOWANCE_BURST_MS);
         let is_admitted = has_allowance || self.in_progress < limit.permits / PERMIT;
@@ -81,13 +104,17 @@ impl BookingLimit {
     /// Ends a window of `window_ms` with this mean lag. The limit begins when the node first
     /// `stays_behind`, at half of the bookings in progress, because those are already too many.
     pub(super) fn adapt(&mut self, lag_us: u64, stays_behind: bool, window_ms: u64) {
+        let window_ms = window_ms.min(1_000);
+        if lag_us <= TARGET_LAG_US {
+            let kept = self.usual * (USUAL_TIME_CONSTANT_MS - window_ms);
+            self.usual = (kept + self.in_progress * PERMIT * window_ms) / USUAL_TIME_CONSTANT_MS;
+        }
         if stays_behind {
             let first =
                 ActiveLimit { permits: self.in_progress * PERMIT / 2, age_ms: 0, idle_ms: 0 };
             self.limit.get_or_insert(first).idle_ms = 0;
         }
         let Some(limit) = &mut self.limit else { return };
-        let window_ms = window_ms.min(1_000);
         let error_pct = lag_us.abs_diff(TARGET_LAG_US).saturating_mul(100) / TARGET_LAG_US;
         let per_second =
             limit.permits * (GAIN_PCT * error_pct).min(100 * DECREASE_MAX_PCT) / 10_000;
