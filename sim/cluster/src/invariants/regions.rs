@@ -3,25 +3,17 @@
 //! progress at the loss, and that riders wait for their drivers. In a simulation run, some trips
 //! must be left out.
 
-use api::TripStatus;
 use proto::{BookingId, RegionId, TripId};
 use sim_harness::checker::lost_region::LostRegion;
 use sim_harness::checker::{self, Evidence, Violation};
-use sim_harness::history::{
-    AtEnd, Observation, Operation, PhoneObservation, Read, Step, TripAtEnd,
-};
+use sim_harness::history::{AtEnd, Observation, Operation, PhoneObservation, Step};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Compares a run in which clients moved to another region with the records there. Returns the
 /// violations, and the number of trips that went on there.
 pub fn check(observations: &[Observation], at_end: &AtEnd) -> (Vec<Violation>, usize) {
     let mut lost = LostRegion::of(observations, at_end);
-    let mut certain = must_go_on(observations);
-    // The next region has these, and may rightly give their riders another car after the outage.
-    let was_replaced = |trip: &TripAtEnd| {
-        trip.status == TripStatus::Cancelled && (trip.is_next || trip.reassigned)
-    };
-    certain.retain(|trip| !at_end.trips.get(trip).and_then(Read::is).is_some_and(was_replaced));
+    let certain = must_go_on(observations);
     lost.stored.retain(|trip| certain.contains(trip));
     lost.restored.retain(|trip| certain.contains(trip));
     let mut found = checker::check(&lost.kept, at_end);

@@ -124,10 +124,7 @@ impl LostRegion {
             lost.under_way.insert(*trip);
             let Some(copy) = copy else { continue };
             lost.stored.insert(*trip);
-            let goes_on = |record: &TripAtEnd| {
-                is_alive(record) && record.path.len() as u64 >= u64::from(copy.step)
-            };
-            if record.is_some_and(goes_on) {
+            if record.and_then(restored_steps).is_some_and(|steps| steps >= copy.step as usize) {
                 lost.restored.insert(*trip);
             }
         }
@@ -159,6 +156,14 @@ impl LostRegion {
 /// Whether a trip was not cancelled. A restored trip is cancelled if its rider has another one.
 fn is_alive(record: &TripAtEnd) -> bool {
     record.status != TripStatus::Cancelled
+}
+
+/// Returns how many steps of a trip the next region has, or `None` if the ride did not go on. After
+/// an outage, that region may rightly cancel a trip to give its waiting rider another car.
+fn restored_steps(record: &TripAtEnd) -> Option<usize> {
+    let goes_on = is_alive(record) || record.reassigned || record.rebooked;
+    let steps = record.path.iter().filter(|(status, _)| *status != TripStatus::Cancelled);
+    goes_on.then(|| steps.count())
 }
 
 /// Whether an observation in the lost region must agree with the records of the next one.
@@ -267,6 +272,7 @@ mod tests {
                 status,
                 path,
                 reassigned: false,
+                rebooked: false,
                 is_next: false,
                 seats: 4,
             };
@@ -331,6 +337,28 @@ mod tests {
         run.at_end.trips.insert(trip(3), Read::Missing("421".into()));
         run.at_end.bookings.insert(booking(3), Read::Missing("421".into()));
         assert_eq!(run.violations(), ["not restored"]);
+    }
+
+    #[test]
+    fn a_restored_trip_may_be_cancelled_only_to_replace_a_driver_who_has_not_arrived() {
+        // The copy of trip 3 has the arrival, and that of trip 4 does not.
+        for (n, reason, is_restored) in [
+            (4, "reassigned", true),
+            (4, "rebooked", true),
+            (4, "refused", false),
+            (3, "reassigned", false),
+        ] {
+            let (reassigned, rebooked) = (reason == "reassigned", reason == "rebooked");
+            let mut run = Run::new();
+            let status = TripStatus::Cancelled;
+            let path = vec![(TripStatus::DriverAssigned, 1), (status, 2)];
+            let record = run.at_end.trips[&trip(n)].is().unwrap().clone();
+            let cancelled =
+                TripAtEnd { status, path, reassigned, rebooked, is_next: true, ..record };
+            run.at_end.trips.insert(trip(n), Read::Is(cancelled));
+            let lost = LostRegion::of(&run.seen, &run.at_end);
+            assert_eq!(lost.restored.contains(&trip(n)), is_restored, "trip {n}, {reason}");
+        }
     }
 
     #[test]

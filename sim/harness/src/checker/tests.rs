@@ -88,8 +88,16 @@ impl Run {
         let booking = booking(b);
         let driver = driver(d);
         let reassigned = false;
-        let record =
-            TripAtEnd { booking, driver, status, path, reassigned, is_next: false, seats: 4 };
+        let record = TripAtEnd {
+            booking,
+            driver,
+            status,
+            path,
+            reassigned,
+            rebooked: false,
+            is_next: false,
+            seats: 4,
+        };
         self.at_end.trips.insert(trip(t), Read::Is(record));
     }
 
@@ -317,8 +325,16 @@ fn reassigned(told_ms: u64, until_ms: u64) -> Run {
     let booking = booking(1);
     let driver = driver(2);
     let status = TripStatus::Cancelled;
-    let record =
-        TripAtEnd { booking, driver, status, path, reassigned: true, is_next: false, seats: 4 };
+    let record = TripAtEnd {
+        booking,
+        driver,
+        status,
+        path,
+        reassigned: true,
+        rebooked: false,
+        is_next: false,
+        seats: 4,
+    };
     run.at_end.trips.insert(trip(10), Read::Is(record));
     run
 }

@@ -543,6 +543,8 @@ pub struct TripAtEnd {
     pub path: Vec<(TripStatus, u64)>,
     /// Whether it ended because its booking changed to a better driver.
     pub reassigned: bool,
+    /// Whether it ended because its driver was delayed, and its rider got a new booking.
+    pub rebooked: bool,
     /// Whether its driver accepted it during another trip.
     pub is_next: bool,
     /// The seats of the car.
@@ -563,6 +565,7 @@ impl From<&Trip> for TripAtEnd {
             status,
             path,
             reassigned,
+            rebooked: last.is_some_and(|last| last.reason == "DRIVER_DELAYED"),
             is_next: trip.next_ride,
             seats: trip.driver.vehicle.seats,
         }
