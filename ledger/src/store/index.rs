@@ -131,13 +131,19 @@ impl IndexStore for SledIndex {
 
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
         let mut changes = sled::Batch::default();
+        let mut rows = 0;
         for (key, value) in batch.into_changes() {
+            rows += 1;
             match value {
                 Some(value) => changes.insert(key, value),
                 None => changes.remove(key),
             }
         }
-        self.with_db(|db| Ok(db.apply_batch(changes)?))
+        self.with_db(|db| {
+            db.apply_batch(changes)?;
+            reclaim_retired_pages(rows);
+            Ok(())
+        })
     }
 
     fn discard(&self) {
@@ -149,6 +155,17 @@ impl IndexStore for SledIndex {
 
     fn close(&self) {
         self.db.write().take();
+    }
+}
+
+/// Frees the pages that a batch with this many rows has replaced or evicted.
+///
+/// sled uses epoch-based reclamation, which frees a bounded amount for each call of sled. A batch
+/// is only one call, but retires pages for each row. So consecutive batches would pile up garbage
+/// without limit: 13 GB in a rebuild for two million rides.
+fn reclaim_retired_pages(rows: usize) {
+    for _ in 0..rows {
+        crossbeam_epoch::pin().flush();
     }
 }
 
@@ -190,6 +207,7 @@ impl IndexStore for MemoryIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::Arc;
 
     fn filled(index_store: &impl IndexStore) {
         let mut batch = Batch::default();
@@ -235,6 +253,29 @@ mod tests {
         index_store.close();
         assert!(matches!(index_store.get(b"b1"), Err(StoreError::Closed)));
         check(&SledIndex::open(&path).unwrap());
+    }
+
+    #[test]
+    fn a_batch_frees_garbage_in_proportion_to_its_rows() {
+        let directory = tempfile::tempdir().unwrap();
+        let index_store = SledIndex::open(directory.path()).unwrap();
+        let leaves_no_garbage = || {
+            // Stands for the pages that a batch retires in an index much larger than its cache.
+            let page = Arc::new(());
+            let guard = crossbeam_epoch::pin();
+            let mut batch = Batch::default();
+            for row in 0..500_u16 {
+                batch.put(row.to_be_bytes().into(), Vec::new());
+                for retired in std::iter::repeat_n(Arc::clone(&page), 50) {
+                    guard.defer(|| drop(retired));
+                }
+            }
+            drop(guard);
+            index_store.write(batch).unwrap();
+            Arc::strong_count(&page) == 1
+        };
+        // While another thread is pinned, the garbage waits for a later batch.
+        assert!((0..200).any(|_| leaves_no_garbage()));
     }
 
     #[test]
