@@ -133,10 +133,12 @@ impl SegmentFiles {
                 unindexed.push((address, segment));
             }
         }
+        // In this order, no row has to be read before it is written.
+        unindexed.sort_by_key(|((group, id), _)| (*group, id.number));
         let total = unindexed.len();
         for (added, (address, segment)) in (1..).zip(unindexed) {
             match files.read(address, &segment) {
-                Ok(bytes) => files.add_to_index(address, &bytes, false)?,
+                Ok(bytes) => files.add_to_index(address, &bytes)?,
                 Err(_) => _ = files.damaged.lock().insert(address, false),
             }
             if added == total || added % PROGRESS_INTERVAL_SEGMENTS == 0 {
@@ -194,15 +196,18 @@ impl SegmentFiles {
         row.map(|row| codec::decode(&row).or_else(|_| self.wrong_row(key))).transpose()
     }
 
-    /// Adds the records of a segment to the index. If it `is_late`, later segments are there
-    /// already, and may have newer records with the same keys.
-    fn add_to_index(
-        &self,
-        address: SegmentAddress,
-        bytes: &[u8],
-        is_late: bool,
-    ) -> Result<(), SegmentError> {
+    /// Adds the records of a segment to the index, except those that a later segment has replaced.
+    ///
+    /// Segments usually arrive in order. They do not after a repair, after a save that a crash
+    /// interrupted, or when a transfer overtakes a local snapshot. Only then are rows read first.
+    fn add_to_index(&self, address: SegmentAddress, bytes: &[u8]) -> Result<(), SegmentError> {
         let (group, id) = address;
+        if id.track == Track::Events {
+            return Ok(());
+        }
+        let markers = group_prefix(INDEXED_KEY_PREFIX, group);
+        let last = self.with_index(|index| index.scan_back(&markers, None, 1))?.pop();
+        let is_late = last.is_some_and(|(marker, _)| marker > indexed_key(address));
         let mut batch = Batch::default();
         for key in keys(address, bytes)? {
             if !is_late || self.find(group, &key)? < Some(id) {
@@ -385,23 +390,52 @@ impl Segments {
         segment: Segment,
         bytes: Vec<u8>,
     ) -> Result<(), SegmentError> {
-        if !segment.matches_content(&bytes) {
-            return Err(SegmentError::Damaged(address));
-        }
-        let is_late = self.files.damaged.lock().contains_key(&address);
-        if !is_late && self.files.on_disk.lock().get(&address) == Some(&segment) {
+        let is_damaged = self.files.damaged.lock().contains_key(&address);
+        if !is_damaged && self.files.on_disk.lock().get(&address) == Some(&segment) {
             return Ok(());
         }
-        self.journal.put(segment_key(address), bytes.clone()).await?;
+        self.put(address, segment, &bytes).await?;
         self.on_journal(move |files| {
-            if address.1.track != Track::Events {
-                files.add_to_index(address, &bytes, is_late)?;
-            }
+            files.add_to_index(address, &bytes)?;
             files.on_disk.lock().insert(address, segment);
             files.damaged.lock().remove(&address);
             Ok(())
         })
         .await
+    }
+
+    /// Replaces a damaged segment with a copy from another replica. While the copy was fetched, the
+    /// segment may have expired or its group may have moved away. It then stays unlisted.
+    pub(crate) async fn repair(
+        &self,
+        address: SegmentAddress,
+        segment: Segment,
+        bytes: Vec<u8>,
+    ) -> Result<(), SegmentError> {
+        if !self.files.damaged.lock().contains_key(&address) {
+            return Ok(());
+        }
+        self.put(address, segment, &bytes).await?;
+        self.on_journal(move |files| {
+            if files.damaged.lock().contains_key(&address) {
+                files.add_to_index(address, &bytes)?;
+                files.damaged.lock().remove(&address);
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    async fn put(
+        &self,
+        address: SegmentAddress,
+        segment: Segment,
+        bytes: &[u8],
+    ) -> Result<(), SegmentError> {
+        if !segment.matches_content(bytes) {
+            return Err(SegmentError::Damaged(address));
+        }
+        Ok(self.journal.put(segment_key(address), bytes.to_vec()).await?)
     }
 
     /// Reads a segment and checks that it is unchanged.
@@ -576,6 +610,47 @@ pub(crate) mod tests {
             assert_eq!(segments.files.damaged_segments().len(), damaged);
         }
         assert_eq!(segments.scrub_position().await, None);
+    }
+
+    #[tokio::test]
+    async fn a_segment_that_a_rebuild_skipped_replaces_no_newer_record_at_the_next_start() {
+        let (segments, archive) = filled().await;
+        let on_disk = segments.files.on_disk.lock().clone();
+        let oldest = segment_key((GROUP, *archive.segments().iter().next().unwrap().0));
+        let whole = Arc::clone(&segments.files.reader);
+        let damaged: StoreReader =
+            Arc::new(move |key| if key == oldest { Ok(None) } else { whole(key) });
+        let index: Arc<dyn IndexStore> = Arc::new(MemoryIndex::default());
+        for (reader, damaged) in [(damaged, 1), (Arc::clone(&segments.files.reader), 0)] {
+            let files = SegmentFiles::open(reader, Arc::clone(&index), on_disk.clone()).unwrap();
+            assert_eq!(files.damaged_segments().len(), damaged);
+            assert_eq!(files.get(GROUP, Class::Day, b"a").unwrap().map(|id| id.number), Some(3));
+        }
+    }
+
+    #[tokio::test]
+    async fn the_newest_record_wins_in_whatever_order_segments_are_saved() {
+        let all: Vec<_> = filled().await.1.unsaved_segments().collect();
+        for order in [[0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+            let segments = blank();
+            for (id, segment, content) in order.map(|at| &all[at]) {
+                segments.save((GROUP, *id), *segment, content.to_bytes()).await.unwrap();
+            }
+            let found = segments.files.get(GROUP, Class::Day, b"a").unwrap();
+            assert_eq!(found.map(|id| id.number), Some(3), "{order:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_repair_does_not_bring_back_a_segment_of_a_group_that_has_moved_away() {
+        let (segments, archive) = filled().await;
+        let (id, segment, content) = archive.unsaved_segments().next().unwrap();
+        segments.journal.put(segment_key((GROUP, id)), vec![0]).await.unwrap();
+        segments.load((GROUP, id), segment).await.unwrap_err();
+        segments.delete_group(GROUP).await.unwrap();
+        segments.repair((GROUP, id), segment, content.to_bytes()).await.unwrap();
+        assert_eq!(segments.files.next(None), None);
+        assert_eq!(segments.files.index_store.scan_back(b"", None, 9).unwrap(), []);
     }
 
     #[tokio::test]

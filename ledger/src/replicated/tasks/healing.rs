@@ -48,7 +48,7 @@ impl Replicated {
                 && let body = Body::GetSegment(address, segment)
                 && let Ok(LedgerResponse::Segment(bytes)) =
                     self.request(node, Lane::Snapshots, body).await
-                && self.0.deps.segments.save(address, segment, bytes.into()).await.is_ok()
+                && self.0.deps.segments.repair(address, segment, bytes.into()).await.is_ok()
             {
                 tracing::warn!(%group, segment = %id, from = %node, "repaired corrupt archive segment from another replica");
                 return;
