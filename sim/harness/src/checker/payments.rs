@@ -16,8 +16,8 @@
 //!    less the cash that they got. A settlement reduces a part in proportion, and a collected tip
 //!    adds to it.
 //! 7. **Blocked.** After a failed fare, the rider's own next booking is refused until the card is
-//!    charged or the office waives the fare. The desk is exempt, so only riders' bookings are
-//!    evidence.
+//!    charged or the office waives the fare. The desk may still book for them, if they pay in
+//!    cash.
 //! 8. **Decided.** The first decision about a waiting bill wins. An acknowledged settlement is
 //!    final, no objection is accepted after a decision, and an acknowledged objection stops the
 //!    timer.
@@ -296,6 +296,7 @@ fn refunds_are_those_confirmed(
             PaymentObservation::Billed { .. }
             | PaymentObservation::Cash { .. }
             | PaymentObservation::Failed { .. }
+            | PaymentObservation::DebtIgnored { .. }
             | PaymentObservation::Waiting { .. }
             | PaymentObservation::Requested { .. }
             | PaymentObservation::Acked { .. }
@@ -393,7 +394,11 @@ fn debtors_do_not_book(
         charged.extend(line.payment.map(|payment| (payment, line.at_ms)));
     }
     let mut debts: BTreeMap<RiderId, Vec<Debt>> = BTreeMap::new();
+    let mut exempt = BTreeSet::new();
     for (since_ms, operation) in payments(observations) {
+        if let PaymentObservation::DebtIgnored { booking } = operation {
+            exempt.insert(booking);
+        }
         if let PaymentObservation::Failed { payment, rider } = *operation
             && !payment.is_tip()
             && at_end.settled_minor(payment) != Some(0)
@@ -405,7 +410,8 @@ fn debtors_do_not_book(
     for Observation { at_ms, operation } in observations {
         let Operation::BookingAcked { booking, rider, sent_ms } = operation else { continue };
         let blocks = |debt: &&Debt| {
-            *sent_ms > debt.since_ms
+            !exempt.contains(booking)
+                && *sent_ms > debt.since_ms
                 && at_ms.saturating_add(CLOCK_ROUNDING_SLACK_MS) < debt.until_ms
         };
         for Debt { payment, .. } in debts.get(rider).into_iter().flatten().filter(blocks) {

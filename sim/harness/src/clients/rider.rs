@@ -6,9 +6,9 @@ use crate::clients::client::{is_overload, seen};
 use crate::clients::constant_load::PollInterval;
 use crate::clients::context::ClientContext;
 use crate::clients::counters::Counter;
-use crate::clients::payments::{EndedRide, is_debt};
+use crate::clients::payments::{CASH, EndedRide, is_debt};
 use crate::history::dispatch::{DispatchObservation, Searching};
-use crate::history::{ObservedState, Operation};
+use crate::history::{ObservedState, Operation, PaymentObservation};
 use crate::random::SeededRng;
 use crate::rounding::saturating_u32;
 use api::client::{Failure, RetryPolicy};
@@ -105,10 +105,17 @@ async fn ride_once(
     let mut gives_up_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
     let new_booking = choose_ride(context, rider, request, rng);
     let cancels_at_end = habits.cancels_at_end || new_booking.by_staff;
+    let ignores_debt = new_booking.by_staff && new_booking.payment_method.as_deref() == Some(CASH);
+    let note_exemption = |booking| {
+        if ignores_debt {
+            history.note(Operation::Payment(PaymentObservation::DebtIgnored { booking }));
+        }
+    };
     let mut booking = match book(context, rider, new_booking, gives_up_ms, began, rng).await {
         Ok(booking) => booking,
         Err(ride) => return ride,
     };
+    note_exemption(booking);
     let booked_at = client.mono();
     let mut cancels_after = rng.chance(habits.rider_cancels).then(|| rng.ms(CANCELS_AFTER_MS));
     let booked_in = region.number();
@@ -153,6 +160,7 @@ async fn ride_once(
         if let Some(next) = now.replaced_by {
             // The driver cancelled, and the cluster searches again for this rider.
             booking = next;
+            note_exemption(booking);
             replaced.push(*now);
             history.note(Operation::BookingAcked {
                 booking,

@@ -240,6 +240,11 @@ pub enum PaymentObservation {
         #[serde(serialize_with = "as_text")]
         rider: RiderId,
     },
+    /// The desk took a booking that is paid in cash, which a debt does not block.
+    DebtIgnored {
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+    },
     /// A rider was shown a bill as waiting.
     Waiting {
         #[serde(serialize_with = "as_text")]

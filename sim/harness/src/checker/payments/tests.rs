@@ -274,6 +274,9 @@ fn a_rider_with_a_debt_gets_no_booking() {
         &payment(1).to_string(),
         &RiderId::from_raw(1).to_string(),
     ]);
+    let booking = BookingId::generate(Slot(1), WallMs(1), 5_300);
+    run.observe(5_300, PaymentObservation::DebtIgnored { booking });
+    assert_eq!(run.verdict(), [""; 0], "the desk took it, for cash");
     let mut later = clean();
     failed(&mut later);
     later.accounts(5_200, 6_100);
