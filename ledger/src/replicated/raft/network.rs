@@ -304,7 +304,6 @@ impl Client {
     ) -> Result<(), StreamingError<Types>> {
         let missing = codec::decode::<Vec<SegmentId>>(missing);
         let missing = missing.map_err(|error| unreachable_error(error.to_string()))?;
-        let total = missing.len();
         for (sent, id) in (1..).zip(missing) {
             let segment = archive
                 .segments()
@@ -317,7 +316,10 @@ impl Client {
             let bytes = bytes.map_err(|error| unreachable_error(error.to_string()))?.into();
             self.send_part(Part::Segment { transfer, id, bytes }).await?;
             if sent % PROGRESS_INTERVAL_SEGMENTS == 0 {
-                tracing::info!(group = %self.group, member = %self.to, sent, total, "copying archive segments");
+                // A long history takes several parts. They list its segments in order.
+                let done = archive.segments().range(..=id).count();
+                let total = archive.segments().size();
+                tracing::info!(group = %self.group, member = %self.to, done, total, "copying archive segments");
             }
         }
         Ok(())
