@@ -198,8 +198,9 @@ impl SegmentFiles {
 
     /// Adds the records of a segment to the index, except those that a later segment has replaced.
     ///
-    /// Segments usually arrive in order. They do not after a repair, after a save that a crash
-    /// interrupted, or when a transfer overtakes a local snapshot. Only then are rows read first.
+    /// Segments can arrive in any order: a transfer sends one class after another, a repair fills a
+    /// gap, and a save is repeated after a crash. So rows are read before they are written, unless
+    /// no later segment is indexed.
     fn add_to_index(&self, address: SegmentAddress, bytes: &[u8]) -> Result<(), SegmentError> {
         let (group, id) = address;
         if id.track == Track::Events {
