@@ -196,9 +196,12 @@ async fn check_health(city: Rc<City>) {
         if known_nodes.len() - responded.len() > SILENT_MAX {
             since.clear();
         } else {
-            for node in responded {
-                if let Some(from_ms) = since.insert(node, sent_ms) {
-                    city.emergencies.reach.borrow_mut().record_uptime(node, from_ms, sent_ms);
+            // Phones address a node by its index in this list, and not by its machine.
+            for (index, node) in known_nodes.into_iter().enumerate() {
+                if responded.contains(&node)
+                    && let Some(from_ms) = since.insert(node, sent_ms)
+                {
+                    city.emergencies.reach.borrow_mut().record_uptime(index, from_ms, sent_ms);
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! The invariants of emergencies. The evidence is what phones, agents and drivers saw, what the
 //! dispatch centre got, and what each node shows at the end.
 //!
-//! 1. **Accepted.** While some node serves, each tap gets a response within 2 s.
+//! 1. **Accepted.** While a node that the phone knows serves, each tap gets a response within 2 s.
 //! 2. **Durable.** What two disks had when a phone broke is on all nodes at the end.
 //! 3. **Complete.** The trail of a phone that kept sending has no gap.
 //! 4. **Delivered.** 7 s after a tap, the dispatch centre has it, or agents see that they must
@@ -66,6 +66,8 @@ const POLL_LAG_MS: u64 = 2_000;
 struct Timeline {
     /// When each tap was first sent, by the number of its entry.
     taps: BTreeMap<u32, u64>,
+    /// How many node indexes the phone knows.
+    listeners: usize,
     /// When each tap got its first response.
     responded: BTreeMap<u32, u64>,
     /// What two disks had when the phone broke.
@@ -130,8 +132,10 @@ fn build_timelines(observations: &[Observation], found: &mut Violations) -> Time
         let Operation::Incident(what) = operation else { continue };
         let at_ms = *at_ms;
         match what {
-            IncidentObservation::Tapped { incident, entry } => {
-                of(&mut timelines, incident).taps.entry(*entry).or_insert(at_ms);
+            IncidentObservation::Tapped { incident, entry, listeners } => {
+                let timeline = of(&mut timelines, incident);
+                timeline.taps.entry(*entry).or_insert(at_ms);
+                timeline.listeners = *listeners;
             }
             IncidentObservation::TapAcked { incident, entry } => {
                 of(&mut timelines, incident).responded.entry(*entry).or_insert(at_ms);
@@ -164,7 +168,8 @@ fn taps_get_responses(
     found: &mut Violations,
 ) {
     for (entry, sent_ms) in &timeline.taps {
-        let Some(due_ms) = at_end.reach.first_after(*sent_ms, ACCEPT_DEADLINE_MS) else { continue };
+        let due_ms = at_end.reach.first_after(timeline.listeners, *sent_ms, ACCEPT_DEADLINE_MS);
+        let Some(due_ms) = due_ms else { continue };
         let responded_ms = timeline.responded.get(entry);
         if responded_ms.is_none_or(|at| *at > due_ms) {
             let responded = responded_ms.map_or("never".to_owned(), |at| format!("at {at} ms"));
@@ -185,7 +190,8 @@ fn the_centre_is_informed(
     found: &mut Violations,
 ) {
     let Some(sent_ms) = timeline.taps.values().next() else { return };
-    let Some(due_ms) = at_end.reach.first_after(*sent_ms, DELIVERY_DEADLINE_MS) else { return };
+    let due_ms = at_end.reach.first_after(timeline.listeners, *sent_ms, DELIVERY_DEADLINE_MS);
+    let Some(due_ms) = due_ms else { return };
     if timeline.close_requested.values().any(|at_ms| *at_ms < due_ms) {
         return;
     }

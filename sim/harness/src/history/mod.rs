@@ -296,6 +296,9 @@ pub enum IncidentObservation {
         incident: IncidentId,
         /// The number of the tap's entry.
         entry: u32,
+        /// How many node indexes the phone knows. It does not learn of nodes that join during the
+        /// emergency.
+        listeners: usize,
     },
     /// A request with a tap got its first response.
     TapAcked {

@@ -189,7 +189,8 @@ impl Caller {
         let raised = SosRaised { caller: Some(caller), ..SosRaised::at(self.at) };
         let entry = self.log.tap(wall, raised, now).n;
         self.waiting.insert(entry);
-        self.seen.push(IncidentObservation::Tapped { incident: self.incident(), entry });
+        let (incident, (listeners, _)) = (self.incident(), self.listeners);
+        self.seen.push(IncidentObservation::Tapped { incident, entry, listeners });
     }
 
     fn forget(&mut self) {
@@ -275,7 +276,7 @@ mod tests {
         assert!(numbers.iter().copied().eq(0..21), "a tap and 20 positions: {sent:?}");
         let incident = INCIDENT;
         let expected = [
-            IncidentObservation::Tapped { incident, entry: 0 },
+            IncidentObservation::Tapped { incident, entry: 0, listeners: 3 },
             IncidentObservation::TapAcked { incident, entry: 0 },
             IncidentObservation::Forgot { incident, entries: 21 },
         ];

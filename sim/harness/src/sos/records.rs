@@ -54,10 +54,10 @@ impl NodeReachability {
         }
     }
 
-    /// Returns the first time at which some node had served for `for_ms` without a break, since
-    /// `since_ms` or later. `None` if none had.
-    pub fn first_after(&self, since_ms: u64, for_ms: u64) -> Option<u64> {
-        let times = self.0.values().flatten();
+    /// Returns the first time at which a node with an index below `nodes` had served for `for_ms`
+    /// without a break, since `since_ms` or later. `None` if none had.
+    pub fn first_after(&self, nodes: usize, since_ms: u64, for_ms: u64) -> Option<u64> {
+        let times = self.0.range(..nodes).flat_map(|(_, times)| times);
         let ends = times.filter_map(|(from_ms, to_ms)| {
             let end_ms = since_ms.max(*from_ms).saturating_add(for_ms);
             (end_ms <= *to_ms).then_some(end_ms)
@@ -89,9 +89,9 @@ mod tests {
         {
             reach.record_uptime(node_index, from_ms, to_ms);
         }
-        assert_eq!(reach.first_after(0, 150), Some(150));
-        assert_eq!(reach.first_after(100, 150), Some(300), "by the other node");
-        assert_eq!(reach.first_after(100, 350), Some(850));
-        assert_eq!(reach.first_after(100, 500), None);
+        assert_eq!(reach.first_after(2, 0, 150), Some(150));
+        assert_eq!(reach.first_after(2, 100, 150), Some(300), "by the other node");
+        assert_eq!(reach.first_after(2, 100, 350), Some(850));
+        assert_eq!(reach.first_after(2, 100, 500), None);
     }
 }

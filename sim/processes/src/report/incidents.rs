@@ -114,7 +114,7 @@ mod tests {
         let id = IncidentId::from_raw;
         let seen =
             |at_ms, operation| Observation { at_ms, operation: Operation::Incident(operation) };
-        let tapped = |incident| IncidentObservation::Tapped { incident, entry: 0 };
+        let tapped = |incident| IncidentObservation::Tapped { incident, entry: 0, listeners: 3 };
         let history = [
             seen(100, tapped(id(1))),
             seen(130, IncidentObservation::TapAcked { incident: id(1), entry: 0 }),

@@ -24,7 +24,8 @@ impl Run {
 
     /// Adds a tap that gets its response after 50 ms.
     fn tap(&mut self, incident: IncidentId, entry: u32, at_ms: u64) {
-        self.observe(at_ms, IncidentObservation::Tapped { incident, entry });
+        let listeners = NODES.len();
+        self.observe(at_ms, IncidentObservation::Tapped { incident, entry, listeners });
         self.observe(at_ms + 50, IncidentObservation::TapAcked { incident, entry });
     }
 
@@ -109,6 +110,11 @@ fn a_tap_without_a_response_is_found_while_a_node_serves() {
     run.at_end.reach.record_uptime(0, 0, 3_900);
     run.at_end.reach.record_uptime(1, 6_000, 60_000);
     assert_eq!(run.verdict(), [""; 0]);
+    // A fourth node joins right after the tap, so the phone does not know it. The third one counts.
+    run.at_end.reach.record_uptime(3, 2_000, 60_000);
+    assert_eq!(run.verdict(), [""; 0]);
+    run.at_end.reach.record_uptime(2, 2_000, 60_000);
+    run.is_guilty_of(IncidentInvariant::Accepted, &["at 4001 ms"]);
 }
 
 #[test]
