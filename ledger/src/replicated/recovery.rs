@@ -17,7 +17,7 @@ use super::state::snapshot_files::{LoadedSnapshot, snapshot_rows};
 use super::state::values::{Segment, SnapshotItem, Track};
 use super::state::{Lookup, StampedCommand, State, SystemOp, archive};
 use crate::contract::LiveRecords;
-use crate::store::{Batch, Pair, Store, StoreError};
+use crate::store::{Batch, IndexStore, Pair, Store, StoreError};
 use proto::machine::Level;
 use proto::slot::SlotMap;
 use proto::{GroupId, NodeId, WallMs, codec};
@@ -148,6 +148,19 @@ impl<S: Store> RecoveryPlan<S> {
                 (found == key).then_some(record)
             });
         state.open(key, record?)
+    }
+
+    /// Returns true if the target's index of history must be discarded before the recovery, because
+    /// it has segments that the recovery gives up, or cannot be read.
+    ///
+    /// Such segments come from a snapshot that a lost leader was still sending. Their rows would
+    /// hide older records, and new segments reuse their numbers. Any other index must stay: a
+    /// rebuild takes minutes, and cannot recover the rows of a segment whose last copy is damaged.
+    pub fn is_index_stale(&self, index: &dyn IndexStore) -> bool {
+        self.replicas.iter().any(|(group, replica)| {
+            let (last_sealed, _) = replica.state.without_write_back().archive().manifest().last;
+            segment_files::has_indexed_after(index, *group, last_sealed).unwrap_or(true)
+        })
     }
 
     /// Returns the first undamaged copy of a segment, with the position of its survivor.

@@ -147,7 +147,9 @@ impl IndexStore for SledIndex {
     }
 
     fn discard(&self) {
-        if let Err(error) = std::fs::write(self.directory.join(DAMAGED_MARKER_FILE), "") {
+        let marked = std::fs::write(self.directory.join(DAMAGED_MARKER_FILE), "")
+            .and_then(|()| std::fs::File::open(&self.directory)?.sync_all());
+        if let Err(error) = marked {
             let directory = self.directory.display();
             tracing::error!(%directory, %error, "failed to mark index as corrupt, delete its directory");
         }

@@ -10,6 +10,7 @@ use crate::{DiskId, Ledger, MemoryStore, Replicated, StoreError};
 use futures_util::future::join_all;
 use proto::{GroupId, NodeId, WallMs};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -69,6 +70,33 @@ async fn a_survivor_of_a_lost_majority_goes_on_alone_and_says_so() {
     assert_eq!(cluster.up[&NodeId(5)].member().cluster_id, ClusterId(7));
     cluster.request("to acknowledge", Replicated::acknowledge_loss).await.unwrap();
     cluster.until("the warning has ended", |cluster| !lossy(cluster)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_index_is_stale_only_if_it_has_segments_that_the_recovery_gives_up() {
+    let [lagging, current, ..] = NODES;
+    let mut cluster = Cluster::of(3).await;
+    cluster.index_store.extend([lagging, current].map(|node| (node, Arc::default())));
+    cluster.retention(LITTLE).await;
+    cluster.until_whole().await;
+    for stopping in [lagging, current] {
+        for n in 0..60 {
+            cluster.set(GroupId(1), &format!("+k={n}")).await;
+        }
+        sleep(Duration::from_secs(1)).await;
+        cluster.up[&stopping].take_snapshot(GroupId(1)).await.unwrap();
+        cluster.crash(stopping, 0).await;
+    }
+    cluster.crash_all().await;
+
+    let is_stale = |survivors: &[NodeId], index: NodeId| {
+        cluster.plan(survivors).unwrap().is_index_stale(&*cluster.index_store[&index])
+    };
+    assert!(!is_stale(&[lagging], lagging));
+    assert!(!is_stale(&[lagging, current], lagging), "the next start adds what it lacks");
+    // The lagging node has such an index if it received all segments, but not their snapshot.
+    assert!(is_stale(&[lagging], current));
+    assert!(!is_stale(&[lagging, current], current));
 }
 
 #[tokio::test(start_paused = true)]

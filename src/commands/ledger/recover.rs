@@ -7,9 +7,9 @@ use domain::rides::recovery::{lacks_driver, repair_job};
 use forwarding::clock::SystemClock;
 use forwarding::random::SeededRandom;
 use indicatif::ProgressBar;
-use ledger::Store;
 use ledger::replicated::bootstrap::ClusterId;
 use ledger::replicated::recovery::{ChosenReplica, RecoveryPlan};
+use ledger::{IndexStore as _, SledIndex, Store};
 use node::print;
 use proto::random::RandomSource as _;
 use proto::record::command::{Command, Proposal};
@@ -43,6 +43,11 @@ pub(super) fn run(args: &RecoveryArgs) -> Result<String, String> {
     }
     let rng = SeededRandom::from_os()
         .map_err(|_| "the operating system returns no random bytes; nothing was changed")?;
+    let index = SledIndex::open(&args.directory.dir.join("pages"))
+        .map_err(|error| format!("nothing was recovered: {error}"))?;
+    if plan.is_index_stale(&index) {
+        index.discard();
+    }
     let bar = ProgressBar::new(plan.replicas().len() as u64);
     let now = SystemClock::new().wall();
     let written = plan.execute(ClusterId(rng.random()), now, torn.repairs, || bar.inc(1));

@@ -62,9 +62,18 @@ pub(crate) fn segment_key(address: SegmentAddress) -> Vec<u8> {
     [&group_prefix(SEGMENT_KEY_PREFIX, group)[..], &[track], &id.number.to_be_bytes()].concat()
 }
 
-fn indexed_key(address: SegmentAddress) -> Vec<u8> {
-    let (group, id) = address;
-    [&group_prefix(INDEXED_KEY_PREFIX, group)[..], &id.number.to_be_bytes()].concat()
+fn indexed_key(group: GroupId, number: u64) -> Vec<u8> {
+    [&group_prefix(INDEXED_KEY_PREFIX, group)[..], &number.to_be_bytes()].concat()
+}
+
+/// Returns true if an index has the records of a segment with a higher number.
+pub(crate) fn has_indexed_after(
+    index: &dyn IndexStore,
+    group: GroupId,
+    number: u64,
+) -> Result<bool, StoreError> {
+    let last = index.scan_back(&group_prefix(INDEXED_KEY_PREFIX, group), None, 1)?.pop();
+    Ok(last.is_some_and(|(marker, _)| marker > indexed_key(group, number)))
 }
 
 fn record_key(group: GroupId, key: &[u8]) -> Vec<u8> {
@@ -128,8 +137,9 @@ impl SegmentFiles {
         let files = Self { reader, index_store, on_disk, damaged, cached, has_index_failed };
         let mut unindexed = Vec::new();
         for (&address, &segment) in &*files.on_disk.lock() {
-            let marker = || files.with_index(|index| index.get(&indexed_key(address)));
-            if address.1.track != Track::Events && marker()?.is_none() {
+            let (group, id) = address;
+            let marker = || files.with_index(|index| index.get(&indexed_key(group, id.number)));
+            if id.track != Track::Events && marker()?.is_none() {
                 unindexed.push((address, segment));
             }
         }
@@ -206,16 +216,14 @@ impl SegmentFiles {
         if id.track == Track::Events {
             return Ok(());
         }
-        let markers = group_prefix(INDEXED_KEY_PREFIX, group);
-        let last = self.with_index(|index| index.scan_back(&markers, None, 1))?.pop();
-        let is_late = last.is_some_and(|(marker, _)| marker > indexed_key(address));
+        let is_late = self.with_index(|index| has_indexed_after(index, group, id.number))?;
         let mut batch = Batch::default();
         for key in keys(address, bytes)? {
             if !is_late || self.find(group, &key)? < Some(id) {
                 batch.put(record_key(group, &key), codec::encode(&id));
             }
         }
-        batch.put(indexed_key(address), Vec::new());
+        batch.put(indexed_key(group, id.number), Vec::new());
         Ok(self.with_index(|index| index.write(batch))?)
     }
 
@@ -230,7 +238,7 @@ impl SegmentFiles {
                 batch.delete(record_key(group, &key));
             }
         }
-        batch.delete(indexed_key(address));
+        batch.delete(indexed_key(group, id.number));
         self.with_index(|index| index.write(batch))
     }
 
