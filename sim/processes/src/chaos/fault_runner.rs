@@ -216,11 +216,12 @@ impl FaultRunner<'_> {
     async fn inject_and_record(&self, fault: Fault) -> Result<FaultRecord, Failure> {
         let kind = fault.kind;
         let beside = fault.beside;
-        if let Some(disk) = self.disk.filter(|_| kind == Kind::FullDisk && fault.at_leader) {
-            self.wait_until_leads(disk.node_index).await;
-        }
+        // Other faults choose their victim, but only one node has a disk that can be filled.
+        let partitions = match self.disk.filter(|_| kind == Kind::FullDisk && fault.at_leader) {
+            Some(disk) => self.wait_until_leads(disk.node_index).await,
+            None => self.injector.partitions(self.client).await,
+        };
         let addresses = self.injector.addresses().all();
-        let partitions = self.injector.partitions(self.client).await;
         let [requested, repeated, late] = self.request_totals(kind.loses_quorum());
         let mut record = FaultRecord {
             kind,

@@ -15,6 +15,9 @@ use std::time::Duration;
 
 /// How often to check whether a node with a full disk has stopped, or whether a new node is ready.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a node may lead nothing after earlier faults. If they stopped it twice within a minute,
+/// the cluster treats it as flapping, and gives it no partition for another minute.
+const LEADERSHIP_TIMEOUT_MS: u64 = 90_000;
 
 impl FaultRunner<'_> {
     /// Restarts a node, and waits until it is ready. Returns the problem if it is not.
@@ -38,16 +41,30 @@ impl FaultRunner<'_> {
         wrong
     }
 
-    /// Waits a while for a node to lead. After a fault of its links, it leads nothing for some
-    /// seconds.
-    pub(super) async fn wait_until_leads(&self, node_index: usize) {
+    /// Waits until a node leads a partition or [`LEADERSHIP_TIMEOUT_MS`] has passed, and returns
+    /// the partitions as last seen.
+    pub(super) async fn wait_until_leads(&self, node_index: usize) -> Partitions {
         let node = self.injector.cluster().name(node_index);
-        let until_ms = self.board.ms() + READY_TIMEOUT_MS;
-        while self.board.ms() < until_ms
-            && self.injector.partitions(self.client).await.led_by(&node).is_empty()
-        {
+        let until_ms = self.board.ms() + LEADERSHIP_TIMEOUT_MS;
+        loop {
+            let partitions = self.injector.partitions(self.client).await;
+            if !partitions.led_by(&node).is_empty() || self.board.ms() >= until_ms {
+                return partitions;
+            }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns true when a node's process has ended, or false after [`READY_TIMEOUT_MS`].
+    async fn wait_until_stopped(&self, node_index: usize) -> bool {
+        let until_ms = self.board.ms() + READY_TIMEOUT_MS;
+        while self.injector.cluster().process(node_index).is_some() {
+            if self.board.ms() >= until_ms {
+                return false;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        true
     }
 
     /// Kills one node, a majority or all nodes, and starts them again. After [`Kind::Wipe`], a new
@@ -220,7 +237,9 @@ impl FaultRunner<'_> {
         let mut rng = fault.rng.fork();
         let full = async {
             tokio::time::sleep(fault.lasts).await;
-            let stopped = self.injector.cluster().process(node_index).is_none();
+            // A node stops only after a write has failed, which can take seconds. If it stopped
+            // just after its restart was due, nobody would start it again.
+            let stopped = self.wait_until_stopped(node_index).await;
             let cleared = disk.clear();
             record.healed_ms = self.board.ms();
             (cleared, stopped, self.restart(node_index).await)
