@@ -302,11 +302,16 @@ impl Trips {
     }
 
     /// Returns true if recovery can skip a trip, because its running actor handles all pending
-    /// work. Always false while the driver is on the way to the pickup, because the search for a
-    /// better driver may need recovery too.
+    /// work.
+    ///
+    /// Always false while the driver is on the way to the pickup, because the search for a better
+    /// driver may need recovery too. Also false while the driver must be released: a cancellation
+    /// bypasses the actor, so the actor may not know that the trip is over.
     pub(crate) fn is_attended(&self, id: TripId) -> bool {
-        let is_assigned = |trip: Trip| trip.state == TripState::Assigned;
-        self.actors.contains(id) && !self.store.read_local(Key::Trip(id)).is_some_and(is_assigned)
+        let needs_recovery =
+            |trip: Trip| trip.state == TripState::Assigned || release_request(&trip).is_some();
+        self.actors.contains(id)
+            && !self.store.read_local(Key::Trip(id)).is_some_and(needs_recovery)
     }
 
     /// Returns the age of the oldest trip under way, in milliseconds. 0 if there is none.
