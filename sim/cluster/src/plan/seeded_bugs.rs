@@ -35,7 +35,7 @@ pub const ALL: &[SeededBug] = &[
         "the offer's timer frees a driver who has accepted",
         "--plain --nodes 3 --with slow-cars --only slow-link",
     ),
-    bug("release-frees-all", "a release frees the driver of any commitment", RETRIES),
+    bug("release-frees-all", "a release frees the driver of any commitment", SHARED),
     bug("assign-again-refused", "a booking refuses a repeated assign", RETRIES),
     bug("accept-again-refused", "a repeated accept of a driver is refused", RETRIES),
     bug("hold-ignores-room", "a shared ride counts as one seat whatever it needs", SHARED),
