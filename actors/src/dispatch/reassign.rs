@@ -282,8 +282,15 @@ impl ReassignActor {
         let offer = self.offers.create(&running.booking, candidate, attempt);
         let rest_ms = self.env.policy.load().of(&running.booking).reassign_rest_ms;
         let command = Command::Reassign { offer: offer.clone(), max, rest_ms };
+        let (id, store) = (self.id, Arc::clone(&self.store));
+        let has_pending_offer = move || {
+            store.read_local(Key::Booking(id)).is_some_and(|it| pending(&it).next().is_some())
+        };
         self.offers.spawn_record(ctx, offer, command, move |_, ctx, recorded| match recorded {
             Err(code) if code.retryable() => recover_later(ctx), // It may have been recorded.
+            // An earlier offer was committed after this actor had given up on it. That offer is
+            // unsent, and blocks all others until it ends.
+            Err(Code::OfferExpired) if has_pending_offer() => ctx.send(Message::Recover),
             recorded => ctx.send(Event::OfferRecorded(candidate.driver, recorded.ok())),
         });
     }

@@ -2,6 +2,7 @@
 
 mod fakes;
 mod fixes;
+mod late_commits;
 mod panics;
 mod pickups;
 mod rides;

@@ -2,11 +2,9 @@
 
 use super::*;
 use futures_util::future::join_all;
-use proto::record::Initiator;
 use proto::record::phone_backup::RideCopy;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::rpc::{AddTrail, Decline};
-use std::sync::atomic::Ordering::Relaxed;
 
 #[tokio::test(start_paused = true)]
 async fn a_supply_actor_tracks_free_cars_and_drops_its_cell_when_it_is_empty() {
@@ -43,25 +41,6 @@ async fn a_trip_actor_releases_the_driver_and_stops() {
     assert_eq!((world.free_cars().await, world.stats(ActorKind::Trip)), (vec![], (1, 0)));
     world.end_trip(&trip).await.unwrap();
     assert_eq!((world.free_cars().await, world.stats(ActorKind::Trip)), (vec![dee()], (0, 0)));
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_next_scan_releases_a_driver_although_the_trip_actor_has_missed_the_cancellation() {
-    for has_arrived in [false, true] {
-        let world = World::with_driver().await;
-        world.fakes.lists_open_work.store(true, Relaxed);
-        let booking = world.book().await;
-        let trip = world.accept(dee()).await.unwrap();
-        if has_arrived {
-            world.step(&trip, TripStep::Arrive).await.unwrap();
-        }
-        // This tells no actor, like a command that is committed after its proposer has given up.
-        world.submit(samples::cancel_booking(booking, Initiator::Rider, "")).await;
-        let start = world.step(&trip, TripStep::Start { pin: None }).await;
-        assert_eq!((start, world.stats(ActorKind::Trip)), (Err(Code::TripCancelled), (1, 0)));
-        advance(5_000).await;
-        assert_eq!(world.driver(dee()).status(), DriverStatus::Free);
-    }
 }
 
 #[tokio::test(start_paused = true)]

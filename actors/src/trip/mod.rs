@@ -301,17 +301,20 @@ impl Trips {
         }
     }
 
-    /// Returns true if recovery can skip a trip, because its running actor handles all pending
+    /// Returns true if recovery can skip a trip, because its running actor has done all pending
     /// work.
     ///
-    /// Always false while the driver is on the way to the pickup, because the search for a better
-    /// driver may need recovery too. Also false while the driver must be released: a cancellation
-    /// bypasses the actor, so the actor may not know that the trip is over.
+    /// That an actor runs is not enough. It may not know the trip's state, because a cancellation
+    /// bypasses the actor, and a step can be committed after the actor has given up on it.
     pub(crate) fn is_attended(&self, id: TripId) -> bool {
-        let needs_recovery =
-            |trip: Trip| trip.state == TripState::Assigned || release_request(&trip).is_some();
-        self.actors.contains(id)
-            && !self.store.read_local(Key::Trip(id)).is_some_and(needs_recovery)
+        let has_work = |trip: Trip| match trip.state {
+            // The search for a better driver may need recovery.
+            TripState::Assigned => true,
+            TripState::Arrived => false,
+            TripState::InProgress | TripState::Paused => !self.live.has(id),
+            TripState::Completed | TripState::Cancelled => release_request(&trip).is_some(),
+        };
+        self.actors.contains(id) && !self.store.read_local(Key::Trip(id)).is_some_and(has_work)
     }
 
     /// Returns the age of the oldest trip under way, in milliseconds. 0 if there is none.
