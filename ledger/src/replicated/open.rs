@@ -196,6 +196,11 @@ impl Replicated {
         }
         let awaited_groups = if is_joining { member.cluster.groups().count() } else { 0 };
         let known = ClusterInfo { cluster: member.cluster.clone(), ..ClusterInfo::default() };
+        let documents_index = tails
+            .get(&CLUSTER_GROUP)
+            .filter(|_| !settings.seeded_bugs.has(SeededBug::CommitNotStored))
+            .and_then(StoredLog::last_index_if_commit_unknown)
+            .unwrap_or(0);
         let node = member.node;
         let machines = move |group: GroupId| -> Box<dyn StateMachine> {
             match group {
@@ -237,6 +242,7 @@ impl Replicated {
             leader_hints: Mutex::default(),
             gossiped_leaders: Mutex::default(),
             cluster: watch::Sender::new(Arc::new(known)),
+            documents_index,
             awaited_groups: AtomicUsize::new(awaited_groups),
             resigned: AtomicBool::new(false),
             broken: watch::Sender::new(None),

@@ -106,6 +106,9 @@ pub(super) struct Shared {
     pub(super) gossiped_leaders: Mutex<BTreeMap<GroupId, (Term, NodeId)>>,
     /// The cluster, as this node last received it.
     pub(super) cluster: watch::Sender<Arc<ClusterInfo>>,
+    /// The index of group 0 that this node must apply before it serves documents, unless it catches
+    /// up with a leader first. 0 if the log has a commit index, up to which the start applies it.
+    pub(super) documents_index: u64,
     /// The number of groups for which this node still waits after it has joined.
     pub(super) awaited_groups: AtomicUsize,
     /// True once the node is about to stop, and wants to lead nothing.
@@ -134,7 +137,8 @@ pub struct ClusterInfo {
     pub splits: Arc<Splits>,
     /// The current version of each document.
     pub documents: Arc<DocumentVersions>,
-    /// False until a new node has received the log up to its own join. `documents` is empty then.
+    /// False while `documents` may be incomplete: until a new node has received the log up to its
+    /// own join, or a restarted node has applied all that it may have served before.
     pub has_documents: bool,
     /// False until the replica has caught up with a leader after the start. The state may be a week
     /// old until then, so the node must neither move replicas nor delete history by it.
@@ -177,6 +181,8 @@ impl Shared {
         // The channel's lock keeps concurrent callers from publishing in the wrong order.
         self.cluster.send_if_modified(|known| {
             let caught_up = here.lags.lock().own.has_caught_up;
+            // Read before the state, which can only be newer.
+            let (applied, _) = here.replica.store().applied_index_and_len();
             // A new node applies the whole log. In the middle of it, documents may be missing.
             let cluster = here.read::<Cluster>(CLUSTER_KEY);
             let Some(cluster) = cluster.filter(|it| it.version >= known.cluster.version) else {
@@ -186,7 +192,7 @@ impl Shared {
                 cluster,
                 splits: Arc::new(here.read(SPLITS_KEY).unwrap_or_default()),
                 documents: Arc::new(here.read(VERSIONS_KEY).unwrap_or_default()),
-                has_documents: true,
+                has_documents: caught_up || applied >= self.documents_index,
                 caught_up,
             };
             let is_newer = current.progress() > known.progress();

@@ -13,6 +13,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const NODES: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
+/// The key of group 0's commit index. Release 0.1.0 neither writes this row nor updates it.
+const COMMIT_ROW: &[u8] = b"c\0\0";
 
 impl Cluster {
     async fn settled(nodes: u64, bug: Option<SeededBug>) -> Self {
@@ -59,13 +61,11 @@ async fn a_version_that_a_node_has_served_survives_a_power_cut() {
     }
 }
 
-/// Release 0.1.0 neither writes the row nor updates it.
 #[tokio::test(start_paused = true)]
 async fn a_node_starts_with_a_missing_or_stale_commit_index() {
-    const ROW: &[u8] = b"c\0\0";
     let mut cluster = Cluster::settled(3, None).await;
     let node = NODES[0];
-    let stale = cluster.disks[&node].log.synced(ROW).unwrap();
+    let stale = cluster.disks[&node].log.synced(COMMIT_ROW).unwrap();
     for (version, row) in (1..).zip([None, Some(stale)]) {
         let new = documents::new(version - 1, "ann");
         cluster
@@ -78,8 +78,8 @@ async fn a_node_starts_with_a_missing_or_stale_commit_index() {
         cluster.crash(node, 0).await;
         let mut batch = Batch::default();
         match row {
-            Some(row) => batch.put(ROW.to_vec(), row),
-            None => batch.delete(ROW.to_vec()),
+            Some(row) => batch.put(COMMIT_ROW.to_vec(), row),
+            None => batch.delete(COMMIT_ROW.to_vec()),
         }
         let mut store = cluster.disks[&node].log.open();
         store.write(batch).and_then(|()| store.sync()).unwrap();
@@ -87,6 +87,31 @@ async fn a_node_starts_with_a_missing_or_stale_commit_index() {
         assert_eq!(cluster.versions(node).1, Some(version));
         cluster.until_whole().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_without_a_commit_index_does_not_serve_the_documents_of_its_snapshot() {
+    let mut cluster = Cluster::settled(3, None).await;
+    let node = cluster.follower(CLUSTER_GROUP);
+    cluster.up[&node].take_snapshot(CLUSTER_GROUP).await.unwrap();
+    cluster.set_large_document().await;
+    cluster.until_version(1).await;
+    cluster.crash(node, 0).await;
+    let mut batch = Batch::default();
+    batch.delete(COMMIT_ROW.to_vec());
+    let mut store = cluster.disks[&node].log.open();
+    store.write(batch).and_then(|()| store.sync()).unwrap();
+
+    cluster.board.isolate(&[node], &NODES);
+    cluster.start(node).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    let has_documents = |it: &Cluster| it.up[&node].watch_cluster_info().borrow().has_documents;
+    assert_eq!((has_documents(&cluster), cluster.versions(node).1), (false, None));
+    assert_eq!(cluster.up[&node].check_caught_up(), Err(NotCaughtUp::AwaitingDocuments));
+
+    cluster.board.heal();
+    cluster.until("the node has the documents", has_documents).await;
+    assert_eq!(cluster.versions(node).1, Some(1));
 }
 
 #[tokio::test(start_paused = true)]

@@ -66,7 +66,9 @@ impl Taxi {
         }
         until("a ride is paid", async || {
             ping().await;
-            self.read(load, &payment_path(&trip)).await["status"] == "PAID"
+            let payment = self.read(load, &payment_path(&trip)).await;
+            assert!(matches!(payment["status"].as_str(), Some("PROCESSING" | "PAID")), "{payment}");
+            payment["status"] == "PAID"
         })
         .await;
         trip

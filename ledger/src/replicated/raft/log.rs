@@ -146,6 +146,12 @@ impl StoredLog {
         self.entries.last_key_value().map(|(_, entry)| entry.log_id()).or(self.purged)
     }
 
+    /// Returns the last index if the log has no commit index, as in the data of release 0.1.0. Any
+    /// entry up to that index may have been applied before the restart.
+    pub(crate) fn last_index_if_commit_unknown(&self) -> Option<u64> {
+        self.last().filter(|_| self.committed.is_none()).map(|last| last.index)
+    }
+
     pub(crate) fn summary(&self) -> LogSummary {
         let members = |entry: &Entry| match &entry.payload {
             EntryPayload::Membership(members) => {
