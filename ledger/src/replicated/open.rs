@@ -152,6 +152,14 @@ fn last_trusted_time(
     logs.keys().chain(snapshots.keys()).filter_map(last).max().filter(|at| at.0 > 0)
 }
 
+/// Returns the value for [`Shared::documents_index`].
+fn documents_index(logs: &BTreeMap<GroupId, StoredLog>, settings: &Settings) -> u64 {
+    logs.get(&CLUSTER_GROUP)
+        .filter(|_| !settings.seeded_bugs.has(SeededBug::CommitNotStored))
+        .and_then(StoredLog::last_index_if_commit_unknown)
+        .unwrap_or(0)
+}
+
 impl Replicated {
     /// Reads the stores and starts their replicas. Returns before any of them has a leader.
     /// [`crate::contract::Ledger::leadership`] then shows the groups that it leads, and
@@ -196,11 +204,6 @@ impl Replicated {
         }
         let awaited_groups = if is_joining { member.cluster.groups().count() } else { 0 };
         let known = ClusterInfo { cluster: member.cluster.clone(), ..ClusterInfo::default() };
-        let documents_index = tails
-            .get(&CLUSTER_GROUP)
-            .filter(|_| !settings.seeded_bugs.has(SeededBug::CommitNotStored))
-            .and_then(StoredLog::last_index_if_commit_unknown)
-            .unwrap_or(0);
         let node = member.node;
         let machines = move |group: GroupId| -> Box<dyn StateMachine> {
             match group {
@@ -227,6 +230,7 @@ impl Replicated {
         let core = Arc::new(Shared {
             deps,
             sender: PeerSender::new(node, disk, rollback, peers, monitor.clone()),
+            documents_index: documents_index(&tails, &settings),
             settings,
             member,
             clock,
@@ -242,7 +246,6 @@ impl Replicated {
             leader_hints: Mutex::default(),
             gossiped_leaders: Mutex::default(),
             cluster: watch::Sender::new(Arc::new(known)),
-            documents_index,
             awaited_groups: AtomicUsize::new(awaited_groups),
             resigned: AtomicBool::new(false),
             broken: watch::Sender::new(None),
