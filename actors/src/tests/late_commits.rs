@@ -3,23 +3,10 @@
 
 use super::*;
 use proto::record::{Initiator, Offer};
-use std::sync::atomic::Ordering::Relaxed;
-
-impl World {
-    /// Returns a world with periodic scans, in which `dee` has accepted a ride from this place.
-    async fn with_accepted_ride(at: Point) -> (Self, Trip) {
-        let world = Self::new(Policy::default()).await;
-        world.fakes.lists_open_work.store(true, Relaxed);
-        world.add_driver(dee(), at).await;
-        world.book().await;
-        let trip = world.accept(dee()).await.unwrap();
-        (world, trip)
-    }
-}
 
 #[tokio::test(start_paused = true)]
 async fn the_next_scan_releases_the_driver_after_a_late_cancellation() {
-    let (world, trip) = World::with_accepted_ride(point()).await;
+    let (world, trip) = World::with_promise(0).await;
     world.submit(samples::cancel_booking(trip.booking, Initiator::Rider, "")).await;
     assert_eq!(world.step(&trip, TripStep::Arrive).await, Err(Code::TripCancelled));
     assert_eq!(world.stats(ActorKind::Trip), (1, 0), "the refused step has started an actor");
@@ -29,7 +16,7 @@ async fn the_next_scan_releases_the_driver_after_a_late_cancellation() {
 
 #[tokio::test(start_paused = true)]
 async fn the_next_scan_tracks_a_trip_after_a_late_start() {
-    let (world, trip) = World::with_accepted_ride(point()).await;
+    let (world, trip) = World::with_promise(0).await;
     world.step(&trip, TripStep::Arrive).await.unwrap();
     world.submit(samples::step_trip(trip.id, dee(), TripStep::Start { pin: None })).await;
     let is_tracked = || world.runtime.gauges().trip_open_ms > 0;
@@ -40,7 +27,7 @@ async fn the_next_scan_tracks_a_trip_after_a_late_start() {
 
 #[tokio::test(start_paused = true)]
 async fn the_next_search_for_a_better_driver_sends_a_late_offer() {
-    let (world, trip) = World::with_accepted_ride(offset(15, 0)).await;
+    let (world, trip) = World::with_promise(360).await;
     advance(28_000).await; // The first search comes after 30 s.
     let better = DriverId::from_raw(77);
     world.add_driver(better, point()).await;

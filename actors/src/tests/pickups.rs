@@ -7,7 +7,7 @@ const FREE_CAR: DriverId = DriverId::from_raw(77);
 
 impl World {
     /// Returns a world in which `dee` has accepted a ride from this far away, in seconds.
-    async fn with_promise(drive_s: u64) -> (Self, Trip) {
+    pub(super) async fn with_promise(drive_s: u64) -> (Self, Trip) {
         let world = Self::new(Policy::default()).await;
         world.fakes.lists_open_work.store(true, Relaxed);
         world.add_driver(dee(), away(drive_s)).await;
