@@ -5,6 +5,7 @@
 
 mod browsers;
 mod imports;
+mod levels;
 mod monitoring;
 
 use serde_json::Value;

@@ -1,0 +1,129 @@
+//! Keeps new fields and commands out of the feature levels that are released.
+//!
+//! During a rolling upgrade, the cluster runs at the level of the old release. If a new node stores
+//! a new field at that level, the old nodes cannot decode it, and the replicas diverge. No test of
+//! a single build shows that, and the frozen bytes do not change while the field is `None`. So
+//! these tests count what the released levels contain. The counts change only with a release.
+
+use crate::{files, root, shipped_code};
+use proto::machine::Level;
+use std::mem::take;
+
+/// The names of the released levels, in order.
+const RELEASED: [&str; 2] = ["Level::FIRST", "Level::SECOND"];
+/// The lines of shipped code that name a level other than the unreleased one.
+const RELEASED_USES: usize = 22;
+/// The fields and variants of the released levels, where types are stored or sent between nodes.
+const RELEASED_MEMBERS: [(&str, usize); 5] = [
+    ("domain/src/", 126),
+    ("ledger/src/", 248),
+    ("node/forwarding/src/", 32),
+    ("node/src/regions/sealed.rs", 16),
+    ("proto/src/", 2298),
+];
+/// The ends of the lines that begin a table from which a macro declares such types.
+const TABLES: [&str; 4] = ["codes! {", "commands! {", "reasons! {", "Request) {"];
+
+/// Counts the fields and variants of the serialised types in a file. It leaves out each type, field
+/// or variant whose comment contains `marker`, with all that is nested in it.
+fn count_members<'a>(lines: impl Iterator<Item = &'a str>, marker: &str) -> usize {
+    let mut count = 0;
+    // The comments and attributes above the next item.
+    let (mut comment, mut attributes) = (String::new(), String::new());
+    // The indentation of the type that is being counted, and of the item that is being left out.
+    let (mut counted, mut skipped) = (None, None);
+    for line in lines {
+        let code = line.trim_start();
+        if code.is_empty() || code.starts_with("//") {
+            comment += code.trim_start_matches('/');
+            continue;
+        }
+        if code.starts_with("#[") || attributes.ends_with(|last| last != ']') {
+            attributes += code.split(" //").next().unwrap();
+            continue;
+        }
+        let indent = line.len() - code.len();
+        counted = counted.filter(|outer| indent > *outer);
+        skipped = skipped.filter(|outer| indent > *outer);
+        if take(&mut comment).contains(marker) {
+            skipped.get_or_insert(indent);
+        }
+        let is_table = indent == 0 && TABLES.iter().any(|end| line.ends_with(end));
+        if take(&mut attributes).contains("Deserialize") || is_table {
+            counted.get_or_insert(indent);
+        } else if counted.is_some() && skipped.is_none() && !code.starts_with('}') {
+            let after_name = code.trim_start_matches(char::is_alphanumeric);
+            let is_variant = code.starts_with(char::is_uppercase) && !after_name.starts_with("::");
+            let before_field = if after_name.starts_with('(') { ", " } else { ": " };
+            count += usize::from(is_variant) + code.matches(before_field).count();
+        }
+    }
+    count
+}
+
+#[test]
+fn each_new_field_and_variant_names_the_unreleased_level() {
+    let marker = format!("Needs feature level {}.", RELEASED.len() + 1);
+    let sources = files(&[".rs"]);
+    let counts = RELEASED_MEMBERS.map(|(folder, _)| {
+        let sources = sources.iter().filter(|(path, _)| path.starts_with(folder));
+        let counts = sources.map(|(path, source)| {
+            let end = shipped_code(path, source).last().map_or(0, |(number, _)| *number);
+            count_members(source.lines().take(end), &marker)
+        });
+        (folder, counts.sum())
+    });
+    assert_eq!(
+        counts, RELEASED_MEMBERS,
+        "a released level cannot gain or lose a field or variant. Write \"{marker}\" in the \
+         comment of a new one, and store or send it only from that level on; see \"How to add\" in \
+         CONTRIBUTING.md. Change the count only for a type that is neither stored nor sent"
+    );
+}
+
+#[test]
+fn no_new_code_is_gated_by_a_released_level() {
+    let mut uses = Vec::new();
+    for (path, source) in files(&[".rs"]) {
+        for (number, line) in shipped_code(&path, &source) {
+            // `KNOWN` is no gate either, because it changes with the next release.
+            if RELEASED.iter().chain(&["Level::KNOWN", "(Level("]).any(|it| line.contains(it)) {
+                uses.push(format!("{path}:{number} {}", line.trim()));
+            }
+        }
+    }
+    assert!(
+        uses.len() == RELEASED_USES,
+        "{RELEASED_USES} lines may name a released level, but {} do. Nodes of that level cannot \
+         read anything new, so require the constant for level {} instead. Change the count only \
+         for a line that gates nothing new.\n  {}\n",
+        uses.len(),
+        RELEASED.len() + 1,
+        uses.join("\n  ")
+    );
+}
+
+#[test]
+fn the_guard_knows_the_level_of_the_last_release() {
+    let changelog = std::fs::read_to_string(root().join("CHANGELOG.md")).unwrap();
+    let is_dated = |section: &&str| section.lines().next().unwrap().contains(" (20");
+    let last_release = changelog.split("\n## ").find(is_dated).unwrap();
+    assert!(
+        last_release.contains(&format!("This release has feature level {}.", RELEASED.len())),
+        "add the level of the last release to RELEASED, and take its counts"
+    );
+    assert!(usize::from(Level::KNOWN.0) <= RELEASED.len() + 1, "a release has one new level");
+}
+
+#[test]
+fn only_members_with_the_marker_are_left_out() {
+    let count = |source: &str| count_members(source.lines(), "level 3");
+    let table = "Ledger(LedgerRequest) {\n    Ban {\n        rider: RiderId,\n    } -> Rider;\n}";
+    assert_eq!(count(table), 2);
+    assert_eq!(count(&table.replace("    Ban", "    /// Needs level\n    /// 3.\n    Ban")), 0);
+    let plain = "enum State {\n    Open(A, B),\n    Ended { at: WallMs, by: Party },\n}";
+    let stored = format!("#[derive(\n    Deserialize,\n)]\n{plain}\n");
+    assert_eq!((count(&stored), count(&format!("{stored}{plain}"))), (5, 5));
+    assert_eq!(count(&stored.replace("    Open", "    // Needs level 3.\n    Open")), 3);
+    assert_eq!(count(&format!("/// Needs level 3.\n{stored}{stored}")), 5);
+}
