@@ -8,7 +8,7 @@
 use crate::{fail_if_any, files};
 use std::collections::{BTreeMap, BTreeSet};
 
-const FOLDER: &str = "node/console/";
+const FOLDER: &str = "web/";
 /// The files that a browser loads without a link or an import.
 const ENTRY_POINTS: [&str; 5] =
     ["drive/index.html", "pay/index.html", "ride/index.html", "track/index.html", "worker.js"];

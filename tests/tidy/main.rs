@@ -153,6 +153,7 @@ const TOP_LEVEL_ENTRIES: &[&str] = &[
     "sim",
     "src",
     "tests",
+    "web",
 ];
 
 /// Words that only some files may contain in shipped code, and why.

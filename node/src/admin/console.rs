@@ -2,7 +2,7 @@
 //! and those of tracking and payment links. Their files are part of the binary. They contain no
 //! data, so they need no token. A page reads everything through the API.
 //!
-//! | path | file in `node/console` |
+//! | path | file in `web` |
 //! |---|---|
 //! | `/ride/` | `ride/index.html` |
 //! | `/ride/worker.js` | `ride/worker.js`, or else `worker.js` |
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn the_page_has_the_decimals_of_each_currency() {
-        let script = include_str!("../../console/format.js");
+        let script = include_str!("../../../web/format.js");
         let codes = ('A'..='Z').flat_map(|a| {
             ('A'..='Z').flat_map(move |b| ('A'..='Z').map(move |c| format!("{a}{b}{c}")))
         });

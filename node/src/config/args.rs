@@ -159,8 +159,8 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_PUBLIC_URL", value_name = "URL", value_parser = public_url)]
     public_url: Option<WebOrigin>,
 
-    /// Serve the files of the web pages from this directory, such as node/console, instead of those
-    /// in the binary. For development: an edit shows after a reload, without a build.
+    /// Serve the files of the web pages from this directory, such as ./web, instead of those in the
+    /// binary. For development: an edit shows after a reload, without a build.
     #[arg(long, env = "HANSOM_CONSOLE_DIR", value_name = "DIR")]
     console_dir: Option<PathBuf>,
 

@@ -180,8 +180,8 @@ pub struct Args {
     #[arg(long, conflicts_with = "no_page", help_heading = "Page")]
     pub stay: bool,
 
-    /// Serve the page's files from this directory, such as node/console, instead of those in the
-    /// binary. An edit then shows after a reload, without a build.
+    /// Serve the page's files from this directory, such as ./web, instead of those in the binary.
+    /// An edit then shows after a reload, without a build.
     #[arg(long, value_name = "DIR", conflicts_with = "no_page", help_heading = "Page")]
     pub console_dir: Option<PathBuf>,
 
@@ -237,7 +237,7 @@ Examples:
   hansom demo
   hansom demo --stay
   hansom demo --osm helsinki.osm.pbf
-  hansom demo --stay --console-dir node/console
+  hansom demo --stay --console-dir web
   hansom demo --details
   hansom demo --sink nats://127.0.0.1:4222
   hansom demo --seed 7 --json -
@@ -329,7 +329,7 @@ impl Args {
             );
         }
         if self.console_dir.as_ref().is_some_and(|dir| !dir.join("index.html").is_file()) {
-            return usage("--console-dir must contain index.html, as node/console does");
+            return usage("--console-dir must contain index.html, as ./web does");
         }
         let planned_faults = self.planned_faults();
         let steady = self.steady();

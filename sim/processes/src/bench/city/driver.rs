@@ -1,5 +1,5 @@
 //! A driver who accepts each offer at once, drives the fastest route in real time, and waits where
-//! the ride ends. Their phone follows `node/console/drive`.
+//! the ride ends. Their phone follows `web/drive`.
 
 use super::phone::{Phone, text};
 use super::script::Occasion;

@@ -1,5 +1,5 @@
 //! What the phones of riders and drivers have in common: requests with a token, retries, and reads.
-//! It follows `node/console/phone/network.js`.
+//! It follows `web/phone/network.js`.
 
 use super::script::{Occasion, Reads};
 use super::tally::DEADLINE_MS;

@@ -1,4 +1,4 @@
-//! A rider who takes one ride after another. Their phone follows `node/console/ride`.
+//! A rider who takes one ride after another. Their phone follows `web/ride`.
 //!
 //! The first ride begins at a waiting car, and is cut to a random part of the usual duration. So
 //! rides end at the steady rate from the start, and each is driven as it was booked.

@@ -1,6 +1,6 @@
-//! What the phones read, and how often they upload. `pages.json` describes the pages in
-//! `node/console`, and a browser test fails if they send more. `polling.json` describes an app that
-//! reads everything again after each event, and every 10 s.
+//! What the phones read, and how often they upload. `pages.json` describes the pages in `web`, and
+//! a browser test fails if they send more. `polling.json` describes an app that reads everything
+//! again after each event, and every 10 s.
 
 use serde::Deserialize;
 use std::collections::BTreeMap;

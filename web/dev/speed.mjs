@@ -2,7 +2,7 @@
 // of each picture. It needs Chromium with its driver. Run nothing else meanwhile. A real node and its drivers
 // share the machine with the browser, so use a release build. `speed-desk.mjs` measures the desk.
 //
-//   node node/console/dev/speed.mjs HANSOM [--cars 10000] [--loads 10]
+//   node web/dev/speed.mjs HANSOM [--cars 10000] [--loads 10]
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { choosePlace, driveTo, openPhone, PATIENT, setPolicy } from '../phones.mjs';
 import { PLACES, scenario } from '../stage.mjs';
 
-const SCRIPT = new URL('../../../../sim/processes/src/bench/city/pages.json', import.meta.url);
+const SCRIPT = new URL('../../../sim/processes/src/bench/city/pages.json', import.meta.url);
 const { every_s, drive, ride } = JSON.parse(readFileSync(SCRIPT, 'utf8'));
 const STEPS = ['accept', 'arrive', 'start', 'end'];
 /** A stream of server-sent events lasts at least so many seconds. */

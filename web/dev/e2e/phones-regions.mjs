@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { choosePlace, driveTo, loseResponses, openPhone, PATIENT, setPolicy } from '../phones.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
-const SCRIPT = new URL('../../../../api/fixtures/phone-backup.json', import.meta.url);
+const SCRIPT = new URL('../../../api/fixtures/phone-backup.json', import.meta.url);
 /** An expression for the module with the page's tables. */
 const STORE = `import(new URL('../phone/store.js', document.querySelector('script[src]').src))`;
 

@@ -1,4 +1,4 @@
-// Tests of what the page tells and does for callers: `node --test node/console/dev/`.
+// Tests of what the page tells and does for callers: `node --test web/dev/`.
 
 import assert from 'node:assert/strict';
 import { beforeEach, test } from 'node:test';

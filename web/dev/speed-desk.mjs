@@ -1,7 +1,7 @@
 // Measures the desk with 500 jobs and 2,000 cars on a real node, in Chromium without a GPU. It reports the
 // CPU time of the page's main thread, which other programs on the machine change little.
 //
-//   node node/console/dev/speed-desk.mjs HANSOM
+//   node web/dev/speed-desk.mjs HANSOM
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually, scenario } from './stage.mjs';

@@ -7,7 +7,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { Child, eventually, freePort, Hopeless, scratch, WAIT_MS } from './processes.mjs';
 
-const SCREENSHOTS = new URL('../../../target/screenshots/', import.meta.url);
+const SCREENSHOTS = new URL('../../target/screenshots/', import.meta.url);
 const AXE_RULES = ['wcag2a', 'wcag2aa', 'wcag21aa', 'best-practice'];
 /** The rules whose result can differ between the themes, which change only colours. */
 const AXE_COLOUR_RULES = ['color-contrast', 'link-in-text-block'];

@@ -8,7 +8,7 @@ import { choosePlace, driveTo, openPhone, PATIENT, setPolicy } from '../phones.m
 import { Child, freePort, scratch } from '../processes.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
-const GUIDE = new URL('../../../../docs/guides/operators/network.md', import.meta.url);
+const GUIDE = new URL('../../../docs/guides/operators/network.md', import.meta.url);
 const HOST = 'taxi.example.com';
 const { hotel, museum } = PLACES;
 

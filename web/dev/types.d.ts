@@ -1,4 +1,4 @@
-// Types of the API, for the type check of the page. `tests/clients/console` makes `hansom-api` from the
+// Types of the API, for the type check of the page. `tests/clients/web` makes `hansom-api` from the
 // API's document. The types of the live map and of search stand here, and `api/src/admin/live.rs`
 // explains them.
 

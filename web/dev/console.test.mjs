@@ -1,4 +1,4 @@
-// Tests of what the page decides without a browser: `node --test node/console/dev/`.
+// Tests of what the page decides without a browser: `node --test web/dev/`.
 
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
