@@ -99,19 +99,7 @@ impl<K: Hash + Eq + Clone> Limiter<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{MonoMs, WallMs};
-
-    #[derive(Debug, Default)]
-    struct ManualClock(AtomicU64);
-
-    impl Clock for ManualClock {
-        fn mono(&self) -> MonoMs {
-            MonoMs(self.0.load(Ordering::Relaxed))
-        }
-        fn wall(&self) -> WallMs {
-            WallMs(0)
-        }
-    }
+    use crate::units::ManualClock;
 
     #[test]
     fn a_key_that_is_not_seen_for_a_while_leaves_no_entry() {
@@ -121,7 +109,7 @@ mod tests {
             assert_eq!(limiter.admit_one(&key, ""), Ok(()));
         }
         assert_eq!(limiter.limiter.len() as u64, CHECKS_PER_CLEANUP - 1);
-        clock.0.store(180_000, Ordering::Relaxed);
+        clock.set_ms(180_000);
         assert_eq!(limiter.admit_one(&0, ""), Ok(()));
         assert_eq!(limiter.limiter.len(), 1);
     }

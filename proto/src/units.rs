@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Milliseconds since 1970-01-01 UTC by the clock of some node. For display, audit and retention;
@@ -77,6 +78,35 @@ pub trait Clock: Send + Sync + fmt::Debug {
     /// Returns the time by which things expire: the wall-clock time, unless that is in doubt.
     fn trusted(&self) -> WallMs {
         self.doubt().map_or_else(|| self.wall(), |doubt| doubt.trusted)
+    }
+}
+
+/// A clock that stands still until a test moves it. Both of its times show the same milliseconds,
+/// by default 0. For tests in which time passes, the crate `samples` has `TokioClock`.
+#[derive(Debug, Default)]
+pub struct ManualClock(AtomicU64);
+
+impl ManualClock {
+    /// Creates a clock that shows `ms`.
+    pub const fn at_ms(ms: u64) -> Self {
+        Self(AtomicU64::new(ms))
+    }
+    /// Sets both times, forward or back.
+    pub fn set_ms(&self, ms: u64) {
+        self.0.store(ms, Ordering::Relaxed);
+    }
+    /// Moves both times forward.
+    pub fn advance_ms(&self, ms: u64) {
+        self.0.fetch_add(ms, Ordering::Relaxed);
+    }
+}
+
+impl Clock for ManualClock {
+    fn mono(&self) -> MonoMs {
+        MonoMs(self.0.load(Ordering::Relaxed))
+    }
+    fn wall(&self) -> WallMs {
+        WallMs(self.mono().0)
     }
 }
 

@@ -23,16 +23,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
     ("testkit", &["proto"], &[]),
     ("api", &["proto"], &["api", "fuzz"]),
     ("connectors", &["api", "domain", "proto"], &["fuzz", "samples"]),
-    ("membership", &["proto"], &["fuzz"]),
+    ("membership", &["proto"], &["fuzz", "samples"]),
     ("ledger", &["membership", "proto"], &["fuzz", "samples"]),
     ("domain", &["proto"], &["samples"]),
     ("actors", &["domain", "ledger", "membership", "proto"], &["samples"]),
     ("forwarding", &["ledger", "membership", "proto"], &["api", "fuzz", "samples"]),
-    (
-        "http-server",
-        &["actors", "api", "connectors", "domain", "forwarding", "proto"],
-        &["ledger", "samples"],
-    ),
+    ("http-server", &["actors", "api", "connectors", "domain", "forwarding", "proto"], &["ledger"]),
     (
         "emergency",
         &[
@@ -181,7 +177,7 @@ const RESTRICTED_WORDS: &[(&str, &[&str], &str)] = &[
     ),
     (
         "Instant::now",
-        &["node/forwarding/src/clock.rs", "api/examples/"],
+        &["node/forwarding/src/clock.rs", "api/examples/", "proto/samples/src/clock.rs"],
         "take a proto::units::Clock",
     ),
     ("SystemTime::now", &["node/forwarding/src/clock.rs"], "take a proto::units::Clock"),

@@ -19,43 +19,20 @@ use proto::rpc::{ActorRequest, Found, Push, Request, Session};
 use proto::rpc::{Context, Router};
 use proto::slot::SlotMap;
 use proto::units::Clock;
-use proto::{
-    BookingId, DriverId, GroupId, IncidentId, MonoMs, NodeId, PaymentId, RiderId, TripId, WallMs,
-};
+use proto::{BookingId, DriverId, GroupId, IncidentId, NodeId, PaymentId, RiderId, TripId, WallMs};
+use samples::clock::TokioClock;
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 pub(super) const NODE: NodeId = NodeId(1);
-
-/// Follows tokio's paused time.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct VirtualClock(Instant);
-
-#[expect(clippy::disallowed_methods, reason = "this is the clock")]
-impl VirtualClock {
-    pub(super) fn new() -> Self {
-        Self(Instant::now())
-    }
-    fn elapsed_ms(self) -> u64 {
-        self.0.elapsed().as_millis().try_into().unwrap()
-    }
-}
-
-impl Clock for VirtualClock {
-    fn mono(&self) -> MonoMs {
-        MonoMs(self.elapsed_ms())
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(1_800_000_000_000 + self.elapsed_ms())
-    }
-}
+/// The wall time at which each test starts.
+pub(super) const START: WallMs = WallMs(1_800_000_000_000);
 
 /// One partition with the real state machine, a router to the same node, and a payment provider.
 pub(super) struct Fakes {
-    pub(super) clock: VirtualClock,
+    pub(super) clock: Arc<TokioClock>,
     pub(super) runtime: OnceLock<Runtime>,
     pub(super) leadership: watch::Sender<Leadership>,
     /// How often a card was charged.
@@ -72,7 +49,7 @@ pub(super) struct Fakes {
 impl Fakes {
     pub(super) fn new() -> Self {
         Self {
-            clock: VirtualClock::new(),
+            clock: Arc::new(TokioClock::starting_at(START)),
             runtime: OnceLock::new(),
             leadership: watch::Sender::new(
                 SlotMap::even(1).groups().map(|it| (it, Term(1))).collect(),

@@ -67,7 +67,7 @@ impl World {
     /// Each member is a replica of every cell. Only [`NODE`] runs actors.
     async fn with_members(policy: Policy, ids: &[proto::NodeId]) -> Self {
         let fakes = Arc::new(Fakes::new());
-        let clock = Arc::new(fakes.clock);
+        let clock = Arc::clone(&fakes.clock);
         let policy = Arc::new(ArcSwap::from_pointee(policy.into()));
         let eta =
             Estimator::new(Arc::new(StraightLine), clock.clone(), policy.clone(), Arc::default());

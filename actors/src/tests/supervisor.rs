@@ -1,10 +1,11 @@
 //! The supervisor's rules, with an actor that fails on request.
 
 use super::advance;
-use super::fakes::VirtualClock;
+use super::fakes::START;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender, Supervisor};
 use ledger::Partitions;
 use proto::{Code, GroupId};
+use samples::clock::TokioClock;
 use std::sync::Arc;
 
 /// The key of an actor that panics whenever it recovers.
@@ -52,7 +53,7 @@ impl Actor for Fragile {
 
 /// Also returns a function that reads the numbers of running actors and of failures.
 fn start() -> (Arc<Mailboxes<Fragile>>, impl Fn() -> (usize, u64)) {
-    let supervisor = Supervisor::start(Arc::new(VirtualClock::new()), None);
+    let supervisor = Supervisor::start(Arc::new(TokioClock::starting_at(START)), None);
     (Mailboxes::new(&supervisor, Fragile), move || {
         let stats = supervisor.stats()[0];
         (stats.running, stats.failures)

@@ -136,13 +136,12 @@ impl TripActor {
 mod tests {
     use super::*;
     use ledger::replicated::AgreedClock;
-    use proto::units::{Reading, Trust};
-    use samples::ManualClock;
+    use proto::units::{ManualClock, Reading, Trust};
     use std::sync::Arc;
 
     #[test]
     fn a_wait_begins_again_after_a_step_of_the_clock() {
-        let clock = AgreedClock::new(Arc::new(ManualClock(900_000.into())));
+        let clock = AgreedClock::new(Arc::new(ManualClock::at_ms(900_000)));
         let watch = Watch { away_at: Some(WallMs(800_000)), is_needed: true, has_timer: true };
         assert_eq!(watch.unseen_at(&clock), watch.away_at);
         for machine in [WallMs(5_000_000), WallMs(1_000)] {

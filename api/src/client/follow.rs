@@ -155,23 +155,11 @@ mod tests {
     use parking_lot::Mutex;
     use proto::ids::DriverId;
     use proto::slot::Slot;
-    use proto::units::{Clock, MonoMs, WallMs};
+    use proto::units::{ManualClock, WallMs};
     use std::sync::Arc;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
     use tokio::time::timeout;
-
-    #[derive(Debug)]
-    struct Still;
-
-    impl Clock for Still {
-        fn mono(&self) -> MonoMs {
-            MonoMs(0)
-        }
-        fn wall(&self) -> WallMs {
-            WallMs(0)
-        }
-    }
 
     /// Starts a node whose response depends on the number of requests so far. Returns the queries
     /// it received.
@@ -227,7 +215,8 @@ mod tests {
             _ => (StatusCode::NOT_FOUND, "{}".to_owned()),
         })
         .await;
-        let client = Client::new(Config::new(vec![address], 7), Arc::new(Still)).unwrap();
+        let client =
+            Client::new(Config::new(vec![address], 7), Arc::new(ManualClock::default())).unwrap();
         let mut follow = client.follow(booking, None);
         let mut told = Vec::new();
         while let Some(news) = follow.next().await.unwrap() {
@@ -257,7 +246,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let seeds = vec![listener.local_addr().unwrap().to_string()];
         let config = Config { routing: Routing::AnySeed, ..Config::new(seeds, 7) };
-        let client = Client::new(config, Arc::new(Still)).unwrap();
+        let client = Client::new(config, Arc::new(ManualClock::default())).unwrap();
         let mut follow = client.follow(BookingId::generate(Slot(1), WallMs(1), 2), None);
         let responding = async {
             let (mut node, _) = listener.accept().await.unwrap();

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::ids::{DriverId, RiderId};
-use proto::units::{MonoMs, WallMs};
+use proto::units::{ManualClock, MonoMs, WallMs};
 use serde_json::{Value, json};
 use std::sync::atomic::AtomicUsize;
 use tokio::io::AsyncReadExt as _;
@@ -17,25 +17,6 @@ use tokio::net::TcpListener;
 
 mod gateway;
 mod regions;
-
-/// A clock that only moves when the test moves it.
-#[derive(Debug, Default)]
-struct Stopped(AtomicU64);
-
-impl Clock for Stopped {
-    fn mono(&self) -> MonoMs {
-        MonoMs(self.0.load(Ordering::Relaxed))
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(self.mono().0)
-    }
-}
-
-impl Stopped {
-    fn move_ms(&self, ms: u64) {
-        self.0.fetch_add(ms, Ordering::Relaxed);
-    }
-}
 
 /// A request that a node received.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,8 +111,8 @@ fn problem(status: u16, body: Value) -> Response {
     (StatusCode::from_u16(status).unwrap(), axum::Json(body)).into_response()
 }
 
-fn client_of(seeds: Vec<String>, clock: &Arc<Stopped>) -> Client {
-    let clock: Arc<dyn Clock> = Arc::<Stopped>::clone(clock);
+fn client_of(seeds: Vec<String>, clock: &Arc<ManualClock>) -> Client {
+    let clock: Arc<dyn Clock> = Arc::<ManualClock>::clone(clock);
     Client::new(Config::new(seeds, 7), clock).unwrap()
 }
 
@@ -142,7 +123,7 @@ async fn nobody() -> String {
 
 #[tokio::test]
 async fn a_dead_node_is_routed_around_and_left_alone() {
-    let clock = Arc::new(Stopped::default());
+    let clock = Arc::new(ManualClock::default());
     let nodes = Nodes::start(1, |_, _| ok(rider("ada"))).await;
     let dead = nobody().await;
     let client = client_of(vec![dead.clone(), nodes.addresses[0].clone()], &clock);
@@ -154,7 +135,7 @@ async fn a_dead_node_is_routed_around_and_left_alone() {
         refused += tries.0.iter().filter(|(node, _)| *node == dead).count();
     }
     assert_eq!(refused, 1, "the client retried a node that had refused a connection");
-    clock.move_ms(2_000);
+    clock.advance_ms(2_000);
     for _ in 0..20 {
         client.register_rider("ada").send().await.unwrap();
     }
@@ -203,7 +184,7 @@ async fn a_retry_goes_elsewhere_under_the_same_key_and_not_before_its_time() {
 
 #[tokio::test]
 async fn a_call_is_given_up_after_eight_tries_or_five_seconds_and_says_its_key() {
-    let clock = Arc::new(Stopped::default());
+    let clock = Arc::new(ManualClock::default());
     let again =
         || problem(503, json!({ "code": "RETRY", "detail": "no leader", "retry_after_ms": 1 }));
     let nodes = Nodes::start(2, move |_, _| again()).await;
@@ -235,7 +216,7 @@ async fn a_call_is_given_up_after_eight_tries_or_five_seconds_and_says_its_key()
     let slow = Arc::clone(&clock);
     let nodes = Nodes::start(2, move |_, what| {
         if what != "GET /v1/cluster" {
-            slow.move_ms(1_900);
+            slow.advance_ms(1_900);
         }
         again()
     })
@@ -248,10 +229,10 @@ async fn a_call_is_given_up_after_eight_tries_or_five_seconds_and_says_its_key()
 
 #[tokio::test]
 async fn a_call_ends_with_its_purpose() {
-    let clock = Arc::new(Stopped::default());
+    let clock = Arc::new(ManualClock::default());
     let slow = Arc::clone(&clock);
     let nodes = Nodes::start(2, move |_, _| {
-        slow.move_ms(300);
+        slow.advance_ms(300);
         problem(503, json!({ "code": "RETRY", "retry_after_ms": 1 }))
     })
     .await;
@@ -279,7 +260,7 @@ async fn a_call_that_overloaded_nodes_refused_is_not_in_doubt() {
         let way = Routing::AnySeed;
         let config =
             Config { retry_policy, routing: way, ..Config::new(nodes.addresses.clone(), 7) };
-        let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
+        let client = Client::new(config, Arc::new(ManualClock::default())).unwrap();
         match client.register_rider("ada").send().await {
             Err(Failure::OutcomeUnknown(unknown)) => unknown,
             settled => panic!("{settled:?}"),
@@ -296,10 +277,10 @@ async fn a_call_that_overloaded_nodes_refused_is_not_in_doubt() {
 /// The call has 140 ms left after the first response. The pause takes 50 to 100 ms of them.
 #[tokio::test]
 async fn no_try_begins_without_time_for_its_response() {
-    let clock = Arc::new(Stopped::default());
+    let clock = Arc::new(ManualClock::default());
     let slow = Arc::clone(&clock);
     let nodes = Nodes::start(1, move |_, _| {
-        slow.move_ms(860);
+        slow.advance_ms(860);
         problem(429, json!({ "code": "OVERLOADED" }))
     })
     .await;
@@ -314,7 +295,7 @@ async fn no_try_begins_without_time_for_its_response() {
 #[tokio::test]
 async fn a_client_whose_calls_all_fail_does_not_double_them() {
     const CALLS: usize = 400;
-    let clock = Arc::new(Stopped::default());
+    let clock = Arc::new(ManualClock::default());
     let again = || problem(503, json!({ "code": "OVERLOADED", "retry_after_ms": 1 }));
     let nodes = Nodes::start(1, move |_, _| again()).await;
     let client = client_of(nodes.addresses.clone(), &clock);
@@ -329,7 +310,7 @@ async fn a_client_whose_calls_all_fail_does_not_double_them() {
     while !calls.is_empty() {
         let _one_or_none = calls.try_join_next();
         tokio::time::sleep(Duration::from_millis(1)).await;
-        clock.move_ms(1);
+        clock.advance_ms(1);
     }
     let retries = nodes.heard().len() - CALLS;
     assert_eq!(retries, CALLS / 2 + 100);
@@ -342,7 +323,7 @@ async fn a_request_that_waits_here_was_not_sent() {
     let hangs = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let seeds = vec![hangs.local_addr().unwrap().to_string()];
     let retry_policy = RetryPolicy { tries: 1, attempt_timeout_ms: 500, ..RetryPolicy::default() };
-    let clock: Arc<dyn Clock> = Arc::new(Stopped::default());
+    let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
     let client = Client::new(Config { retry_policy, ..Config::new(seeds, 7) }, clock).unwrap();
     let fleet = client.0.regions.place(&mut FailoverState::default());
     let node = fleet.choose(None, None, 0, MonoMs(0)).unwrap();
@@ -359,7 +340,7 @@ async fn a_node_that_does_not_respond_costs_one_try() {
     let hangs = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let seeds = vec![hangs.local_addr().unwrap().to_string(), nodes.addresses[0].clone()];
     let retry_policy = RetryPolicy { attempt_timeout_ms: 200, ..RetryPolicy::default() };
-    let clock: Arc<dyn Clock> = Arc::new(Stopped::default());
+    let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
     let config =
         Config { retry_policy, routing: Routing::AnySeed, ..Config::new(seeds.clone(), 7) };
     let client = Client::new(config, clock).unwrap();
@@ -388,7 +369,7 @@ async fn asked_for(client: &Client, nodes: &Nodes, name: &str, times: usize) -> 
 
 #[tokio::test]
 async fn the_node_that_served_a_rider_is_called_directly_until_it_fails_or_another_serves() {
-    let clock = Arc::new(Stopped::default());
+    let clock = Arc::new(ManualClock::default());
     let leader = Arc::new(AtomicUsize::new(3));
     let broken = Arc::new(AtomicUsize::new(0));
     let leads = Arc::clone(&leader);
@@ -509,7 +490,7 @@ async fn a_call_has_changed_nothing_only_if_no_node_received_any_try() {
         let retry_policy = RetryPolicy { tries: 2, ..RetryPolicy::default() };
         let way = Routing::AnySeed;
         let config = Config { retry_policy, routing: way, ..Config::new(seeds.to_vec(), 7) };
-        let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
+        let client = Client::new(config, Arc::new(ManualClock::default())).unwrap();
         match client.register_rider("ada").send().await {
             Err(Failure::OutcomeUnknown(unknown)) => unknown,
             settled => panic!("{settled:?}"),
@@ -534,7 +515,7 @@ async fn a_token_that_expires_between_two_tries_leaves_the_outcome_unknown() {
         .await;
         let config =
             Config { routing: Routing::AnySeed, ..Config::new(nodes.addresses.clone(), 7) };
-        let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
+        let client = Client::new(config, Arc::new(ManualClock::default())).unwrap();
         let failure = client.register_rider("ada").await.unwrap_err();
         assert_eq!(failure.is(Code::Unauthenticated), is_refused, "{failure}");
     }
@@ -551,7 +532,7 @@ async fn a_token_goes_with_every_try_and_is_shown_nowhere() {
     let token = Some(Token::new("very.secret").unwrap());
     let config = Config { token, ..Config::new(nodes.addresses.clone(), 7) };
     let mut shown = format!("{config:?}");
-    let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
+    let client = Client::new(config, Arc::new(ManualClock::default())).unwrap();
     let call = client.register_rider("ada");
     let refused = call.send().await.unwrap_err();
     shown += &format!("{client:?} {call:?} {refused:?} {refused} {:?}", client.0.transport);

@@ -286,8 +286,8 @@ impl Sms {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::units::ManualClock;
     use proto::{RiderId, Scope, Tenant};
-    use samples::ManualClock;
     use serde_json::{Value, json};
 
     fn sms(mut settings: Value) -> Sms {

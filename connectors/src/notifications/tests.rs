@@ -6,9 +6,8 @@ use axum::http::{HeaderMap, StatusCode, Version};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
-use proto::MonoMs;
 use proto::record::notifications::DeviceKind;
-use proto::units::Clock;
+use proto::units::ManualClock;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::json;
@@ -18,20 +17,8 @@ use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
-/// The time of these tests.
+/// The time of these tests, so that notifications have the same time left on every machine.
 const NOW: WallMs = WallMs(1_766_000_000_000);
-/// A clock that shows [`NOW`], so that notifications have the same time left on every machine.
-#[derive(Debug)]
-struct StoppedClock;
-
-impl Clock for StoppedClock {
-    fn mono(&self) -> MonoMs {
-        MonoMs(0)
-    }
-    fn wall(&self) -> WallMs {
-        NOW
-    }
-}
 
 /// A key pair for VAPID, the second example of RFC 8291.
 const VAPID: [&str; 2] = [
@@ -137,7 +124,7 @@ fn set(channels: &Channels, settings: &Value) -> Result<(), String> {
 }
 
 fn open(settings: &Value) -> Result<Channels, String> {
-    let channels = Channels::new(Arc::new(StoppedClock));
+    let channels = Channels::new(Arc::new(ManualClock::at_ms(NOW.0)));
     set(&channels, settings).map(|()| channels)
 }
 

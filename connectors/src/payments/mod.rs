@@ -330,7 +330,7 @@ fn seconds(at: WallMs) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use samples::ManualClock;
+    use proto::units::ManualClock;
 
     /// Returns the settings of a service that does not run.
     async fn service(name: &str, closed: bool) -> String {

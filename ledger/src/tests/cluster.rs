@@ -15,37 +15,16 @@ use crate::store::{DiskId, Pair};
 use crate::{BoxFuture, Committed, Ledger, MemoryDisk, MemoryIndex, Refused, Replicated};
 use parking_lot::Mutex;
 use proto::machine::{Level, StateMachine};
-use proto::units::{Clock, MonoMs};
+use proto::units::Clock;
 use proto::{GroupId, NodeId, WallMs};
+use samples::clock::TokioClock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub(super) const GROUPS: u16 = 4;
 pub(super) const MTU_BYTES: usize = 1_400;
 const LAYOUT: Layout = Layout { partitions: GROUPS, replicas: 3, tenancy: proto::Tenancy::Single };
-
-/// The time of the paused runtime, and how many milliseconds the wall clock is ahead of it.
-#[derive(Debug)]
-struct Virtual(tokio::time::Instant, AtomicU64);
-
-impl Virtual {
-    #[expect(clippy::disallowed_methods, reason = "the clock of these tests")]
-    fn new() -> Self {
-        Self(tokio::time::Instant::now(), AtomicU64::new(0))
-    }
-}
-
-impl Clock for Virtual {
-    #[expect(clippy::disallowed_methods, reason = "the clock of these tests")]
-    fn mono(&self) -> MonoMs {
-        MonoMs(u64::try_from(self.0.elapsed().as_millis()).unwrap())
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(1_000_000 + self.mono().0 + self.1.load(Ordering::Relaxed))
-    }
-}
 
 #[derive(Default)]
 struct Board {
@@ -152,9 +131,9 @@ pub(super) struct Cluster {
     pub(super) disks: BTreeMap<NodeId, Disks>,
     pub(super) up: BTreeMap<NodeId, Replicated>,
     initial: BTreeSet<NodeId>,
-    clock: Arc<Virtual>,
+    clock: TokioClock,
     /// The clocks of the nodes. They survive a crash.
-    clocks: BTreeMap<NodeId, Arc<Virtual>>,
+    clocks: BTreeMap<NodeId, Arc<TokioClock>>,
     starts: u64,
     seeded_bugs: SeededBugs,
     retention: Retention,
@@ -189,7 +168,7 @@ impl Cluster {
             board: Switchboard::default(),
             disks: BTreeMap::new(),
             up: BTreeMap::new(),
-            clock: Arc::new(Virtual::new()),
+            clock: TokioClock::starting_at(WallMs(1_000_000)),
             clocks: BTreeMap::new(),
             starts: 0,
             seeded_bugs,
@@ -285,8 +264,7 @@ impl Cluster {
         settings.level = level;
         settings.seed = self.starts;
         let board = self.board.clone();
-        let began = self.clock.0;
-        let right = || Arc::new(Virtual(began, AtomicU64::new(0)));
+        let right = || Arc::new(self.clock.fork());
         let clock = Arc::clone(self.clocks.entry(node).or_insert_with(right));
         let parts = Parts {
             log: disks.log.open(),
@@ -314,7 +292,7 @@ impl Cluster {
 
     /// Sets the wall clock of a node that has been started this far ahead.
     pub(super) fn set_clock(&self, node: NodeId, ahead_ms: u64) {
-        self.clocks[&node].1.store(ahead_ms, Ordering::Relaxed);
+        self.clocks[&node].set_wall_ahead_ms(ahead_ms);
     }
 
     /// Removes a node's disks.

@@ -1,6 +1,6 @@
 //! The life of a member: join, crash, restart and stop.
 
-use crate::net::{Net, RuntimeClock, address, cluster, config, ids, seeds, start, until};
+use crate::net::{Net, address, cluster, config, ids, seeds, start, start_clock, until};
 use membership::{Membership, NotReady, SplitTable, View};
 use proto::NodeId;
 use proto::units::Clock;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
 async fn five_members_find_each_other_and_agree_on_the_ring() {
-    let clock = RuntimeClock::start();
+    let clock = start_clock();
     let members = cluster(&Net::default(), 5).await;
     assert!(clock.mono().0 <= 1_000, "took {:?}", clock.mono());
     let first = members[&1].view();
@@ -26,7 +26,7 @@ async fn detection_ms(up_for: Duration) -> u64 {
     let net = Net::default();
     let mut members = cluster(&net, 5).await;
     tokio::time::sleep(up_for).await;
-    let clock = RuntimeClock::start();
+    let clock = start_clock();
     net.silence(5);
     members.remove(&5);
     for member in members.values() {
@@ -82,7 +82,7 @@ async fn fifty_members_agree_drop_nobody_and_notice_a_crash() {
     for views in &watches {
         assert!(!views.has_changed().unwrap() && views.borrow().ring_version() == ring);
     }
-    let clock = RuntimeClock::start();
+    let clock = start_clock();
     net.silence(SIZE as u64);
     members.pop_last();
     for member in members.values() {
@@ -98,7 +98,7 @@ async fn fifty_members_agree_drop_nobody_and_notice_a_crash() {
 async fn a_stopped_member_need_not_be_detected() {
     let net = Net::default();
     let members = cluster(&net, 5).await;
-    let clock = RuntimeClock::start();
+    let clock = start_clock();
     members[&5].stop().await;
     for id in 1..=4 {
         until(&members[&id], |view| ids(view) == [1, 2, 3, 4]).await;
@@ -308,7 +308,7 @@ async fn a_dropped_handle_ends_gossip_without_a_goodbye() {
 async fn a_configuration_that_contradicts_itself_does_not_start() {
     let mut wrong = config(4, 1, seeds(1..=3));
     wrong.me.weight = 1_000;
-    let clock = RuntimeClock::start();
+    let clock = start_clock();
     let error = Membership::start(wrong, Net::default().plug(4), clock).await.unwrap_err();
     assert_eq!(error.to_string(), "weight must be at most 16");
 }

@@ -2,8 +2,8 @@
 
 use membership::{Config, Member, Membership, SplitTable, Transport, View};
 use parking_lot::Mutex;
-use proto::units::Clock;
-use proto::{MonoMs, NodeId, WallMs};
+use proto::{NodeId, WallMs};
+use samples::clock::TokioClock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -100,25 +100,8 @@ impl Transport for Plug {
     }
 }
 
-/// The runtime's clock, real or virtual.
-#[derive(Debug)]
-pub(crate) struct RuntimeClock(tokio::time::Instant);
-
-impl RuntimeClock {
-    #[expect(clippy::disallowed_methods, reason = "a test's clock, virtual where time is paused")]
-    pub(crate) fn start() -> Arc<Self> {
-        Arc::new(Self(tokio::time::Instant::now()))
-    }
-}
-
-impl Clock for RuntimeClock {
-    #[expect(clippy::disallowed_methods, reason = "a test's clock, virtual where time is paused")]
-    fn mono(&self) -> MonoMs {
-        MonoMs(u64::try_from(self.0.elapsed().as_millis()).unwrap())
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(self.mono().0)
-    }
+pub(crate) fn start_clock() -> Arc<TokioClock> {
+    Arc::new(TokioClock::starting_at(WallMs(0)))
 }
 
 pub(crate) fn address(id: u64) -> SocketAddr {
@@ -139,7 +122,7 @@ pub(crate) fn config(id: u64, generation: u64, seeds: Vec<SocketAddr>) -> Config
 }
 
 pub(crate) async fn start(config: Config, plug: Plug) -> Membership {
-    Membership::start(config, plug, RuntimeClock::start()).await.unwrap()
+    Membership::start(config, plug, start_clock()).await.unwrap()
 }
 
 /// Starts members 1 to `size`, and waits until each sees all others.

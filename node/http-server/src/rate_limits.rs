@@ -227,9 +227,8 @@ fn add_jitter(delay_ms: u32, driver: DriverId) -> u32 {
 mod tests {
     use super::*;
     use proto::RiderId;
-    use samples::ManualClock;
+    use proto::units::ManualClock;
     use std::collections::BTreeMap;
-    use std::sync::atomic::Ordering;
 
     /// Returns the limits with six backups a minute.
     fn rates(clock: &Arc<ManualClock>) -> RateLimits {
@@ -267,7 +266,7 @@ mod tests {
         assert_eq!(rates.admit_pings(eve, 100), Ok(()));
         // The refused message did not count. After a second, 20 more are allowed. An empty message
         // counts as one.
-        clock.0.store(1_000, Ordering::Relaxed);
+        clock.set_ms(1_000);
         assert_eq!(refused(21), Err(Code::RateLimited));
         assert_eq!((refused(19), refused(0), refused(0)), (Ok(()), Ok(()), Err(Code::RateLimited)));
     }
@@ -284,12 +283,12 @@ mod tests {
         assert_eq!(admit(), refused(30_000));
         assert_eq!(rates.admit_backup(DriverId::of_name("eve")), Ok(()));
         // Refused requests do not count. So a phone that waits as long as it was told is served.
-        clock.0.store(7_000, Ordering::Relaxed);
+        clock.set_ms(7_000);
         assert_eq!(admit(), refused(23_000));
-        clock.0.store(30_000, Ordering::Relaxed);
+        clock.set_ms(30_000);
         assert_eq!([admit(), admit(), admit(), admit()], [Ok(()), Ok(()), Ok(()), refused(30_000)]);
         // After two minutes without a request, the phone has its whole burst again.
-        clock.0.store(150_000, Ordering::Relaxed);
+        clock.set_ms(150_000);
         assert!(burst());
         assert_eq!(admit(), refused(30_000));
     }

@@ -100,7 +100,7 @@ impl TenantLimits {
 mod tests {
     use super::*;
     use proto::Tenant;
-    use samples::ManualClock;
+    use proto::units::ManualClock;
 
     #[test]
     fn each_tenant_has_its_own_rate_and_its_share_of_the_requests_in_progress() {

@@ -133,6 +133,33 @@ impl Clock for ClockAhead {
     }
 }
 
+/// The system's monotonic clock, and a wall clock that stands still until the test sets it.
+#[derive(Debug, Default)]
+pub(crate) struct ManualWallClock {
+    clock: SystemClock,
+    pub(crate) wall_ms: AtomicU64,
+    /// How far the monotonic clock is ahead.
+    pub(crate) ahead_ms: AtomicU64,
+}
+
+impl ManualWallClock {
+    pub(crate) fn at_ms(wall_ms: u64) -> Arc<Self> {
+        Arc::new(Self { wall_ms: AtomicU64::new(wall_ms), ..Self::default() })
+    }
+}
+
+impl Clock for ManualWallClock {
+    fn mono(&self) -> MonoMs {
+        self.clock.mono().plus_ms(self.ahead_ms.load(Ordering::Relaxed))
+    }
+    fn wall(&self) -> WallMs {
+        WallMs(self.wall_ms.load(Ordering::Relaxed))
+    }
+    fn precise_us(&self) -> u64 {
+        self.clock.precise_us()
+    }
+}
+
 /// Returns the environment of a node on simulated disks.
 pub(crate) fn environment(disks: &Disks, generation: u64) -> NodeDeps {
     let log = disks.log.open();

@@ -1,35 +1,13 @@
 //! Tests of the surge table: from bookings on a node to the responses of its API.
 
-use crate::support::{Disks, environment_with_clock, solo_in};
+use crate::support::{Disks, ManualWallClock, environment_with_clock, solo_in};
 use forwarding::clock::SystemClock;
 use proto::units::Clock;
-use proto::{MonoMs, WallMs};
 use serde_json::{Value, json};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use testkit::{Client, Response, booking_body, until};
 
 const MINUTE_MS: u64 = 60_000;
-
-/// A clock whose wall time stands still until the test sets it.
-#[derive(Debug)]
-struct ManualClock {
-    clock: SystemClock,
-    wall_ms: AtomicU64,
-    ahead_ms: AtomicU64,
-}
-
-impl Clock for ManualClock {
-    fn mono(&self) -> MonoMs {
-        self.clock.mono().plus_ms(self.ahead_ms.load(Ordering::Relaxed))
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(self.wall_ms.load(Ordering::Relaxed))
-    }
-    fn precise_us(&self) -> u64 {
-        self.clock.precise_us()
-    }
-}
 
 /// Returns true if a node has served a request of this kind.
 async fn has_served(node: &Client, what: &str) -> bool {
@@ -58,14 +36,9 @@ async fn book(node: &Client, rider: &str, shown: &Value) -> Response {
 
 #[tokio::test]
 async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
-    let clock = SystemClock::new();
     // The next minute is a fifth one, whose table makes a snapshot.
-    let begins = (clock.wall().0 / MINUTE_MS / 5 * 5 + 4) * MINUTE_MS;
-    let clock = Arc::new(ManualClock {
-        clock,
-        wall_ms: AtomicU64::new(begins),
-        ahead_ms: AtomicU64::new(0),
-    });
+    let begins = (SystemClock::new().wall().0 / MINUTE_MS / 5 * 5 + 4) * MINUTE_MS;
+    let clock = ManualWallClock::at_ms(begins);
     let node = solo_in("", environment_with_clock(&clock, &Disks::default(), 1)).await;
     let change = json!({ "version": 0, "set": { "surge_max_bp": 15_000 } });
     node.patch("/v1/policy", &change).await.expect(200);

@@ -5,6 +5,7 @@
 //! `HANSOM_RIDES=100000 HANSOM_DIR=/tmp/rides cargo test --release -p node --test it -- --nocapture
 //! takes_at_most`. With `HANSOM_TRAIL_S=0`, rides have no trail, as after its expiry.
 
+use crate::support::ManualWallClock;
 use domain::machine::Machine;
 use futures_util::future::join_all;
 use ledger::replicated::bootstrap::{InitialSet, Layout};
@@ -20,7 +21,7 @@ use proto::record::people::party::{Party, Phone};
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::Ended;
 use proto::record::{Ban, Key, TripState};
-use proto::units::{Clock, MonoMs};
+use proto::units::Clock;
 use proto::{
     BookingId, Code, DriverId, GroupId, NodeId, OfferId, Point, RiderId, TripId, WallMs, codec,
 };
@@ -34,19 +35,6 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 const GROUP: GroupId = GroupId(1);
 const DISK: DiskId = DiskId(1);
 
-/// The time of the runtime, and a wall clock that tests move.
-#[derive(Debug)]
-struct JumpingClock(forwarding::clock::SystemClock, AtomicU64);
-
-impl Clock for JumpingClock {
-    fn mono(&self) -> MonoMs {
-        self.0.mono()
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(self.1.load(Ordering::Relaxed))
-    }
-}
-
 struct NoPeers;
 
 impl Peers for NoPeers {
@@ -58,7 +46,7 @@ impl Peers for NoPeers {
 /// A ledger of one node with one partition.
 struct SingleNodeLedger {
     ledger: Replicated,
-    clock: Arc<JumpingClock>,
+    clock: Arc<ManualWallClock>,
     sweep_ms: u64,
     /// Numbers rides and secrets.
     count: AtomicU64,
@@ -81,9 +69,8 @@ impl SingleNodeLedger {
         };
         let member = set.member_record_for(DISK).map(|record| ("hansom".to_owned(), record));
         NodeMetadata { disk: DISK, stored: None, member }.save(&mut log).await.unwrap();
-        let system = forwarding::clock::SystemClock::new();
-        let now = AtomicU64::new(system.wall().0 - days_ago * DAY_MS);
-        let clock = Arc::new(JumpingClock(system, now));
+        let now = forwarding::clock::SystemClock::new().wall();
+        let clock = ManualWallClock::at_ms(now.0 - days_ago * DAY_MS);
         let parts = Parts {
             log,
             snapshots,
@@ -166,7 +153,7 @@ impl SingleNodeLedger {
             let points: Vec<TrailPoint> =
                 (0..seconds).filter(|_| has_started).map(|it| point(now, n, it)).collect();
             for some in points.chunks(100) {
-                self.clock.1.fetch_max(some[some.len() - 1].recorded_at.0, Ordering::Relaxed);
+                self.clock.wall_ms.fetch_max(some[some.len() - 1].recorded_at.0, Ordering::Relaxed);
                 self.propose_ok(Command::TrailBatch {
                     pieces: vec![(trip, driver, TrailPiece::pack(some))],
                 })
@@ -182,7 +169,7 @@ impl SingleNodeLedger {
     /// Lets time pass, and waits for each sweep in it.
     async fn pass(&self, ms: u64) {
         for _ in 0..ms / self.sweep_ms {
-            self.clock.1.fetch_add(self.sweep_ms, Ordering::Relaxed);
+            self.clock.wall_ms.fetch_add(self.sweep_ms, Ordering::Relaxed);
             while self.ledger.applied_until(GROUP).unwrap().1 < self.clock.wall() {
                 tokio::time::sleep(Duration::from_millis(500)).await;
             }
@@ -340,7 +327,7 @@ async fn abandon(jump_ms: u64, hours: [u64; 2]) {
     for command in samples::ride(&offer, trip).into_iter().take(6) {
         solo.propose_ok(command).await;
     }
-    solo.clock.1.fetch_add(jump_ms, Ordering::Relaxed);
+    solo.clock.wall_ms.fetch_add(jump_ms, Ordering::Relaxed);
     for (hours, state) in hours.into_iter().zip([TripState::InProgress, TripState::Cancelled]) {
         solo.pass(hours * HOUR_MS).await;
         let record = solo.ledger.read(GROUP, Key::Trip(trip).to_bytes()).await.unwrap().unwrap();

@@ -7,6 +7,7 @@
 //! This is a crate of its own, so that the crates that ship are built the same way for tests and
 //! without them.
 
+pub mod clock;
 pub mod frozen;
 
 use proto::record::Reason;
@@ -32,10 +33,8 @@ use proto::record::{
     Booking, BookingState, CityId, Driver, Duty, Initiator, Offer, Place, Profile, Rider, Trip,
     TripState, Vehicle, VehicleType,
 };
-use proto::units::{Clock, MonoMs};
 use proto::{BookingId, DriverId, OfferId, Point, RegionId, RiderId, Slot, TripId, WallMs};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The hash slot of the sample bookings, offers and trips.
 pub const SLOT: Slot = Slot(1);
@@ -397,19 +396,6 @@ pub fn ride(offer: &Offer, trip: TripId) -> [Command; 7] {
 /// Returns the command that frees a driver from an offer, without a strike.
 pub fn release(driver: DriverId, offer: OfferId, ended: Option<Ended>) -> Command {
     Command::Release { driver, offer, ended, with_strike: false }
-}
-
-/// A clock that stands still until a test sets it. Both of its times are the stored milliseconds.
-#[derive(Debug, Default)]
-pub struct ManualClock(pub AtomicU64);
-
-impl Clock for ManualClock {
-    fn mono(&self) -> MonoMs {
-        MonoMs(self.0.load(Ordering::Relaxed))
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(self.0.load(Ordering::Relaxed))
-    }
 }
 
 /// Returns the payment of trip 1, for which Ada's card is being charged.

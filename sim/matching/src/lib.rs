@@ -21,8 +21,6 @@ pub mod event_queue;
 pub mod extra_riders;
 pub mod files;
 pub mod fleet;
-#[cfg(test)]
-mod frozen_clock;
 pub mod random_draws;
 pub mod report;
 pub mod score;

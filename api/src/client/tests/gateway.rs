@@ -27,7 +27,7 @@ async fn a_new_token_counts_for_all_clones() {
     let nodes = Nodes::start(1, |_, _| ok(rider("ada"))).await;
     let token = Some(Token::new("first").unwrap());
     let config = Config { token, ..Config::new(nodes.addresses.clone(), 7) };
-    let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
+    let client = Client::new(config, Arc::new(ManualClock::default())).unwrap();
     let clone = client.clone();
     clone.register_rider("ada").await.unwrap();
     client.set_token(Token::new("second").unwrap());

@@ -13,11 +13,11 @@ fn list(this: u16, first: &[String], second: &[String]) -> Regions {
 }
 
 /// Returns a client that knows both regions and begins in the region `this` of the list.
-fn phone(list: Regions, clock: &Arc<Stopped>) -> Client {
+fn phone(list: Regions, clock: &Arc<ManualClock>) -> Client {
     let seeds = list.regions[&1].nodes.clone();
     let policy = RegionPolicy { known: Some(list), ..RegionPolicy::default() };
     let retry_policy = RetryPolicy { tries: 6, ..RetryPolicy::default() };
-    let clock: Arc<dyn Clock> = Arc::<Stopped>::clone(clock);
+    let clock: Arc<dyn Clock> = Arc::<ManualClock>::clone(clock);
     let config = Config { retry_policy, ..Config::new(seeds, 7) };
     Client::new(config, clock).unwrap().with_regions(policy)
 }
@@ -39,7 +39,7 @@ async fn tried(call: Call<'_, Value>) -> (Vec<String>, Result<Value, Failure>) {
 
 #[tokio::test]
 async fn calls_leave_a_region_after_ten_seconds_without_a_response() {
-    let clock = Arc::new(Stopped::default());
+    let clock = Arc::new(ManualClock::default());
     let second = Nodes::start(1, |_, _| ok(rider("ada"))).await;
     let dead = nobody().await;
     let alive = second.addresses[0].clone();
@@ -47,12 +47,12 @@ async fn calls_leave_a_region_after_ten_seconds_without_a_response() {
     let read = || client.rider(RiderId::of_name("ada")).read_as::<Value>();
     let (nodes, response) = tried(read()).await;
     assert!(response.is_err() && nodes.iter().all(|node| *node == dead), "{nodes:?}");
-    clock.move_ms(9_999);
+    clock.advance_ms(9_999);
     let (nodes, _) = tried(read()).await;
     assert!(nodes.iter().all(|node| *node == dead), "{nodes:?}");
     assert_eq!(client.region(), RegionId::new(1));
 
-    clock.move_ms(1);
+    clock.advance_ms(1);
     let (nodes, response) = tried(read()).await;
     assert_eq!((nodes, response.is_ok()), (vec![dead, alive.clone()], true));
     assert_eq!(client.region(), RegionId::new(2));
@@ -62,7 +62,7 @@ async fn calls_leave_a_region_after_ten_seconds_without_a_response() {
 
 #[tokio::test]
 async fn a_call_follows_the_named_region_and_the_phone_moves_if_it_is_about_the_phone() {
-    let clock = Arc::new(Stopped::default());
+    let clock = Arc::new(ManualClock::default());
     let first = Nodes::start(1, |_, _| wrong_region(2)).await;
     let second = Nodes::start(1, |_, _| ok(json!({}))).await;
     let client = phone(list(1, &first.addresses, &second.addresses), &clock);

@@ -1,8 +1,7 @@
 use super::*;
 use jsonwebtoken::{EncodingKey, Header};
-use samples::ManualClock;
+use proto::units::ManualClock;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 const NOW_S: u64 = 1_800_000_000;
 const OLD_SECRET: &[u8] = b"an old secret of thirty-two byte";
@@ -43,7 +42,7 @@ fn fixture() -> Fixture {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("keys.json");
     write(&path, &[("old", OLD_SECRET), ("new", NEW_SECRET)]);
-    let clock = Arc::new(ManualClock(AtomicU64::new(NOW_S * 1_000)));
+    let clock = Arc::new(ManualClock::at_ms(NOW_S * 1_000));
     let verifier = open(&path, Arc::clone(&clock)).unwrap();
     Fixture { directory, clock, verifier }
 }
@@ -130,7 +129,7 @@ fn forged_foreign_and_old_tokens_are_refused() {
     }
 
     assert_eq!(identity_of(&verifier, &whole), Ok(Identity::Operator));
-    clock.0.store((NOW_S + 3_600 + 31) * 1_000, Ordering::Relaxed);
+    clock.set_ms((NOW_S + 3_600 + 31) * 1_000);
     assert_eq!(
         identity_of(&verifier, &whole),
         Err(TokenError::Expired),
@@ -145,7 +144,7 @@ fn in_an_emergency_an_expired_token_still_names_the_caller() {
     let Fixture { verifier, clock, .. } = fixture();
     let ada = RiderId::of_name("ada");
     let of_ada = |secret| token(Some("new"), secret, &claims(Role::Rider, Some(ada.to_string())));
-    clock.0.store((NOW_S + 7_200) * 1_000, Ordering::Relaxed);
+    clock.set_ms((NOW_S + 7_200) * 1_000);
     assert_eq!(verifier.identify(&of_ada(NEW_SECRET)), Err(TokenError::Expired));
     assert_eq!(
         verifier.identify_in_emergency(&of_ada(NEW_SECRET)).map(|it| (it.identity, it.scope)),
@@ -156,7 +155,7 @@ fn in_an_emergency_an_expired_token_still_names_the_caller() {
         None,
         "another key's signature"
     );
-    clock.0.store((NOW_S + 365 * 86_400) * 1_000, Ordering::Relaxed);
+    clock.set_ms((NOW_S + 365 * 86_400) * 1_000);
     assert_eq!(verifier.identify_in_emergency(&of_ada(NEW_SECRET)), None, "it expired a year ago");
 }
 
@@ -191,7 +190,7 @@ fn a_set_without_a_usable_key_is_refused_with_the_reason() {
         ("nonsense", "JWK set"),
     ] {
         std::fs::write(&path, text).unwrap();
-        let clock = Arc::new(ManualClock(AtomicU64::new(0)));
+        let clock = Arc::new(ManualClock::default());
         let said = open(&path, clock).unwrap_err().to_string();
         assert!(said.contains(why) && said.contains("keys.json"), "{said}");
     }
@@ -309,9 +308,9 @@ fn a_token_from_a_wrong_clock_ends_with_the_correction() {
     let next_year_s = NOW_S + 365 * 24 * 3_600;
     let claims = Claims { exp: next_year_s + 600, ..claims(Role::Operator, None) };
     let token = token(Some("new"), NEW_SECRET, &claims);
-    clock.0.store(next_year_s * 1_000, Ordering::Relaxed);
+    clock.set_ms(next_year_s * 1_000);
     let verified = verifier.identify(&token).unwrap();
-    clock.0.store(NOW_S * 1_000, Ordering::Relaxed);
+    clock.set_ms(NOW_S * 1_000);
     assert_eq!(verifier.identify(&token).err(), Some(TokenError::LifetimeTooLong(24)));
     assert_eq!(verifier.revalidate(&verified), Err(TokenError::Expired));
 }

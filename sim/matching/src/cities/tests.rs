@@ -9,12 +9,12 @@ use crate::args::{Args, CitySplit};
 use crate::city::Request;
 use crate::compare::Draw;
 use crate::fleet::Fleet;
-use crate::frozen_clock::FrozenClock;
 use crate::score::{Difference, Score};
 use crate::shipped_policy::{self, ShippedPolicy};
 use clap::Parser;
 use domain::policy::Policy;
 use indicatif::ProgressBar;
+use proto::units::ManualClock;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use roads::Matrix;
@@ -65,7 +65,7 @@ fn ours(town: &Town, seeds: u64) -> Score {
     let run = |seed| {
         let Draw { requests, stands, draws } = town.draw(seed);
         let mut fleet = Fleet::new(&town.city.network, &requests, &stands);
-        let took_us = shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
+        let took_us = shipped_policy::run(&mut fleet, &ours, draws, &ManualClock::default());
         Score::of(&fleet, PATIENCE_MS.into(), took_us)
     };
     Score::mean(&(1..=seeds).map(run).collect::<Vec<_>>())
@@ -128,7 +128,8 @@ fn every_policy_has_a_table_and_a_summary() {
     let args = Command::try_parse_from(words.split(' ')).unwrap().args;
     let contenders = trial::contenders(&args).unwrap();
     let town = uniform_city(8, 10, 10, 20);
-    let place = trial::run_city(&town, &args, &contenders, &FrozenClock, &ProgressBar::hidden());
+    let place =
+        trial::run_city(&town, &args, &contenders, &ManualClock::default(), &ProgressBar::hidden());
     let batch = &place.rows[0];
     assert!(batch.served_points.mean.abs() < 1e-9 && batch.penalised_pct.mean.abs() < 1e-9);
     let places = vec![place];

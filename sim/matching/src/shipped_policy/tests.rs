@@ -5,10 +5,10 @@ use super::*;
 use crate::baselines::optimal_assignment;
 use crate::city::{City, Request, TownSpec, town};
 use crate::contest::{Contender, SharedSettings};
-use crate::frozen_clock::FrozenClock;
 use crate::random_draws::Realism;
 use crate::score::Score;
 use crate::surge::{Rule, Surge, SurgeStats};
+use proto::units::ManualClock;
 use roads::{Map, Matrix, Road};
 
 fn ours(patience_ms: u32) -> ShippedPolicy {
@@ -50,7 +50,7 @@ fn the_same_seed_gives_the_same_city_also_in_an_unkind_world() {
                 &mut fleet,
                 &ours(300_000),
                 Draws { seed, realism },
-                &FrozenClock,
+                &ManualClock::default(),
             );
             (fleet.riders, fleet.deadhead_m)
         };
@@ -65,7 +65,7 @@ fn no_car_has_two_riders_at_once_and_none_comes_after_the_wait_and_the_longest_d
     let stands = town.fleet(20, 1);
     let mut fleet = Fleet::new(&town.network, &town.requests, &stands);
     let draws = Draws { seed: 1, realism: Realism::NONE };
-    crate::shipped_policy::run(&mut fleet, &ours(300_000), draws, &FrozenClock);
+    crate::shipped_policy::run(&mut fleet, &ours(300_000), draws, &ManualClock::default());
     let mut rides: BTreeMap<usize, Vec<(u64, u64)>> = BTreeMap::new();
     for (rider, request) in fleet.riders.iter().zip(&town.requests).filter(|(it, _)| it.served) {
         // A spare car may start at the end of the wait. Messages take some milliseconds after the
@@ -92,7 +92,7 @@ fn riders_who_book_together_are_served_as_well_as_the_best_of_all_pairings_withi
         let requests: Vec<Request> = (0..4).map(|n| Request::new(0, somewhere(n), 44)).collect();
         let stands: Vec<u32> = (10..15).map(somewhere).collect();
         let mut fleet = Fleet::new(&network, &requests, &stands);
-        crate::shipped_policy::run(&mut fleet, &ours(2_000_000), draws, &FrozenClock);
+        crate::shipped_policy::run(&mut fleet, &ours(2_000_000), draws, &ManualClock::default());
         assert!(fleet.riders.iter().all(|rider| rider.served), "{requests:?} {stands:?}");
         let best = optimal_assignment(4, 5, |rider, car| {
             Some(network.ms(stands[car], requests[rider].from).into())
@@ -112,7 +112,9 @@ fn lookahead_waits_for_a_car_that_ends_next_door_and_batch_sends_the_far_one() {
     let terms = SharedSettings { patience_ms: 900_000, is_patience_hidden: false, batch_ms: 2_000 };
     let (network, draws) = (line(60), Draws { seed: 1, realism: Realism::NONE });
     let longest_wait_s = |contender: Contender| {
-        contender.run(&network, &requests, &[19, 34], terms, draws, &FrozenClock).wait_p95_s
+        contender
+            .run(&network, &requests, &[19, 34], terms, draws, &ManualClock::default())
+            .wait_p95_s
     };
     assert!(longest_wait_s(Contender::batch(terms)) >= 280.0);
     assert!(longest_wait_s(Contender::lookahead(terms)) < 40.0);
@@ -129,7 +131,7 @@ fn a_car_that_ends_next_door_gets_the_ride_instead_of_one_from_far_away() {
         let mut ours = ours(300_000);
         (ours.policy.next_within_ms, ours.policy.reassign_max) = (next_within_ms, 0);
         let draws = Draws { seed: 1, realism: Realism::NONE };
-        crate::shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
+        crate::shipped_policy::run(&mut fleet, &ours, draws, &ManualClock::default());
         (fleet.riders[1].car.unwrap(), fleet.riders[1].pickup_ms / 1_000)
     };
     assert_eq!(fetched(Policy::default().next_within_ms), (0, 80));
@@ -156,7 +158,7 @@ fn score(town: &City, contender: &Contender, terms: SharedSettings) -> Score {
             &stands,
             terms,
             Draws { seed, realism: Realism::NONE },
-            &FrozenClock,
+            &ManualClock::default(),
         )
     }))
 }
@@ -191,7 +193,7 @@ fn a_rider_with_hidden_patience_cancels_a_car_that_would_come_too_late_and_so_fr
     let mut fleet = Fleet::new(&network, &requests, &[0]);
     (fleet.riders[0].gives_up_ms, fleet.riders[1].gives_up_ms) = (Some(590_000), Some(60_000));
     let draws = Draws { seed: 1, realism: Realism::NONE };
-    crate::shipped_policy::run(&mut fleet, &shipped(), draws, &FrozenClock);
+    crate::shipped_policy::run(&mut fleet, &shipped(), draws, &ManualClock::default());
     assert_eq!(Vec::from_iter(fleet.riders.iter().map(|it| it.served)), [false, true]);
 }
 
@@ -203,7 +205,7 @@ fn in_a_shortage_surge_gives_the_cars_to_those_who_need_them_most() {
         let mut fleet = Fleet::new(&town.network, &town.requests, &stands);
         let ours = ShippedPolicy { surge: Some(Surge { rule, elasticity: 0.5 }), ..ours(300_000) };
         let draws = Draws { seed: 1, realism: Realism::NONE };
-        crate::shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
+        crate::shipped_policy::run(&mut fleet, &ours, draws, &ManualClock::default());
         fleet.surge.unwrap()
     };
     let none = run(Rule::None);
@@ -223,7 +225,12 @@ fn shared_cars_serve_more_riders_and_keep_seats_privacy_and_deadlines() {
     let run = |share_pct, realism| {
         let mut fleet = Fleet::new(&town.network, &requests, &town.fleet(25, 1));
         let ours = ShippedPolicy { share_pct, ..ours(300_000) };
-        crate::shipped_policy::run(&mut fleet, &ours, Draws { seed: 1, realism }, &FrozenClock);
+        crate::shipped_policy::run(
+            &mut fleet,
+            &ours,
+            Draws { seed: 1, realism },
+            &ManualClock::default(),
+        );
         let served = || fleet.riders.iter().zip(&requests).filter(|(it, _)| it.served);
         for (rider, _) in served() {
             let aboard = Vec::from_iter(served().filter(|(other, _)| {

@@ -169,29 +169,17 @@ pub(super) const fn next_frame_number(number: u32) -> u32 {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
+    use proto::DriverId;
     use proto::edge::CONNECTION_FRAME_NUMBER;
-    use proto::{DriverId, MonoMs, WallMs};
-
-    /// A clock that does not move.
-    #[derive(Debug)]
-    pub(in crate::bench) struct FrozenClock;
-
-    impl Clock for FrozenClock {
-        fn mono(&self) -> MonoMs {
-            MonoMs(0)
-        }
-        fn wall(&self) -> WallMs {
-            WallMs(7)
-        }
-    }
+    use proto::units::ManualClock;
 
     #[test]
     fn a_frame_of_pings_is_sent_and_its_counts_are_heard() {
         let drivers: Vec<DriverId> = (0..10).map(DriverId::from_raw).collect();
         let car_group = CarGroup::spread(&drivers, 1, 0, 1).remove(0);
-        let mut protocol = PingProtocol::new(car_group, 10, Arc::new(FrozenClock));
+        let mut protocol = PingProtocol::new(car_group, 10, Arc::new(ManualClock::at_ms(7)));
         let mut sent = Vec::new();
         assert!(protocol.request(&mut sent));
         let frame = parse_frame(&sent).unwrap().unwrap();

@@ -194,14 +194,15 @@ fn unexpected_reply(response_text: &str) -> BenchError {
 
 #[cfg(test)]
 mod tests {
-    use super::super::load::tests::FrozenClock;
     use super::*;
     use proto::DriverId;
+    use proto::units::ManualClock;
 
     #[test]
     fn a_ping_is_four_commands_and_their_replies_are_one_response() {
         let car_group = CarGroup::spread(&[DriverId::from_raw(5)], 1, 0, 1).remove(0);
-        let mut protocol = Commands::new(Layout::Cells, car_group, 2, Arc::new(FrozenClock));
+        let mut protocol =
+            Commands::new(Layout::Cells, car_group, 2, Arc::new(ManualClock::at_ms(7)));
         let mut sent = Vec::new();
         assert!(protocol.request(&mut sent));
         let text = String::from_utf8(sent).unwrap();
@@ -222,7 +223,8 @@ mod tests {
     #[test]
     fn a_batch_is_one_geoadd_with_the_longitude_first() {
         let car_group = CarGroup::spread(&[DriverId::from_raw(5)], 1, 0, 1).remove(0);
-        let mut protocol = Commands::new(Layout::GeoAdd, car_group, 2, Arc::new(FrozenClock));
+        let mut protocol =
+            Commands::new(Layout::GeoAdd, car_group, 2, Arc::new(ManualClock::at_ms(7)));
         let mut sent = Vec::new();
         assert!(protocol.request(&mut sent));
         assert!(sent.starts_with(b"*8\r\n$6\r\nGEOADD\r\n$4\r\ncars\r\n$13\r\n-7"));

@@ -1,15 +1,13 @@
-//! A network of pipes within the process, and a clock that tests move forward.
+//! A network of pipes within the process.
 
 use crate::net::BoxStream;
 use crate::net::{Listener, Net};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use proto::units::{Clock, MonoMs, WallMs};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{Notify, mpsc};
 
 /// The capacity of a pipe, in bytes.
@@ -108,24 +106,5 @@ impl Listener for PipeListener {
     }
     fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok(self.at)
-    }
-}
-
-/// A clock that stands still until a test moves it.
-#[derive(Debug, Default)]
-pub(super) struct ManualClock(AtomicU64);
-
-impl ManualClock {
-    pub(super) fn advance_ms(&self, ms: u64) {
-        self.0.fetch_add(ms, Ordering::Relaxed);
-    }
-}
-
-impl Clock for ManualClock {
-    fn mono(&self) -> MonoMs {
-        MonoMs(self.0.load(Ordering::Relaxed))
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(self.0.load(Ordering::Relaxed))
     }
 }
