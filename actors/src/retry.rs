@@ -1,40 +1,17 @@
 //! Retry with backoff: repeats a refused call after a delay.
 
+use proto::backoff::Backoff;
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// The first delay of an exponential backoff, in milliseconds.
 pub(crate) const BACKOFF_MIN_MS: u64 = 50;
 /// The longest delay between retries of a step that must complete, in milliseconds.
-pub(crate) const BACKOFF_MAX_MS: u64 = 1_000;
+const BACKOFF_MAX_MS: u64 = 1_000;
+/// The delays between retries of a step that must complete.
+pub(crate) const BACKOFF: Backoff = Backoff::new(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
 /// The delay before an actor repeats a failed read or proposal.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(BACKOFF_MAX_MS);
-
-/// Exponential backoff: endless delays that double from [`BACKOFF_MIN_MS`] up to a maximum.
-pub(crate) struct Backoff {
-    next_ms: u64,
-    max_ms: u64,
-}
-
-impl Backoff {
-    pub(crate) const fn up_to(max_ms: u64) -> Self {
-        Self { next_ms: BACKOFF_MIN_MS, max_ms }
-    }
-
-    pub(crate) fn next_delay(&mut self) -> Duration {
-        let delay = Duration::from_millis(self.next_ms);
-        self.next_ms = (self.next_ms * 2).min(self.max_ms);
-        delay
-    }
-}
-
-impl Iterator for Backoff {
-    type Item = Duration;
-
-    fn next(&mut self) -> Option<Duration> {
-        Some(self.next_delay())
-    }
-}
 
 /// Repeats `call` until it succeeds, `should_retry` returns false for its error, or no delay is
 /// left. Returns the last result. The maximum number of calls is that of the delays plus one.
@@ -86,11 +63,5 @@ mod tests {
         let within = |ms| timeout(Duration::from_millis(ms), tries(u32::MAX, |_| true));
         assert!(within(6_900).await.is_err());
         assert_eq!(within(7_100).await, Ok(Err(4)), "there is no delay after the last call");
-    }
-
-    #[test]
-    fn delays_double_up_to_the_longest() {
-        let delays = Backoff::up_to(300).take(5).map(|delay| delay.as_millis());
-        assert_eq!(delays.collect::<Vec<_>>(), [50, 100, 200, 300, 300]);
     }
 }

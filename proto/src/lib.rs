@@ -10,6 +10,7 @@
 //! * [`time`]: the order and the time of day of log entries.
 //! * [`code`]: the reasons for refusing a request, each with a stable number.
 //! * [`limiter`] and [`quota`]: rate limits, and fair shares of a limited resource.
+//! * [`backoff`]: the delays between retries.
 //! * [`random`]: the source of ids and secrets.
 //! * [`cipher`]: the encryption of stored values.
 //! * [`codec`]: the only place where values are converted to bytes.
@@ -23,6 +24,7 @@
 //! * [`rpc`]: the requests between nodes, and their responses.
 //! * `schema`, with the feature of that name: the OpenAPI schemas of ids and codes.
 
+pub mod backoff;
 pub mod cipher;
 pub mod code;
 pub mod codec;

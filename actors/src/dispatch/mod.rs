@@ -18,7 +18,7 @@ use crate::env::Env;
 use crate::infra::Infra;
 use crate::load_shedding::{BookingPermit, LoadShedder};
 use crate::peers::Peers;
-use crate::retry::{BACKOFF_MAX_MS, Backoff, RETRY_DELAY};
+use crate::retry::{BACKOFF, RETRY_DELAY};
 use crate::stages::DispatchPart;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
@@ -35,6 +35,7 @@ use futures_util::future::join;
 use ledger::Partitions;
 use membership::View;
 use offer::Offers;
+use proto::backoff::Backoff;
 use proto::code::Refusal;
 use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
@@ -289,7 +290,7 @@ impl DispatchActor {
             dispatch,
             term,
             due_at: None,
-            expire_backoff: Backoff::up_to(BACKOFF_MAX_MS),
+            expire_backoff: BACKOFF,
             manual: None,
             is_resolved: false,
             end: SearchEnd::Unassigned,

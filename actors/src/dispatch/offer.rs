@@ -5,7 +5,7 @@
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::peers::Peers;
-use crate::retry::{BACKOFF_MIN_MS, Backoff, retry};
+use crate::retry::{BACKOFF_MIN_MS, retry};
 use crate::stages::{DispatchPart, outcome};
 use crate::store::Store;
 use crate::supervisor::{Actor, Context};
@@ -15,6 +15,7 @@ use domain::matching::{claim, insertion};
 use domain::policy::Policy;
 use domain::rides::booking::{pending, schedule};
 use domain::seeded_bugs::SeededBug;
+use proto::backoff::Backoff;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency, OfferEndCause};
 use proto::record::rides::booking::Requirements;
@@ -31,9 +32,9 @@ use tracing::debug;
 const DELIVERY_TIMEOUT_MS: u64 = 4_000;
 /// Timeout of one `HoldDriver` request, in milliseconds. It allows one commit, even on a busy disk.
 const HOLD_TIMEOUT_MS: u32 = 1_000;
-/// The longest backoff between tries of `HoldDriver`, in milliseconds. With a shorter one, hundreds
-/// of retrying offers could flood a node that is already overloaded.
-const HOLD_BACKOFF_MAX_MS: u64 = 400;
+/// The delays between tries of `HoldDriver`. With a lower maximum, hundreds of retrying offers
+/// could flood a node that is already overloaded.
+const HOLD_BACKOFF: Backoff = Backoff::new(BACKOFF_MIN_MS, 400);
 /// The delays between the four tries to record an offer. Each try waits at most a second for the
 /// ledger.
 const RECORD_RETRY_DELAYS: [Duration; 3] = [Duration::from_millis(BACKOFF_MIN_MS); 3];
@@ -283,7 +284,7 @@ impl Offers {
             self.peers.request_within(HoldDriver { offer }, HOLD_TIMEOUT_MS).await
         };
         let should_retry = |_: &Refusal| self.env.clock.mono() < until && is_running();
-        let response = retry(Backoff::up_to(HOLD_BACKOFF_MAX_MS), hold, should_retry).await.ok();
+        let response = retry(HOLD_BACKOFF, hold, should_retry).await.ok();
         let outcome = match response {
             Some(HoldResponse::Held) => "HELD",
             Some(HoldResponse::Busy) => "BUSY",
@@ -336,7 +337,7 @@ mod tests {
             ready(Err::<(), _>(Refusal::from(Code::Overloaded)))
         };
         let within = Duration::from_millis(DELIVERY_TIMEOUT_MS);
-        let held = retry(Backoff::up_to(HOLD_BACKOFF_MAX_MS), refuse, |_| true);
+        let held = retry(HOLD_BACKOFF, refuse, |_| true);
         assert!(timeout(within, held).await.is_err());
         assert!((10..=15).contains(&tries.get()), "{} tries in 4 s", tries.get());
     }

@@ -4,7 +4,7 @@
 
 use super::RELEASE_TIMEOUT;
 use super::offer::Offers;
-use crate::retry::{BACKOFF_MAX_MS, Backoff, retry};
+use crate::retry::{BACKOFF, retry};
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::{Booking, OfferState};
@@ -40,6 +40,6 @@ impl Offers {
             self.peers.request(request)
         };
         let should_retry = |refusal: &Refusal| refusal.code != Code::DriverNotFound;
-        let _no_such_driver = retry(Backoff::up_to(BACKOFF_MAX_MS), release, should_retry).await;
+        let _no_such_driver = retry(BACKOFF, release, should_retry).await;
     }
 }

@@ -2,7 +2,7 @@
 //! `AssignBooking` until the booking assigns or refuses the driver.
 
 use super::{DriverActor, Message, recover_later, reply};
-use crate::retry::{BACKOFF_MAX_MS, Backoff, retry};
+use crate::retry::{BACKOFF, retry};
 use crate::supervisor::{Context, ReplySender};
 use proto::OfferId;
 use proto::code::{Code, Refusal};
@@ -81,7 +81,7 @@ impl DriverActor {
             // If this actor stops, the driver's next actor repeats the request.
             let should_retry =
                 |refusal: &Refusal| !is_final_rejection(refusal) && actor.is_running();
-            let decision = retry(Backoff::up_to(BACKOFF_MAX_MS), assign, should_retry).await;
+            let decision = retry(BACKOFF, assign, should_retry).await;
             if decision.as_ref().err().is_none_or(is_final_rejection) {
                 actor.send(Message::BookingResponded { offer, decision: Box::new(decision) });
             }

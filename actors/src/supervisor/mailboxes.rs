@@ -6,10 +6,11 @@ pub(super) mod context;
 use super::faults::FailPoints;
 use super::{Actor, ActorStats, Children, Supervisor};
 use crate::counters::Counter;
-use crate::retry::Backoff;
+use crate::retry::BACKOFF_MIN_MS;
 use context::{Adapter, Envelope};
 use ledger::Partitions;
 use parking_lot::RwLock;
+use proto::backoff::Backoff;
 use proto::code::{Code, Refusal};
 use proto::{GroupId, MonoMs};
 use ractor::{ActorId, ActorRef, ActorRuntime};
@@ -19,8 +20,8 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 use tracing::{debug, error};
 
-/// The longest delay before a restart, in milliseconds. The eleventh failure in a row reaches it.
-const RESTART_BACKOFF_MAX_MS: u64 = 30_000;
+/// The delays before restarts. The eleventh failure in a row reaches the longest.
+const RESTART_BACKOFF: Backoff = Backoff::new(BACKOFF_MIN_MS, 30_000);
 /// The backoff is reset once a restarted actor has run for this many milliseconds.
 const BACKOFF_RESET_MS: u64 = 10_000;
 
@@ -195,7 +196,7 @@ impl<A: Actor> Mailboxes<A> {
             Some((at, backoff)) if self.supervisor.clock.mono().since(at) < BACKOFF_RESET_MS => {
                 backoff
             }
-            Some(_) | None => Backoff::up_to(RESTART_BACKOFF_MAX_MS),
+            Some(_) | None => RESTART_BACKOFF,
         };
         tokio::spawn(async move {
             sleep(backoff.next_delay()).await;

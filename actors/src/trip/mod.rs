@@ -17,7 +17,7 @@ use crate::infra::Infra;
 use crate::outbox::Outbox;
 use crate::payments::Payments;
 use crate::peers::Peers;
-use crate::retry::{BACKOFF_MAX_MS, Backoff, RETRY_DELAY, retry};
+use crate::retry::{BACKOFF, RETRY_DELAY, retry};
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, ReplySender};
 use domain::payments::payment;
@@ -203,7 +203,7 @@ impl TripActor {
             let is_erased = |refusal: &Refusal| refusal.code == Code::DriverNotFound;
             // If this actor stops, the trip's next actor continues the release.
             let should_retry = |refusal: &Refusal| !is_erased(refusal) && actor.is_running();
-            let released = retry(Backoff::up_to(BACKOFF_MAX_MS), release, should_retry).await;
+            let released = retry(BACKOFF, release, should_retry).await;
             if released.as_ref().err().is_none_or(is_erased) {
                 actor.send(Message::Released);
             }

@@ -1,6 +1,8 @@
 //! The retry policy: exponential backoff with jitter. Calculates how long a call is retried, and
 //! the pauses between its tries.
 
+use proto::backoff::{Backoff, jitter_ms};
+
 /// How often and how long a call is tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RetryPolicy {
@@ -33,9 +35,8 @@ pub(super) fn backoff_ms(
     retry_after_ms: Option<u64>,
     random: u64,
 ) -> u64 {
-    let doublings = failed.saturating_sub(1).min(16); // 65,536 times any first pause is too long
-    let half = (base_ms << doublings).min(BACKOFF_MAX_MS) / 2;
-    retry_after_ms.unwrap_or(0).max(half).saturating_add(random % (half + 1))
+    let delay_ms = Backoff::new(base_ms, BACKOFF_MAX_MS).delay_ms(failed.saturating_sub(1));
+    jitter_ms(delay_ms, retry_after_ms.unwrap_or(0), random)
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use super::http_transport::{BuildError, HttpTransport, Token};
 use super::{Verdict, read};
 use crate::url_path;
 use crate::{IncidentState, SosEntry, SosPosition, SosRaised, SosReceipt, SosUpload};
+use proto::backoff::jitter_ms;
 use proto::ids::IncidentId;
 use proto::record::sos::incident::{TEXT_MAX, cut};
 use proto::slot::frozen_hash;
@@ -218,13 +219,13 @@ impl SosLog {
     /// together.
     fn round_pause_ms(&self, sent_at: MonoMs) -> u64 {
         let silent_ms = self.silent_since.map_or(0, |since| sent_at.since(since));
-        let half = (silent_ms / BACKOFF_DIVISOR).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS) / 2;
+        let delay_ms = (silent_ms / BACKOFF_DIVISOR).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
         // A listener that is silent has not asked for a pause.
         let retry_after_ms = self.retry_after_ms.filter(|_| self.in_flight == 0).unwrap_or(0);
         // The id of the incident is random.
         let seed = self.incident.to_raw() ^ u128::from(sent_at.0);
         let random = frozen_hash(&seed.to_be_bytes());
-        retry_after_ms.min(BACKOFF_MAX_MS).max(half) + random % (half + 1)
+        jitter_ms(delay_ms, retry_after_ms.min(BACKOFF_MAX_MS), random)
     }
 
     /// Returns a request if one is due now.

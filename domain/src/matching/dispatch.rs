@@ -53,6 +53,7 @@ pub use radius::{SEARCH_RADII_M, Step, WHOLE_CITY_M, WIDEST_RADIUS_M, far_radius
 use crate::policy::Policy;
 use cost::{BookingFactors, Market};
 use in_flight::{InFlight, PendingOffer};
+use proto::backoff::Backoff;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{CandidateOutcome, SearchRecord};
@@ -517,8 +518,8 @@ impl Dispatch {
     /// Returns the time of the next search. The pause doubles with each failed search until an
     /// offer is made.
     fn next_search_time(&self, now: MonoMs, pause_ms: u64) -> MonoMs {
-        let doubled = pause_ms << self.failed_searches.saturating_sub(1).min(2);
-        now.plus_ms(doubled.min(POLL_INTERVAL_MS))
+        let backoff = Backoff::new(pause_ms, POLL_INTERVAL_MS.min(4 * pause_ms));
+        now.plus_ms(backoff.delay_ms(self.failed_searches.saturating_sub(1)))
     }
 
     /// Returns the longest pause before the next search, in milliseconds.

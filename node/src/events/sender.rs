@@ -4,6 +4,7 @@
 use super::feed::{MessagePage, predecessors};
 use api::Event;
 use connectors::events::SinkError;
+use proto::backoff::Backoff;
 use proto::record::events::event::Mark;
 use proto::record::events::sink::{DEAD_LETTERS_MAX, DeadLetter, SinkCursor};
 
@@ -33,7 +34,7 @@ pub(crate) struct Sender {
     upto: Mark,
     errors: u32,
     rejections: u32,
-    backoff_max_ms: u64,
+    backoff: Backoff,
 }
 
 impl Sender {
@@ -41,7 +42,8 @@ impl Sender {
     pub(crate) fn new(cursor: SinkCursor, backoff_max_ms: u64) -> Self {
         let upto = cursor.position;
         let queue = Vec::new();
-        Self { cursor, queue, sent: 0, upto, errors: 0, rejections: 0, backoff_max_ms }
+        let backoff = Backoff::new(INITIAL_BACKOFF_MS, backoff_max_ms);
+        Self { cursor, queue, sent: 0, upto, errors: 0, rejections: 0, backoff }
     }
 
     /// Returns how far the sink has everything.
@@ -108,8 +110,7 @@ impl Sender {
                 return ErrorAction::Skip;
             }
         }
-        let ms =
-            INITIAL_BACKOFF_MS.saturating_mul(1 << self.errors.min(16)).min(self.backoff_max_ms);
+        let ms = self.backoff.delay_ms(self.errors);
         self.errors += 1;
         ErrorAction::RetryAfter { ms }
     }

@@ -6,6 +6,7 @@
 
 use super::SEARCH_BACKOFF_MS;
 use crate::policy::Policy;
+use proto::backoff::Backoff;
 use proto::record::command::OfferEndCause;
 use proto::record::{Booking, OfferState};
 use proto::{DriverId, MonoMs};
@@ -65,9 +66,9 @@ impl AskedDrivers {
         cause: OfferEndCause,
     ) {
         let asked = self.0.entry(driver).or_default();
-        let factor = 2_u64.saturating_pow(asked.offers.saturating_sub(1)).min(BACKOFF_MAX_FACTOR);
-        asked.backoff_until =
-            now.plus_ms(factor * SEARCH_BACKOFF_MS.max(policy.offer_shown_ms.into()));
+        let first_ms = SEARCH_BACKOFF_MS.max(policy.offer_shown_ms.into());
+        let backoff = Backoff::new(first_ms, BACKOFF_MAX_FACTOR * first_ms);
+        asked.backoff_until = now.plus_ms(backoff.delay_ms(asked.offers.saturating_sub(1)));
         asked.is_pending = false;
         asked.has_refused |= cause == OfferEndCause::Declined;
     }

@@ -10,6 +10,7 @@ use ledger::replicated::bootstrap::{
 use ledger::replicated::{ChangeRejected, Join, NodeMetadata, TooOld};
 use ledger::{Store, StoreError};
 use membership::Address;
+use proto::backoff::Backoff;
 use proto::machine::Level;
 use proto::units::MonoMs;
 use std::collections::BTreeSet;
@@ -17,9 +18,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Exponential backoff: the pause between two rounds of probes doubles from the first value up to
-/// the second.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(250));
+/// The longest pause between two tries, in milliseconds.
+const BACKOFF_MAX_MS: u64 = 250;
+/// The pauses between rounds of probes.
+const BACKOFF: Backoff = Backoff::new(25, BACKOFF_MAX_MS);
 /// A node that still waits logs a warning this often, in milliseconds.
 const WARN_INTERVAL_MS: u64 = 30_000;
 
@@ -55,7 +57,7 @@ impl Discovery {
                 }
                 Err(reason) => self.report_wait_reasons(vec![reason], &mut warned),
             }
-            sleep(BACKOFF.1).await;
+            sleep(Duration::from_millis(BACKOFF_MAX_MS)).await;
         }
     }
 
@@ -67,7 +69,7 @@ impl Discovery {
         log: &mut dyn Store,
         level: Level,
     ) -> Result<(MemberRecord, Vec<SocketAddr>), JoinError> {
-        let mut pause = BACKOFF.0;
+        let mut backoff = BACKOFF;
         let mut warned = self.clock.mono();
         loop {
             let round = self.query_all().await;
@@ -81,7 +83,7 @@ impl Discovery {
                     Step::Store(set) => {
                         self.settings.check_layout(set.layout)?;
                         self.save(log, NodeMetadata { stored: Some(set), ..metadata }).await?;
-                        pause = BACKOFF.0;
+                        backoff = BACKOFF;
                         continue;
                     }
                     Step::Start(record) => {
@@ -108,8 +110,7 @@ impl Discovery {
                 }
                 Err(reasons) => self.report_wait_reasons(reasons, &mut warned),
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(BACKOFF.1);
+            sleep(backoff.next_delay()).await;
         }
     }
 

@@ -1,6 +1,7 @@
 //! The purposes of connections, and the limits and timeouts that follow from them.
 
 use crate::peer::handshake::Priority;
+use proto::backoff::{Backoff, jitter_ms};
 use std::time::Duration;
 
 /// The purpose of a connection.
@@ -96,8 +97,8 @@ impl Lane {
     /// each failure, and half of it is random, so that peers do not dial a returning node all at
     /// once.
     pub(super) fn backoff(self, failures: u32, random: u64) -> Duration {
-        let full = (BACKOFF_MIN_MS << failures.min(10)).min(self.backoff_max_ms());
-        Duration::from_millis(full / 2 + random % (full / 2 + 1))
+        let delay_ms = Backoff::new(BACKOFF_MIN_MS, self.backoff_max_ms()).delay_ms(failures);
+        Duration::from_millis(jitter_ms(delay_ms, 0, random))
     }
 }
 

@@ -7,6 +7,7 @@ use super::tokens;
 use super::worker::Worker;
 use crate::bench::raw_http;
 use parking_lot::Mutex;
+use proto::backoff::Backoff;
 use serde::Serialize;
 use serde_json::Value;
 use sim_harness::random::SeededRng;
@@ -57,8 +58,9 @@ impl Phone {
     }
 
     pub(super) async fn back_off(&self, failures: u32) {
-        let pause = self.rng.lock().ms(175..525) * (1 << failures.min(3));
-        sleep(pause).await;
+        let first_ms = 175 + self.rng.lock().below(350) as u64;
+        let pause_ms = Backoff::new(first_ms, 8 * first_ms).delay_ms(failures);
+        sleep(Duration::from_millis(pause_ms)).await;
     }
 
     pub(super) fn forget_ride(&self) {
