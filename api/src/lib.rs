@@ -39,6 +39,7 @@ mod rides;
 mod route;
 mod schema;
 mod sos;
+pub mod sse;
 pub mod text;
 
 pub use admin::backups::*;

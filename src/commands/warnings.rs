@@ -2,12 +2,10 @@
 //! The warnings are in the first `nodes` event of the live map.
 
 use super::{NodeOption, RESPONSE_TIMEOUT, ToolError, address, open};
+use api::sse::Parser;
 use api::{Cluster, LiveNodes, Readiness, Warning};
 use reqwest::Method;
 use serde::Serialize;
-
-/// The largest event that is read, in bytes. One about a hundred nodes has some 100 KB.
-const EVENT_MAX: usize = 1 << 24;
 
 /// The cluster, and what an operator should look at.
 #[derive(Debug, Serialize)]
@@ -32,14 +30,16 @@ pub(super) async fn not_ready(target: &NodeOption) -> Vec<String> {
 pub(super) async fn fetch_warnings(target: &NodeOption) -> Result<Option<Vec<Warning>>, ToolError> {
     let query = [("layers", "nodes")];
     let (node, mut stream) = open(target, Method::GET, "/v1/live", &query, None).await?;
-    let mut text = Vec::new();
-    while text.len() < EVENT_MAX {
+    let mut parser = Parser::for_live_map();
+    loop {
         let chunk = stream.chunk().await;
         let chunk =
             chunk.map_err(|source| ToolError::Unreachable { node: node.clone(), source })?;
         let Some(chunk) = chunk else { break };
-        text.extend_from_slice(&chunk);
-        if let Some(nodes) = nodes(&String::from_utf8_lossy(&text)) {
+        if parser.push(&chunk).is_err() {
+            break;
+        }
+        if let Some(nodes) = nodes(&mut parser) {
             return Ok(Some(nodes.warnings));
         }
     }
@@ -47,11 +47,9 @@ pub(super) async fn fetch_warnings(target: &NodeOption) -> Result<Option<Vec<War
 }
 
 /// Returns the first complete event `nodes` of a stream.
-fn nodes(text: &str) -> Option<LiveNodes> {
-    let mut events = text.split_inclusive("\n\n").filter(|event| event.ends_with("\n\n"));
-    let event = events.find(|event| event.lines().any(|line| line == "event: nodes"))?;
-    let data = event.lines().find_map(|line| line.strip_prefix("data: "))?;
-    serde_json::from_str(data).ok()
+fn nodes(parser: &mut Parser) -> Option<LiveNodes> {
+    let event = parser.pop_named("nodes")?;
+    serde_json::from_str(&event.data).ok()
 }
 
 /// Returns the warnings as lines of text, the most urgent first.
@@ -83,8 +81,12 @@ mod tests {
         let event = LiveNodes { at_ms: 7, warnings: vec![warning], ..LiveNodes::default() };
         let event = serde_json::to_string(&event).unwrap();
         let stream = format!("event: extent\ndata: {{}}\n\nevent: nodes\ndata: {event}\n\n");
-        assert_eq!(nodes(&stream[..stream.len() - 1]), None, "it is not complete");
-        let found = nodes(&stream).unwrap();
+        let (most, last) = stream.as_bytes().split_at(stream.len() - 1);
+        let mut parser = Parser::for_live_map();
+        parser.push(most).unwrap();
+        assert_eq!(nodes(&mut parser), None, "it is not complete");
+        parser.push(last).unwrap();
+        let found = nodes(&mut parser).unwrap();
         assert_eq!(lines(Some(&found.warnings)), "warning: Check the rides.");
         assert_eq!(lines(Some(&[])), "no warnings");
     }

@@ -1,6 +1,7 @@
 //! Operators watch the live map of three nodes.
 
 use crate::support::nodes::{Cluster, LONG_OFFERS};
+use api::sse::Parser;
 use reqwest::Response;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -19,7 +20,7 @@ const TABS_MAX: usize = 8;
 struct Tab {
     url: String,
     response: Response,
-    text: String,
+    parser: Parser,
 }
 
 impl Tab {
@@ -27,7 +28,7 @@ impl Tab {
     async fn open(cluster: &Cluster, node: u64, query: &str) -> Result<Self, u16> {
         let url = format!("http://{}/v1/live?{query}", cluster.http(node));
         let response = Self::connect(&url).await?;
-        Ok(Self { url, response, text: String::new() })
+        Ok(Self { url, response, parser: Parser::for_live_map() })
     }
 
     async fn connect(url: &str) -> Result<Response, u16> {
@@ -42,17 +43,11 @@ impl Tab {
     async fn next(&mut self, name: &str) -> Value {
         let reading = async {
             loop {
-                while let Some((event, rest)) = self.text.split_once("\n\n") {
-                    let field = |name| event.lines().find_map(|line| line.strip_prefix(name));
-                    let data = field("data: ").filter(|_| field("event: ") == Some(name));
-                    let data = data.map(|data| serde_json::from_str(data).unwrap());
-                    self.text = rest.to_owned();
-                    if let Some(data) = data {
-                        return data;
-                    }
+                if let Some(event) = self.parser.pop_named(name) {
+                    return serde_json::from_str::<Value>(&event.data).unwrap();
                 }
                 if let Some(chunk) = self.response.chunk().await.unwrap() {
-                    self.text.push_str(std::str::from_utf8(&chunk).unwrap());
+                    self.parser.push(std::str::from_utf8(&chunk).unwrap().as_bytes()).unwrap();
                 } else {
                     self.response = Self::connect(&self.url).await.unwrap();
                 }

@@ -6,6 +6,7 @@ use crate::Problem;
 use crate::client::error::{Failure, Unreadable};
 use crate::client::http_transport::{HttpResponse, Stream};
 use crate::client::observer::NoResponse;
+use crate::sse::{Event, Parser, TooLong};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::pin::Pin;
 use std::time::Duration;
@@ -14,9 +15,6 @@ use tokio::time::{Sleep, sleep};
 /// After this silence, the client changes to another node. A live node sends something every ten
 /// seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
-/// The longest accepted event, in bytes. A booking with 64 offers and its trip take some 40 KB, and
-/// an incident some 2 KB.
-const EVENT_MAX: usize = 1 << 20;
 
 /// A connection, and the time until it counts as silent. Callers may stop waiting and begin again,
 /// so the time does not begin with each wait.
@@ -30,8 +28,7 @@ struct Connection {
 #[derive(Debug, Default)]
 pub(super) struct EventStream {
     open: Option<Connection>,
-    /// Received text that is not yet a complete event.
-    text: Vec<u8>,
+    parser: Parser,
     /// Whether there is a pause before the next connection.
     pauses: bool,
     /// Whether the last connection was lost.
@@ -46,10 +43,8 @@ fn jitter(pause: Duration, random: u64) -> Duration {
 
 impl EventStream {
     /// Removes and returns the first complete event of the received text.
-    pub(super) fn take(&mut self) -> Option<String> {
-        let end = self.text.windows(2).position(|two| two == b"\n\n")?;
-        let event: Vec<u8> = self.text.drain(..end + 2).collect();
-        Some(String::from_utf8_lossy(&event).into_owned())
+    pub(super) fn take(&mut self) -> Option<Event> {
+        self.parser.pop()
     }
 
     /// Receives more text, or closes a connection that brings none. If none is open, opens one with
@@ -64,7 +59,7 @@ impl EventStream {
         let open = match &mut self.open {
             Some(open) => open,
             None => {
-                self.text.clear();
+                self.parser = Parser::default();
                 let request = request();
                 let was_lost = std::mem::take(&mut self.was_lost);
                 if std::mem::replace(&mut self.pauses, true) {
@@ -82,12 +77,12 @@ impl EventStream {
             () = &mut open.idle_timer => Err(NoResponse::Timeout),
         };
         match received {
-            Ok(Some(piece)) if self.text.len() + piece.len() <= EVENT_MAX => {
-                open.idle_timer.set(sleep(IDLE_TIMEOUT));
-                self.text.extend_from_slice(&piece);
-            }
-            // The stream ended, or sent too long an event. Another node continues.
-            Ok(Some(_) | None) => self.open = None,
+            Ok(Some(piece)) => match self.parser.push(&piece) {
+                Ok(()) => open.idle_timer.set(sleep(IDLE_TIMEOUT)),
+                Err(TooLong) => self.open = None,
+            },
+            // The stream ended. Another node continues, as it does after too long an event.
+            Ok(None) => self.open = None,
             // It broke, or is silent.
             Err(_) => {
                 self.open = None;
@@ -126,12 +121,6 @@ impl Client {
         };
         self.retry_loop(request, &mut (), opened).await
     }
-}
-
-/// Returns a field of an event.
-pub(super) fn field<'a>(event: &'a str, name: &str) -> Option<&'a str> {
-    let value = event.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-    Some(value.strip_prefix(' ').unwrap_or(value))
 }
 
 /// Parses the data of an event.

@@ -2,8 +2,9 @@
 
 use super::Client;
 use super::call::{Party, Request};
-use super::event_stream::{EventStream, field, parse_data};
+use super::event_stream::{EventStream, parse_data};
 use crate::client::error::Failure;
+use crate::sse::Event;
 use crate::url_path;
 use crate::{BookingEvent, DriverPosition};
 use proto::ids::{BookingId, RiderId};
@@ -107,7 +108,7 @@ impl Follow {
     /// Removes and returns the first complete event of the received text.
     fn take_event(&mut self) -> Result<Option<RideEvent>, Failure> {
         while let Some(event) = self.events.take() {
-            if let Some(news) = parse_event(&event)? {
+            if let Some(news) = parse_event(event)? {
                 return Ok(Some(news));
             }
         }
@@ -128,13 +129,12 @@ fn stream_request(
     Request { key: client.new_key(), ..request }
 }
 
-/// Parses an event. `None` if it is a comment.
-fn parse_event(text: &str) -> Result<Option<RideEvent>, Failure> {
-    let (Some(name), Some(cursor)) = (field(text, "event"), field(text, "id")) else {
-        return Ok(None);
-    };
-    let data = field(text, "data").unwrap_or_default();
-    let said = match name {
+/// Parses an event. `None` if it has no name or no cursor.
+fn parse_event(event: Event) -> Result<Option<RideEvent>, Failure> {
+    let Some(cursor) = event.id else { return Ok(None) };
+    let data = event.data.as_str();
+    let said = match event.name.as_str() {
+        "" => return Ok(None),
         "booking" => RideEventData::Booking(parse_data(data)?),
         "trip" => RideEventData::Trip(parse_data(data)?),
         "position" => RideEventData::Position(parse_data(data)?),
@@ -142,7 +142,7 @@ fn parse_event(text: &str) -> Result<Option<RideEvent>, Failure> {
         "replaced" => RideEventData::Replaced(parse_data(data)?),
         _ => RideEventData::Unknown,
     };
-    Ok(Some(RideEvent { cursor: cursor.to_owned(), data: said }))
+    Ok(Some(RideEvent { cursor, data: said }))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Tests of the live map on one node.
 
 use crate::support::solo;
+use api::sse::Parser;
 use serde_json::Value;
 use testkit::read_stream_until;
 
@@ -17,8 +18,9 @@ async fn a_tab_gets_the_events_that_it_names() {
     // Without a box there is no map.
     let mut nodes = node.request("GET /v1/live").stream().await;
     let events = read_stream_until(&mut nodes, "event: nodes").await;
-    let extent = events.lines().find_map(|line| line.strip_prefix("data: ")).unwrap();
-    let extent: Value = serde_json::from_str(extent).unwrap();
+    let mut parser = Parser::for_live_map();
+    parser.push(events.as_bytes()).unwrap();
+    let extent: Value = serde_json::from_str(&parser.pop().unwrap().data).unwrap();
     let edge = |name: &str| extent[name].as_f64().unwrap();
     assert!(edge("south") < 40.75 && edge("north") > 40.75, "{extent}");
     assert!(edge("west") < -73.98 && edge("east") > -73.98, "{extent}");

@@ -1,6 +1,7 @@
 //! A rider's stream of server-sent events.
 
 use crate::support::nodes::Cluster;
+use api::sse::Parser;
 use reqwest::Response;
 use serde_json::Value;
 use std::time::Duration;
@@ -29,7 +30,7 @@ impl StreamEvent {
 /// A client that follows a booking.
 pub(crate) struct Follower {
     response: Response,
-    text: String,
+    parser: Parser,
     /// All events that came, including positions.
     seen: Vec<StreamEvent>,
 }
@@ -53,31 +54,20 @@ impl Follower {
         .await;
         assert_eq!(response.status(), 200);
         assert_eq!(response.headers()["content-type"], "text/event-stream");
-        Self { response, text: String::new(), seen: Vec::new() }
+        Self { response, parser: Parser::default(), seen: Vec::new() }
     }
 
     /// Returns the next event; `None` when the stream has ended or broken.
     pub(crate) async fn next(&mut self) -> Option<StreamEvent> {
         loop {
-            while let Some((event, rest)) = self.text.split_once("\n\n") {
-                let field = |name: &str| {
-                    let mut lines = event.lines();
-                    let value = lines.find_map(|line| line.strip_prefix(name));
-                    value.map(|value| value.trim_start().to_owned())
-                };
-                let told = field("event:").map(|name| StreamEvent {
-                    id: field("id:").unwrap(),
-                    name,
-                    data: serde_json::from_str(&field("data:").unwrap()).unwrap(),
-                });
-                self.text = rest.to_owned();
-                if let Some(told) = told {
-                    self.seen.push(told.clone());
-                    return Some(told);
-                }
+            if let Some(event) = self.parser.pop() {
+                let data = serde_json::from_str(&event.data).unwrap();
+                let told = StreamEvent { id: event.id.unwrap(), name: event.name, data };
+                self.seen.push(told.clone());
+                return Some(told);
             }
             let chunk = self.response.chunk().await.ok()??;
-            self.text.push_str(std::str::from_utf8(&chunk).unwrap());
+            self.parser.push(std::str::from_utf8(&chunk).unwrap().as_bytes()).unwrap();
         }
     }
 

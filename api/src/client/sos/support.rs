@@ -3,7 +3,7 @@
 use crate::client::Client;
 use crate::client::call::{Call, Request};
 use crate::client::error::Failure;
-use crate::client::event_stream::{EventStream, field, parse_data};
+use crate::client::event_stream::{EventStream, parse_data};
 use crate::{
     Empty, Incident, IncidentClosing, IncidentDetails, IncidentList, IncidentNote, IncidentState,
     IncidentTrail, NewIncidentNote, SosSettings, UrlPath, url_path,
@@ -93,8 +93,8 @@ impl IncidentWatch {
     pub async fn next(&mut self) -> Result<Incident, Failure> {
         loop {
             while let Some(event) = self.events.take() {
-                if field(&event, "event") == Some("incident") {
-                    return parse_data(field(&event, "data").unwrap_or_default());
+                if event.name == "incident" {
+                    return parse_data(&event.data);
                 }
             }
             let client = &self.client;

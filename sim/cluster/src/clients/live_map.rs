@@ -6,13 +6,14 @@ use crate::clients::phone::{Party, Phone};
 use crate::invariants::live_map::{check_cars_appear_once, check_idle_without_viewers};
 use crate::world::hosts::http;
 use crate::world::libc_overrides;
+use api::sse::Parser;
 use proto::DriverId;
 use serde_json::{Value, json};
 use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{sleep, timeout};
 use turmoil::net::TcpStream;
 
@@ -88,24 +89,26 @@ async fn watch(city: &City, phone: &mut Phone, me: DriverId, node: usize) -> io:
 }
 
 /// Opens one layer of a node's live stream.
-pub async fn open(node: usize, layer: &str) -> io::Result<Lines<BufReader<TcpStream>>> {
+pub async fn open(node: usize, layer: &str) -> io::Result<BufReader<TcpStream>> {
     let at = http(node);
     let path = format!("/v1/live?box={BOX}&layers={layer}");
     let head = format!("GET {path} HTTP/1.1\r\nhost: {at}\r\nconnection: close\r\n\r\n");
     let mut stream = TcpStream::connect(at).await?;
     stream.write_all(head.as_bytes()).await?;
-    Ok(BufReader::new(stream).lines())
+    Ok(BufReader::new(stream))
 }
 
-/// Waits for the next event of a layer. The node sends each event as one chunk, so no line is
-/// divided.
-pub async fn next_event(map: &mut Lines<BufReader<TcpStream>>, layer: &str) -> io::Result<Value> {
-    let mut is_next = false;
-    while let Some(line) = map.next_line().await? {
-        if let Some(data) = line.strip_prefix("data: ").filter(|_| is_next) {
-            return serde_json::from_str(data).map_err(io::Error::other);
+/// Waits for the next event of a layer. The node sends each event as one chunk, so the HTTP framing
+/// is between events, where the parser skips it.
+pub async fn next_event(map: &mut BufReader<TcpStream>, layer: &str) -> io::Result<Value> {
+    // Read line by line, so that all later events stay in `map` for the next call.
+    let (mut parser, mut line) = (Parser::for_live_map(), String::new());
+    while map.read_line(&mut line).await? > 0 {
+        parser.push(line.as_bytes()).map_err(io::Error::other)?;
+        line.clear();
+        if let Some(event) = parser.pop_named(layer) {
+            return serde_json::from_str(&event.data).map_err(io::Error::other);
         }
-        is_next = line.strip_prefix("event: ") == Some(layer);
     }
     Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the map"))
 }

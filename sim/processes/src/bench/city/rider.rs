@@ -8,6 +8,7 @@ use super::script::Occasion;
 use super::tally::WatchedCar;
 use super::worker::Worker;
 use api::LatLng;
+use api::sse::Parser;
 use proto::{Point, RiderId};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -139,30 +140,36 @@ impl Rider {
     }
 
     /// Reads the server-sent events of a booking until it is over. A node never splits an event
-    /// between chunks, so the lengths of chunks are just lines to skip.
+    /// between chunks, so the parser skips the lengths of chunks like any unknown line.
     async fn follow(&mut self, node: SocketAddr, booking: &str) -> io::Result<()> {
         let path =
             format!("/v1/bookings/{booking}/stream?{}", self.phone.stream_query(&self.cursor));
         let mut stream = BufReader::with_capacity(1_024, TcpStream::connect(node).await?);
         stream.write_all(self.phone.get_request(&path).as_bytes()).await?;
-        let (mut line, mut is_position) = (String::new(), false);
+        let (mut parser, mut line) = (Parser::default(), String::new());
         while stream.read_line(&mut line).await? > 0 && line != "0\r\n" {
-            match line.trim_end().split_once(' ').unwrap_or_default() {
-                ("HTTP/1.1", "204 No Content") | ("event:", "end" | "replaced") => return Ok(()),
-                ("HTTP/1.1", status) if status != "200 OK" => return Err(io::Error::other(status)),
-                ("event:", name) => is_position = name == "position",
-                ("id:", cursor) => cursor.clone_into(&mut self.cursor),
-                ("data:", data) if is_position => self.on_position(&serde_json::from_str(data)?),
-                ("data:", data) => {
-                    let event: Value = serde_json::from_str(data)?;
-                    self.on_trip(&event["trip"]);
-                    if !matches!(text(&event["booking"]["status"]), "" | "PENDING" | "ASSIGNED") {
+            match line.trim_end().strip_prefix("HTTP/1.1 ") {
+                Some("204 No Content") => return Ok(()),
+                Some("200 OK") => {}
+                Some(status) => return Err(io::Error::other(status)),
+                None => parser.push(line.as_bytes()).map_err(io::Error::other)?,
+            }
+            line.clear();
+            let Some(event) = parser.pop() else { continue };
+            if let Some(cursor) = event.id {
+                self.cursor = cursor;
+            }
+            match event.name.as_str() {
+                "end" | "replaced" => return Ok(()),
+                "position" => self.on_position(&serde_json::from_str(&event.data)?),
+                _ => {
+                    let data: Value = serde_json::from_str(&event.data)?;
+                    self.on_trip(&data["trip"]);
+                    if !matches!(text(&data["booking"]["status"]), "" | "PENDING" | "ASSIGNED") {
                         return Ok(());
                     }
                 }
-                _ => {}
             }
-            line.clear();
         }
         Err(io::ErrorKind::UnexpectedEof.into())
     }

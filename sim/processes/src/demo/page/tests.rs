@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::nodes::takeover::FirstSuccess;
+use api::sse::Parser;
 use axum::Json;
 use axum::body::Body;
 use axum::http::HeaderMap;
@@ -164,15 +165,16 @@ async fn a_tab_that_opens_late_gets_all_events_of_the_run() {
     timeline.failover("n1", &FirstSuccess { group: 8, after_ms: Some(830) });
     let mut response = request(&page, reqwest::Method::GET, "/demo/events").send().await.unwrap();
     assert_eq!(response.headers()["content-type"], "text/event-stream");
-    let mut text = String::new();
-    while text.matches("\n\n").count() < 2 {
+    let (mut parser, mut events) = (Parser::default(), Vec::new());
+    while events.len() < 2 {
         let piece = timeout(TIMEOUT, response.chunk()).await.unwrap().unwrap().unwrap();
-        text.push_str(std::str::from_utf8(&piece).unwrap());
+        parser.push(std::str::from_utf8(&piece).unwrap().as_bytes()).unwrap();
+        events.extend(std::iter::from_fn(|| parser.pop()));
     }
-    let events: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("event: ")).collect();
+    let names: Vec<&str> = events.iter().map(|event| event.name.as_str()).collect();
     // A partition that does not respond has no event.
-    assert_eq!(events, ["start", "failover"], "{text}");
-    assert!(text.contains(r#""partition":8,"node":"n1","gap_ms":830"#), "{text}");
+    assert_eq!(names, ["start", "failover"], "{events:?}");
+    assert!(events[1].data.contains(r#""partition":8,"node":"n1","gap_ms":830"#), "{events:?}");
     assert!(timeline.was_open());
 }
 
