@@ -3,6 +3,8 @@
 const RADIANS = Math.PI / 180;
 /** The equator, in metres. */
 const EQUATOR_M = 40_075_017;
+/** The length of a degree of latitude, in metres, by the mean radius of the earth that the nodes use. */
+export const METRES_PER_DEGREE = 111_195;
 /** The highest number of a position in a box. */
 const LAST = 9_999;
 

@@ -7,6 +7,7 @@
 
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::Point;
+use proto::units::EARTH_RADIUS_M;
 
 /// The widest search that a client may ask for, in metres: somewhat more than a booking's widest
 /// circle. It covers 15 rings of r8 cells, 721 cells in some 25 ring keys, so one search stays a
@@ -15,9 +16,6 @@ pub const SEARCH_RADIUS_MAX_M: u32 = 10_000;
 
 /// The resolution of the cells in which drivers are matched. An r8 edge is about 460 m.
 pub const MATCH_RESOLUTION: Resolution = Resolution::Eight;
-
-/// The mean radius of the earth in metres, as in H3.
-const EARTH_RADIUS_M: f64 = 6_371_007.180_918_475;
 
 /// The share of a cell around its centre that is certainly inside. The rest covers the error of the
 /// flat map over half a cell: 0.1 % at 85 degrees of latitude, and less everywhere else.
@@ -343,6 +341,7 @@ fn whole_m(metres: f64) -> u32 {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use proto::units::METRES_PER_DEGREE;
     use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
     use std::collections::BTreeSet;
 
@@ -385,7 +384,7 @@ mod tests {
     /// Returns a random point within `spread_m` of a place in each direction. Wraps at the
     /// antimeridian.
     fn near(rng: &mut ChaCha8Rng, lat: f64, lng: f64, spread_m: f64) -> Point {
-        let degrees = spread_m / 111_195.0;
+        let degrees = spread_m / METRES_PER_DEGREE;
         let lat_near = (lat + rng.random_range(-degrees..degrees)).clamp(-90.0, 90.0);
         let lng_near = lng + rng.random_range(-degrees..degrees) / lat.to_radians().cos();
         at(lat_near, (lng_near + 540.0).rem_euclid(360.0) - 180.0)

@@ -179,6 +179,13 @@ pub struct Reading {
     pub agreed: Option<WallMs>,
 }
 
+/// The mean radius of the earth in metres, as in H3. Stored distances depend on its exact value.
+pub const EARTH_RADIUS_M: f64 = 6_371_007.180_918_475;
+
+/// The length of a degree of latitude, rounded to whole metres. A degree of longitude is shorter by
+/// the cosine of the latitude. Simulated cities, and so published results, depend on the rounding.
+pub const METRES_PER_DEGREE: f64 = 111_195.0;
+
 /// The coordinate is not on the globe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("latitude must be within -90..90 and longitude within -180..180 degrees")]

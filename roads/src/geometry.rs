@@ -2,9 +2,7 @@
 //! whole milliseconds everywhere.
 
 use proto::Point;
-
-/// The earth's mean radius in metres, as in H3.
-const EARTH_RADIUS_M: f64 = 6_371_007.180_918_475;
+use proto::units::EARTH_RADIUS_M;
 
 /// Returns the metres between two points in a straight line. The projection is equirectangular at
 /// their mean latitude. It is within 0.1 % of the great circle over 100 km and below 70 degrees of

@@ -1,5 +1,6 @@
 // The areas where riders will probably find no car. A driver without a ride can show them on the map.
 
+import { METRES_PER_DEGREE } from '../geo.js';
 import { background, call } from '../phone/network.js';
 import { row } from '../phone/parts.js';
 import { here } from '../phone/position.js';
@@ -16,8 +17,6 @@ import { shift } from './shift.js';
 const FRESH_MS = 60_000;
 /** The radius of a circle as large as an H3 cell of resolution 7, in metres. */
 const RADIUS_M = 1_300;
-/** The length of a degree of latitude, in metres. */
-const DEGREE_M = 111_195;
 
 let isShown = false;
 let readAt = 0;
@@ -41,7 +40,7 @@ export function busyAreas() {
     return (hotspots ?? []).map(({ lat, lng, surge }) => ({
         centre: { lat, lng },
         radius_m: RADIUS_M,
-        extent: [-1, 1].map((side) => ({ lat: lat + (side * RADIUS_M) / DEGREE_M, lng })),
+        extent: [-1, 1].map((side) => ({ lat: lat + (side * RADIUS_M) / METRES_PER_DEGREE, lng })),
         colour: 'wait',
         label: surge > 1 ? t('Prices ×{factor}', { factor: surge.toFixed(1) }) : t('Busy'),
     }));

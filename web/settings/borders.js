@@ -1,5 +1,7 @@
 // The geometry of borders: reading GeoJSON (RFC 7946), simplifying it, and what lies inside.
 
+import { METRES_PER_DEGREE } from '../geo.js';
+
 /** @import { LatLng } from '../street-map.js' */
 
 /** The corners of a polygon in their order. The first one is not repeated. @typedef {LatLng[]} Ring */
@@ -9,8 +11,6 @@
  */
 /** A place in metres east and north of some origin. @typedef {[number, number]} Flat */
 
-/** The length of one degree of latitude, in metres. */
-const DEGREE_M = 111_195;
 /** A corner that is nearer than this to the side between its neighbours adds nothing, in metres. */
 const EXACT_M = 0.5;
 
@@ -21,10 +21,10 @@ const EXACT_M = 0.5;
  * @returns {(place: LatLng) => Flat}
  */
 function planeAt(origin) {
-    const east_m = DEGREE_M * Math.cos((origin.lat * Math.PI) / 180);
+    const east_m = METRES_PER_DEGREE * Math.cos((origin.lat * Math.PI) / 180);
     return ({ lat, lng }) => [
         (((lng - origin.lng + 540) % 360) - 180) * east_m,
-        (lat - origin.lat) * DEGREE_M,
+        (lat - origin.lat) * METRES_PER_DEGREE,
     ];
 }
 
@@ -153,7 +153,7 @@ export function simplified(all, limits) {
     const sides = outlines.map((outline) => side(outline, 0));
     // Each ring gets its three corners before any gets a fourth.
     const need = (/** @type {typeof sides[0]} */ { outline, off_m }) =>
-        off_m > 0 && outline.kept.length < 3 ? off_m + 360 * DEGREE_M : off_m;
+        off_m > 0 && outline.kept.length < 3 ? off_m + 360 * METRES_PER_DEGREE : off_m;
     const worst = () => sides.reduce((best, it) => (need(it) > need(best) ? it : best));
     // A ring has as many sides as corners.
     for (let it = worst(); sides.length < limits.corners && need(it) > EXACT_M; it = worst()) {

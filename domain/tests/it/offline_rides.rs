@@ -13,6 +13,7 @@ use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trail::{LivePosition, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{Ending, StopState};
 use proto::record::{Key, Place, Trip};
+use proto::units::METRES_PER_DEGREE;
 use proto::{Point, WallMs, codec};
 use samples::{ada, dee, trip_id};
 use std::ops::Range;
@@ -84,7 +85,7 @@ impl Ride {
         let mut degrees = [0.0; 2];
         for (street, street_s) in self.streets_s.iter().enumerate() {
             degrees[street % 2] +=
-                f64::from(left_s.min(*street_s) * self.speed_m_per_s) / 111_195.0;
+                f64::from(left_s.min(*street_s) * self.speed_m_per_s) / METRES_PER_DEGREE;
             left_s = left_s.saturating_sub(*street_s);
         }
         Point::from_degrees(degrees[0], degrees[1]).unwrap()

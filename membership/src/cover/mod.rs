@@ -8,6 +8,7 @@
 use crate::split::SplitTable;
 use h3o::{CellIndex, LatLng, Resolution};
 use parking_lot::RwLock;
+use proto::units::EARTH_RADIUS_M;
 use proto::{NodeId, Point};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,8 +27,6 @@ pub struct NearbyKey {
     pub nearest_m: u32,
 }
 
-/// The mean radius of the earth in metres, as H3 uses it.
-const EARTH_RADIUS_M: f64 = 6_371_007.180_918_475;
 /// The shortest assumed r6 edge, in metres. The mean is 3,725. Of 72,000 cells over the globe, a
 /// sixth of them around pentagons, the shortest was 2,771.
 const EDGE_MIN_M: f64 = 2_700.0;

@@ -3,6 +3,7 @@
 
 use crate::support::{ClockAhead, TestNode, solo_with_clock};
 use proto::record::pricing::fare::Tariff;
+use proto::units::METRES_PER_DEGREE;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,7 +12,6 @@ use testkit::{Ride, booking_body, merged, place, until};
 /// The pickup. The destination is 2,224 m north of it.
 const PICKUP: (f64, f64) = (40.7501, -73.98);
 const RIDE_M: f64 = 2_224.0;
-const DEGREE_M: f64 = 111_195.0;
 
 /// A node with a ride that its driver has accepted.
 struct Scenario {
@@ -49,7 +49,7 @@ impl Scenario {
         let has_account = fields["payment_method"] == "ACCOUNT";
         let ada =
             node.register_rider("ada", json!({ "account": has_account })).await.text("rider_id");
-        let dee = node.free_driver("dee", (PICKUP.0 - away_m / DEGREE_M, PICKUP.1)).await;
+        let dee = node.free_driver("dee", (PICKUP.0 - away_m / METRES_PER_DEGREE, PICKUP.1)).await;
         let way =
             json!({ "pickup": place(PICKUP), "destination": place((PICKUP.0 + 0.02, PICKUP.1)) });
         let ride = node.ride(&ada, &dee, &merged(way, fields)).await;
@@ -77,7 +77,7 @@ impl Scenario {
 
     /// Sends a live position so many metres south of the pickup.
     async fn send_position(&self, away_m: f64) {
-        self.node.ping(&self.ride.driver, (PICKUP.0 - away_m / DEGREE_M, PICKUP.1)).await;
+        self.node.ping(&self.ride.driver, (PICKUP.0 - away_m / METRES_PER_DEGREE, PICKUP.1)).await;
     }
 
     /// Returns why the driver cannot end the ride like this.
@@ -87,9 +87,10 @@ impl Scenario {
 
     async fn upload(&self, way: &[Fix]) {
         let location = |&(s, north_m, east_m): &Fix| {
-            let east = east_m / DEGREE_M / PICKUP.0.to_radians().cos();
+            let east = east_m / METRES_PER_DEGREE / PICKUP.0.to_radians().cos();
             let at_ms = self.began_ms + 1_000 * u64::from(s);
-            json!({ "lat": PICKUP.0 + north_m / DEGREE_M, "lng": PICKUP.1 + east, "recorded_at_ms": at_ms })
+            let lat = PICKUP.0 + north_m / METRES_PER_DEGREE;
+            json!({ "lat": lat, "lng": PICKUP.1 + east, "recorded_at_ms": at_ms })
         };
         for part in way.chunks(100) {
             let locations: Vec<Value> = part.iter().map(location).collect();

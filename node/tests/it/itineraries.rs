@@ -4,14 +4,14 @@
 use crate::phone_backup::exchange;
 use crate::support::{ClockAhead, Disks, TestNode, environment_with_clock, solo_in};
 use futures_util::future::join_all;
-use proto::units::Clock;
+use proto::units::{Clock, METRES_PER_DEGREE};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use testkit::{Client, Keys, Response, column, free_address, text, until};
 
 /// Returns the place so many metres north of a corner.
 fn north(metres: u32) -> Value {
-    json!({ "lat": 40.75 + f64::from(metres) / 111_195.0, "lng": -73.98 })
+    json!({ "lat": 40.75 + f64::from(metres) / METRES_PER_DEGREE, "lng": -73.98 })
 }
 
 /// Returns a booking between two such places, with further fields.

@@ -5,13 +5,12 @@ use geo::{
     Area as _, BooleanOps as _, Centroid as _, Contains as _, Coord, Geometry, GeometryCollection,
     LineString, MapCoords as _, MultiPolygon, Polygon, Simplify as _,
 };
+use proto::units::METRES_PER_DEGREE;
 use std::fmt;
 
 /// The corners of a polygon as `(lat, lng)` in degrees. GeoJSON has the opposite order.
 pub(super) type Ring = Vec<(f64, f64)>;
 
-/// The length of one degree of latitude, in metres.
-const METRES_PER_DEGREE: f64 = 111_195.0;
 /// The tolerance grows by this factor until the corners are few enough.
 const TOLERANCE_STEP: f64 = 1.2;
 

@@ -1,5 +1,6 @@
 //! Places, ids and JSON bodies that many tests need.
 
+use proto::units::METRES_PER_DEGREE;
 use proto::{BookingId, DriverId, OfferId, RiderId, Slot, TripId, WallMs};
 use serde_json::{Value, json};
 
@@ -9,9 +10,9 @@ pub type LatLng = (f64, f64);
 /// The corner of a busy square.
 pub const SQUARE: LatLng = (40.758_0, -73.985_5);
 
-/// Returns a place some metres north of another. A degree of latitude is 111.2 km.
+/// Returns a place some metres north of another.
 pub fn north_of((lat, lng): LatLng, metres: f64) -> LatLng {
-    (lat + metres / 111_200.0, lng)
+    (lat + metres / METRES_PER_DEGREE, lng)
 }
 
 /// Returns a place as the API writes it.

@@ -2,11 +2,15 @@
 // map.
 
 import assert from 'node:assert/strict';
+import { METRES_PER_DEGREE } from '../../geo.js';
 import { assertDocumented, driveTo, openPhone, PATIENT } from '../phones.mjs';
 import { PLACES, scenario } from '../stage.mjs';
 
 const { station } = PLACES;
-const north = (km, east = 0) => ({ lat: station.lat + km / 111.2, lng: station.lng + east });
+const north = (km, east = 0) => ({
+    lat: station.lat + (km * 1_000) / METRES_PER_DEGREE,
+    lng: station.lng + east,
+});
 const PRICE = /1,250,000/;
 
 await scenario({ city: { to_anywhere: true, currency: 'IDR' } }, async (stage) => {

@@ -7,6 +7,7 @@ import { createECDH, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { METRES_PER_DEGREE } from '../../geo.js';
 import { assertDocumented, driveTo, openPhone, setPolicy, WEB_PUSH } from '../phones.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
@@ -41,7 +42,7 @@ function along(line, step_m) {
     for (const [n, to] of line.slice(1).entries()) {
         const { lat, lng } = line[n];
         const [north, east] = [to.lat - lat, to.lng - lng];
-        const length_m = 111_195 * Math.hypot(north, east * Math.cos((lat * Math.PI) / 180));
+        const length_m = METRES_PER_DEGREE * Math.hypot(north, east * Math.cos((lat * Math.PI) / 180));
         for (; next_m < length_m; next_m += step_m)
             places.push({ lat: lat + (north * next_m) / length_m, lng: lng + (east * next_m) / length_m });
         next_m -= length_m;

@@ -3,6 +3,7 @@
 // shown. The service worker shows a push.
 
 import assert from 'node:assert/strict';
+import { METRES_PER_DEGREE } from '../../geo.js';
 import { assertDocumented, driveTo, openPhone, PATIENT, setPolicy, WEB_PUSH } from '../phones.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
@@ -29,7 +30,10 @@ async function rideOffline(stage, driver, { token }) {
     await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] }, [
         { where: { vehicles: ['SEDAN'] }, set: { tariff } },
     ]);
-    const north = (metres) => ({ lat: PLACES.station.lat + metres / 111_195, lng: PLACES.station.lng });
+    const north = (metres) => ({
+        lat: PLACES.station.lat + metres / METRES_PER_DEGREE,
+        lng: PLACES.station.lng,
+    });
     const way = { pickup: north(0), destination: north(120) };
     const { booking_id } = await stage.api('POST', '/v1/bookings', way, { token });
     await driver.click('Accept');

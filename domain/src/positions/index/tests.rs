@@ -13,6 +13,7 @@ use proto::record::positions::cell::{Candidate, StatusFilter};
 use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
 use proto::record::{CityId, VehicleType};
+use proto::units::METRES_PER_DEGREE;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
@@ -21,7 +22,7 @@ const VERIFY_MS: u64 = 30_000;
 
 /// Returns a point so many metres north and east of Times Square.
 fn around(north_m: i32, east_m: i32) -> Point {
-    let north = f64::from(north_m) / 111_195.0;
+    let north = f64::from(north_m) / METRES_PER_DEGREE;
     let east = f64::from(east_m) / 84_225.0;
     Point::from_degrees(40.758 + north, -73.9855 + east).unwrap()
 }

@@ -16,6 +16,7 @@ use proto::record::rides::trail::{LivePosition, TrailPoint};
 use proto::record::rides::trip::Ending;
 use proto::record::wallet::WalletChange;
 use proto::record::{Driver, Initiator, Key, Payment, Place, Rider, Trip};
+use proto::units::METRES_PER_DEGREE;
 use proto::{Code, PaymentId, Point, WallMs, codec};
 use samples::{booking_id, dee, nth_offer, trip_id};
 use serde::de::DeserializeOwned;
@@ -83,7 +84,7 @@ pub(super) enum Collected {
 
 pub(super) fn north(metres: u32) -> Point {
     let pickup = samples::point();
-    Point::from_degrees(pickup.lat() + f64::from(metres) / 111_195.0, pickup.lng()).unwrap()
+    Point::from_degrees(pickup.lat() + f64::from(metres) / METRES_PER_DEGREE, pickup.lng()).unwrap()
 }
 
 pub(super) fn toll(minor: u32) -> Ending {

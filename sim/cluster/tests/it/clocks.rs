@@ -1,5 +1,6 @@
 //! Once a wrong clock is corrected, no harm remains. All settings are the defaults.
 
+use proto::units::METRES_PER_DEGREE;
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{
     ATTEMPT_TIMEOUT, ClientContext, Party, Phone, RetryMode, sos_once,
@@ -27,7 +28,7 @@ const RIDERS: u64 = 8;
 type Machines = [Option<i64>; 3];
 
 fn at(north_m: u32) -> Value {
-    json!({ "lat": 10.0 + f64::from(north_m) / 111_195.0, "lng": 1.0 })
+    json!({ "lat": 10.0 + f64::from(north_m) / METRES_PER_DEGREE, "lng": 1.0 })
 }
 
 /// Posts a request. Equal numbers give equal idempotency keys.

@@ -1,6 +1,7 @@
 //! With the default policy, a rider whom a car could serve gets that car. All places are on one
 //! meridian, given in metres north of the pickup. Without a road file, a kilometre takes 217 s.
 
+use proto::units::METRES_PER_DEGREE;
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
 use sim_cluster::clients::{expect_success, ms, now_ms, open, text};
@@ -17,7 +18,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 fn at(north_m: i32) -> Value {
-    json!({ "lat": 10.0 + f64::from(north_m) / 111_195.0, "lng": 1.0 })
+    json!({ "lat": 10.0 + f64::from(north_m) / METRES_PER_DEGREE, "lng": 1.0 })
 }
 
 fn ride() -> Value {

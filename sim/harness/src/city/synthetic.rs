@@ -8,7 +8,7 @@ use crate::city::travel::Routes;
 use crate::city::{City, Request};
 use crate::random::SeededRng;
 use crate::rounding::{saturating_round, saturating_u32};
-use proto::units::Point;
+use proto::units::{METRES_PER_DEGREE, Point};
 use rand::SeedableRng;
 use rand::rngs::ChaCha8Rng;
 use roads::{BuildError, Map, Places, Road, Roads, Settings, metres};
@@ -67,8 +67,6 @@ const HOTSPOTS: [(f64, f64); 3] = [(0.0, 0.0), (1_500.0, 1_100.0), (-1_700.0, 40
 
 /// Distance from the first town to the second one, in degrees of longitude: 12 km.
 const NEXT_TOWN_LNG: f64 = 0.11;
-
-const METRES_PER_DEGREE: f64 = 111_195.0;
 
 /// Number of junctions along each side of the grid of one of the two towns.
 const JUNCTIONS_PER_SIDE: u32 = 25;

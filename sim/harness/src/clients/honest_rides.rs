@@ -9,7 +9,7 @@ use crate::rounding::saturating_u32;
 use api::{Fix, NewBooking, NewQuote};
 use futures_util::future::join_all;
 use proto::record::VehicleType;
-use proto::units::{Clock, Point};
+use proto::units::{Clock, METRES_PER_DEGREE, Point};
 use proto::{DriverId, TripId};
 use serde_json::json;
 use std::error::Error;
@@ -24,7 +24,6 @@ const APART_DEGREES: f64 = 0.003;
 const STEPS: u32 = 4;
 const STEP_M: u32 = 30;
 const STEP_INTERVAL: Duration = Duration::from_secs(1);
-const METRES_PER_DEGREE: f64 = 111_195.0;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A driver waits 20 s for the offer.
 const POLLS_MAX: u32 = 40;

@@ -2,12 +2,11 @@
 //! grid. The shapes differ in its size, in speeds, and in the places that attract riders.
 
 use proto::Point;
+use proto::units::METRES_PER_DEGREE;
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 use roads::{Map, Road};
 
-/// Metres of one degree of latitude.
-const METRES_PER_DEGREE: f64 = 111_195.0;
 /// Every so many streets, one is half as fast again.
 const FAST_STREET_SPACING: u32 = 5;
 

@@ -4,6 +4,7 @@
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::record::positions::cell::Ping;
 use proto::record::positions::pings;
+use proto::units::METRES_PER_DEGREE;
 use proto::{DriverId, Point, WallMs};
 use sim_harness::random::SeededRng;
 
@@ -18,8 +19,6 @@ const CITY_HALF_M: f64 = 20_000.0;
 const HOT_HALF_M: f64 = 750.0;
 /// How far a car moves between two pings, in metres.
 pub(super) const STEP_M: f64 = 40.0;
-/// Length of a degree of latitude, in metres.
-const METRES_PER_DEGREE: f64 = 111_195.0;
 /// How far the phones' clocks are behind, in milliseconds. After a stall, a connection sends
 /// several rounds within a millisecond, and each round needs a later time. A node would correct
 /// times in its future to the present, and then take all rounds but the first for repeats.

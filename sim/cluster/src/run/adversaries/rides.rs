@@ -6,6 +6,7 @@ use crate::clients::phone::Phone;
 use crate::clients::{expect_success, id, now_ms, text};
 use crate::world::libc_overrides;
 use http_server::auth::Role;
+use proto::units::METRES_PER_DEGREE;
 use proto::{DriverId, RiderId, TripId};
 use serde_json::{Value, json};
 use sim_harness::payments::TestCard;
@@ -97,7 +98,7 @@ impl Shift<'_> {
     /// Returns the place so many metres north of the town's taxi rank.
     fn north(&self, metres: u32) -> Value {
         let town = f64::from(u8::try_from(self.number).expect("a few drivers"));
-        json!({ "lat": 40.0 + f64::from(metres) / 111_195.0, "lng": -74.0 + town })
+        json!({ "lat": 40.0 + f64::from(metres) / METRES_PER_DEGREE, "lng": -74.0 + town })
     }
 
     async fn ping(&mut self, metres: u32) {

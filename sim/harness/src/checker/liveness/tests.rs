@@ -6,6 +6,7 @@ use crate::history::{DriverAtEnd, Read};
 use DispatchObservation::{
     Arrived, OfferPending, Parked, Reporting, Stalled, Unavailable, WaitEnded,
 };
+use proto::units::METRES_PER_DEGREE;
 use proto::{OfferId, RiderId, Slot, WallMs};
 
 fn driver() -> DriverId {
@@ -26,7 +27,7 @@ fn offer(number: u64) -> OfferId {
 
 /// The place that is so many minutes of driving from the pickup.
 fn minutes_away(minutes: f64) -> Point {
-    Point::from_degrees(minutes * 300.0 / 111_195.0, 0.0).unwrap()
+    Point::from_degrees(minutes * 300.0 / METRES_PER_DEGREE, 0.0).unwrap()
 }
 
 /// One car that is parked from the start, and a booking from second 100 on.
