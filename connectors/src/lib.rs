@@ -15,4 +15,3 @@ pub mod notifications;
 pub mod payments;
 pub mod secret;
 pub mod sos;
-mod stream;

@@ -30,9 +30,9 @@ const LOOPBACK_SECRET: &str = "hansom on loopback, known to all";
 /// The default log filter. tarpc's span around each call costs more than the call, and it warns of
 /// each call that a dead peer has left unanswered. openraft logs every error that it returns, and
 /// the ledger decides which of them matter. openraft also logs each heartbeat that was under way
-/// when a replica stopped.
+/// when a replica stopped. The NATS sink reports the errors of async-nats itself.
 const DEFAULT_LOG_FILTER: &str = "info,tarpc=error,chitchat=warn,fjall=warn,lsm_tree=warn,rskafka=error,\
-                   openraft=error,openraft::raft=off,openraft::core::heartbeat=off";
+                   async_nats=off,openraft=error,openraft::raft=off,openraft::core::heartbeat=off";
 /// The peer port of a cluster of one node, and the first in the documentation's examples.
 const PEER_PORT: u16 = 7101;
 /// Maximum number of seeds. Three or five are usual, and a probe must hold the whole list.

@@ -12,7 +12,6 @@ use connectors::secret::Secret;
 use proto::record::events::sink::{NAME_MAX, SINKS_MAX};
 use proto::units::Clock;
 use reqwest::Url;
-use rustls::pki_types::ServerName;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -127,7 +126,7 @@ fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Configured
         let secret = credentials.clone();
         let clock = Arc::clone(clock);
         Ok(match kind {
-            Kind::Nats => Arc::new(Nats::new(parse_nats(&address, secret)?, clock)),
+            Kind::Nats => Arc::new(Nats::new(parse_nats(&address, secret)?)),
             Kind::Kafka => {
                 let needed =
                     topics().filter(|topic| is_selected(&wanted, topic)).map(str::to_owned);
@@ -184,8 +183,8 @@ fn without_scheme<'a>(
     }
 }
 
-/// Returns host and port of an address.
-fn host_and_port(text: &str, port: u16) -> Result<(String, String), String> {
+/// Returns an address as `HOST:PORT`, with `port` if it has none.
+fn host_and_port(text: &str, port: u16) -> Result<String, String> {
     let wrong =
         || format!("address must be as in broker.example.com:{port}, without user and path");
     // Only the parts of a URL with a special scheme are checked.
@@ -194,8 +193,7 @@ fn host_and_port(text: &str, port: u16) -> Result<(String, String), String> {
     let host = url.host_str().filter(|_| is_plain).ok_or_else(wrong)?;
     // The standard port of https counts as none.
     let given = text.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
-    let address = format!("{host}:{}", given.unwrap_or(port));
-    Ok((host.trim_matches(['[', ']']).to_owned(), address))
+    Ok(format!("{host}:{}", given.unwrap_or(port)))
 }
 
 /// Takes `sslrootcert` out of the address of a database or broker, because no client library knows
@@ -212,18 +210,16 @@ fn extract_root_cert(address: &str) -> (String, Option<PathBuf>) {
 fn parse_nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> {
     let (address, authority) = extract_root_cert(address);
     let (encrypted, rest) = without_scheme(&address, "nats", "tls")?;
-    let host = |text| {
-        let (host, address) = host_and_port(text, NATS_PORT)?;
-        Ok((address, ServerName::try_from(host).map_err(|error| format!("address: {error}"))?))
-    };
-    let hosts = rest.split(',').map(host).collect::<Result<_, String>>()?;
+    let scheme = if encrypted { "tls" } else { "nats" };
+    let url = |text| Ok(format!("{scheme}://{}", host_and_port(text, NATS_PORT)?));
+    let urls = rest.split(',').map(url).collect::<Result<_, String>>()?;
     let credentials = match secret {
         Some(secret) => {
             Credentials::parse(&secret.0).map_err(|error| format!("credentials {error}"))?
         }
         None => Credentials::None,
     };
-    Ok(Servers { hosts, encrypted, tls: tls::client(authority.as_deref())?, credentials })
+    Ok(Servers { urls, tls: tls::client(authority.as_deref())?, credentials })
 }
 
 fn parse_kafka(
@@ -235,7 +231,7 @@ fn parse_kafka(
     let (address, authority) = extract_root_cert(address);
     let (encrypted, rest) = without_scheme(&address, "kafka", "kafkas")?;
     let brokers: Result<Vec<String>, String> =
-        rest.split(',').map(|one| Ok(host_and_port(one, KAFKA_PORT)?.1)).collect();
+        rest.split(',').map(|one| host_and_port(one, KAFKA_PORT)).collect();
     let user = secret.map(user_and_password).transpose()?;
     let sasl = user.map(|(user, password)| mechanism.of(&user, &password));
     let tls = encrypted.then(|| tls::client(authority.as_deref())).transpose()?;
@@ -376,11 +372,10 @@ mod tests {
 
     #[test]
     fn an_address_has_a_host_and_a_port() {
-        let of =
-            |text| host_and_port(text, 4222).map(|(host, address)| format!("{host} {address}"));
-        assert_eq!(of("a.example.com"), Ok("a.example.com a.example.com:4222".to_owned()));
-        assert_eq!(of("a.example.com:443"), Ok("a.example.com a.example.com:443".to_owned()));
-        assert_eq!(of("[::1]:5000"), Ok("::1 [::1]:5000".to_owned()));
+        let of = |text| host_and_port(text, 4222);
+        assert_eq!(of("a.example.com"), Ok("a.example.com:4222".to_owned()));
+        assert_eq!(of("a.example.com:443"), Ok("a.example.com:443".to_owned()));
+        assert_eq!(of("[::1]:5000"), Ok("[::1]:5000".to_owned()));
         for wrong in ["", "a/b", "a:b", "ada@a"] {
             assert!(of(wrong).is_err(), "{wrong}");
         }

@@ -1,22 +1,18 @@
 //! How a client proves to a NATS server who it is.
 
 use crate::secret::Secret;
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::signature::Ed25519KeyPair;
-use serde_json::{Map, Value, json};
+use async_nats::{Auth, AuthError};
+use nkeys::KeyPair;
 
-/// The alphabet of base32 (RFC 4648).
-const DIGITS: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-/// The lines around the parts of a credentials file.
+/// The lines before the parts of a credentials file.
 const JWT: &str = "-----BEGIN NATS USER JWT-----";
 const SEED: &str = "-----BEGIN USER NKEY SEED-----";
 
 /// The content of a credentials file.
+#[derive(Clone)]
 pub enum Credentials {
     /// The server needs none.
     None,
-    /// A name and a password.
     User {
         name: String,
         password: Secret,
@@ -25,7 +21,7 @@ pub enum Credentials {
     /// A file of `nsc`: a token that is only valid with a signature.
     Signed {
         jwt: Secret,
-        key: Box<Ed25519KeyPair>,
+        key: Box<KeyPair>,
     },
 }
 
@@ -40,12 +36,11 @@ impl Credentials {
         let text = text.trim();
         if text.contains(JWT) {
             let part = |begin: &str| {
-                let (_, rest) = text.split_once(begin)?;
-                rest.lines().map(str::trim).find(|line| !line.is_empty())
+                let (_, rest) = text.split_once(begin).ok_or(BadCredentials)?;
+                rest.lines().map(str::trim).find(|line| !line.is_empty()).ok_or(BadCredentials)
             };
-            let jwt = part(JWT).map(Secret::new).ok_or(BadCredentials)?;
-            let key = part(SEED).and_then(key).map(Box::new).ok_or(BadCredentials)?;
-            return Ok(Self::Signed { jwt, key });
+            let key = KeyPair::from_seed(part(SEED)?).map_err(|_| BadCredentials)?;
+            return Ok(Self::Signed { jwt: Secret::new(part(JWT)?), key: Box::new(key) });
         }
         match text.split_once(':') {
             _ if text.is_empty() || text.contains(char::is_whitespace) => Err(BadCredentials),
@@ -56,77 +51,48 @@ impl Credentials {
         }
     }
 
-    /// Returns the fields of CONNECT that prove the identity. `nonce` comes from the server.
-    pub(super) fn fields(&self, nonce: &str) -> Map<String, Value> {
-        let fields = match self {
-            Self::None => json!({}),
-            Self::User { name, password } => json!({ "user": name, "pass": password.0 }),
-            Self::Token(token) => json!({ "auth_token": token.0 }),
-            Self::Signed { jwt, key } => {
-                let signature = URL_SAFE_NO_PAD.encode(key.sign(nonce.as_bytes()));
-                json!({ "jwt": jwt.0, "sig": signature })
+    /// Returns the proof for one handshake. `nonce` comes from the server.
+    pub(super) fn authenticate(&self, nonce: &[u8]) -> Result<Auth, AuthError> {
+        let mut auth = Auth::new();
+        match self.clone() {
+            Self::None => {}
+            Self::User { name, password } => {
+                (auth.username, auth.password) = (Some(name), Some(password.0));
             }
-        };
-        fields.as_object().cloned().unwrap_or_default()
-    }
-}
-
-/// Reads a seed: two bytes that say what it is for, 32 bytes, and two bytes of checksum.
-fn key(seed: &str) -> Option<Ed25519KeyPair> {
-    let bytes = base32(seed)?;
-    let seed = bytes.get(2..34).filter(|_| bytes.len() == 36)?;
-    Ed25519KeyPair::from_seed_unchecked(seed).ok()
-}
-
-fn base32(text: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let mut bits = 0;
-    let mut value = 0_u16;
-    for byte in text.bytes() {
-        let digit = DIGITS.iter().position(|digit| *digit == byte)?;
-        value = value << 5 | u16::try_from(digit).ok()?;
-        bits += 5;
-        if bits >= 8 {
-            bits -= 8;
-            bytes.push(u8::try_from(value >> bits & 0xff).ok()?);
-            value &= (1 << bits) - 1;
+            Self::Token(token) => auth.token = Some(token.0),
+            Self::Signed { jwt, key } => {
+                auth.jwt = Some(jwt.0);
+                auth.signature = Some(key.sign(nonce).map_err(AuthError::new)?);
+            }
         }
+        Ok(auth)
     }
-    Some(bytes)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ring::signature::KeyPair as _;
 
     /// A pair from the documentation of `nk`.
     const A_SEED: &str = "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY";
     const ITS_KEY: &str = "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4";
 
     #[test]
-    fn a_seed_gives_the_key_that_the_server_knows() {
-        let key = key(A_SEED).unwrap();
-        let known = base32(ITS_KEY).unwrap();
-        assert_eq!(key.public_key().as_ref(), &known[1..33]);
-        assert!(super::key(&A_SEED[..57]).is_none());
-        assert!(super::key(&A_SEED.replace('A', "1")).is_none());
-    }
-
-    #[test]
     fn a_file_has_a_user_a_token_or_signed_credentials() {
-        let fields = |text: &str| Credentials::parse(text).map(|it| Value::Object(it.fields("x")));
-        assert_eq!(fields("ada:a:b\n"), Ok(json!({ "user": "ada", "pass": "a:b" })));
-        assert_eq!(fields("s3cret"), Ok(json!({ "auth_token": "s3cret" })));
+        let auth = |text: &str| Credentials::parse(text).unwrap().authenticate(b"x").unwrap();
+        let user = auth("ada:a:b\n");
+        assert_eq!((user.username.unwrap(), user.password.unwrap()), ("ada".into(), "a:b".into()));
+        assert_eq!(auth("s3cret").token.unwrap(), "s3cret");
         let file = format!(
             "{JWT}\neyJ0.e30.x\n------END NATS USER JWT------\n\n\
              {SEED}\n{A_SEED}\n------END USER NKEY SEED------\n"
         );
-        let signed = fields(&file).unwrap();
-        assert_eq!(signed["jwt"], "eyJ0.e30.x");
-        assert_eq!(signed["sig"].as_str().unwrap().len(), 86);
-        for wrong in ["", "two words", JWT, &file.replace("SU", "S1")] {
-            assert_eq!(fields(wrong), Err(BadCredentials), "{wrong}");
+        let signed = auth(&file);
+        assert_eq!(signed.jwt.unwrap(), "eyJ0.e30.x");
+        let known = KeyPair::from_public_key(ITS_KEY).unwrap();
+        known.verify(b"x", &signed.signature.unwrap()).unwrap();
+        for wrong in ["", "two words", JWT, &file.replace("SU", "S1"), &file.replace("VY", "V")] {
+            assert_eq!(Credentials::parse(wrong).err(), Some(BadCredentials), "{wrong}");
         }
     }
 }

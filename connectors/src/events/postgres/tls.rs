@@ -1,14 +1,20 @@
 //! Encrypted connections to PostgreSQL, for its client library.
 
-use crate::stream::{BoxStream, Stream};
 use futures_util::future::BoxFuture;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
 use tokio_rustls::TlsConnector;
+
+/// A byte stream in both directions.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for T {}
+
+type BoxStream = Box<dyn Stream>;
 
 /// The settings of all connections.
 pub(super) struct Tls(pub(super) Arc<ClientConfig>);

@@ -1,9 +1,6 @@
 //! A consumer of the events that a cluster sends to NATS JetStream. It knows only
 //! `docs/guides/operators/events.md`, and takes each message once with the consumer's rule.
-//!
-//! `nats`: a client that reads a stream. `server`: a NATS server that fails now and then.
 
-mod nats;
 mod server;
 
 pub(crate) use server::NatsServer;
@@ -11,7 +8,10 @@ pub(crate) use server::NatsServer;
 use crate::report::EventStats;
 use crate::report::progress::Printer;
 use api::Event;
-use nats::NatsConnection;
+use async_nats::ConnectOptions;
+use async_nats::jetstream::consumer::{DeliverPolicy, push::OrderedConfig};
+use async_nats::jetstream::{self, Context, stream};
+use futures_util::TryStreamExt as _;
 use parking_lot::Mutex;
 use proto::EventId;
 use proto::units::Clock;
@@ -26,12 +26,15 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// The stream of a run. It is deleted first, because two clusters use the same event ids.
 const STREAM: &str = "HANSOM_DEMO";
-/// How often a lost connection is opened again, and how often new topics are shown.
+/// How soon a failed read is repeated, and how often new topics are shown.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// After this silence the stream is requested again. The library would do that itself after a crash
+/// of the server, but with a backoff of up to 10 s.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// After the end of a run, the last messages may take this long. A cluster that has just lost nodes
 /// needs some seconds.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -53,21 +56,20 @@ impl Drop for EventConsumer {
 impl EventConsumer {
     /// Creates the stream at a server, as in `127.0.0.1:4222`, and starts to read it.
     pub(crate) async fn open(address: &str, clock: &Arc<dyn Clock>) -> io::Result<Self> {
-        let mut nats = NatsConnection::connect(address).await?;
-        let _may_be_missing = nats.request(&format!("STREAM.DELETE.{STREAM}"), &json!({})).await?;
-        let stream = json!({ "name": STREAM, "subjects": ["hansom.>"], "storage": "file" });
-        let made = nats.request(&format!("STREAM.CREATE.{STREAM}"), &stream).await?;
-        if let Some(error) = made.get("error") {
-            return Err(io::Error::other(format!("failed to create the NATS stream: {error}")));
-        }
+        let options = ConnectOptions::new().reconnect_delay_callback(|_| POLL_INTERVAL);
+        let nats = jetstream::new(options.connect(address).await.map_err(io::Error::other)?);
+        let _may_be_missing = nats.delete_stream(STREAM).await;
+        let subjects = vec!["hansom.>".to_owned()];
+        let config = stream::Config { name: STREAM.to_owned(), subjects, ..Default::default() };
+        let failed = |error| io::Error::other(format!("failed to create the NATS stream: {error}"));
+        nats.create_stream(config).await.map_err(failed)?;
         let received = Arc::<Mutex<Received>>::default();
         let to = Arc::clone(&received);
-        let from = address.to_owned();
         let clock = Arc::clone(clock);
         let reader = tokio::spawn(async move {
             let mut last = 0;
             loop {
-                let _lost = read(&from, &mut last, &to, &*clock).await;
+                let _lost = read(&nats, &mut last, &to, &*clock).await;
                 sleep(POLL_INTERVAL).await;
             }
         });
@@ -131,22 +133,25 @@ impl EventConsumer {
     }
 }
 
-/// Reads the stream after the sequence number `last`, until the connection is lost.
+/// Reads the stream after the sequence number `last`, until there is an error.
 async fn read(
-    address: &str,
+    nats: &Context,
     last: &mut u64,
     to: &Mutex<Received>,
     clock: &dyn Clock,
-) -> io::Result<Infallible> {
-    let mut nats = NatsConnection::connect(address).await?;
-    nats.consume(STREAM, *last + 1).await?;
-    loop {
-        let (sequence, body) = nats.next().await?;
-        if sequence != *last + 1 {
-            return Err(io::Error::other("the server has skipped a message"));
+) -> Result<(), async_nats::Error> {
+    let config = OrderedConfig {
+        deliver_subject: nats.client().new_inbox(),
+        deliver_policy: DeliverPolicy::ByStartSequence { start_sequence: *last + 1 },
+        ..Default::default()
+    };
+    let mut messages = nats.create_consumer_on_stream(config, STREAM).await?.messages().await?;
+    while let Some(message) = timeout(IDLE_TIMEOUT, messages.try_next()).await?? {
+        if message.info()?.stream_sequence != *last + 1 {
+            return Err("the server has skipped a message".into());
         }
-        *last = sequence;
-        let event: Event = serde_json::from_slice(&body)?;
-        to.lock().take(event, clock.wall().0);
+        *last += 1;
+        to.lock().take(serde_json::from_slice(&message.payload)?, clock.wall().0);
     }
+    Ok(())
 }
