@@ -2,7 +2,7 @@
 
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom};
-use crate::support::tiers::count_for_tier;
+use samples::tiers::count_for_tier;
 use serde_json::Value;
 use testkit::{Ride, WAIT_TIMEOUT, eventually, note_seen, within};
 

@@ -137,7 +137,7 @@ fn nodes_with_a_flipped_bit_or_an_older_disk_repair_themselves() {
 #[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 fn riders_are_served_beside_a_distant_node_and_billed_right_after_wrong_clocks() {
     let has_faketime = || crate::support::skip::has("faketime", "install the package faketime");
-    if !crate::support::tiers::is_full() || !has_loopback_range() || !has_faketime() {
+    if !samples::tiers::is_full() || !has_loopback_range() || !has_faketime() {
         return;
     }
     let directory = tempfile::tempdir().unwrap();

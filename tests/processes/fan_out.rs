@@ -3,10 +3,10 @@
 
 use crate::support::nodes::Cluster;
 use crate::support::people::Caller;
-use crate::support::tiers::count_for_tier;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::{DriverId, RiderId};
+use samples::tiers::count_for_tier;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;

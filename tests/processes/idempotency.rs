@@ -3,11 +3,11 @@
 //! the same response.
 
 use crate::support::nodes::{Cluster, LONG_OFFERS, PHONE};
-use crate::support::tiers::count_for_tier;
 use futures_util::future::join_all;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use reqwest::Client;
+use samples::tiers::count_for_tier;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::time::Duration;

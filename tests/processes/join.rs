@@ -2,7 +2,7 @@
 
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom, number};
-use crate::support::tiers::count_for_tier;
+use samples::tiers::count_for_tier;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use testkit::{LatLng, SQUARE, eventually, north_of};

@@ -42,126 +42,70 @@ mod reference;
 mod ride;
 mod takeover;
 
-// The second tier.
+/// The second tier.
 #[cfg(feature = "slow-tests")]
-mod bad_wire;
-#[cfg(feature = "slow-tests")]
-mod bench;
-#[cfg(feature = "slow-tests")]
-mod browsers;
-#[cfg(feature = "slow-tests")]
-mod cases;
-#[cfg(feature = "slow-tests")]
-mod cells;
-#[cfg(feature = "slow-tests")]
-mod cities;
-#[cfg(feature = "slow-tests")]
-mod client_cli;
-#[cfg(feature = "slow-tests")]
-mod configuration;
-#[cfg(feature = "slow-tests")]
-mod contract;
-#[cfg(feature = "slow-tests")]
-mod demo_regions;
-#[cfg(feature = "slow-tests")]
-mod detection;
-#[cfg(feature = "slow-tests")]
-mod documents;
-#[cfg(feature = "slow-tests")]
-mod edge;
-#[cfg(feature = "slow-tests")]
-mod ending;
-#[cfg(feature = "slow-tests")]
-mod events;
-#[cfg(feature = "slow-tests")]
-mod explain;
-#[cfg(feature = "slow-tests")]
-mod fan_out;
-#[cfg(feature = "slow-tests")]
-mod healing;
-#[cfg(feature = "slow-tests")]
-mod history;
-#[cfg(feature = "slow-tests")]
-mod idempotency;
-#[cfg(feature = "slow-tests")]
-mod itineraries;
-#[cfg(feature = "slow-tests")]
-mod jobs;
-#[cfg(feature = "slow-tests")]
-mod join;
-#[cfg(feature = "slow-tests")]
-mod launch;
-#[cfg(feature = "slow-tests")]
-mod lists;
-#[cfg(feature = "slow-tests")]
-mod live;
-#[cfg(feature = "slow-tests")]
-mod locations;
-#[cfg(feature = "slow-tests")]
-mod login;
-#[cfg(all(feature = "slow-tests", target_os = "linux"))]
-mod memory;
-#[cfg(feature = "slow-tests")]
-mod monitoring;
-#[cfg(feature = "slow-tests")]
-mod next;
-#[cfg(feature = "slow-tests")]
-mod notifications;
-#[cfg(feature = "slow-tests")]
-mod offers;
-#[cfg(feature = "slow-tests")]
-mod phone_backup;
-#[cfg(feature = "slow-tests")]
-mod phone_cli;
-#[cfg(feature = "slow-tests")]
-mod policy;
-#[cfg(feature = "slow-tests")]
-mod postgres;
-#[cfg(feature = "slow-tests")]
-mod queues;
-#[cfg(feature = "slow-tests")]
-mod races;
-#[cfg(feature = "slow-tests")]
-mod ratings;
-#[cfg(feature = "slow-tests")]
-mod reassign;
-#[cfg(feature = "slow-tests")]
-mod recover;
-#[cfg(feature = "slow-tests")]
-mod regions;
-#[cfg(feature = "slow-tests")]
-mod restore;
-#[cfg(feature = "slow-tests")]
-mod rust_client;
-#[cfg(feature = "slow-tests")]
-mod search;
-#[cfg(feature = "slow-tests")]
-mod sinks;
-#[cfg(feature = "slow-tests")]
-mod sos;
-#[cfg(feature = "slow-tests")]
-mod sos_delivery;
-#[cfg(feature = "slow-tests")]
-mod splits;
-#[cfg(feature = "slow-tests")]
-mod stored_data;
-#[cfg(feature = "slow-tests")]
-mod strangers;
-#[cfg(feature = "slow-tests")]
-mod stream_failover;
-#[cfg(feature = "slow-tests")]
-mod streams;
-#[cfg(feature = "slow-tests")]
-mod tenant_markets;
-#[cfg(feature = "slow-tests")]
-mod tls;
-#[cfg(feature = "slow-tests")]
-mod tokens;
-#[cfg(feature = "slow-tests")]
-mod traces;
-#[cfg(feature = "slow-tests")]
-mod trail;
-#[cfg(feature = "slow-tests")]
-mod tutorials;
-#[cfg(feature = "slow-tests")]
-mod upgrade;
+#[path = "."]
+mod slow {
+    mod bad_wire;
+    mod bench;
+    mod browsers;
+    mod cases;
+    mod cells;
+    mod cities;
+    mod client_cli;
+    mod configuration;
+    mod contract;
+    mod demo_regions;
+    mod detection;
+    mod documents;
+    mod edge;
+    mod ending;
+    mod events;
+    mod explain;
+    mod fan_out;
+    mod healing;
+    mod history;
+    mod idempotency;
+    mod itineraries;
+    mod jobs;
+    mod join;
+    mod launch;
+    mod lists;
+    mod live;
+    mod locations;
+    mod login;
+    #[cfg(target_os = "linux")]
+    mod memory;
+    mod monitoring;
+    mod next;
+    mod notifications;
+    mod offers;
+    mod phone_backup;
+    mod phone_cli;
+    mod policy;
+    mod postgres;
+    mod queues;
+    mod races;
+    mod ratings;
+    mod reassign;
+    mod recover;
+    mod regions;
+    mod restore;
+    mod rust_client;
+    mod search;
+    mod sinks;
+    mod sos;
+    mod sos_delivery;
+    mod splits;
+    mod stored_data;
+    mod strangers;
+    mod stream_failover;
+    mod streams;
+    mod tenant_markets;
+    mod tls;
+    mod tokens;
+    mod traces;
+    mod trail;
+    mod tutorials;
+    mod upgrade;
+}

@@ -1,7 +1,7 @@
 //! Most disks of some partitions are lost for good. An operator lets one node continue alone, after
 //! a warning about the losses, and adds new nodes.
 
-use crate::phone_backup::Copies;
+use super::phone_backup::Copies;
 use crate::support::emulator::{Emulator, reconcile};
 use crate::support::files::seal_keys;
 use crate::support::nodes::{Cluster, hansom, table_from};

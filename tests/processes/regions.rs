@@ -6,7 +6,7 @@ mod moves;
 mod returns;
 mod upgrade;
 
-use crate::restore::contains;
+use super::restore::contains;
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, HANSOM, hansom};
 use crate::support::people::Caller;

@@ -6,8 +6,8 @@
 
 use crate::support::load::Load;
 use crate::support::nodes::{Cluster, MANY_PARTITIONS, now};
-use crate::support::tiers::is_full;
 use futures_util::future::join_all;
+use samples::tiers::is_full;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use testkit::{Request, SQUARE, booking_body, eventually, north_of, now_ms};

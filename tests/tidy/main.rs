@@ -105,7 +105,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str], &[&str])] = &[
             "sim-matching",
             "sim-processes",
         ],
-        &["testkit"],
+        &["samples", "testkit"],
     ),
 ];
 

@@ -11,6 +11,7 @@ use proto::record::{BookingState, Place, Vehicle, VehicleType};
 use proto::rpc::Decline;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
+use samples::tiers::count_for_tier;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -350,7 +351,7 @@ impl RandomVillage {
 
 #[tokio::test(start_paused = true)]
 async fn no_booking_expires_after_two_minutes_beside_a_car_that_could_have_come() {
-    for seed in 0..20 {
+    for seed in 0..count_for_tier(5, 20) {
         RandomVillage::run(seed).await;
     }
 }

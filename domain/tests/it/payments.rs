@@ -18,6 +18,7 @@ use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::{Ended, Ending, PastTrip};
 use proto::record::{Driver, Key, Trip};
 use proto::{Code, PaymentId, WallMs, codec};
+use samples::tiers::count_for_tier;
 use samples::{ada, card, dee, nth_offer, terms_paid_by, trip_id};
 use std::collections::BTreeMap;
 
@@ -170,6 +171,7 @@ impl Model {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(count_for_tier(64, 256)))]
     #[test]
     fn any_order_of_commands_keeps_the_accounts_balanced(
         steps in prop::collection::vec((1..=RIDES, 0..17_u8, 1..5_u16), 0..300)

@@ -19,6 +19,7 @@ use proto::record::regions::PersonCopy;
 use proto::record::rides::trip::Ended;
 use proto::record::{Ban, Driver, Initiator, Key, Rider, TripState, Vehicle};
 use proto::{WallMs, codec};
+use samples::tiers::count_for_tier;
 use samples::{ada, booking_id, dee, nth_offer, trip_id};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -143,6 +144,7 @@ fn changes(n: u8) -> Vec<Command> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(count_for_tier(64, 256)))]
     #[test]
     fn copies_merge_to_one_result_in_any_order_and_with_repeats(
         clocks in [0..40_u64, 0..40_u64, 0..40_u64],

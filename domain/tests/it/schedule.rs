@@ -8,6 +8,7 @@ use proto::record::rides::booking::BookingOrigin;
 use proto::record::rides::booking::{SCHEDULED_MAX, Schedule, Terms};
 use proto::record::{Initiator, Key};
 use proto::{RiderId, WallMs, codec};
+use samples::tiers::count_for_tier;
 use samples::{ada, booking_id, create_booking, register_rider};
 
 const MINUTE_MS: u64 = 60_000;
@@ -87,17 +88,18 @@ fn in_any_order_only_a_dispatcher_adds_a_ride_to_those_under_way() {
 }
 
 #[test]
-fn a_hundred_thousand_bookings_for_later_add_as_much_to_a_scan_as_a_thousand() {
+fn many_bookings_for_later_add_as_much_to_a_scan_as_a_thousand() {
     let machine = &mut Machine::default();
     let mut scans = Vec::new();
-    for n in 0..100_000_u64 {
+    let many: u64 = count_for_tier(10_000, 100_000);
+    for n in 0..many {
         let name = format!("rider {}", n / SCHEDULED_MAX as u64);
         let rider = RiderId::of_name(&name);
         if n.is_multiple_of(SCHEDULED_MAX as u64) {
             apply(machine, 0, register_rider(samples::rider(rider, &name)));
         }
         assert_eq!(apply(machine, 0, create_booking(booking_id(n), rider, at(60 + n))).len(), 1);
-        if [999, 99_999].contains(&n) {
+        if [1_000, many].contains(&(n + 1)) {
             scans.push(machine.open_work());
         }
     }

@@ -66,7 +66,8 @@ async fn impossible_cuts(seeded_bugs: SeededBugs) -> usize {
     let cuts = async {
         let mut impossible = 0;
         for id in 0..10 {
-            tokio::time::sleep(Duration::from_millis(333)).await;
+            // The client commits without a pause, so each virtual millisecond costs real time.
+            tokio::time::sleep(Duration::from_millis(33)).await;
             let ledger = &cluster.up[&near];
             let objects = pull(ledger, ledger.cut(id).await.unwrap().roots).await;
             let counter =

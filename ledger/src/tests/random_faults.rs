@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use proto::machine::{Applied, Level, StateMachine};
 use proto::slot::frozen_hash;
 use proto::{GroupId, NodeId, WallMs};
+use samples::tiers::count_for_tier;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -125,7 +126,8 @@ pub(super) fn simulated<T>(run: impl Future<Output = T>) -> T {
 #[test]
 fn no_power_cut_loses_anything_acknowledged() {
     // Set `POWER_CUTS=1000` for the long search.
-    let cuts: u64 = std::env::var("POWER_CUTS").map_or(60, |text| text.parse().unwrap());
+    let cuts: u64 =
+        std::env::var("POWER_CUTS").map_or(count_for_tier(20, 60), |text| text.parse().unwrap());
     for seed in 1..=cuts / 20 {
         assert_eq!(simulated(power_cuts(seed, 20, SeededBugs::default())), Ok(()), "seed {seed}");
     }

@@ -2,6 +2,7 @@ use super::*;
 use proptest::prelude::*;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
+use samples::tiers::count_for_tier;
 
 fn ring(ids: impl IntoIterator<Item = u64>) -> Ring {
     Ring::new(ids.into_iter().map(|id| (NodeId(id), 1, "")))
@@ -90,15 +91,15 @@ fn shares_are_what_lookups_find() {
     }
 }
 
-/// Checks how evenly the ring spreads load, over 1,000 random member sets of each size. The
+/// Checks how evenly the ring spreads load, over many random member sets of each size. The
 /// coefficient of variation of load is at most 8 %. The 99th percentile of max/mean is at most
 /// 1.30. Load is the exact length of arcs.
-fn load_is_even_over_1000_random_sets(members: usize) {
-    const SETS: usize = 1_000;
+fn load_is_even_over_random_sets(members: usize) {
+    let sets: usize = count_for_tier(200, 1_000);
     let mut rng = ChaCha8Rng::seed_from_u64(members as u64);
-    let mut variations = Vec::with_capacity(SETS);
-    let mut peaks = Vec::with_capacity(SETS);
-    for _ in 0..SETS {
+    let mut variations = Vec::with_capacity(sets);
+    let mut peaks = Vec::with_capacity(sets);
+    for _ in 0..sets {
         let ids: BTreeSet<u64> = std::iter::repeat_with(|| rng.random()).take(members).collect();
         let shares = ring(ids).shares();
         let mean = 1.0 / members as f64;
@@ -109,31 +110,31 @@ fn load_is_even_over_1000_random_sets(members: usize) {
     }
     variations.sort_by(f64::total_cmp);
     peaks.sort_by(f64::total_cmp);
-    let worst = variations[SETS - 1];
-    let peak_p99 = peaks[SETS * 99 / 100];
+    let worst = variations[sets - 1];
+    let peak_p99 = peaks[sets * 99 / 100];
     println!(
         "{members} members: variation median {:.4} worst {worst:.4}; max/mean median {:.3} p99 {peak_p99:.3} worst {:.3}",
-        variations[SETS / 2],
-        peaks[SETS / 2],
-        peaks[SETS - 1]
+        variations[sets / 2],
+        peaks[sets / 2],
+        peaks[sets - 1]
     );
     assert!(worst <= 0.08, "{members} members: variation of {worst:.4} in the worst set");
     assert!(peak_p99 <= 1.30, "{members} members: max/mean {peak_p99:.3} at the 99th percentile");
 }
 
 #[test]
-fn load_is_even_over_1000_random_sets_of_3() {
-    load_is_even_over_1000_random_sets(3);
+fn load_is_even_over_random_sets_of_3() {
+    load_is_even_over_random_sets(3);
 }
 
 #[test]
-fn load_is_even_over_1000_random_sets_of_10() {
-    load_is_even_over_1000_random_sets(10);
+fn load_is_even_over_random_sets_of_10() {
+    load_is_even_over_random_sets(10);
 }
 
 #[test]
-fn load_is_even_over_1000_random_sets_of_50() {
-    load_is_even_over_1000_random_sets(50);
+fn load_is_even_over_random_sets_of_50() {
+    load_is_even_over_random_sets(50);
 }
 
 /// Returns what `lookup` should return, by trying every token of every member.

@@ -8,8 +8,6 @@ use std::time::Duration;
 use testkit::WAIT_TIMEOUT;
 use tokio::time::timeout;
 
-pub(crate) const PANIC_MESSAGE: &str = "a panic for a test";
-
 /// Returns a node that serves clients, and what watches its tasks.
 async fn monitored_node() -> (Node, TaskMonitor) {
     let environment = environment(&Disks::default(), 1);
@@ -20,7 +18,7 @@ async fn monitored_node() -> (Node, TaskMonitor) {
 #[tokio::test]
 async fn a_node_fails_if_one_of_its_tasks_panics() {
     let (mut node, monitor) = monitored_node().await;
-    tokio::spawn(monitor.must_run("sweep", async { panic!("{PANIC_MESSAGE}") }));
+    tokio::spawn(monitor.must_run("sweep", async { panic!("a panic for a test") }));
     let failure = timeout(WAIT_TIMEOUT, node.failed()).await.unwrap();
     assert!(matches!(failure, StartError::Task("sweep")), "{failure}");
     node.stop().await;

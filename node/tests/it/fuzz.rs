@@ -22,7 +22,7 @@ const CASES: u32 = 2_000;
 /// The most changes to one JSON value.
 const EDITS_MAX: usize = 4;
 
-/// The number of panics in this process, in any task.
+/// The number of panics in this process, on the threads of nodes.
 static PANICS: AtomicUsize = AtomicUsize::new(0);
 
 /// A valid request.
@@ -498,8 +498,8 @@ async fn response_defect(
 fn fuzz_no_request_that_is_almost_right_ends_a_handler_or_gets_a_response_that_means_nothing() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
-        // A test that runs beside this one panics on purpose.
-        if info.payload_as_str() != Some(crate::failures::PANIC_MESSAGE) {
+        // Tests beside this one panic on purpose, on a thread that has the test's name.
+        if !std::thread::current().name().is_some_and(|name| name.contains("::")) {
             PANICS.fetch_add(1, Ordering::Relaxed);
         }
         before(info);

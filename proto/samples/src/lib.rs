@@ -9,6 +9,7 @@
 
 pub mod clock;
 pub mod frozen;
+pub mod tiers;
 
 use proto::record::Reason;
 use proto::record::command::{CarLocation, CodeRule, Command, TripRules, TripStep};

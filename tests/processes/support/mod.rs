@@ -14,5 +14,4 @@ pub(crate) mod replicas;
 pub(crate) mod skip;
 pub(crate) mod tenant;
 pub(crate) mod test_lock;
-pub(crate) mod tiers;
 pub(crate) mod tokens;

@@ -8,13 +8,11 @@ use parking_lot::{Condvar, Mutex};
 use std::num::NonZeroUsize;
 use std::sync::LazyLock;
 
-/// Number of clusters that may run at once: `HANSOM_TEST_CLUSTERS`, or else one per core.
-static PERMITS: LazyLock<usize> = LazyLock::new(|| {
-    let places = match std::env::var("HANSOM_TEST_CLUSTERS") {
-        Ok(text) => text.parse().expect("HANSOM_TEST_CLUSTERS is a positive number"),
-        Err(_) => std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),
-    };
-    places.get()
+/// Number of clusters that may run at once: `HANSOM_TEST_CLUSTERS`, or else two per core, because
+/// their nodes mostly wait.
+static PERMITS: LazyLock<usize> = LazyLock::new(|| match std::env::var("HANSOM_TEST_CLUSTERS") {
+    Ok(text) => text.parse::<NonZeroUsize>().expect("HANSOM_TEST_CLUSTERS is above 0").get(),
+    Err(_) => 2 * std::thread::available_parallelism().map_or(1, NonZeroUsize::get),
 });
 
 static PERMITS_TAKEN: Mutex<usize> = Mutex::new(0);

@@ -264,8 +264,7 @@ fn measure(nodes: usize) -> Counts {
 
 #[test]
 fn a_ride_costs_about_the_same_on_more_nodes_and_no_node_does_much_more_than_its_share() {
-    let sizes: &[usize] =
-        if crate::number("HANSOM_FULL").is_some() { &[6, 12, 24] } else { &[6, 12] };
+    let sizes: &[usize] = if samples::tiers::is_full() { &[6, 12, 24] } else { &[6, 12] };
     let all: Vec<Counts> = sizes.iter().copied().map(measure).collect();
     let mut exceeded = Vec::new();
     for (nodes, counts) in sizes.iter().zip(&all) {

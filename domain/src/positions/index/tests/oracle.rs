@@ -4,6 +4,7 @@ use super::*;
 use crate::geo::{CellShape, FlatProjection};
 use proto::record::CityId;
 use proto::record::people::vehicle::VehicleTypes;
+use samples::tiers::count_for_tier;
 
 /// The expected behaviour, with a list and linear scans.
 #[derive(Debug, Default)]
@@ -296,6 +297,7 @@ fn any_op() -> impl Strategy<Value = Op> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(count_for_tier(64, 256)))]
     #[test]
     fn the_index_returns_what_a_list_does(
         script in prop::collection::vec((0..1_500_u64, any_op()), 1..150)
@@ -377,12 +379,14 @@ proptest! {
 }
 
 #[test]
-fn what_is_counted_equals_a_recount_after_a_million_random_events() {
+fn what_is_counted_equals_a_recount_after_many_random_events() {
     let mut rng = ChaCha8Rng::seed_from_u64(12);
     let mut supply = Supply::new(VERIFY_MS);
     let statuses =
         [DriverStatus::Free, DriverStatus::Offered, DriverStatus::Accepted, DriverStatus::Offline];
-    for event in 0..1_000_000_u64 {
+    // Ten events take a millisecond, and a position expires after 20 s.
+    let events: u64 = count_for_tier(300_000, 1_000_000);
+    for event in 0..events {
         let now = MonoMs(event / 10);
         let id = rng.random_range(0..2_000_u64);
         match rng.random_range(0..100) {
@@ -411,6 +415,6 @@ fn what_is_counted_equals_a_recount_after_a_million_random_events() {
         supply.areas().iter().flat_map(|area| area.by_kind).map(|counts| counts.drivers).sum();
     assert!((500..2_000).contains(&drivers), "{drivers} drivers are counted");
     let silent =
-        |counts: &AreaCounts| counts.drivers == 0 || counts.silent_ms(MonoMs(100_000)) < 20_000;
+        |counts: &AreaCounts| counts.drivers == 0 || counts.silent_ms(MonoMs(events / 10)) < 20_000;
     assert!(supply.areas().iter().flat_map(|area| &area.by_kind).all(silent));
 }
