@@ -108,7 +108,6 @@ pub trait Vault: Send + Sync + 'static {
     fn open(&self, driver: DriverId, key: &BackupKey, sealed: &[u8]) -> Option<Backup>;
     /// Counts what a phone had, by name and version of its app.
     fn count_check(&self, driver: DriverId, app: &str, found: BackupStatus);
-    /// Counts a restoration.
     fn count_restoration(&self, result: Restoration);
 }
 

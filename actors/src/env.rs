@@ -71,7 +71,6 @@ impl Env {
         TripId::generate(slot, self.clock.wall(), self.rng.random()).made_in(self.region)
     }
 
-    /// Creates the id of an offer.
     pub(crate) fn offer_id(&self, slot: Slot, at: WallMs) -> OfferId {
         OfferId::generate(slot, at, self.rng.random()).made_in(self.region)
     }

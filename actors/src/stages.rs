@@ -51,9 +51,7 @@ pub enum DispatchPart {
 pub struct Stage {
     pub booking: BookingId,
     pub part: DispatchPart,
-    /// When it began.
     pub began_us: u64,
-    /// When it ended.
     pub ended_us: u64,
     /// `OK`, another result in capitals, or the code of a refusal.
     pub outcome: &'static str,

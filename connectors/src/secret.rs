@@ -8,7 +8,6 @@ use std::path::PathBuf;
 pub struct Secret(pub String);
 
 impl Secret {
-    /// Wraps a secret.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }

@@ -45,7 +45,6 @@ pub struct Cursor {
 /// An event in a group's event log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoggedEvent {
-    /// Its position.
     pub cursor: Cursor,
     /// The time of its command.
     pub at: WallMs,
@@ -68,7 +67,6 @@ pub struct LoggedPage {
 pub struct LiveRecords(pub(crate) PackedMap);
 
 impl LiveRecords {
-    /// Returns the value of a key.
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
         self.0.get(key)
     }

@@ -35,7 +35,6 @@ impl Partitions {
     pub fn first_slot(&self, group: GroupId) -> Slot {
         self.slots.first(group)
     }
-    /// Returns all partitions.
     pub fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
         self.slots.groups()
     }

@@ -17,7 +17,6 @@ pub struct Config {
     pub me: Member,
     /// Where other members probably are. [`crate::Membership::set_seeds`] replaces them later.
     pub seeds: Vec<SocketAddr>,
-    /// The split cells.
     pub splits: SplitTable,
 }
 

@@ -22,7 +22,6 @@ pub enum GenerationError {
     Io {
         /// The data directory.
         dir: String,
-        /// The disk's error.
         error: io::Error,
     },
     /// The file contains no number. A restart from 1 could repeat a generation, so an operator must

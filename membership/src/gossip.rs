@@ -38,7 +38,6 @@ const DEAD_GRACE: Duration = Duration::from_secs(10);
 /// How long a deleted property is remembered. This crate deletes none.
 const DELETED_GRACE: Duration = Duration::from_secs(60);
 
-/// Starts chitchat.
 pub(crate) async fn start(
     config: &Config,
     me: &Member,

@@ -81,7 +81,6 @@ impl ClusterKey {
         )
     }
 
-    /// Returns the 32 bytes.
     pub const fn bytes(&self) -> &[u8; 32] {
         &self.0
     }
@@ -115,7 +114,6 @@ impl KeyRing {
         self.0.borrow()[0].clone()
     }
 
-    /// Returns all keys.
     pub fn all(&self) -> Vec<ClusterKey> {
         self.0.borrow().clone()
     }

@@ -19,7 +19,6 @@ pub struct Parts {
     pub me: NodeId,
     /// The live members. Of two with one id the higher generation counts.
     pub members: Vec<Member>,
-    /// The split cells.
     pub splits: Arc<SplitTable>,
     /// Why the view cannot be trusted.
     pub fault: Option<NotReady>,
@@ -37,7 +36,6 @@ pub struct View {
 }
 
 impl View {
-    /// Creates a view.
     pub fn new(parts: Parts) -> Self {
         Self::reusing_ring(parts, None)
     }
@@ -104,7 +102,6 @@ impl View {
         &self.parts.members
     }
 
-    /// Returns a live member.
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         let at = self.parts.members.binary_search_by_key(&id, |member| member.id).ok()?;
         self.parts.members.get(at)
@@ -135,7 +132,6 @@ impl View {
         self.parts.splits.ring_key(cell)
     }
 
-    /// Returns the split cells.
     pub fn splits(&self) -> &SplitTable {
         &self.parts.splits
     }

@@ -7,7 +7,6 @@ pub trait RandomSource: Send + Sync + 'static {
     /// Returns 64 random bits.
     fn random(&self) -> u64;
 
-    /// Returns a new secret.
     fn secret(&self) -> crate::cipher::Secret {
         let mut bytes = [0; 32];
         bytes.as_chunks_mut().0.fill_with(|| self.random().to_le_bytes());

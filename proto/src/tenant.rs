@@ -22,7 +22,6 @@ impl Tenant {
     pub const fn of(slot: Slot) -> Self {
         Self(slot.0.to_be_bytes()[1] % Self::COUNT)
     }
-    /// Returns the number.
     pub const fn get(self) -> u8 {
         self.0
     }

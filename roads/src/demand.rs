@@ -99,7 +99,6 @@ pub fn read_stands(path: &Path) -> Result<Vec<Point>, SourceError> {
     table.collect(|row| row.point(place))
 }
 
-/// Reads the published results.
 pub fn read_published_results(path: &Path) -> Result<Vec<PublishedResult>, SourceError> {
     let table = open(path)?;
     let fleet = table.column("fleet")?;

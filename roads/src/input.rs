@@ -52,7 +52,6 @@ pub enum SourceError {
         path: PathBuf,
         /// Number of the line, counted from 1 with the header.
         line: u64,
-        /// Name of the column.
         column: String,
         /// What is wrong with it.
         problem: String,

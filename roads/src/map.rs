@@ -39,7 +39,6 @@ pub struct Road {
 pub struct UnknownJunction {
     /// Index of the missing junction.
     pub junction: u32,
-    /// Number of junctions.
     pub junctions: usize,
 }
 

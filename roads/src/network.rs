@@ -89,7 +89,6 @@ impl Network {
         number(self.edge_of.len())
     }
 
-    /// Returns the line of a street.
     pub(crate) fn line_of(&self, street: u32) -> &[Point] {
         let at = street as usize;
         &self.line[self.first_point[at] as usize..self.first_point[at + 1] as usize]

@@ -72,7 +72,6 @@ pub struct Report {
     pub shortcuts: u64,
     /// Areas, lines, houses and named places for the map and the place search.
     pub features: u64,
-    /// The size of the file, in bytes.
     pub file_bytes: u64,
     /// Duration of the build, in milliseconds.
     pub took_ms: u64,

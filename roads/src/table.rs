@@ -9,7 +9,6 @@ use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-/// An open table.
 pub(crate) struct Table {
     path: PathBuf,
     header: StringRecord,

@@ -58,7 +58,6 @@ pub struct Searcher {
 pub struct NearbyQuery {
     /// The centre of the circle.
     pub center: Point,
-    /// The radius in metres.
     pub radius_m: u32,
     /// What the drivers must be able to do. `None` returns all drivers.
     pub requirements: Option<Requirements>,

@@ -79,7 +79,6 @@ impl ActiveTrips {
         self.0.lock().contains_key(&trip)
     }
 
-    /// Returns all trips under way with their drivers.
     pub(crate) fn under_way(&self) -> BTreeMap<TripId, DriverId> {
         self.0.lock().iter().map(|(trip, car)| (*trip, car.driver)).collect()
     }

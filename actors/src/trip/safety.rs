@@ -51,7 +51,6 @@ impl Checks {
         self.0.lock().get(&trip)?.asked_for()
     }
 
-    /// Ends the check of a trip.
     fn end(&self, trip: TripId) {
         if let Some(check) = self.0.lock().get_mut(&trip) {
             check.end();

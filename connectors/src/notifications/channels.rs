@@ -37,7 +37,6 @@ pub enum Service {
 }
 
 impl Service {
-    /// All services.
     pub const ALL: [Self; 5] = [Self::Apns, Self::Fcm, Self::WebPush, Self::Sms, Self::Mail];
 
     /// Returns the name, as the file and the metrics have it.
@@ -307,7 +306,6 @@ impl Channels {
         mail.receipt(key, to, notification, self.clock.wall()).await
     }
 
-    /// Returns the names of the services.
     pub fn names(&self) -> Vec<&'static str> {
         let adapters = self.adapters.load();
         Service::ALL.into_iter().filter(|it| adapters.has_for_any(*it)).map(Service::name).collect()

@@ -11,7 +11,6 @@ use proto::record::{Booking, Key, Trip};
 use proto::{BookingId, Code, TripId, WallMs, codec};
 
 impl Effects {
-    /// Appends a row to the daybook.
     pub(super) fn append_daybook_row(&mut self, at: WallMs, row: &Row) {
         self.archive(
             None,

@@ -30,7 +30,6 @@ use proto::record::rides::itinerary::SharingMode;
 use proto::record::rides::trip::Route;
 use proto::record::{Initiator, Trip};
 
-/// The hours of a week.
 pub const HOURS_PER_WEEK: u8 = 168;
 /// A [`LogFactor`] counts so many units for a logarithm of 1.
 const LOG_UNITS: f64 = 10_000.0;
@@ -149,7 +148,6 @@ fn log_of(factor: f64) -> LogFactor {
     (factor.ln() * LOG_UNITS).round() as LogFactor
 }
 
-/// Adds a sample to a table.
 pub fn learn(table: &mut TravelTimes, Sample { hour, cells, ratio }: Sample) {
     let ratio = ratio.clamp(RATIO_MIN, RATIO_MAX);
     if table.recent.len() >= MEDIAN_TRIPS_MAX.into() {

@@ -51,7 +51,6 @@ pub struct Posting {
 }
 
 impl Posting {
-    /// Returns a posting.
     pub const fn new(debit: Account, credit: Account, minor: u64) -> Self {
         Self { debit, credit, minor }
     }

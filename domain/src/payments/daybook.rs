@@ -141,7 +141,6 @@ pub struct Sums {
 }
 
 impl Sums {
-    /// Adds a row.
     pub fn add(&mut self, row: &Row) {
         let add = |sum: &mut i64, minor: i64| *sum = sum.saturating_add(minor);
         let Amounts { total_minor, tax_minor, platform_minor, driver_minor, tip_minor } =

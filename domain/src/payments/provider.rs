@@ -95,7 +95,6 @@ pub struct NewIntent {
     /// The payment. The provider returns it with the intent, in events and statements.
     pub payment: PaymentId,
     pub key: String,
-    /// The amount.
     pub minor: u64,
     pub currency: Currency,
     /// The card to charge. It also names the provider.
@@ -123,7 +122,6 @@ pub enum IntentState {
     Processing,
     /// The card was charged.
     Succeeded,
-    /// It was cancelled.
     Cancelled,
 }
 
@@ -146,9 +144,7 @@ pub struct NewRefund {
     /// The number of the refund, from 1.
     pub number: u16,
     pub key: String,
-    /// The amount.
     pub minor: u64,
-    /// The currency of the charge.
     pub currency: Currency,
 }
 
@@ -214,7 +210,6 @@ pub struct StatementLine {
     pub payment: Option<PaymentId>,
     /// The provider's reference of the payment intent.
     pub intent: String,
-    /// The amount.
     pub minor: u64,
     /// The currency, as three capital letters.
     pub currency: String,

@@ -27,7 +27,6 @@ pub struct Movement {
     pub cause: Cause,
     /// Negative if money leaves the wallet.
     pub change_minor: i64,
-    /// The currency of the balance.
     pub currency: Currency,
 }
 

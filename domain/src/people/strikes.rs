@@ -71,7 +71,6 @@ pub fn has_not_waited(trip: &Trip) -> bool {
 /// A rider who has found no driver for this long cancels without a strike, in milliseconds.
 pub const FREE_AFTER_MS: u64 = 60_000;
 
-/// Adds a strike.
 pub fn add(strikes: &mut u8) {
     *strikes = strikes.saturating_add(1);
 }

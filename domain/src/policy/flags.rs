@@ -96,7 +96,6 @@ pub enum Reason {
 /// The value of a flag.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Evaluation<'a> {
-    /// The name of the variant.
     pub variant: &'a str,
     pub value: &'a Value,
     /// Why the flag has this variant.
@@ -311,7 +310,6 @@ impl Flags {
         self.keys().filter_map(drawn).take(VARIANTS_MAX).collect()
     }
 
-    /// Returns the keys of all flags.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.all.keys().map(String::as_str)
     }

@@ -335,7 +335,6 @@ impl Default for Policy {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field} {problem}")]
 pub struct PolicyError {
-    /// The name of the field.
     pub field: &'static str,
     /// What is wrong, and which values are valid.
     pub problem: String,

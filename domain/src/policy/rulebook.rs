@@ -154,12 +154,10 @@ impl Rulebook {
         Self { flags, ..self }
     }
 
-    /// Returns the flags.
     pub fn flags(&self) -> &Flags {
         &self.flags
     }
 
-    /// Returns the cities.
     pub fn cities(&self) -> &Cities {
         &self.cities
     }

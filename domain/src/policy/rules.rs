@@ -120,14 +120,11 @@ pub struct Conditions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RuleInput {
     pub city: Option<CityId>,
-    /// The requested vehicle type.
     pub kind: Option<VehicleType>,
-    /// The rider's tier.
     pub tier: u8,
     /// Where the rider waits.
     pub pickup: Option<Point>,
     pub destination: Option<Point>,
-    /// The required capabilities.
     pub capabilities: Capabilities,
     /// When the booking was created.
     pub at: WallMs,

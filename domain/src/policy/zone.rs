@@ -209,7 +209,6 @@ impl QueueZones {
         self.iter().all(|zone| zone.surrounds(one) == zone.surrounds(other))
     }
 
-    /// Returns the queue zone of this id.
     pub fn get(&self, id: ZoneId) -> Option<&QueueZone> {
         self.queues().find(|zone| zone.id() == id)
     }

@@ -58,7 +58,6 @@ pub struct Board {
 }
 
 impl Board {
-    /// Returns an empty board.
     pub fn new() -> Self {
         Self::default()
     }

@@ -128,7 +128,6 @@ pub struct Counts {
     pub bucket_writes: u64,
     /// Drivers removed by [`Supply::expire`].
     pub expired: u64,
-    /// Number of searches.
     pub searches: u64,
     /// Cells whose drivers a search checked.
     pub cells_touched: u64,

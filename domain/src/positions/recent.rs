@@ -32,7 +32,6 @@ impl<K: Ord, V> Recent<K, V> {
         }
     }
 
-    /// Removes an entry.
     pub fn remove(&mut self, key: &K) {
         self.entries.remove(key);
     }
@@ -59,7 +58,6 @@ impl<K: Ord, V> Recent<K, V> {
 pub struct Rider {
     /// The r7 cell of the pickup.
     pub area: CellIndex,
-    /// The requested vehicle type.
     pub kind: VehicleType,
     /// Whether the rider got a driver.
     pub found: bool,

@@ -119,7 +119,6 @@ pub struct Smoothed {
     pub requested: u64,
     /// Riders who got a driver.
     pub found: u64,
-    /// Free drivers.
     pub free: u64,
 }
 

@@ -312,7 +312,6 @@ fn successor(
     next
 }
 
-/// Returns the pending offers.
 pub fn pending(booking: &Booking) -> impl Iterator<Item = &Offer> {
     let is_pending = |(_, state): &&(Offer, OfferState)| *state == OfferState::Pending;
     booking.offers.iter().filter(is_pending).map(|(offer, _)| offer)

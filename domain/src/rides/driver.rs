@@ -42,7 +42,6 @@ use std::collections::{BTreeMap, VecDeque};
 /// The details that a driver registers with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Registration {
-    /// The new id.
     pub id: DriverId,
     /// The operator's own key for this person.
     pub external_id: Option<String>,

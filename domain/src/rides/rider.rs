@@ -22,7 +22,6 @@ use proto::record::wallet::{Reservation, Wallet};
 use proto::record::{Booking, BookingState, Profile, Rider};
 use proto::{BookingId, Code, RiderId, WallMs};
 
-/// Returns a new rider.
 pub fn new_rider(
     id: RiderId,
     external_id: Option<String>,

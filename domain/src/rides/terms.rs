@@ -36,7 +36,6 @@ use proto::{DriverId, RiderId, WallMs};
 #[derive(Debug, Clone)]
 pub struct BookingRequest {
     pub rider: RiderId,
-    /// The rider's tier.
     pub tier: u8,
     /// Whether a member of staff sends the request, even if they do so in the rider's name.
     pub is_sent_by_staff: bool,

@@ -213,7 +213,6 @@ pub const fn is_anonymous(incident: &Incident) -> bool {
     !incident.verified && incident.records.is_none()
 }
 
-/// Returns the state of an incident.
 pub fn state(incident: &Incident) -> State {
     let closed = incident.closed.taps;
     if closed >= taps(incident) {

@@ -142,7 +142,6 @@ impl Replicated {
         self.0.settings.timers
     }
 
-    /// Returns the partitions of the cluster.
     pub fn partitions(&self) -> Partitions {
         Partitions::new(self.0.member.cluster.slots(), Arc::new(self.clone()))
     }

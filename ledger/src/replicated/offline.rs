@@ -70,7 +70,6 @@ pub struct OnDisk {
     pub disk: DiskId,
     /// The name of its cluster, and its place there. `None` if it has none yet.
     pub member: Option<(String, MemberRecord)>,
-    /// The replicas.
     pub groups: Vec<GroupOnDisk>,
 }
 

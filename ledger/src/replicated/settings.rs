@@ -220,7 +220,6 @@ pub struct ReplicaStatus {
     pub group: GroupId,
     /// True if the replica acts as the leader, confirmed or not.
     pub leads: bool,
-    /// Its current term.
     pub term: Term,
     /// The members with a vote.
     pub voters: BTreeSet<NodeId>,

@@ -58,7 +58,6 @@ impl LocalReplica {
         codec::decode(&self.replica.store().read(key).ok()??).ok()
     }
 
-    /// Records contact with a leader.
     pub(super) fn record_leader_contact(&self, now: MonoMs) {
         self.heard_at.store(now.0, Ordering::Relaxed);
         self.led_at.store(now.0, Ordering::Relaxed);

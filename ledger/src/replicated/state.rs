@@ -44,7 +44,6 @@ const PENDING_CHANGES_MAX: usize = 8_192;
 /// lost.
 const ENTRIES_PER_S_MAX: u64 = 1 << 20;
 
-/// A replica's state.
 pub(crate) struct State {
     machine: Box<dyn StateMachine>,
     /// Its values and their digest lack the changes in `changed`.
@@ -347,7 +346,6 @@ impl State {
         &self.snapshot
     }
 
-    /// Returns a snapshot of the current state.
     pub(crate) fn snapshot(&mut self) -> StateSnapshot {
         self.current().clone()
     }

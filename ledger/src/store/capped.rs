@@ -91,7 +91,6 @@ impl CappedStore {
         *self.bytes.lock()
     }
 
-    /// Closes the files.
     pub fn close(&self) {
         self.index_store.close();
     }

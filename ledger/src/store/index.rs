@@ -20,7 +20,6 @@ const DAMAGED_MARKER_FILE: &str = "damaged";
 
 /// An ordered map of bytes that many threads may read and write at once.
 pub trait IndexStore: Send + Sync + fmt::Debug + 'static {
-    /// Returns the value of a key.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
 
     /// Returns at most `max` pairs, greatest key first. The keys begin with `prefix` and are less

@@ -101,7 +101,6 @@ impl MemoryDisk {
         flip(seen)
     }
 
-    /// Returns the number of syncs.
     pub fn syncs(&self) -> u64 {
         self.0.lock().syncs
     }

@@ -129,7 +129,6 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Sets a value.
     pub fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
         self.changes.push((key, Some(value)));
     }
@@ -153,7 +152,6 @@ impl Batch {
 
 /// An ordered map of bytes with one owner. Reads include all writes, synced or not.
 pub trait Store: Send + 'static {
-    /// Returns the value of a key.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
 
     /// Returns at most `max` pairs in key order. The keys begin with `prefix` and are greater than

@@ -258,7 +258,6 @@ impl Settings {
         names.filter(|name| reached.iter().all(|reached| reached != name)).collect()
     }
 
-    /// Returns a person by name.
     pub fn person(&self, name: &str) -> Option<&Person> {
         self.tiers.iter().flatten().find(|person| person.name == name)
     }

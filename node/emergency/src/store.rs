@@ -70,7 +70,6 @@ pub(crate) struct IncidentDigest {
     pub known: BTreeMap<u64, RangeSet>,
 }
 
-/// The incidents of this node.
 pub(crate) struct IncidentStore {
     table: Mutex<Table>,
     queue: mpsc::Sender<Write>,

@@ -199,7 +199,6 @@ impl Table {
         }
     }
 
-    /// Forgets an incident.
     pub(crate) fn remove(&mut self, id: IncidentId) {
         if let Some(known) = self.incidents.remove(&id) {
             self.open.remove(&id);

@@ -40,7 +40,6 @@ const fn outcome(outcome: DeliveryOutcome) -> api::DeliveryOutcome {
     }
 }
 
-/// Returns the row of an incident.
 pub(crate) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) -> api::Incident {
     let current = incident::state(incident);
     let address = incident::best_fix(incident).map(|fix| (context.address)(fix.value.point));

@@ -13,7 +13,6 @@ pub const LATENCY_BUCKETS_S: [f64; 11] =
 /// The labels of a request between nodes and its response.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct RequestLabels {
-    /// The request's name.
     pub request: &'static str,
     /// `OK` or the code of the refusal.
     pub outcome: &'static str,
@@ -60,7 +59,6 @@ pub struct ForwardingMetrics {
 }
 
 impl ForwardingMetrics {
-    /// Adds the metrics to a registry.
     pub fn register(&self, r: &mut Registry) {
         r.register("actor_requests", "Requests served by this node's actors", self.rpcs.clone());
         r.register(

@@ -52,7 +52,6 @@ impl Problem {
     }
 }
 
-/// Returns the HTTP status of a code.
 pub const fn status(code: Code) -> StatusCode {
     match code {
         Code::NotOwner | Code::Retry | Code::NotReady => StatusCode::SERVICE_UNAVAILABLE,

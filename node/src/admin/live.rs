@@ -87,7 +87,6 @@ enum Topic {
     Jobs(Option<CityId>),
 }
 
-/// The live map of this node.
 pub struct LiveMap {
     cluster_info: ClusterInfo,
     policy: Arc<ArcSwap<Rulebook>>,
@@ -180,7 +179,6 @@ async fn next_event(receiver: &mut Option<watch::Receiver<EventText>>) -> Bytes 
     pending().await
 }
 
-/// The responses of the members.
 struct MemberResponses {
     views: BTreeMap<NodeId, MapView>,
     /// The owners of cells that did not respond.

@@ -155,7 +155,6 @@ pub struct Config {
     pub collector: Option<Collector>,
     /// The filter for log lines.
     pub log: String,
-    /// The format of log lines.
     pub log_format: LogFormat,
 }
 

@@ -27,7 +27,6 @@ pub(crate) struct LastDrill {
 }
 
 impl LastDrill {
-    /// Returns the round of the last drill.
     pub(crate) const fn round(&self) -> Option<DrillRound> {
         self.round
     }

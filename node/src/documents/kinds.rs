@@ -194,7 +194,6 @@ impl CurrentDocuments {
         texts::negotiate_language(accepted, self.cities().about(city)?.languages).cloned()
     }
 
-    /// Returns the vehicle classes.
     pub(crate) fn vehicles(&self) -> Arc<Catalog> {
         self.vehicles.load_full()
     }
@@ -206,12 +205,10 @@ impl CurrentDocuments {
         catalog.in_use().filter(|class| cities.offers(city, class.name)).cloned().collect()
     }
 
-    /// Returns the tenants.
     pub(crate) fn tenants(&self) -> Arc<Tenants> {
         self.tenants.load_full()
     }
 
-    /// Returns the cities.
     pub(crate) fn cities(&self) -> Arc<Cities> {
         self.cities.load_full()
     }

@@ -130,7 +130,6 @@ impl Partition {
         }
     }
 
-    /// Returns the cursors to create and to move.
     fn cursor_updates(&mut self, stored: &Cursors) -> Result<Vec<CursorMove>, CheckpointError> {
         let ledger = self.deps.feed.partitions().ledger();
         let mut moves = Vec::new();

@@ -27,7 +27,6 @@ const QUEUED_WRITES_MAX: usize = 2_048;
 /// The time between two writes.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The store of explanations.
 pub(crate) struct ExplanationStore {
     index: CappedStore,
     clock: Arc<dyn Clock>,

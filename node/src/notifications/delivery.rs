@@ -84,7 +84,6 @@ mod tests {
         Unreachable,
         /// It has too many requests.
         Busy,
-        /// It refuses.
         Refused,
     }
 

@@ -117,7 +117,6 @@ impl<S: StreamState> StreamSet<S> {
     }
 }
 
-/// All streams of this node.
 pub struct Streams {
     deps: StreamDeps,
     riders: StreamSet<BookingStream>,

@@ -16,7 +16,6 @@ use proto::units::Clock;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The environment of a node.
 pub struct NodeDeps {
     /// Streams and listeners.
     pub net: Arc<dyn Net>,

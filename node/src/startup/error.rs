@@ -90,7 +90,6 @@ pub enum StartError {
     /// The port is in use, or the address does not belong to this machine.
     #[error("cannot listen on {at} for {purpose}")]
     Bind {
-        /// The address.
         at: SocketAddr,
         /// The users of the port: `peers`, `clients`, `emergencies`, `edge
         /// gateways` or `metrics`.

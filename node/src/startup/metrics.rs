@@ -62,7 +62,6 @@ pub(super) fn set_stream_counts(metrics: &Metrics, riders: usize, drivers: usize
     }
 }
 
-/// Sets the age of the token keys.
 pub(super) fn set_token_keys_age(metrics: &Metrics, verifier: Option<&Verifier>) {
     if let Some(age_ms) = verifier.and_then(Verifier::age_ms) {
         metrics.token_keys_age_seconds.set(gauge(age_ms / 1_000));

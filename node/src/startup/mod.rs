@@ -95,7 +95,6 @@ impl Node {
     pub const fn edge(&self) -> Option<SocketAddr> {
         self.edge
     }
-    /// Returns the address for peers.
     pub const fn peer(&self) -> SocketAddr {
         self.peer
     }

@@ -236,7 +236,6 @@ impl NodeParts {
         DriverSearch { router: Arc::clone(&self.router), runtime: Arc::clone(&self.runtime) }
     }
 
-    /// Returns the live map of this node.
     pub(super) fn live_map(&self) -> Arc<LiveMap> {
         let runtime = Arc::clone(&self.runtime);
         let lag_ms = move || {
@@ -311,7 +310,6 @@ pub(super) fn quote_keys(config: &Config, rng: &SeededRandom) -> KeyRing {
     own.map_or_else(|| config.keys.quote.clone(), KeyRing::from)
 }
 
-/// The bound listeners.
 pub(crate) struct Listeners {
     pub(crate) clients: ClientListener,
     pub(crate) gateways: Option<Box<dyn Listener>>,

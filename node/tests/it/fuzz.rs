@@ -434,7 +434,6 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     good
 }
 
-/// Returns true if a path matches a template.
 fn matches_template(path: &str, template: &str) -> bool {
     let path = path.split('?').next().unwrap_or_default();
     path.split('/').count() == template.split('/').count()

@@ -49,7 +49,6 @@ impl<'a> Hello<'a> {
             to.extend_from_slice(self.token.as_bytes());
         });
     }
-    /// Parses a body.
     pub fn get(body: &'a [u8]) -> Result<Self, BadBody> {
         let mut reader = Reader::new(body);
         let version = reader.u16()?;
@@ -84,7 +83,6 @@ impl Welcome {
             to.extend_from_slice(&self.pending_max.to_le_bytes());
         });
     }
-    /// Parses a body.
     pub fn get(body: &[u8]) -> Result<Self, BadBody> {
         let mut reader = Reader::new(body);
         let node = NodeId(reader.u64()?);
@@ -116,7 +114,6 @@ impl Pinged {
             }
         });
     }
-    /// Parses a body.
     pub fn get(body: &[u8]) -> Result<Self, BadBody> {
         let mut reader = Reader::new(body);
         let applied = reader.u32()?;
@@ -145,7 +142,6 @@ impl Pinged {
 pub struct Near {
     /// The centre of the search.
     pub center: Point,
-    /// The radius, in metres.
     pub radius_m: u32,
     /// Maximum number of drivers to return.
     pub max: u16,
@@ -251,7 +247,6 @@ impl Found {
             }
         });
     }
-    /// Parses a body.
     pub fn get(body: &[u8]) -> Result<Self, BadBody> {
         let mut reader = Reader::new(body);
         let partial = reader.flag()?;
@@ -330,7 +325,6 @@ impl Refused {
             to.extend_from_slice(self.detail.as_bytes());
         });
     }
-    /// Parses a body.
     pub fn get(body: &[u8]) -> Result<Self, BadBody> {
         let mut reader = Reader::new(body);
         let code_number = reader.u16()?;

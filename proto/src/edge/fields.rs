@@ -34,7 +34,6 @@ pub(super) fn vehicle_byte(kind: Option<VehicleType>) -> u8 {
     kind.and_then(VehicleType::byte).unwrap_or(0)
 }
 
-/// Converts a status byte.
 pub(super) fn decode_driver_status(byte: u8) -> Result<DriverStatus, BadBody> {
     value(&STATUSES, byte, "status")
 }

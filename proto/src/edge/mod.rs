@@ -107,7 +107,6 @@ pub enum Kind {
     Near = 5,
     /// The nearby drivers.
     Found = 6,
-    /// A refusal.
     Refused = 7,
 }
 
@@ -223,7 +222,6 @@ impl<'a> Frame<'a> {
         Ok(Some(Self { kind_byte, number: u32::from_le_bytes([n0, n1, n2, n3]), body }))
     }
 
-    /// Returns the kind.
     pub fn kind(&self) -> Result<Kind, BadBody> {
         let known = Kind::ALL.iter().find(|kind| **kind as u8 == self.kind_byte);
         known.copied().ok_or(BadBody::Kind(self.kind_byte))

@@ -256,7 +256,6 @@ impl Key {
         };
         Some(key)
     }
-    /// Returns the prefix of the keys of all drivers.
     pub fn drivers_prefix() -> Vec<u8> {
         vec![DRIVER]
     }
@@ -264,7 +263,6 @@ impl Key {
     pub fn of_rider(rider: RiderId) -> Vec<u8> {
         [&[RIDER_BOOKING], &rider.to_raw().to_be_bytes()[..]].concat()
     }
-    /// Returns the prefix of the keys of a trip's trail.
     pub fn trail_prefix(trip: TripId) -> Vec<u8> {
         [&[TRIP_TRAIL], &trip.to_raw().to_be_bytes()[..]].concat()
     }
@@ -272,7 +270,6 @@ impl Key {
     pub fn of_driver(driver: DriverId) -> Vec<u8> {
         [&[DRIVER_TRIP], &driver.to_raw().to_be_bytes()[..]].concat()
     }
-    /// Returns the prefix of the keys of all adjustments of a driver.
     pub fn adjustments_prefix(driver: DriverId) -> Vec<u8> {
         [&[ADJUSTMENT], &driver.to_raw().to_be_bytes()[..]].concat()
     }
@@ -292,7 +289,6 @@ impl Key {
     pub fn waiting_copies_prefix() -> Vec<u8> {
         vec![DEFERRED_PERSON_COPY]
     }
-    /// Returns the prefix of the keys of all tombstones.
     pub fn tombstones_prefix() -> Vec<u8> {
         vec![TOMBSTONE]
     }
@@ -300,7 +296,6 @@ impl Key {
     pub fn daybook_prefix() -> Vec<u8> {
         vec![DAYBOOK]
     }
-    /// Returns the prefix of the keys of all accounts.
     pub fn accounts_prefix() -> Vec<u8> {
         vec![ACCOUNTS]
     }

@@ -84,7 +84,6 @@ pub struct Grant {
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {
-    /// Hashes a text.
     pub fn of(text: &str) -> Self {
         let mut hash = [0; 32];
         hash.copy_from_slice(digest(&SHA256, text.as_bytes()).as_ref());

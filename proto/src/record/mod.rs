@@ -51,7 +51,6 @@ impl CityId {
 /// A point and its address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
-    /// The position.
     pub point: Point,
     /// The address, as the client sent it; may be empty.
     pub address: String,
@@ -66,6 +65,5 @@ pub enum Initiator {
     Rider,
     /// The driver of the trip.
     Driver,
-    /// The system itself.
     System,
 }

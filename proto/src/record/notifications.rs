@@ -34,7 +34,6 @@ pub struct Contact {
 pub struct EmergencyContact {
     /// The name, as the party calls them.
     pub name: Private,
-    /// The phone number.
     pub phone: Phone,
 }
 
@@ -92,7 +91,6 @@ pub enum ContactsChange {
 pub struct RecipientDetails {
     /// Mail address and devices.
     pub contacts: Contacts,
-    /// The phone number.
     pub phone: Option<Phone>,
     /// The language of messages to this party.
     pub locale: Option<String>,

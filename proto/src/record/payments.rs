@@ -40,7 +40,6 @@ pub enum Method {
 }
 
 impl Method {
-    /// All methods.
     pub const ALL: [Self; 5] =
         [Self::Cash, Self::Card, Self::External, Self::Wallet, Self::Account];
 
@@ -93,11 +92,8 @@ pub enum DriverReport {
 impl Collection {
     /// In the car, and not reported yet.
     pub const CASH_DUE: Self = Self::InCar { report: None };
-    /// In the car, with [`DriverReport::CashPaid`].
     pub const CASH_PAID: Self = Self::InCar { report: Some(DriverReport::CashPaid) };
-    /// In the car, with [`DriverReport::NotPaid`].
     pub const NOT_PAID: Self = Self::InCar { report: Some(DriverReport::NotPaid) };
-    /// In the car, with [`DriverReport::Terminal`].
     pub const TERMINAL: Self = Self::InCar { report: Some(DriverReport::Terminal) };
     /// All values. Those with the same name are adjacent.
     pub const ALL: [Self; 8] = [
@@ -183,11 +179,9 @@ pub struct Card {
 pub enum Failure {
     /// The rider had no saved card.
     CardMissing,
-    /// The card was declined.
     CardDeclined,
     /// The bank wants the payer to confirm the payment in the app.
     AuthenticationRequired,
-    /// The provider refused the request.
     ProviderRefused,
     /// The rider did not pay the driver in cash.
     CashNotPaid,
@@ -340,9 +334,7 @@ pub struct AllowanceUsed {
 pub enum Charge {
     /// The card was charged, in whichever attempt.
     Paid,
-    /// An attempt failed.
     Failed {
-        /// The number of the attempt.
         attempt: u16,
         why: Failure,
     },
@@ -417,7 +409,6 @@ pub enum Account {
     Transfers,
     /// The platform's share.
     Revenue,
-    /// Taxes.
     Tax,
     /// What drivers can be paid out.
     Drivers,
@@ -497,7 +488,6 @@ pub enum AdjustmentKind {
 pub struct Adjustment {
     /// What it is.
     pub kind: AdjustmentKind,
-    /// The amount.
     pub minor: u64,
     pub currency: Currency,
 }

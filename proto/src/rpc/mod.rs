@@ -99,11 +99,9 @@ Actors(ActorRequest) {
     } -> Entity, |request| Route::Slot(request.command.subject().slot());
 
     // People.
-    /// Reads a rider.
     GetRider {
         rider: RiderId,
     } -> Rider, |request| Route::Slot(request.rider.slot());
-    /// Reads a driver.
     GetDriver {
         driver: DriverId,
     } -> Driver, |request| Route::Slot(request.driver.slot());
@@ -159,7 +157,6 @@ Actors(ActorRequest) {
         offer: OfferId,
         idempotency: Option<Idempotency>,
     } -> Trip, |request| Route::Slot(request.driver.slot());
-    /// Declines an offer.
     Decline {
         driver: DriverId,
         offer: OfferId,
@@ -204,7 +201,6 @@ Actors(ActorRequest) {
         /// A booking of this rider that is cancelled in the same log entry.
         replaces: Option<BookingId>,
     } -> Booking, |request| Route::Slot(request.rider.slot());
-    /// Reads a booking.
     GetBooking {
         booking: BookingId,
     } -> Booking, |request| Route::Slot(request.booking.slot());
@@ -249,7 +245,6 @@ Actors(ActorRequest) {
         /// How the offer ended.
         reason: OfferFailure,
     } -> (), |request| Route::Slot(request.booking.slot());
-    /// Reads a trip.
     GetTrip {
         trip: TripId,
     } -> Trip, |request| Route::Slot(request.trip.slot());
@@ -372,7 +367,6 @@ Actors(ActorRequest) {
         node: NodeId,
         /// The centre of the circle.
         center: Point,
-        /// Radius in metres.
         radius_m: u32,
         /// What the drivers must be able to do. `None` returns drivers regardless of vehicle and
         /// capabilities.
@@ -785,7 +779,6 @@ Events(EventRequest) {
     GetSink {
         /// Any hash slot of the partition, to route the request.
         slot: Slot,
-        /// The name of the sink.
         sink: String,
     } -> Option<SinkState>, |request| Route::Slot(request.slot);
     /// Replays a partition's events to a sink, starting at the time `at`. Returns false if there is
@@ -793,7 +786,6 @@ Events(EventRequest) {
     RewindSink {
         /// Any hash slot of the partition, to route the request.
         slot: Slot,
-        /// The name of the sink.
         sink: String,
         at: WallMs,
     } -> bool, |request| Route::Slot(request.slot);
@@ -802,7 +794,6 @@ Events(EventRequest) {
     ForgetSink {
         /// Any hash slot of the partition, to route the request.
         slot: Slot,
-        /// The name of the sink.
         sink: String,
     } -> bool, |request| Route::Slot(request.slot);
 }

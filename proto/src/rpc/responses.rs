@@ -97,7 +97,6 @@ pub struct AvailabilityReply {
 /// Why a driver did not accept an offer, as reported to the booking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OfferFailure {
-    /// The driver declined.
     Declined,
     /// The offer's time ran out.
     Expired,

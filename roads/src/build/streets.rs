@@ -26,7 +26,6 @@ pub(crate) struct Street {
     pub(crate) forward_ms: Option<u32>,
     /// Driving time from the second end to the first, likewise.
     pub(crate) backward_ms: Option<u32>,
-    /// Length in centimetres.
     pub(crate) length_cm: u32,
     /// Whether it serves only its own addresses and no through traffic.
     pub(crate) destination_only: bool,

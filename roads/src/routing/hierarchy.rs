@@ -188,7 +188,6 @@ impl Hierarchy {
         Self { cch: Cch::build(&graph, order), scratch: Mutex::default() }
     }
 
-    /// Returns the number of arcs.
     pub(crate) fn arc_count(&self) -> u64 {
         self.cch.cch_arc_count() as u64
     }

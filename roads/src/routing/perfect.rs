@@ -6,7 +6,6 @@
 use crate::geometry::number;
 use cch::{Cch, Metric};
 
-/// No arc.
 const NO_ARC: u32 = u32::MAX;
 
 /// Returns the shortest times between the ends of every arc, upward and downward.

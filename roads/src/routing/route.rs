@@ -23,12 +23,10 @@ pub(crate) struct Leg {
 }
 
 impl Route {
-    /// Returns the duration in milliseconds.
     pub fn duration_ms(&self) -> u64 {
         self.stops.last().map_or(0, |stop| stop.0)
     }
 
-    /// Returns the length in metres.
     pub fn length_m(&self) -> f64 {
         self.stops.windows(2).map(|pair| metres(pair[0].1, pair[1].1)).sum()
     }

@@ -55,7 +55,6 @@ impl Format {
 pub(crate) struct Tags<'a>(pub(crate) Vec<(&'a str, &'a str)>);
 
 impl<'a> Tags<'a> {
-    /// Returns the value of a key.
     pub(crate) fn get(&self, key: &str) -> Option<&'a str> {
         self.0.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
     }

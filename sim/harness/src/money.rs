@@ -43,7 +43,6 @@ impl Sums {
         self.add(&money.currency, -signed(money.minor));
     }
 
-    /// Whether all sums are zero.
     pub fn is_zero(&self) -> bool {
         self.0.is_empty()
     }

@@ -106,7 +106,6 @@ pub struct Fleet<'a> {
     pub requests: &'a [Request],
     /// How long riders without a hidden patience wait for a car to arrive, in milliseconds.
     pub patience_ms: u64,
-    /// All cars.
     pub cars: Vec<Car>,
     /// What happened to each request.
     pub riders: Vec<Rider>,
@@ -178,7 +177,6 @@ impl<'a> Fleet<'a> {
         dropoffs.map(|(rider, _)| *rider)
     }
 
-    /// Returns the junction of a stop.
     pub fn junction(&self, stop: Stop) -> u32 {
         let (rider, action) = stop;
         self.requests[rider].place(action)

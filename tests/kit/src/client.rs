@@ -180,7 +180,6 @@ impl Client {
     pub async fn try_book(&self, rider: &str, body: &Value) -> Response {
         self.as_rider(rider).post("/v1/bookings", body).await
     }
-    /// Waits for an offer to a driver.
     pub async fn wait_for_offer(&self, driver: &str) -> Value {
         eventually(&format!("an offer comes to {driver}"), async || {
             self.get(&format!("/v1/drivers/{driver}/offers")).await.json["offers"].get(0).cloned()

@@ -15,7 +15,6 @@ fn is_key(header: &HeaderName) -> bool {
     header.as_str().ends_with("idempotency-key")
 }
 
-/// A request.
 pub struct Request {
     what: String,
     request: RequestBuilder,

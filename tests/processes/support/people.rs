@@ -127,7 +127,6 @@ impl Cluster {
         phone
     }
 
-    /// Waits for an offer to a driver.
     pub(crate) async fn wait_for_offer(&self, driver: &str) -> Value {
         self.at(self.any()).wait_for_offer(driver).await
     }

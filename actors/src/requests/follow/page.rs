@@ -201,7 +201,6 @@ impl PageCache {
         Some(self.left.min(EVENTS_PER_PAGE_MAX)).filter(|room| *room > 0)
     }
 
-    /// Replaces the page.
     pub(super) fn replace(&mut self, group: GroupId, page: FollowedEvents) -> &FollowedEvents {
         self.left = self.left.saturating_sub(page.events.len());
         &self.page.insert((group, page)).1

@@ -197,11 +197,7 @@ pub enum Effect {
         contended: bool,
     },
     /// Create and record an offer. Response: `OfferRecorded`.
-    RecordOffer {
-        /// The driver.
-        candidate: RankedCandidate,
-        attempt: u16,
-    },
+    RecordOffer { candidate: RankedCandidate, attempt: u16 },
     /// Hold the driver of a recorded offer. Response: `HoldCompleted`.
     Hold(Box<Offer>),
     /// Record that an offer ended.

@@ -106,7 +106,6 @@ impl InFlight {
         self.pending_offers.contains_key(&offer)
     }
 
-    /// Returns true if no offer is pending.
     pub(super) fn has_no_offers(&self) -> bool {
         self.pending_offers.is_empty()
     }

@@ -189,7 +189,6 @@ impl WaitingDriver {
 #[derive(Debug, Clone, Copy)]
 pub struct PickRequest<'a> {
     pub booking: BookingId,
-    /// The booking's requirements.
     pub requirements: &'a Requirements,
     /// Drivers that must not be selected.
     pub not: &'a BTreeSet<DriverId>,

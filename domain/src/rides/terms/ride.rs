@@ -64,7 +64,6 @@ impl Journey {
 #[derive(Debug, Clone)]
 pub struct RideRequest<'a> {
     pub scope: Scope,
-    /// The rider's tier.
     pub tier: u8,
     /// Its city and class are not chosen yet.
     pub requirements: Requirements,

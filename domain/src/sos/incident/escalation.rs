@@ -69,7 +69,6 @@ pub struct Ages {
 /// Something that must be done.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Due {
-    /// The action to take.
     pub action: Action,
     /// Who is informed; empty for a task.
     pub recipient: String,

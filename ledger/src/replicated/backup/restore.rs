@@ -89,7 +89,6 @@ impl Image {
         Ok(Self { group, snapshot })
     }
 
-    /// Returns the live records.
     pub fn live(&self) -> LiveRecords {
         LiveRecords(self.snapshot.values.clone())
     }

@@ -52,7 +52,6 @@ pub struct NewDocument {
     pub by: String,
     /// Why they set it.
     pub why: String,
-    /// The content.
     pub body: Vec<u8>,
     /// Its time and its stamp, if it was set in another cluster.
     pub at: Option<(WallMs, WallMs)>,
@@ -61,7 +60,6 @@ pub struct NewDocument {
 /// A version that is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredVersion {
-    /// Its number.
     pub version: u64,
     /// When it was set.
     pub at: WallMs,
@@ -87,7 +85,6 @@ impl NewDocument {
     }
 }
 
-/// Returns the key of a document.
 pub(crate) fn key(name: &str) -> Vec<u8> {
     [DOCUMENT_PREFIX, name.as_bytes()].concat()
 }

@@ -31,7 +31,6 @@ pub enum NodeStatus {
 }
 
 impl NodeEntry {
-    /// Returns an active node.
     pub(crate) const fn new(disk: DiskId, zone: String, level: Level) -> Self {
         Self { disk, zone, is_draining: false, is_dead: false, level }
     }

@@ -32,10 +32,7 @@ pub enum ChangeRejected {
     NotEverybody,
     /// Another request changed the value first.
     #[error("changed by another request, the current version is {version}")]
-    Stale {
-        /// The current version.
-        version: u64,
-    },
+    Stale { version: u64 },
     /// More cells than may be split.
     #[error("too many split cells")]
     TooManySplits,

@@ -21,7 +21,6 @@ pub struct SplitCell {
 pub struct Splits {
     /// Counts the changes. At 0 the configured cells apply.
     pub version: u64,
-    /// The cells that are split.
     pub cells: Vec<SplitCell>,
 }
 

@@ -98,7 +98,6 @@ impl PeerSender {
         })
     }
 
-    /// Returns the number of frames sent.
     pub(crate) fn frames_sent(&self) -> u64 {
         self.frames.load(Ordering::Relaxed)
     }

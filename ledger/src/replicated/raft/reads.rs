@@ -9,7 +9,6 @@ use tokio::sync::{mpsc, oneshot};
 
 /// Waiting reads of one group.
 const QUEUED_READS_MAX: usize = 1_024;
-/// Reads per round.
 const READS_PER_ROUND_MAX: usize = 1_024;
 /// Time limit for a quorum to confirm the leader.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(1_000);

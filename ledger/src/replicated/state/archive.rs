@@ -93,7 +93,6 @@ pub(crate) struct Archive {
 }
 
 impl Archive {
-    /// Archives a record.
     pub(crate) fn add_record(&mut self, class: Class, key: Vec<u8>, value: Vec<u8>, at: WallMs) {
         self.digest = self.digest.wrapping_add(digest(&key, &value));
         self.recent
@@ -254,7 +253,6 @@ impl Archive {
         find(partition_point(oldest.number, self.last.1, is_later))
     }
 
-    /// Returns the oldest segment of a track.
     fn oldest_segment(&self, track: Track) -> Option<(SegmentId, Segment)> {
         self.segments_of(track).next().map(|(id, segment)| (*id, *segment))
     }

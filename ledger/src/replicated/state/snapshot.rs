@@ -85,7 +85,6 @@ impl StateSnapshot {
         self.progress.level
     }
 
-    /// Returns the keys of all values.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &[u8]> {
         self.values.iter().map(|(key, _)| key)
     }

@@ -78,7 +78,6 @@ pub(crate) enum SnapshotItem {
     Event(u64, u32, WallMs, #[serde(with = "whole")] Vec<u8>),
     /// A record of the archive.
     Record(Class, #[serde(with = "whole")] Vec<u8>, #[serde(with = "whole")] Vec<u8>),
-    /// A reference to a segment.
     Segment(SegmentId, Segment),
 }
 

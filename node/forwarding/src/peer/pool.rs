@@ -133,7 +133,6 @@ impl Pool {
         calls.liveness.lock().end_round(self.dialler.clock.mono())
     }
 
-    /// Returns a new trace id.
     pub(crate) fn new_trace(&self) -> u128 {
         self.dialler.rng.random_u128()
     }

@@ -35,7 +35,6 @@ pub enum ProbeResponse {
     Strength(Redundancy),
 }
 
-/// Serves probes.
 pub trait ServeProbes: Send + Sync + 'static {
     /// Returns the identity for the handshake, whose node is [`NodeId::NONE`].
     fn identity(&self) -> &Identity;

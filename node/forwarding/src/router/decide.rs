@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 /// The owner of a request, as far as this node knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Owner {
-    /// This node.
     Me,
     /// Another node.
     Other {

@@ -57,7 +57,6 @@ impl KeyUrl {
         WallMs(self.read_at_ms.load(Ordering::Relaxed))
     }
 
-    /// Starts a read.
     pub(super) fn read_now(&self, now: MonoMs) {
         self.schedule.lock().read_now(now);
         self.schedule_changed.notify_one();

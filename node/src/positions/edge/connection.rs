@@ -63,7 +63,6 @@ struct Connection {
     intake: FrameBuffer,
 }
 
-/// An authenticated client.
 pub(super) struct ClientConnection {
     connection: Connection,
     caller: Principal,

@@ -171,7 +171,6 @@ impl FrameHandler {
     }
 }
 
-/// The request in a frame.
 enum FrameRequest {
     Pings,
     Near(Near),

@@ -284,7 +284,6 @@ impl<S: StreamState> Table<S> {
         }
     }
 
-    /// Returns the states of all streams.
     pub(super) fn states(&self) -> impl Iterator<Item = (StreamId, &S)> {
         self.streams.iter().map(|(id, open)| (*id, &open.state))
     }

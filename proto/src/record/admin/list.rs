@@ -17,13 +17,9 @@ pub enum BookingPhase {
     Searching,
     /// The booking is for later.
     Scheduled,
-    /// The booking has a driver.
     Assigned,
-    /// The trip is completed.
     Completed,
-    /// The trip is paid.
     Paid,
-    /// The booking was cancelled.
     Cancelled,
     /// No driver was found in time.
     Expired,
@@ -102,7 +98,6 @@ pub enum ListRow {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldsRow {
     pub driver: DriverId,
-    /// The driver's name.
     pub name: String,
     /// The holds that are old enough for the query; never empty.
     pub holds: Vec<Hold>,
@@ -114,13 +109,11 @@ pub struct BookingRow {
     pub id: BookingId,
     pub rider: RiderId,
     pub rider_name: Option<String>,
-    /// The state.
     pub phase: BookingPhase,
     /// When the state last changed. A search counts from its start.
     pub since: WallMs,
     /// The city of the pickup.
     pub city: CityId,
-    /// The requested vehicle type.
     pub kind: VehicleType,
     /// The driver who accepted.
     pub driver: Option<DriverId>,

@@ -62,7 +62,6 @@ impl MapBox {
         (east.rem_euclid(FULL_CIRCLE_E7) + least, i64::from(to.0) - i64::from(corner.0))
     }
 
-    /// Returns the middle of the box.
     pub fn middle(&self) -> Point {
         let corner = self.south_west.to_e7();
         let lat_e7 = i64::from(corner.0) + self.height_e7() / 2;
@@ -124,7 +123,6 @@ pub struct MapArea {
 /// What a car does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CarState {
-    /// The driver is free.
     Free,
     /// The driver has an offer to answer.
     Offered,
@@ -138,7 +136,6 @@ pub enum CarState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MapCar {
     pub driver: DriverId,
-    /// The position.
     pub point: Point,
     /// The phone's time of the position. If two nodes have the driver, the newer one counts.
     pub at: WallMs,
@@ -175,7 +172,6 @@ impl MapCars {
         Self(bytes.into())
     }
 
-    /// Returns the number of cars.
     pub fn len(&self) -> usize {
         self.0.len() / CAR_BYTES
     }
@@ -232,7 +228,6 @@ pub struct MapBooking {
 pub struct MapCell {
     /// The H3 cell.
     pub cell: u64,
-    /// Free cars.
     pub free: u32,
     /// Bookings that wait for a driver.
     pub waiting: u32,
@@ -324,7 +319,6 @@ pub struct Damage {
 /// The state of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaStats {
-    /// The partition.
     pub group: GroupId,
     /// The index of the last entry that the replica has applied.
     pub applied: u64,
@@ -341,7 +335,6 @@ pub struct ReplicaStats {
 /// A partition that got a new leader after a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewLeader {
-    /// The partition.
     pub group: GroupId,
     /// When the new leader had its first entry confirmed.
     pub at: WallMs,

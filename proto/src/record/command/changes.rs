@@ -10,11 +10,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RiderChanges {
     pub name: Option<String>,
-    /// The phone number.
     pub phone: Option<Option<Phone>>,
     /// The code of four digits.
     pub pin: Option<Option<Pin>>,
-    /// The language.
     pub locale: Option<Option<String>>,
     /// Whether the rider wants a ride without conversation.
     pub quiet_ride: Option<bool>,
@@ -32,9 +30,7 @@ pub struct RiderChanges {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DriverChanges {
     pub name: Option<String>,
-    /// The phone number.
     pub phone: Option<Option<Phone>>,
-    /// The language.
     pub locale: Option<Option<String>>,
     pub vehicle: Option<Vehicle>,
     pub city: Option<CityId>,

@@ -109,7 +109,6 @@ pub struct TripRules {
 /// Why a booking ended an offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OfferEndCause {
-    /// The driver declined.
     Declined,
     /// The offer's time ran out.
     Expired,

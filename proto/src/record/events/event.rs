@@ -50,9 +50,7 @@ pub enum EventKind {
     Registered,
     /// A driver's availability changed.
     Availability(DriverStatus),
-    /// A booking was created.
     BookingCreated,
-    /// An offer was made.
     OfferMade {
         offer: OfferId,
         /// The driver who received it.
@@ -76,7 +74,6 @@ pub enum EventKind {
         driver: DriverId,
         trip: TripId,
     },
-    /// A booking was cancelled.
     BookingCancelled {
         /// The party that cancelled it.
         by: Initiator,
@@ -112,7 +109,9 @@ pub enum EventKind {
         trip: TripId,
     },
     /// A driver accepted an offer. Its booking has not decided yet.
-    OfferAccepted { offer: OfferId },
+    OfferAccepted {
+        offer: OfferId,
+    },
     /// The search of a booking for later has begun.
     BookingOpened,
     /// A booking for later has no driver at the time of its pickup. The search goes on.
@@ -146,7 +145,6 @@ pub enum EventKind {
     SearchWidened {
         /// The number of the new attempt.
         attempt: u16,
-        /// Its radius, in metres.
         radius_m: u32,
         /// Why the attempt before found no driver.
         why: AttemptError,
@@ -184,18 +182,23 @@ pub enum EventKind {
     },
     /// A wallet ride has come from another region, and is paid in another way here. The subject is
     /// its rider.
-    PaymentMethodChanged { booking: BookingId },
+    PaymentMethodChanged {
+        booking: BookingId,
+    },
     /// Staff have given a booking's passenger another phone number. The subject is its rider.
-    PassengerChanged { booking: BookingId },
+    PassengerChanged {
+        booking: BookingId,
+    },
     /// The note or the price of a booking has changed after a driver accepted it. The subject is
     /// its rider.
-    JobChanged { booking: BookingId },
+    JobChanged {
+        booking: BookingId,
+    },
 }
 
 /// Why an offer ended without a trip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OfferCloseReason {
-    /// The driver declined it.
     Declined,
     /// The driver was busy and never saw it.
     NotHeld,

@@ -46,7 +46,6 @@ pub struct DeadLetter {
 /// A move of one cursor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CursorMove {
-    /// The name of the sink.
     pub sink: String,
     /// The position that the cursor must have. `None` creates the cursor.
     pub from: Option<Mark>,

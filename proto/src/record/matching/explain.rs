@@ -45,7 +45,6 @@ pub enum Filter {
 }
 
 impl Filter {
-    /// All filters.
     pub const ALL: [Self; 13] = [
         Self::Unknown,
         Self::Offline,
@@ -146,7 +145,6 @@ pub struct ConsideredCandidate {
 pub struct SearchRecord {
     /// The attempt that the search belongs to.
     pub attempt: u16,
-    /// The search radius, in metres.
     pub radius_m: u32,
     /// The age of the booking when the search returned, in milliseconds.
     pub age_ms: u32,

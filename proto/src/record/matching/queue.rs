@@ -29,7 +29,6 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Creates an empty queue.
     pub const fn empty(zone: ZoneId) -> Self {
         Self { zone, places: Vec::new() }
     }

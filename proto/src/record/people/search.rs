@@ -22,9 +22,7 @@ impl fmt::Debug for SearchText {
 /// What matched the text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum MatchedField {
-    /// The phone number.
     Phone,
-    /// The number plate.
     Plate,
     Name,
 }

@@ -108,7 +108,6 @@ impl VehicleTypes {
         self.0.contains(&Some(kind))
     }
 
-    /// Returns the types.
     pub fn iter(self) -> impl Iterator<Item = VehicleType> {
         self.0.into_iter().flatten()
     }
@@ -197,7 +196,6 @@ pub struct Vehicle {
     /// Seats for riders.
     pub seats: u8,
     pub capabilities: Capabilities,
-    /// The number plate.
     pub plate: String,
     /// The manufacturer; may be empty.
     pub make: String,

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ping {
     pub driver: DriverId,
-    /// The position.
     pub point: Point,
     /// Direction in degrees clockwise from north, 1 to 359; 0 if it is unknown.
     pub heading_deg: u16,
@@ -216,7 +215,6 @@ impl Competition {
 /// Which drivers a search returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StatusFilter {
-    /// All drivers.
     All,
     /// Drivers who can be matched now.
     Free,

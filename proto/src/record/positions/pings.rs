@@ -122,7 +122,6 @@ impl PingBatch {
         }
         Self(bytes.into())
     }
-    /// Returns the number of pings.
     pub fn len(&self) -> usize {
         self.0.len() / PING_BYTES
     }

@@ -114,7 +114,6 @@ impl DistanceUnit {
 /// never affects a promised ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tariff {
-    /// The currency of all amounts.
     pub currency: Currency,
     /// The base price of a ride.
     pub base_minor: u32,
@@ -255,7 +254,6 @@ impl Quote {
 /// A fare, line by line. The total is the subtotal, the tax, the extras and the tip.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fare {
-    /// The base price.
     pub base_minor: u64,
     /// The price of the distance.
     pub distance_minor: u64,

@@ -31,7 +31,6 @@ pub struct Requirements {
     pub kind: VehicleType,
     /// Other types that may serve the booking too.
     pub also: VehicleTypes,
-    /// The required capabilities.
     pub capabilities: Capabilities,
     /// Seats needed, 1 or more. For [`SharingMode::Goods`], these are boxes.
     pub seats: u8,
@@ -142,7 +141,6 @@ pub struct Terms {
     pub requirements: Requirements,
     /// The price.
     pub quote: Quote,
-    /// The rider's tier.
     pub tier: u8,
     /// How the booking is paid.
     pub payment: PaymentTerms,
@@ -202,7 +200,6 @@ pub enum OfferState {
     Pending,
     /// The offer became the trip.
     Accepted,
-    /// The driver declined.
     Declined,
     /// The offer's time ran out.
     Expired,
@@ -239,9 +236,7 @@ pub enum BookingState {
     },
     /// No driver was found in time.
     Expired,
-    /// The trip is completed.
     Completed,
-    /// The trip is paid.
     Paid,
 }
 
@@ -307,7 +302,6 @@ pub struct Booking {
     /// The rider's [`tier`](crate::record::Rider::tier) when they booked, for the rules of the
     /// policy.
     pub tier: u8,
-    /// The current state.
     pub state: BookingState,
     /// The current attempt, from 1; 0 before the first. Never decreases.
     pub attempt: u16,

@@ -20,9 +20,7 @@ pub const OUTCOMES_MAX: usize = 32;
 /// Whether the driver is on duty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Duty {
-    /// Off duty.
     Offline,
-    /// On duty.
     Online,
 }
 
@@ -92,7 +90,6 @@ pub struct Driver {
     pub vehicle: Vehicle,
     /// The verification of identity and vehicle. Without one in force, the driver cannot work.
     pub kyc: Option<Kyc>,
-    /// Whether the driver is on duty.
     pub duty: Duty,
     /// The offers and trips that the driver is committed to, at most
     /// [`JOBS_MAX`](super::itinerary::JOBS_MAX). At most one has no trip.
@@ -182,7 +179,6 @@ pub enum NextStop {
     Pickup(Point),
     /// To the place where the rider on board gets out.
     Dropoff {
-        /// The place.
         at: Point,
         /// True if the driver may be offered a next ride near the place. They may not while the
         /// ride is paused or if they have further stops.
@@ -315,7 +311,6 @@ impl Driver {
         self.jobs.iter().find(|job| job.is_offered()).map(|job| &job.offer)
     }
 
-    /// Returns the driver's trips.
     pub fn trips(&self) -> impl Iterator<Item = TripId> {
         self.jobs.iter().filter_map(Job::trip)
     }

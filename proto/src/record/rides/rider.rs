@@ -33,7 +33,6 @@ pub struct Rider {
     pub last_trip: Option<LastTrip>,
     /// A rating that the driver's partition has not acknowledged yet.
     pub owed: Option<OwedRating>,
-    /// The saved card.
     pub card: Option<Card>,
     /// The unpaid payments, oldest first, at most
     /// [`UNPAID_MAX`](crate::record::payments::UNPAID_MAX).

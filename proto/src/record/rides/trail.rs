@@ -12,7 +12,6 @@ pub const REORDER_BUFFER_MAX: usize = 128;
 /// One recorded position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrailPoint {
-    /// The position.
     pub point: Point,
     /// When the position was recorded, by the phone's clock.
     pub recorded_at: WallMs,

@@ -30,7 +30,6 @@ pub enum TripState {
 }
 
 impl TripState {
-    /// All states.
     pub const ALL: [Self; 6] = [
         Self::Assigned,
         Self::Arrived,
@@ -176,7 +175,6 @@ pub struct Trip {
     pub pickup: Place,
     /// `None` until the passenger names one.
     pub destination: Option<Place>,
-    /// The current state.
     pub state: TripState,
     /// All state changes, oldest first. The guard on pauses bounds their number.
     pub transitions: Vec<Transition>,

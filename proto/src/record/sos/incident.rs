@@ -67,7 +67,6 @@ pub struct Entry {
     pub key: EntryKey,
     /// When it happened, by the clock of its source. Only for display.
     pub at: WallMs,
-    /// The content.
     pub kind: EntryKind,
 }
 
@@ -138,7 +137,6 @@ pub struct CarFix {
 /// A position of the phone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Fix {
-    /// The position.
     pub point: Point,
     /// The radius of uncertainty in metres; 0 if it is unknown.
     pub accuracy_m: u16,
@@ -167,7 +165,6 @@ pub struct Raised {
     pub silent: bool,
     /// The charge of the battery, in percent.
     pub battery_pct: Option<u8>,
-    /// The position.
     pub fix: Option<Fix>,
     /// Details of the caller and the trip. A node that runs alone may have no replica of the trip.
     pub caller: Option<Caller>,
@@ -186,7 +183,6 @@ pub struct Caller {
     pub trip: String,
     /// Colour and model of the car.
     pub vehicle: String,
-    /// The number plate.
     pub plate: String,
     /// The address of the destination.
     pub destination: Private,
@@ -216,7 +212,6 @@ pub enum Action {
 }
 
 impl Action {
-    /// All actions.
     pub const ALL: [Self; 7] = [
         Self::InformCentre,
         Self::InformContact,

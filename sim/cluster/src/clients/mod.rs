@@ -561,7 +561,6 @@ impl City {
         self.history.read().into_iter().filter_map(driver).collect()
     }
 
-    /// Records violations.
     pub fn report_violations(&self, violations: impl IntoIterator<Item = Violation>) {
         self.violations.borrow_mut().extend(violations);
     }
@@ -612,7 +611,6 @@ pub fn place(rng: &mut SeededRng, metres: usize) -> Value {
     json!({ "lat": off(CITY_CENTRE.0), "lng": off(CITY_CENTRE.1) })
 }
 
-/// The centre of the city.
 pub const CITY_CENTRE: (f64, f64) = (40.7580, -73.9855);
 
 /// A field of a JSON object. Panics if it is missing or has another type.

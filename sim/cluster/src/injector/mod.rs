@@ -500,7 +500,6 @@ impl FaultInjector {
         targets.city.close();
     }
 
-    /// Returns the results.
     pub fn into_report(self) -> InjectionReport {
         InjectionReport {
             faults: self.happened.into_values().collect(),

@@ -20,7 +20,6 @@ const BOOKINGS_MIN: usize = 10;
 /// The result of one planned fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultRecord {
-    /// The kind of the fault.
     pub kind: Kind,
     /// When it began, in milliseconds. `None` if it was skipped.
     pub at_ms: Option<u64>,

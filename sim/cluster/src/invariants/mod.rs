@@ -24,14 +24,12 @@ use std::fmt;
 /// A violation, with the evidence.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Violation {
-    /// The name of the invariant.
     pub invariant: String,
     /// What was observed.
     pub what: String,
 }
 
 impl Violation {
-    /// Creates a violation.
     pub fn new(invariant: &str, what: impl Into<String>) -> Self {
         Self { invariant: invariant.to_owned(), what: what.into() }
     }

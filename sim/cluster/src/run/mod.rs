@@ -139,7 +139,6 @@ impl Job {
 /// The results of a run.
 #[derive(Debug)]
 pub struct Run {
-    /// The log of the run.
     pub trace: Trace,
     pub plan: Schedule,
     /// Responses that told clients to retry, with their times.
@@ -156,7 +155,6 @@ pub struct Outcome {
     pub seed: u64,
     /// Number of nodes that bootstrapped the cluster.
     pub initial_nodes: usize,
-    /// The violations.
     pub violations: Vec<Violation>,
     /// Why too little happened for the run to prove anything. Empty if it is valid.
     pub invalid: Vec<String>,
@@ -164,7 +162,6 @@ pub struct Outcome {
     pub faults: Vec<FaultRecord>,
     /// Injected panics by actor kind.
     pub actor_panics: BTreeMap<String, PanicCounts>,
-    /// All takeovers.
     pub takeovers: Vec<Takeover>,
     /// What riders and drivers achieved.
     pub done: ClientStats,

@@ -77,7 +77,6 @@ pub struct SearchReport {
     pub wall_s: u64,
     /// Number of runs by number of initial nodes.
     pub initial_nodes: BTreeMap<usize, usize>,
-    /// Faults by kind.
     pub faults: BTreeMap<Kind, FaultStats>,
     /// Total number of faults.
     pub happened: usize,
@@ -97,7 +96,6 @@ pub struct SearchReport {
     pub retry: u64,
     /// Number of requests that never got a final response.
     pub unsettled: u64,
-    /// Number of bookings.
     pub bookings: usize,
     /// Number of bookings that ended in a ride.
     pub carried: usize,

@@ -30,7 +30,6 @@ impl SimulatedCentre {
         Self(Mutex::new(centre))
     }
 
-    /// Ends all faults.
     pub fn end_faults(&self) {
         self.0.lock().set_faults(CentreFaults::default());
     }

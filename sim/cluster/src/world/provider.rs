@@ -55,7 +55,6 @@ impl SimulatedProvider {
         Self(Mutex::new(emulator))
     }
 
-    /// Ends all faults.
     pub fn end_faults(&self) {
         self.0.lock().set_faults(Faults::default(), now());
     }

@@ -30,7 +30,6 @@ struct SinkState {
     received: Received,
 }
 
-/// The sink.
 pub struct SimulatedSink(Mutex<SinkState>);
 
 impl std::fmt::Debug for SimulatedSink {
@@ -46,7 +45,6 @@ impl SimulatedSink {
         Self(Mutex::new(SinkState { rng, calm: false, received: Received::default() }))
     }
 
-    /// Ends all faults.
     pub fn end_faults(&self) {
         self.0.lock().calm = true;
     }

@@ -65,13 +65,11 @@ struct TraceLines {
 }
 
 impl Trace {
-    /// Creates an empty trace.
     pub fn new(detail: Detail) -> Self {
         let live = std::env::var_os("DST_LIVE").is_some();
         Self { detail, live, lines: Arc::default() }
     }
 
-    /// Adds a line.
     fn add(&self, mut line: String) {
         if self.live {
             let _closed = writeln!(std::io::stderr(), "{line}");

@@ -82,7 +82,6 @@ struct Timeline {
     closed: BTreeMap<u32, u64>,
 }
 
-/// Collects violations.
 struct Violations(Vec<Violation>);
 
 impl Violations {

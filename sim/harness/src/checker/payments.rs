@@ -75,7 +75,6 @@ impl PaymentInvariant {
 /// clock, but one of them is rounded.
 const CLOCK_ROUNDING_SLACK_MS: u64 = 100;
 
-/// Collects violations.
 struct Violations(Vec<Violation>);
 
 impl Violations {

@@ -12,7 +12,6 @@ const SLOPE_MAX: f64 = 0.401;
 /// What a node has quoted.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Line {
-    /// The name of the node.
     pub node: String,
     /// The surge at each of the [`latitudes`], as a factor.
     pub surges: Vec<f64>,

@@ -38,7 +38,6 @@ impl NodeAddresses {
         *self.0.write() = addresses;
     }
 
-    /// Returns all addresses.
     pub fn all(&self) -> Vec<SocketAddr> {
         self.0.read().clone()
     }

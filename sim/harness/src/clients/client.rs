@@ -72,7 +72,6 @@ impl Client {
         Ok(Self { api, network, addresses, counters, clock })
     }
 
-    /// The addresses of the nodes.
     pub const fn addresses(&self) -> &NodeAddresses {
         &self.addresses
     }

@@ -21,7 +21,6 @@ impl Counter {
     pub fn dec(&self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
-    /// Adds `n`.
     pub fn add(&self, n: u64) {
         self.0.fetch_add(n, Ordering::Relaxed);
     }
@@ -74,15 +73,12 @@ const LATE_CALLS_SHOWN_MAX: usize = 200;
 /// All counters of a run.
 #[derive(Debug)]
 pub struct ClientCounters {
-    /// Registered drivers.
     pub drivers: Counter,
-    /// Registered riders.
     pub riders: Counter,
     /// WebSockets that are open now.
     pub sockets: Counter,
     /// WebSockets that dropped.
     pub sockets_lost: Counter,
-    /// Pings sent.
     pub pings: Counter,
     /// Acknowledged bookings.
     pub booked: Counter,

@@ -58,7 +58,6 @@ impl ActiveRegion {
         }
     }
 
-    /// The number of the region.
     pub(crate) fn number(&self) -> u16 {
         *self.number.borrow()
     }

@@ -512,7 +512,6 @@ pub struct AtEnd {
     pub bookings: BTreeMap<BookingId, Read<BookingAtEnd>>,
     /// All trips that a client or a booking refers to.
     pub trips: BTreeMap<TripId, Read<TripAtEnd>>,
-    /// All drivers.
     pub drivers: BTreeMap<DriverId, Read<DriverAtEnd>>,
 }
 

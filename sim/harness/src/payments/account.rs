@@ -245,7 +245,6 @@ impl Account {
         Ok(format!("{prefix}_{:08x}{:08}", self.tag, self.made))
     }
 
-    /// Creates a customer.
     pub fn create_customer(
         &mut self,
         metadata: Metadata,

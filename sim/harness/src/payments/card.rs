@@ -21,7 +21,6 @@ pub enum TestCard {
 }
 
 impl TestCard {
-    /// All test cards.
     pub const ALL: [Self; 7] = [
         Self::Pays,
         Self::DeclinedAtFirst,

@@ -52,7 +52,6 @@ impl Faults {
         outages: false,
     };
 
-    /// All faults.
     pub const ALL: Self = Self {
         request_lost: 0.04,
         response_lost: 0.06,

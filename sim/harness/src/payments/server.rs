@@ -176,7 +176,6 @@ impl ServerState {
     }
 }
 
-/// Reads a request.
 pub async fn read(request: hyper::Request<Incoming>) -> Result<Request, ResponseDropped> {
     let (parts, body) = request.into_parts();
     let form = match parts.method {

@@ -27,7 +27,6 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns the report as Markdown.
     pub fn markdown(&self) -> String {
         let Self { seeds, patience_s, policy_changes, command, .. } = self;
         let half = match self.half {

@@ -85,7 +85,6 @@ pub(super) struct Pacing {
     pub(super) flush_bytes: usize,
 }
 
-/// The results of a connection.
 pub(super) struct ConnectionResult<T> {
     pub(super) protocol: T,
     pub(super) samples: Vec<Sample>,

@@ -18,7 +18,6 @@ use tokio::task::JoinSet;
 /// Number of bytes that are written at once: some hundred frames of 64 pings.
 pub(super) const FLUSH_BYTES: usize = 128 << 10;
 
-/// The running connections.
 pub(super) struct RunningLoad<T>(JoinSet<Result<ConnectionResult<T>, BenchError>>);
 
 impl<T: Protocol> RunningLoad<T> {

@@ -71,7 +71,6 @@ pub(super) struct RawConnection {
 }
 
 impl RawConnection {
-    /// Opens a connection.
     pub(super) async fn open(at: SocketAddr) -> io::Result<Self> {
         let stream = TcpStream::connect(at).await?;
         stream.set_nodelay(true)?;

@@ -154,7 +154,6 @@ fn cell(point: Point) -> String {
     format!("c:{}:{}", lat.div_euclid(CELL_E7), lng.div_euclid(CELL_E7))
 }
 
-/// Appends a command.
 fn append_command(words: &[&str], to: &mut Vec<u8>) {
     append_length_prefix(b'*', words.len(), to);
     for word in words {

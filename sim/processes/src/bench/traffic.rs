@@ -170,7 +170,6 @@ impl CarGroup {
         self
     }
 
-    /// The cars.
     pub(super) fn cars(&self) -> &[Car] {
         &self.cars
     }

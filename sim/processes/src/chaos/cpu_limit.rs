@@ -56,7 +56,6 @@ fn pin_to_core(process: u32, cores: &str) -> io::Result<()> {
 #[derive(Debug)]
 pub(super) struct SmallDisk {
     path: PathBuf,
-    /// The node index of its node.
     pub(super) node_index: usize,
 }
 

@@ -149,7 +149,6 @@ impl Network {
         }
     }
 
-    /// Cuts links.
     pub(super) async fn cut(&self, links: &[Link], how: CutMode) {
         self.states().change(links, |state| state.cut = Some(how));
         self.apply(links).await;

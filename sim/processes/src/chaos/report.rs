@@ -140,11 +140,9 @@ pub struct ChaosReport {
     pub figures: RunStats,
     /// The figures of each kind of fault.
     pub by_kind: BTreeMap<Kind, FaultStats>,
-    /// The violations.
     pub violations: Vec<Violation>,
     /// The first late requests, with all their tries.
     pub late_calls: Vec<String>,
-    /// All faults.
     pub faults: Vec<FaultRecord>,
     /// The readings of each second.
     pub seconds: Vec<SecondStats>,

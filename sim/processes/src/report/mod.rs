@@ -202,7 +202,6 @@ pub struct Report {
     /// Whether a browser showed the page of the run. This changes the figures, because the browser
     /// needs CPU as well. `None` if there was no page.
     pub page_opened: Option<bool>,
-    /// The violations.
     pub violations: Vec<Violation>,
     /// Why the run is no evidence. `None` if it is valid.
     pub void: Option<String>,
@@ -228,11 +227,9 @@ pub struct ReportInputs<'a> {
     pub seen: &'a [Observation],
     /// The records at the end.
     pub at_end: &'a AtEnd,
-    /// The nodes' counters.
     pub node_counters: &'a Counters,
     /// Published results of others.
     pub references: Vec<PublishedResult>,
-    /// The violations.
     pub violations: Vec<Violation>,
 }
 

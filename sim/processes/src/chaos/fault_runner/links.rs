@@ -8,7 +8,6 @@ use crate::chaos::cut_links::choose_links;
 use crate::nodes::partitions::Partitions;
 use std::time::Duration;
 
-/// Probability that a cut is silent.
 const SILENT_CUT_PROBABILITY: f64 = 0.7;
 /// How long each half of a flap lasts.
 const FLAP_INTERVAL: Duration = Duration::from_millis(200);

@@ -8,7 +8,6 @@ pub(super) const HOSTS_PER_SUBNET: usize = 200;
 /// The address of this process.
 pub(super) const HUB_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 255, 254);
 
-/// The tunnel's port.
 pub(super) const TUNNEL_PORT: u16 = 4789;
 
 /// The port at the hub and on the loopback of each node that leads to a service of this process.

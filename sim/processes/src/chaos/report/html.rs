@@ -40,7 +40,6 @@ Each emergency got a response within two seconds while a node served, and reache
 centre or an agent. All nodes have its whole trail, and only an agent closed it. \
 A run in which a kind of fault never occurred, or never hit the leader of a partition, is INVALID.";
 
-/// Returns the page.
 pub(in super::super) fn page(report: &ChaosReport) -> String {
     let ChaosReport { verdict, why, setup, .. } = report;
     let mut out = String::new();
