@@ -56,8 +56,8 @@ struct Connection {
 
 impl Connection {
     async fn open(servers: &Servers, url: &str) -> Result<Self, SinkError> {
-        // No option turns reconnecting off. But a client asks for its credentials at each
-        // handshake, and ends after a failed attempt. So it loses them once it is connected.
+        // No option turns reconnecting off, but each handshake needs the credentials. The client
+        // gets only a weak reference to them, so its one reconnect fails, and that closes it.
         let credentials = Arc::new(servers.credentials.clone());
         let lent = Arc::downgrade(&credentials);
         let authenticate = move |nonce: Vec<u8>| {
