@@ -159,8 +159,47 @@ impl StoredValues for PackedMap {
         self.get(key)
     }
 
-    fn all_keys(&self) -> Vec<&[u8]> {
-        self.iter().map(|(key, _)| key).collect()
+    fn entries(&self) -> Box<dyn Iterator<Item = Entry<'_>> + '_> {
+        Box::new(self.iter())
+    }
+}
+
+/// Builds a map from sorted entries. It writes each page once, whereas [`PackedMap::set`] copies a
+/// page for each entry.
+#[derive(Default)]
+pub(crate) struct SortedBuilder {
+    map: PackedMap,
+    /// The entries that are in no page of `map` yet.
+    page: Vec<u8>,
+    last_key: Vec<u8>,
+}
+
+impl SortedBuilder {
+    /// Appends an entry, unless its key is out of order. The caller notices that by the map's size.
+    pub(crate) fn push(&mut self, key: &[u8], value: &[u8]) {
+        if self.map.size > 0 && *key <= *self.last_key {
+            return;
+        }
+        // Pages are half full, as after a split, so that the first change does not split them.
+        if self.page.len() + key.len() + value.len() > PAGE_BYTES_MAX / 2 {
+            self.finish_page();
+        }
+        write_field(&mut self.page, key);
+        write_field(&mut self.page, value);
+        key.clone_into(&mut self.last_key);
+        self.map.size += 1;
+    }
+
+    fn finish_page(&mut self) {
+        if let Some(first_key) = read_field(&mut self.page.as_slice()) {
+            self.map.pages.insert_mut(first_key.into(), self.page.as_slice().into());
+        }
+        self.page.clear();
+    }
+
+    pub(crate) fn finish(mut self) -> PackedMap {
+        self.finish_page();
+        self.map
     }
 }
 
@@ -185,6 +224,11 @@ mod tests {
         ) {
             let (mut map, mut model) = (PackedMap::default(), BTreeMap::new());
             for (n, (key, len)) in (0_u8..).zip(changes) {
+                if n % 16 == 15 {
+                    let mut builder = SortedBuilder::default();
+                    map.iter().chain(map.iter()).for_each(|(key, value)| builder.push(key, value));
+                    map = builder.finish();
+                }
                 let copy = map.clone();
                 let value = len.map(|len| vec![n; len]);
                 let old = map.set(&key, value.as_deref());

@@ -114,8 +114,8 @@ pub struct Applied {
 pub trait StoredValues: fmt::Debug + Send + Sync {
     /// Returns the value of a key.
     fn value(&self, key: &[u8]) -> Option<&[u8]>;
-    /// Returns all keys in order.
-    fn all_keys(&self) -> Vec<&[u8]>;
+    /// Returns all keys with their values, in key order.
+    fn entries(&self) -> Box<dyn Iterator<Item = (&[u8], &[u8])> + '_>;
 }
 
 impl StoredValues for BTreeMap<Vec<u8>, Vec<u8>> {
@@ -123,8 +123,8 @@ impl StoredValues for BTreeMap<Vec<u8>, Vec<u8>> {
         self.get(key).map(Vec::as_slice)
     }
 
-    fn all_keys(&self) -> Vec<&[u8]> {
-        self.keys().map(Vec::as_slice).collect()
+    fn entries(&self) -> Box<dyn Iterator<Item = (&[u8], &[u8])> + '_> {
+        Box::new(self.iter().map(|(key, value)| (key.as_slice(), value.as_slice())))
     }
 }
 
@@ -159,6 +159,14 @@ pub trait StateMachine: Send + 'static {
 
     /// Restores a stored value. Returns an error and changes nothing if the value can't be decoded.
     fn restore(&mut self, key: &[u8], value: &[u8]) -> Result<(), CodecError>;
+
+    /// Restores a snapshot into an empty machine, which may keep `values` as after
+    /// [`Self::share_values`]. After an error the machine is incomplete and must not be used.
+    fn restore_all(&mut self, values: Arc<dyn StoredValues>) -> Result<(), CodecError> {
+        values.entries().try_for_each(|(key, value)| self.restore(key, value))?;
+        self.share_values(values);
+        Ok(())
+    }
 
     /// Gives the machine the ledger's copy of its values, which is up to date at this moment. The
     /// machine may drop its own copies, and read these instead. Replicas do this at different

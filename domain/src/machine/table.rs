@@ -122,8 +122,8 @@ impl<R: Record> Table<R> {
 
     /// Returns all ids in order. This reads every key of the partition, so no command may use it.
     pub(super) fn ids(&self) -> impl Iterator<Item = R::Id> {
-        let stored = self.stored.iter().flat_map(|stored| stored.all_keys());
-        let stored = stored.filter_map(|key| R::id(Key::from_bytes(key).ok()?));
+        let stored = self.stored.iter().flat_map(|stored| stored.entries());
+        let stored = stored.filter_map(|(key, _)| R::id(Key::from_bytes(key).ok()?));
         let ids: BTreeSet<R::Id> = stored.chain(self.dirty.keys().copied()).collect();
         ids.into_iter().filter(|id| self.contains_key(id))
     }

@@ -143,11 +143,11 @@ fn disk(prefix: &[u8], bytes: &[u8]) -> impl Store + use<> {
 fn fuzz_records_of_the_log() {
     let entry = format::encode(&Entry::new_blank(LogId::new_term_index(1, 0)));
     each(vec![entry, format::encode(&Vote::new(4, 2))], |bytes| {
-        for prefix in [b"l", b"v", b"p", b"g"] {
+        for prefix in [b"l", b"v", b"p", b"g", b"a"] {
             let _tails = log::load(&disk(prefix, bytes));
         }
         for prefix in [b"m", b"s", b"k"] {
-            let _kept = snapshot_files::load(&disk(prefix, bytes));
+            let _kept = snapshot_files::load(&disk(prefix, bytes), super::workers::Workers::Inline);
         }
     });
 }

@@ -84,7 +84,8 @@ pub(crate) enum Part {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum LedgerResponse {
     Responses(Vec<Result<Bytes, String>>),
-    /// The missing segments for `Items`, the Raft library's reply for `End`.
+    /// The missing segments for `Items`, the Raft library's reply for `End`. An empty reply to
+    /// `End` means that the installation goes on.
     Snapshot(Result<Bytes, String>),
     Changed(Result<Cluster, ChangeRejected>),
     /// The node cannot handle the request now.

@@ -65,6 +65,7 @@ mod shared;
 mod state;
 mod stats;
 mod tasks;
+mod workers;
 
 pub use crate::replicated::cluster::splits::{SplitCell, Splits};
 pub use clocks::AgreedClock;

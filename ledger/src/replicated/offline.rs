@@ -6,6 +6,7 @@ use super::cluster::{CLUSTER_GROUP, ClusterMachine};
 use super::node_metadata::NodeMetadata;
 use super::settings::Retention;
 use super::state::State;
+use super::workers::Workers;
 use crate::replicated::raft::log::{self, LogSummary, StoredLog};
 use crate::replicated::settings::TooOld;
 use crate::replicated::state::segment_files;
@@ -125,7 +126,7 @@ impl<S: Store> StoppedNode<S> {
         let metadata = NodeMetadata::load(&log_store).map_err(describe_store_error(LOG_DIR))?;
         let metadata = metadata.unwrap_or(NodeMetadata { disk, stored: None, member: None });
         let (snapshots, snapshot_index) =
-            snapshot_files::load(&snapshot_store).map_err(damaged_snapshot)?;
+            snapshot_files::load(&snapshot_store, Workers::Threads).map_err(damaged_snapshot)?;
         let mut logs = log::load(&log_store).map_err(describe_store_error(LOG_DIR))?;
         log::check_levels_supported(&logs, &snapshots, Level::KNOWN)?;
         for group in snapshots.keys() {
@@ -156,18 +157,14 @@ impl<S: Store> StoppedNode<S> {
         new_machine: NewMachine,
     ) -> Result<State, OfflineError> {
         let tenancy = self.member().map_or(Tenancy::Single, |member| member.cluster.tenancy);
-        let machine = || -> Box<dyn StateMachine> {
-            match group {
-                CLUSTER_GROUP => Box::new(ClusterMachine::default()),
-                _ => new_machine(tenancy),
-            }
+        let machine: Box<dyn StateMachine> = match group {
+            CLUSTER_GROUP => Box::new(ClusterMachine::default()),
+            _ => new_machine(tenancy),
         };
-        let mut state = State::new(machine(), Retention::default());
         let snapshot = self.snapshots.get(&group);
-        if let Some(LoadedSnapshot { snapshot, .. }) = snapshot {
-            let installed = state.install(machine(), snapshot);
-            installed.map_err(|error| damaged_snapshot(format!("{group}: {error}")))?;
-        }
+        let contents = snapshot.map(|loaded| loaded.snapshot.clone()).unwrap_or_default();
+        let mut state = State::restore(machine, Retention::default(), contents)
+            .map_err(|error| damaged_snapshot(format!("{group}: {error}")))?;
         self.logs[&group].replay(snapshot, &mut state);
         Ok(state)
     }

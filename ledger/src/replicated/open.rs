@@ -10,6 +10,7 @@ use super::rollback::{PeerSyncCounts, RollbackDetector};
 use super::seeded_bugs::{SeededBug, SeededBugs};
 use super::settings::RolledBack;
 use super::stats::{OldLeader, Takeovers};
+use super::workers::{PARALLEL_LOADS_MAX, Workers};
 use super::{OpenReplicatedError, Parts, Replicated, Settings};
 use crate::contract::Leadership;
 use crate::replicated::ReplicaPlacement;
@@ -18,14 +19,14 @@ use crate::replicated::raft::network::{PeerSender, RaftClientFactory};
 use crate::replicated::raft::reads::ReadIndexQueue;
 use crate::replicated::raft::receive::IncomingSnapshots;
 use crate::replicated::raft::replica::Replica;
-use crate::replicated::raft::state_machine_store::{StateMachineStore, StoreDeps};
+use crate::replicated::raft::state_machine_store::{NewMachine, StateMachineStore, StoreDeps};
 use crate::replicated::shared::{ClusterInfo, LocalReplica, Shared};
 use crate::replicated::state::segment_files::{SegmentFiles, Segments};
 use crate::replicated::state::snapshot_files::{self, LoadedSnapshot, SnapshotIndex, Snapshots};
 use crate::store::{Batch, IndexStore, Store};
 use crate::task_monitor::TaskMonitor;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use parking_lot::{Mutex, RwLock};
-use proto::machine::StateMachine;
 use proto::{GroupId, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -63,11 +64,12 @@ fn load_stored_state<S: Store>(
     log: &S,
     shelf: &S,
     index_store: Arc<dyn IndexStore>,
+    workers: Workers,
 ) -> Result<StoredState, OpenReplicatedError> {
     if let Some(witness) = node_metadata::rolled_back(log)? {
         return Err(RolledBack(witness).into());
     }
-    let (kept, on_shelf) = snapshot_files::load(shelf).map_err(|error| {
+    let (kept, on_shelf) = snapshot_files::load(shelf, workers).map_err(|error| {
         OpenReplicatedError::Snapshot { why: error.to_string(), is_damage: error.is_damage() }
     })?;
     let on_disk = on_shelf.iter().flat_map(|(group, all)| {
@@ -79,7 +81,7 @@ fn load_stored_state<S: Store>(
         metadata: NodeMetadata::load(log)?,
         has_begun: node_metadata::has_started_groups(log)?,
         is_joining: node_metadata::is_joining(log)?,
-        logs: log::load(log)?,
+        logs: log::load_tails(log, &kept)?,
         loaded_snapshots: kept,
         snapshot_index: on_shelf,
         writes: log.writes(),
@@ -97,18 +99,16 @@ async fn read_stores<S: Store>(
 ) -> Result<(StoredState, Journal, Journal), OpenReplicatedError> {
     Ok(match simulated {
         Some(sync_takes) => {
-            let found = load_stored_state(&log, &shelf, index_store)?;
+            let found = load_stored_state(&log, &shelf, index_store, Workers::Inline)?;
             let journal = Journal::on_task(log, sync_takes, settings.seeded_bugs);
             (found, journal, Journal::on_task(shelf, sync_takes, SeededBugs::default()))
         }
         None => {
-            // Reads on a blocking thread, not on the runtime's threads.
-            let reading = tokio::task::spawn_blocking(move || {
-                load_stored_state(&log, &shelf, index_store).map(|found| (found, log, shelf))
+            let reading = Workers::Threads.run(move || {
+                let found = load_stored_state(&log, &shelf, index_store, Workers::Threads);
+                found.map(|found| (found, log, shelf))
             });
-            let read = reading.await;
-            let read = read.unwrap_or_else(|died| std::panic::resume_unwind(died.into_panic()));
-            let (found, log, shelf) = read?;
+            let (found, log, shelf) = reading.await?;
             let on_thread = |name, store, delay| {
                 Journal::on_thread(name, store, delay).map_err(OpenReplicatedError::Thread)
             };
@@ -150,6 +150,14 @@ fn last_trusted_time(
     let in_log = |group| logs.get(group).and_then(StoredLog::trusted_time);
     let last = |group| in_log(group).or(in_snapshot(group));
     logs.keys().chain(snapshots.keys()).filter_map(last).max().filter(|at| at.0 > 0)
+}
+
+/// Adds the ledger's own state machine for group 0 to those of the partitions.
+fn with_cluster_machine(new_partition: NewMachine) -> NewMachine {
+    Arc::new(move |group| match group {
+        CLUSTER_GROUP => Box::new(ClusterMachine::default()),
+        group => new_partition(group),
+    })
 }
 
 /// Returns the value for [`Shared::documents_index`].
@@ -205,17 +213,12 @@ impl Replicated {
         let awaited_groups = if is_joining { member.cluster.groups().count() } else { 0 };
         let known = ClusterInfo { cluster: member.cluster.clone(), ..ClusterInfo::default() };
         let node = member.node;
-        let machines = move |group: GroupId| -> Box<dyn StateMachine> {
-            match group {
-                CLUSTER_GROUP => Box::new(ClusterMachine::default()),
-                group => new_machine(group),
-            }
-        };
         let deps = StoreDeps {
             segments: Segments::new(snapshot_journal.clone(), files),
             images: Images::default(),
             snapshots: Snapshots::new(snapshot_journal.clone(), shelf),
-            new_machine: Arc::new(machines),
+            new_machine: with_cluster_machine(new_machine),
+            workers: simulated.map_or(Workers::Threads, |_| Workers::Inline),
             retention: settings.retention,
             supported_level: settings.level,
             seeded_bugs: settings.seeded_bugs,
@@ -285,6 +288,7 @@ impl Replicated {
         let monitor = &self.0.monitor;
         let mut tasks = self.0.tasks();
         tasks.spawn(monitor.must_run("maintenance", self.clone().run_maintenance()));
+        tasks.spawn(monitor.must_run("compaction", self.clone().run_compaction()));
         tasks.spawn(monitor.must_not_panic("feature level", self.clone().run_level_reporter()));
         tasks.spawn(monitor.must_run("clocks", self.clone().compare_clocks()));
         tasks.spawn(monitor.must_run("healing", self.clone().heal()));
@@ -307,6 +311,7 @@ impl Replicated {
         mut kept: BTreeMap<GroupId, LoadedSnapshot>,
     ) -> Result<(), OpenReplicatedError> {
         let groups: BTreeSet<GroupId> = tails.keys().chain(kept.keys()).copied().collect();
+        let mut recovering = Vec::new();
         for group in groups {
             let tail = tails.remove(&group).unwrap_or_default();
             let mut kept = kept.remove(&group);
@@ -324,25 +329,41 @@ impl Replicated {
             if tail.summary().purged > kept.as_ref().map(|kept| kept.index) {
                 return Err(OpenReplicatedError::Gap(group));
             }
-            let started = self.start_replica(group, tail, kept).await;
+            let (log, store) = self.log_and_store(group, tail);
+            recovering.push(async move {
+                match store.recover(kept, &log).await {
+                    Ok(()) => Ok((group, log, store)),
+                    Err(error) => Err(OpenReplicatedError::Group(group, error.to_string())),
+                }
+            });
+        }
+        let recovered: Vec<_> =
+            stream::iter(recovering).buffered(PARALLEL_LOADS_MAX).try_collect().await?;
+        for (group, log, store) in recovered {
+            let started = self.start_replica(group, log, store).await;
             started.map_err(|why| OpenReplicatedError::Group(group, why))?;
         }
         Ok(())
     }
 
-    /// Starts a replica from its log and snapshot, and watches its role.
+    /// Returns the log of a group, and an empty state for it.
+    fn log_and_store(&self, group: GroupId, tail: StoredLog) -> (GroupLog, StateMachineStore) {
+        let core = &self.0;
+        let log = GroupLog::new(group, core.journal.clone(), tail, core.settings.seeded_bugs);
+        let store = StateMachineStore::new(group, log.commit_barrier.clone(), core.deps.clone());
+        (log, store)
+    }
+
+    /// Starts a replica, and watches its role.
     async fn start_replica(
         &self,
         group: GroupId,
-        tail: StoredLog,
-        kept: Option<LoadedSnapshot>,
+        log: GroupLog,
+        store: StateMachineStore,
     ) -> Result<Arc<LocalReplica>, String> {
         let core = &self.0;
         let Settings { timers, seed, seeded_bugs, .. } = core.settings;
-        let log = GroupLog::new(group, core.journal.clone(), tail, seeded_bugs);
         let was_stored = log.last() > 0;
-        let store =
-            StateMachineStore::new(group, kept, log.commit_barrier.clone(), core.deps.clone())?;
         let sender = Arc::clone(&core.sender);
         let segments = core.deps.segments.clone();
         let network = RaftClientFactory { group, sender, segments, seeded_bugs };
@@ -402,7 +423,8 @@ impl Replicated {
             Some(here) => Ok(here),
             None => {
                 let left = self.0.removed_logs().remove(&group);
-                self.start_replica(group, left.unwrap_or_default(), None).await
+                let (log, store) = self.log_and_store(group, left.unwrap_or_default());
+                self.start_replica(group, log, store).await
             }
         }
     }

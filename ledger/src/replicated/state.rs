@@ -355,22 +355,17 @@ impl State {
         self.snapshot.archive.mark_saved(id);
     }
 
-    /// Replaces the state with a snapshot. After an error the state is incomplete and must not be
-    /// used.
-    pub(crate) fn install(
-        &mut self,
-        machine: Box<dyn StateMachine>,
-        snapshot: &StateSnapshot,
-    ) -> Result<(), SnapshotError> {
-        self.machine = machine;
-        self.feed.restart_at(snapshot.progress.index.saturating_add(snapshot.progress.offset));
-        for (key, value) in snapshot.values.iter() {
-            self.machine.restore(key, value)?;
-        }
-        self.machine.share_values(Arc::new(snapshot.values.clone()));
-        self.snapshot = snapshot.clone();
-        self.changed.clear();
-        Ok(())
+    /// Creates the state of a snapshot, in an empty `machine`. This decodes every value, which
+    /// takes seconds for a large partition.
+    pub(crate) fn restore(
+        mut machine: Box<dyn StateMachine>,
+        retention: Retention,
+        snapshot: StateSnapshot,
+    ) -> Result<Self, SnapshotError> {
+        machine.restore_all(Arc::new(snapshot.values.clone()))?;
+        let mut feed = ChangeFeed::default();
+        feed.restart_at(snapshot.progress.index.saturating_add(snapshot.progress.offset));
+        Ok(Self { snapshot, feed, ..Self::new(machine, retention) })
     }
 }
 
@@ -473,8 +468,8 @@ mod tests {
         let chunks: Vec<_> = snapshot.chunks(200).collect();
         assert!(chunks.len() > 5, "{} chunks", chunks.len());
         chunks.into_iter().for_each(|chunk| assembly.add(chunk));
-        let mut again = state(0);
-        again.install(Box::new(Toy::default()), &assembly.finish().unwrap()).unwrap();
+        let machine = Box::new(Toy::default());
+        let mut again = State::restore(machine, SOME, assembly.finish().unwrap()).unwrap();
         assert_eq!(again.snapshot().fingerprint(), whole.snapshot().fingerprint());
         assert_eq!(again.snapshot().header(), whole.snapshot().header());
         assert_eq!(again.read(b"k7"), whole.read(b"k7"));

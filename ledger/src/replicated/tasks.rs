@@ -1,6 +1,7 @@
 //! Background tasks of a node: joining, elections, replicas that come and go.
 
 pub(super) mod clocks;
+pub(super) mod compaction;
 pub(super) mod feature_level;
 pub(super) mod healing;
 pub(super) mod leadership;

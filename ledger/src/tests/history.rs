@@ -224,3 +224,56 @@ async fn a_day_of_events_is_read_by_cursor_wherever_it_is() {
         assert_eq!(ledger.events(GROUP, late, 9).await, Ok(vec![]));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn segments_leave_the_memory_without_a_snapshot_and_are_written_once() {
+    let mut cluster = cluster(SeededBugs::default()).await;
+    let node = NodeId(2);
+    for n in 1..=500u64 {
+        cluster.set(GROUP, &format!("+n={n},a,b")).await;
+    }
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let before = cluster.up[&node].replicas().remove(1);
+    let on_disk = cluster.disks[&node].snapshots.rows();
+    let saved = on_disk.iter().filter(|(key, _)| key.starts_with(b"h\x00\x01")).count();
+    assert!(before.segments > 100, "{} segments", before.segments);
+    assert_eq!((before.snapshot, saved), (None, before.segments));
+
+    // The node restarts without a leader, and without its index.
+    for node in [1, 2, 3] {
+        cluster.crash(NodeId(node), 0).await;
+    }
+    let syncs = cluster.disks[&node].snapshots.syncs();
+    cluster.start(node).await.unwrap();
+    let after = cluster.up[&node].replicas().remove(1);
+    assert_eq!(after.segments, before.segments, "the log is replayed before an election");
+    assert_eq!(cluster.disks[&node].snapshots.syncs(), syncs);
+    assert_eq!(cluster.up[&node].read_stale(GROUP, &past("7,a,b")), Ok(Some(b"7,a,b".into())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_that_takes_long_to_install_is_sent_once() {
+    let mut cluster = Cluster::of(3).await;
+    for command in ["a=1", "a=2"] {
+        cluster.set(GROUP, command).await;
+        cluster.until_whole().await;
+        for ledger in cluster.up.values() {
+            ledger.take_snapshot(GROUP).await.unwrap();
+        }
+    }
+    cluster.crash(NodeId(1), 0).await;
+    cluster.wipe(NodeId(1));
+    cluster.until_led().await;
+    let new = NodeId(4);
+    cluster.start(new).await.unwrap();
+    // A chunk and the manifest take longer together than a part of a snapshot may.
+    cluster.disks[&new].snapshots.slow_down(Duration::from_secs(7));
+    let syncs = cluster.disks[&new].snapshots.syncs();
+    // With new entries, a second transfer would have a newer snapshot, and be installed too.
+    for n in 0..60 {
+        cluster.set(GROUP, &format!("a={n}")).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    cluster.until_whole().await;
+    assert_eq!(cluster.disks[&new].snapshots.syncs() - syncs, 2);
+}

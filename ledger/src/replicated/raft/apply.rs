@@ -22,6 +22,9 @@ impl StateMachineStore {
             self.check_level(stamped.level)?;
         }
         let mut held = self.lock();
+        if let EntryPayload::Normal(stamped) = &entry.payload {
+            held.bytes_since_snapshot += stamped.command.len() as u64;
+        }
         let id = entry.log_id();
         let before = held.applied.replace(id);
         debug_assert!(

@@ -10,10 +10,15 @@
 //! | `p` group u16 | the last purged entry's id |
 //! | `g` group u16 | the last entry's id when the replica was removed |
 //! | `c` group u16 | the last committed entry's id, for group 0 only |
+//! | `a` group u16 | the checkpoint: the id of an entry that this node has applied |
 //!
 //! A node checks tokens and computes prices from its own replica of group 0, so that replica must
 //! restart where it stopped, even without a leader. Partitions need no stored commit index, because
-//! a quorum confirms their reads.
+//! a quorum confirms their reads. They store a checkpoint from time to time, so that a start can
+//! replay most of a long log before the replica takes part in elections.
+//!
+//! The log of a large partition has up to millions of entries. They are deleted in batches, because
+//! the appends of all groups wait for the same journal.
 
 use crate::contract::Term;
 use crate::replicated::cluster::CLUSTER_GROUP;
@@ -45,6 +50,10 @@ const VOTE_PREFIX: &[u8] = b"v";
 const PURGED_PREFIX: &[u8] = b"p";
 const REMOVED_PREFIX: &[u8] = b"g";
 const COMMITTED_PREFIX: &[u8] = b"c";
+const CHECKPOINT_PREFIX: &[u8] = b"a";
+
+/// Entries that one write deletes. It takes the journal a few milliseconds.
+const DELETE_BATCH_ENTRIES: u64 = 4_096;
 
 fn key(kind: &[u8], group: GroupId) -> Vec<u8> {
     [kind, &group.0.to_be_bytes()].concat()
@@ -58,21 +67,49 @@ fn entry_key(group: GroupId, index: u64) -> Vec<u8> {
 #[derive(Debug, Default)]
 pub(crate) struct StoredLog {
     entries: BTreeMap<u64, Entry>,
-    /// The indexes before `entries` that are only on disk. Empty until the replica runs.
+    /// The indexes before `entries` that are only on disk.
     evicted: Range<u64>,
     purged: Option<LogId>,
+    /// The indexes of purged entries that may still be on disk.
+    undeleted: Range<u64>,
     vote: Option<Vote>,
     /// The last entry of a replica that was removed from this node. The group may have been added
     /// again since, with a log that starts from the beginning.
     last_before_removal: Option<LogId>,
     /// A lower bound: release 0.1.0 neither writes nor updates it.
     committed: Option<LogId>,
+    /// The index of an entry that is known to be committed.
+    checkpoint: Option<u64>,
+    /// The highest feature level among the entries that were loaded, also the evicted ones.
+    level: Option<Level>,
+    /// The time of the last of those entries that was not in doubt.
+    trusted_time: Option<WallMs>,
 }
 
-/// Reads the logs of all groups. A gap means damage, and is an error.
+/// Reads the logs of all groups into memory. A gap means damage, and is an error.
 pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, StoreError> {
+    load_from(store, |_, _| 0)
+}
+
+/// Like [`load`], but leaves on disk the entries before a group's snapshot or checkpoint. They are
+/// still read once, so that their damage is found at the start.
+pub(crate) fn load_tails<S: Store>(
+    store: &S,
+    snapshots: &BTreeMap<GroupId, LoadedSnapshot>,
+) -> Result<BTreeMap<GroupId, StoredLog>, StoreError> {
+    load_from(store, |group, log| {
+        snapshots.get(&group).map(|snapshot| snapshot.index).max(log.checkpoint).unwrap_or(0)
+    })
+}
+
+fn load_from<S: Store>(
+    store: &S,
+    first_in_memory: impl Fn(GroupId, &StoredLog) -> u64,
+) -> Result<BTreeMap<GroupId, StoredLog>, StoreError> {
     let mut tails: BTreeMap<GroupId, StoredLog> = BTreeMap::new();
-    for kind in [ENTRY_PREFIX, VOTE_PREFIX, PURGED_PREFIX, REMOVED_PREFIX, COMMITTED_PREFIX] {
+    // The entries come last, because the other rows say what to do with them.
+    let marks = [VOTE_PREFIX, PURGED_PREFIX, REMOVED_PREFIX, COMMITTED_PREFIX, CHECKPOINT_PREFIX];
+    for kind in marks.into_iter().chain([ENTRY_PREFIX]) {
         let mut after = kind.to_vec();
         loop {
             let page = store.scan(kind, &after, 1_024)?;
@@ -82,15 +119,15 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, 
                 let corrupt = || StoreError::Corrupt { what: "a log record", key: key.clone() };
                 let undecoded = |error| StoreError::from_codec("a log record", &key, error);
                 let (group, rest) = key[1..].split_first_chunk().ok_or_else(corrupt)?;
-                let tail = tails.entry(GroupId(u16::from_be_bytes(*group))).or_default();
+                let group = GroupId(u16::from_be_bytes(*group));
+                let tail = tails.entry(group).or_default();
                 match kind {
                     ENTRY_PREFIX => {
                         let entry: Entry = format::decode(&value).map_err(undecoded)?;
-                        let index = entry.log_id().index;
-                        if rest != index.to_be_bytes() {
+                        if rest != entry.log_id().index.to_be_bytes() {
                             return Err(corrupt());
                         }
-                        tail.entries.insert(index, entry);
+                        tail.push_loaded(group, entry, first_in_memory(group, tail))?;
                     }
                     VOTE_PREFIX => tail.vote = Some(format::decode(&value).map_err(undecoded)?),
                     REMOVED_PREFIX => {
@@ -99,20 +136,17 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, 
                     COMMITTED_PREFIX => {
                         tail.committed = Some(format::decode(&value).map_err(undecoded)?)
                     }
+                    CHECKPOINT_PREFIX => {
+                        // The log may have been removed or replaced since, also by a release that
+                        // does not know this row. By Raft's log matching property, the checkpoint
+                        // holds for any log that has its entry.
+                        let id: LogId = format::decode(&value).map_err(undecoded)?;
+                        let entry = store.get(&entry_key(group, id.index))?;
+                        let entry = entry.and_then(|bytes| format::decode::<Entry>(&bytes).ok());
+                        tail.checkpoint = entry.filter(|it| it.log_id() == id).map(|_| id.index);
+                    }
                     _ => tail.purged = Some(format::decode(&value).map_err(undecoded)?),
                 }
-            }
-        }
-    }
-    for (group, tail) in &mut tails {
-        // A purge may not have deleted all entries before a crash. Those at or below the mark are
-        // ignored.
-        let first = tail.purged.as_ref().map_or(0, |purged| purged.index + 1);
-        tail.entries = tail.entries.split_off(&first);
-        for (expected, index) in (first..).zip(tail.entries.keys()) {
-            if expected != *index {
-                let key = entry_key(*group, expected);
-                return Err(StoreError::Corrupt { what: "the next log entry", key });
             }
         }
     }
@@ -132,6 +166,50 @@ pub(crate) struct LogSummary {
 }
 
 impl StoredLog {
+    /// Adds the next entry that was read from disk.
+    fn push_loaded(
+        &mut self,
+        group: GroupId,
+        entry: Entry,
+        first_in_memory: u64,
+    ) -> Result<(), StoreError> {
+        let index = entry.log_id().index;
+        let first = self.purged.map_or(0, |purged| purged.index + 1);
+        if index < first {
+            // The last run has ended before it had deleted all that it had purged.
+            if self.undeleted.is_empty() {
+                self.undeleted = index..first;
+            }
+            return Ok(());
+        }
+        let expected = self.last().map_or(0, |last| last.index + 1);
+        if index != expected {
+            let key = entry_key(group, expected);
+            return Err(StoreError::Corrupt { what: "the next log entry", key });
+        }
+        if let EntryPayload::Normal(stamped) = &entry.payload {
+            self.level = self.level.max(Some(stamped.level));
+            if !stamped.is_in_doubt {
+                self.trusted_time = Some(stamped.at);
+            }
+        }
+        if index <= first_in_memory {
+            self.entries.clear();
+            self.evicted = first..index;
+        }
+        self.entries.insert(index, entry);
+        Ok(())
+    }
+
+    /// Returns the write that deletes the next batch of purged entries.
+    fn delete_purged(&mut self, group: GroupId) -> Batch {
+        let Range { start, end } = self.undeleted;
+        self.undeleted.start = end.min(start.saturating_add(DELETE_BATCH_ENTRIES));
+        let mut batch = Batch::default();
+        (start..self.undeleted.start).for_each(|index| batch.delete(entry_key(group, index)));
+        batch
+    }
+
     /// Returns the log of a replica that has only a snapshot up to an index, and the Raft library's
     /// part of that snapshot.
     pub(crate) fn of_snapshot(index: u64, voter: NodeId) -> (Self, Vec<u8>) {
@@ -187,21 +265,14 @@ impl StoredLog {
             && self.last_before_removal.as_ref().is_some_and(|gone| gone.index >= snapshot)
     }
 
-    fn commands(&self) -> impl Iterator<Item = &StampedCommand> {
-        self.entries.values().filter_map(|entry| match &entry.payload {
-            EntryPayload::Normal(stamped) => Some(stamped),
-            EntryPayload::Blank | EntryPayload::Membership(_) => None,
-        })
+    /// Returns the highest feature level that was stamped into an entry when the log was loaded.
+    pub(crate) const fn level(&self) -> Option<Level> {
+        self.level
     }
 
-    /// Returns the highest feature level stamped into an entry.
-    pub(crate) fn level(&self) -> Option<Level> {
-        self.commands().map(|stamped| stamped.level).max()
-    }
-
-    /// Returns the time of the last entry that was not in doubt.
-    pub(crate) fn trusted_time(&self) -> Option<WallMs> {
-        self.commands().filter(|stamped| !stamped.is_in_doubt).last().map(|stamped| stamped.at)
+    /// Returns the time of the last loaded entry that was not in doubt.
+    pub(crate) const fn trusted_time(&self) -> Option<WallMs> {
+        self.trusted_time
     }
 
     /// Applies all entries after a snapshot to its state. A stopped node cannot tell which of them
@@ -240,7 +311,8 @@ impl StoredLog {
     /// Returns the writes that put this log in the place of `old`, including its removal mark.
     pub(crate) fn replacement_writes(&self, group: GroupId, old: &Self) -> Batch {
         let mut batch = Batch::default();
-        old.entries.keys().for_each(|index| batch.delete(entry_key(group, *index)));
+        let old_indexes = old.undeleted.clone().chain(old.entries.keys().copied());
+        old_indexes.for_each(|index| batch.delete(entry_key(group, index)));
         batch.delete(key(PURGED_PREFIX, group));
         batch.delete(key(REMOVED_PREFIX, group));
         for (index, entry) in &self.entries {
@@ -376,6 +448,36 @@ impl GroupLog {
         }
     }
 
+    /// Returns the index of an entry that is known to be committed, also after a restart.
+    pub(crate) fn checkpoint(&self) -> Option<u64> {
+        self.tail.lock().checkpoint
+    }
+
+    /// Stores the id of an applied entry as the checkpoint, and returns once that is durable. Group
+    /// 0 needs none, because it has applied only what its durable commit index covers.
+    pub(crate) async fn save_checkpoint(&self, applied: LogId) -> io::Result<()> {
+        if self.group == CLUSTER_GROUP {
+            return Ok(());
+        }
+        self.tail.lock().checkpoint = Some(applied.index);
+        let row = key(CHECKPOINT_PREFIX, self.group);
+        self.journal.put(row, format::encode(&applied)).await.map_err(failed)
+    }
+
+    /// Deletes one batch of the entries that a purge has left on disk.
+    pub(crate) async fn delete_purged(&self) -> io::Result<()> {
+        let batch = self.tail.lock().delete_purged(self.group);
+        if batch.is_empty() {
+            return Ok(());
+        }
+        self.journal.write_lazily(batch).await.map_err(failed)
+    }
+
+    /// Returns entries from memory or disk. Those that are purged are left out.
+    pub(crate) async fn read(&self, indexes: Range<u64>) -> io::Result<Vec<Entry>> {
+        self.clone().try_get_log_entries(indexes).await
+    }
+
     /// Reads entries from the journal. Those that are purged meanwhile are left out.
     async fn read_evicted(&self, indexes: Range<u64>) -> io::Result<Vec<Entry>> {
         let group = self.group;
@@ -418,21 +520,32 @@ impl GroupLog {
     /// must be durable before the snapshots are deleted, because a log without its snapshot lacks
     /// its beginning.
     pub(crate) async fn delete_from_disk(&self) -> io::Result<StoredLog> {
+        let group = self.group;
         let mut batch = Batch::default();
-        let left = {
+        let (left, undeleted, stored) = {
             let mut tail = self.tail.lock();
             let gone = tail.last_before_removal.max(tail.last());
-            tail.last_before_removal = gone;
-            let evicted = std::mem::take(&mut tail.evicted);
-            for index in evicted.chain(std::mem::take(&mut tail.entries).into_keys()) {
-                batch.delete(entry_key(self.group, index));
-            }
-            StoredLog { vote: tail.vote, last_before_removal: gone, ..StoredLog::default() }
+            let first = tail.purged.map_or(0, |id| id.index + 1);
+            let stored = first..tail.last().map_or(0, |id| id.index + 1);
+            (tail.last_before_removal, tail.evicted) = (gone, 0..0);
+            tail.entries.clear();
+            let left =
+                StoredLog { vote: tail.vote, last_before_removal: gone, ..StoredLog::default() };
+            (left, std::mem::take(&mut tail.undeleted), stored)
         };
-        batch.delete(key(PURGED_PREFIX, self.group));
         if let Some(gone) = &left.last_before_removal {
-            batch.put(key(REMOVED_PREFIX, self.group), format::encode(gone));
+            batch.put(key(REMOVED_PREFIX, group), format::encode(gone));
         }
+        // From the end, so that a crash between two batches leaves a log without a gap. The mark of
+        // the removal keeps that shorter log from voting or leading.
+        for (deleted, index) in (1_u64..).zip(undeleted.chain(stored.rev())) {
+            batch.delete(entry_key(group, index));
+            if deleted.is_multiple_of(DELETE_BATCH_ENTRIES) {
+                self.journal.write_through(std::mem::take(&mut batch)).await.map_err(failed)?;
+            }
+        }
+        batch.delete(key(PURGED_PREFIX, group));
+        batch.delete(key(CHECKPOINT_PREFIX, group));
         self.journal.write_through(batch).await.map_err(failed)?;
         Ok(left)
     }
@@ -565,19 +678,23 @@ impl RaftLogStorage<Types> for GroupLog {
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
-        let mut batch = Batch::default();
-        {
+        let batch = {
             let mut tail = self.tail.lock();
-            let kept = tail.entries.split_off(&(upto.index + 1));
-            let evicted = tail.evicted.start..tail.evicted.end.min(upto.index + 1);
-            tail.evicted.start = tail.evicted.start.max(evicted.end);
-            for index in evicted.chain(std::mem::replace(&mut tail.entries, kept).into_keys()) {
-                batch.delete(entry_key(self.group, index));
+            // After a snapshot has arrived, `upto` is beyond the end of the log.
+            let end = tail.last().map_or(0, |last| last.index + 1).min(upto.index + 1);
+            let first = tail.purged.map_or(0, |id| id.index + 1);
+            if first < end {
+                let start = if tail.undeleted.is_empty() { first } else { tail.undeleted.start };
+                tail.undeleted = start..end;
             }
+            tail.entries = tail.entries.split_off(&(upto.index + 1));
+            tail.evicted.start = tail.evicted.start.max(tail.evicted.end.min(upto.index + 1));
             let purged = tail.purged.map_or(upto, |known| known.max(upto));
             tail.purged = Some(purged);
+            let mut batch = tail.delete_purged(self.group);
             batch.put(key(PURGED_PREFIX, self.group), format::encode(&purged));
-        }
+            batch
+        };
         self.journal.write_lazily(batch).await.map_err(failed)
     }
 }

@@ -47,8 +47,11 @@ const APPEND_BYTES: usize = MESSAGES_BYTES / 2;
 pub(crate) const COMMAND_BYTES_MAX: usize = APPEND_BYTES;
 /// Time limit for the reply to a frame.
 const FRAME_TIMEOUT: Duration = Duration::from_millis(1_000);
-/// Time limit for a part of a snapshot. The last part is installed and synced before the reply.
+/// Time limit for the reply to a part of a snapshot.
 const SNAPSHOT_PART_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a sender asks whether its snapshot is installed. Each request waits 4 s for that, so
+/// this allows ten minutes.
+const INSTALL_POLLS_MAX: usize = 150;
 /// Approximate size of a snapshot part, in bytes.
 const SNAPSHOT_PART_BYTES: usize = 128 << 10;
 /// Snapshots that are sent at once, and received at once.
@@ -289,8 +292,13 @@ impl Client {
             let missing = self.send_part(Part::Items { transfer, number, items }).await?;
             self.send_segments(transfer, archive, &missing).await?;
         }
-        let response = self.send_part(Part::End { transfer }).await?;
-        format::decode(&response).map_err(|error| unreachable_error(error.to_string()))
+        for _ in 0..INSTALL_POLLS_MAX {
+            let response = self.send_part(Part::End { transfer }).await?;
+            if !response.is_empty() {
+                return format::decode(&response).map_err(|it| unreachable_error(it.to_string()));
+            }
+        }
+        Err(unreachable_error(format!("{} did not install the snapshot in time", self.to)))
     }
 
     /// Sends the segments that are missing, by the reply to the part that refers to them. The peer

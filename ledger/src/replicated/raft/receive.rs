@@ -9,13 +9,20 @@ use crate::replicated::raft::types::{Snapshot, SnapshotMeta, Types, Vote};
 use crate::replicated::state::snapshot::SnapshotAssembler;
 use crate::replicated::state::values::segment_references;
 use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
 use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use parking_lot::Mutex;
 use proto::{GroupId, NodeId, codec};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::time::timeout;
 
-pub(crate) const INCOMING_SNAPSHOTS_MAX: usize = 8;
+const INCOMING_SNAPSHOTS_MAX: usize = 8;
+/// How long the last part of a snapshot waits for the installation. The connection gives up on a
+/// reply after 5 s.
+const INSTALL_WAIT: Duration = Duration::from_secs(4);
 
 /// Passes a Raft message to a replica. Returns the encoded reply, and true if the replica accepted
 /// its leader or granted a vote. `lags` gets the leader's commit index.
@@ -79,15 +86,28 @@ pub(crate) async fn respond(
 
 /// Snapshots that are being received, one per group.
 #[derive(Default)]
-pub(crate) struct IncomingSnapshots(Mutex<BTreeMap<GroupId, IncomingSnapshot>>, AtomicU64);
+pub(crate) struct IncomingSnapshots {
+    arriving: Mutex<BTreeMap<GroupId, IncomingSnapshot>>,
+    begun: AtomicU64,
+    /// The last complete snapshot of each group.
+    installing: Mutex<BTreeMap<GroupId, (TransferId, Installation)>>,
+}
+
+/// The sender, and its number for the transfer.
+type TransferId = (NodeId, u64);
+
+/// Yields the encoded response of the Raft library, to each request that waits for it.
+type Installation = Shared<BoxFuture<'static, Result<Bytes, String>>>;
 
 impl IncomingSnapshots {
     /// Drops the unfinished snapshot of a group whose replica is removed.
     pub(in crate::replicated) fn forget(&self, group: GroupId) {
-        self.0.lock().remove(&group);
+        self.arriving.lock().remove(&group);
+        self.installing.lock().remove(&group);
     }
 
-    /// Stores a part of a snapshot. The last part installs the snapshot before this returns.
+    /// Stores a part of a snapshot. The last part installs the snapshot. A large one takes longer
+    /// than a request may, so the reply is empty until it is done, and the sender repeats the part.
     pub(crate) async fn receive_part(
         &self,
         from: NodeId,
@@ -96,15 +116,15 @@ impl IncomingSnapshots {
     ) -> Result<Bytes, String> {
         let group = replica.group;
         let text = |error: &dyn std::fmt::Display| error.to_string();
-        let arrival = match part {
+        match part {
             Part::Begin { transfer, vote, meta, header } => {
                 let assembly = SnapshotAssembler::new(header).map_err(|error| text(&error))?;
                 let vote = format::decode(&vote).map_err(|error| text(&error))?;
                 let meta = format::decode(&meta).map_err(|error| text(&error))?;
-                let order = self.1.fetch_add(1, Ordering::Relaxed);
+                let order = self.begun.fetch_add(1, Ordering::Relaxed);
                 let arrival =
                     IncomingSnapshot { order, from, transfer, next: 0, vote, meta, assembly };
-                let mut arrivals = self.0.lock();
+                let mut arrivals = self.arriving.lock();
                 // The newest transfer of a group replaces one that was interrupted.
                 arrivals.insert(group, arrival);
                 let oldest = arrivals.iter().min_by_key(|(_, one)| one.order).map(|(at, _)| *at);
@@ -113,11 +133,11 @@ impl IncomingSnapshots {
                 {
                     arrivals.remove(&oldest);
                 }
-                return Ok(Bytes::new());
+                Ok(Bytes::new())
             }
             Part::Segment { transfer, id, bytes } => {
                 let segment = {
-                    let arrivals = self.0.lock();
+                    let arrivals = self.arriving.lock();
                     let known = arrivals.get(&group);
                     let known = known.filter(|it| (it.from, it.transfer) == (from, transfer));
                     let known = known.ok_or("no such transfer")?;
@@ -125,7 +145,7 @@ impl IncomingSnapshots {
                 };
                 let segments = replica.store().segments();
                 let saved = segments.save((group, id), segment, bytes.into()).await;
-                return saved.map(|()| Bytes::new()).map_err(|error| text(&error));
+                saved.map(|()| Bytes::new()).map_err(|error| text(&error))
             }
             Part::Items { transfer, number, items } => {
                 let missing = replica
@@ -133,26 +153,43 @@ impl IncomingSnapshots {
                     .segments()
                     .files
                     .missing_segments(group, &segment_references(&items));
-                let mut arrivals = self.0.lock();
+                let mut arrivals = self.arriving.lock();
                 let known = arrivals.get_mut(&group).filter(|known| {
                     (known.from, known.transfer, known.next) == (from, transfer, number)
                 });
                 let known = known.ok_or("no such transfer")?;
                 known.next += 1;
                 known.assembly.add(items);
-                return Ok(codec::encode(&missing).into());
+                Ok(codec::encode(&missing).into())
             }
             Part::End { transfer } => {
-                let known = self.0.lock().remove(&group);
-                known
-                    .filter(|known| (known.from, known.transfer) == (from, transfer))
-                    .ok_or("no such transfer")?
+                let installation = self.installation(replica, (from, transfer))?;
+                timeout(INSTALL_WAIT, installation).await.unwrap_or(Ok(Bytes::new()))
             }
-        };
-        let contents = arrival.assembly.finish().map_err(|error| text(&error))?;
-        let snapshot = Snapshot { meta: arrival.meta, snapshot: contents };
-        let installed = replica.raft.install_full_snapshot(arrival.vote, snapshot).await;
-        installed.map(|response| format::encode(&response).into()).map_err(|error| text(&error))
+        }
+    }
+
+    /// Returns the installation of a transfer's snapshot. The first call creates it.
+    fn installation(&self, replica: &Replica, id: TransferId) -> Result<Installation, String> {
+        let group = replica.group;
+        let mut installing = self.installing.lock();
+        // A sender numbers its transfers anew after a restart, so one that has arrived since counts.
+        let arrival = self
+            .arriving
+            .lock()
+            .extract_if(group..=group, |_, it| (it.from, it.transfer) == id)
+            .next();
+        if let Some((_, IncomingSnapshot { vote, meta, assembly, .. })) = arrival {
+            let snapshot = assembly.finish().map_err(|error| error.to_string())?;
+            let raft = replica.raft.clone();
+            let install = async move {
+                let response = raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
+                response.map(|it| format::encode(&it).into()).map_err(|error| error.to_string())
+            };
+            installing.insert(group, (id, install.boxed().shared()));
+        }
+        let known = installing.get(&group).filter(|(known, _)| *known == id);
+        Ok(known.ok_or("no such transfer")?.1.clone())
     }
 }
 

@@ -4,14 +4,16 @@
 use crate::contract::{Cursor, LiveRecords, LoggedPage};
 use crate::replicated::images::Images;
 use crate::replicated::raft::format;
-use crate::replicated::raft::log::CommitBarrier;
+use crate::replicated::raft::log::{CommitBarrier, GroupLog};
 use crate::replicated::raft::types::{LogId, Members, SnapshotMeta};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
 use crate::replicated::settings::{Retention, TooOld, check_level};
+use crate::replicated::state::archive::Archive;
 use crate::replicated::state::segment_files::{SegmentError, Segments};
 use crate::replicated::state::snapshot::StateSnapshot;
 use crate::replicated::state::snapshot_files::{LoadedSnapshot, Snapshots};
 use crate::replicated::state::{EventsLocation, Lookup, State, archive};
+use crate::replicated::workers::Workers;
 use crate::store::Pair;
 use parking_lot::{Mutex, MutexGuard};
 use proto::machine::{Level, StateMachine};
@@ -19,6 +21,11 @@ use proto::{GroupId, WallMs};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
+
+/// Entries that a starting replica reads and applies at once: about a megabyte.
+const REPLAY_BATCH_ENTRIES: u64 = 4_096;
+/// A replay logs its progress after this many batches, which take some seconds.
+const REPLAY_PROGRESS_BATCHES: u64 = 32;
 
 /// Creates the empty state machine of a group.
 pub(crate) type NewMachine = Arc<dyn Fn(GroupId) -> Box<dyn StateMachine> + Send + Sync>;
@@ -30,6 +37,7 @@ pub(crate) struct StoreDeps {
     pub(crate) segments: Segments,
     pub(crate) images: Images,
     pub(crate) new_machine: NewMachine,
+    pub(crate) workers: Workers,
     pub(crate) retention: Retention,
     /// The highest feature level that this build supports.
     pub(crate) supported_level: Level,
@@ -44,6 +52,8 @@ pub(in crate::replicated) struct AppliedState {
     pub(in crate::replicated) members: Members,
     /// The time of the last command in the newest snapshot on disk.
     pub(in crate::replicated) snapshot_at: Option<WallMs>,
+    /// The size of the commands that were applied since then.
+    pub(in crate::replicated) bytes_since_snapshot: u64,
     /// A feature level in the log that this build does not support.
     unsupported_level: Option<Level>,
 }
@@ -53,43 +63,75 @@ pub(in crate::replicated) struct AppliedState {
 pub(crate) struct StateMachineStore {
     group: GroupId,
     inner: Arc<Mutex<AppliedState>>,
-    /// Held while a snapshot is written, because a snapshot of another replica may arrive
-    /// meanwhile. True once no more snapshots may be written.
+    /// Held while a snapshot or segments are written, because a snapshot of another replica may
+    /// arrive meanwhile. True once nothing more may be written.
     snapshot_lock: Arc<tokio::sync::Mutex<bool>>,
     pub(super) commit_barrier: CommitBarrier,
     deps: StoreDeps,
 }
 
 impl StateMachineStore {
-    /// Restores the state from its newest snapshot, or starts with an empty one.
-    pub(crate) fn new(
-        group: GroupId,
-        kept: Option<LoadedSnapshot>,
-        commit_barrier: CommitBarrier,
-        deps: StoreDeps,
-    ) -> Result<Self, String> {
-        let mut held = AppliedState {
+    /// Creates an empty state.
+    pub(crate) fn new(group: GroupId, commit_barrier: CommitBarrier, deps: StoreDeps) -> Self {
+        let held = AppliedState {
             applied: None,
             members: Members::default(),
             snapshot_at: None,
+            bytes_since_snapshot: 0,
             unsupported_level: None,
             state: State::new((deps.new_machine)(group), deps.retention),
         };
-        if let Some(LoadedSnapshot { meta, snapshot: contents, .. }) = kept {
-            let meta: SnapshotMeta = format::decode(&meta).map_err(|error| error.to_string())?;
-            let machine = (deps.new_machine)(group);
-            held.state.install(machine, &contents).map_err(|error| error.to_string())?;
+        let inner = Arc::new(Mutex::new(held));
+        Self { group, inner, snapshot_lock: Arc::default(), commit_barrier, deps }
+    }
+
+    /// Restores the state from a snapshot on disk, and replays the log up to its checkpoint. The
+    /// Raft library would replay it only once there is a leader, on the thread for consensus. The
+    /// replica could then be elected long before it can serve.
+    pub(crate) async fn recover(
+        &self,
+        snapshot: Option<LoadedSnapshot>,
+        log: &GroupLog,
+    ) -> io::Result<()> {
+        if let Some(LoadedSnapshot { meta, snapshot, .. }) = snapshot {
+            let meta: SnapshotMeta = format::decode(&meta).map_err(io::Error::other)?;
+            self.lock().snapshot_at = Some(snapshot.progress.at);
+            self.replace_state(&meta, self.restore(snapshot).await?).await;
+        }
+        let first = self.lock().applied.map_or(0, |id| id.index + 1);
+        let end = log.checkpoint().map_or(0, |index| index + 1);
+        for batch in 0..end.saturating_sub(first).div_ceil(REPLAY_BATCH_ENTRIES) {
+            let from = first + batch * REPLAY_BATCH_ENTRIES;
+            if batch > 0 && batch.is_multiple_of(REPLAY_PROGRESS_BATCHES) {
+                let (done, total) = (from - first, end - first);
+                tracing::info!(group = %self.group, done, total, "replaying the log");
+            }
+            let entries = log.read(from..end.min(from + REPLAY_BATCH_ENTRIES)).await?;
+            let store = self.clone();
+            let apply = move || entries.iter().try_for_each(|it| store.apply(it, false).map(drop));
+            self.deps.workers.run(apply).await.map_err(io::Error::other)?;
+            let archive = self.lock().state.without_write_back().archive().clone();
+            self.save_segments(&archive).await?;
+        }
+        Ok(())
+    }
+
+    async fn restore(&self, snapshot: StateSnapshot) -> io::Result<State> {
+        let machine = (self.deps.new_machine)(self.group);
+        let retention = self.deps.retention;
+        let state = self.deps.workers.run(move || State::restore(machine, retention, snapshot));
+        state.await.map_err(io::Error::other)
+    }
+
+    async fn replace_state(&self, meta: &SnapshotMeta, state: State) {
+        let old = {
+            let mut held = self.lock();
             held.applied = meta.last_log_id;
             held.members = meta.last_membership.clone();
-            held.snapshot_at = Some(contents.progress.at);
-        }
-        Ok(Self {
-            group,
-            inner: Arc::new(Mutex::new(held)),
-            snapshot_lock: Arc::default(),
-            commit_barrier,
-            deps,
-        })
+            std::mem::replace(&mut held.state, state)
+        };
+        // Freeing a million records takes longer than an election timeout.
+        self.deps.workers.run(move || drop(old)).await;
     }
 
     pub(in crate::replicated) fn lock(&self) -> MutexGuard<'_, AppliedState> {
@@ -247,10 +289,9 @@ impl StateMachineStore {
         self.lock().state.without_write_back().archive().len()
     }
 
-    /// Returns the number of segments that are still in memory, because no snapshot refers to them
-    /// yet.
-    pub(crate) fn unsaved_segment_count(&self) -> usize {
-        self.lock().state.without_write_back().archive().unsaved_segments().count()
+    /// Returns the size of the commands that were applied since the newest snapshot was written.
+    pub(crate) fn bytes_since_snapshot(&self) -> u64 {
+        self.lock().bytes_since_snapshot
     }
 
     /// Returns the feature level at which the last command was applied.
@@ -284,15 +325,10 @@ impl StateMachineStore {
         if !missing.is_empty() {
             return Err(io::Error::other(format!("segments are missing: {missing:?}")));
         }
-        let new_machine = &self.deps.new_machine;
-        let mut state = State::new(new_machine(self.group), self.deps.retention);
-        state.install(new_machine(self.group), &snapshot).map_err(io::Error::other)?;
+        let state = self.restore(snapshot.clone()).await?;
         // Readers must not see a state that a power cut could undo.
         self.save_snapshot(meta.clone(), snapshot).await?;
-        let mut held = self.lock();
-        held.applied = meta.last_log_id;
-        held.members = meta.last_membership.clone();
-        held.state = state;
+        self.replace_state(meta, state).await;
         Ok(())
     }
 
@@ -300,6 +336,38 @@ impl StateMachineStore {
     /// snapshot would refer to segments that are deleted with the replica.
     pub(in crate::replicated) async fn retire(&self) {
         *self.snapshot_lock.lock().await = true;
+    }
+
+    /// Moves sealed segments from memory to disk, and advances the log's checkpoint: with new
+    /// segments, or else after `interval` entries. Does nothing while a snapshot is written.
+    pub(crate) async fn checkpoint(&self, log: &GroupLog, interval: u64) -> io::Result<()> {
+        let Ok(retired) = self.snapshot_lock.try_lock() else { return Ok(()) };
+        let (applied, archive) = {
+            let held = self.lock();
+            (held.applied, held.state.without_write_back().archive().clone())
+        };
+        let Some(applied) = applied.filter(|_| !*retired) else { return Ok(()) };
+        let is_due = applied.index >= log.checkpoint().unwrap_or(0) + interval;
+        if is_due || archive.unsaved_segments().next().is_some() {
+            // No snapshot refers to these segments. A start finds them because its replay seals
+            // them again, so the checkpoint must be durable first.
+            log.save_checkpoint(applied).await?;
+            self.save_segments(&archive).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes and indexes the segments of an archive that are only in memory, and frees them.
+    async fn save_segments(&self, archive: &Archive) -> io::Result<()> {
+        let unsaved: Vec<_> = archive.unsaved_segments().collect();
+        for (id, segment, sealed) in unsaved {
+            if !self.deps.seeded_bugs.has(SeededBug::SegmentNotWritten) {
+                let saved = self.deps.segments.save((self.group, id), segment, sealed.to_bytes());
+                saved.await.map_err(io::Error::other)?;
+            }
+            self.lock().state.mark_saved(id);
+        }
+        Ok(())
     }
 
     /// Writes a snapshot to disk. Writes the segments that it refers to first.
@@ -322,20 +390,12 @@ impl StateMachineStore {
             self.lock().snapshot_at = Some(snapshot.progress.at);
             return Ok(());
         }
-        let unsaved: Vec<_> = snapshot.archive().unsaved_segments().collect();
-        for (id, segment, sealed) in &unsaved {
-            if !seeded_bugs.has(SeededBug::SegmentNotWritten) {
-                let saved = segments.save((self.group, *id), *segment, sealed.to_bytes()).await;
-                saved.map_err(io::Error::other)?;
-            }
-        }
+        self.save_segments(snapshot.archive()).await?;
         let saved = snapshots.save(self.group, index, format::encode(&meta), &snapshot).await;
         saved.map_err(io::Error::other)?;
         {
             let mut held = self.lock();
-            for (id, ..) in unsaved {
-                held.state.mark_saved(id);
-            }
+            held.bytes_since_snapshot = 0;
             held.snapshot_at = Some(snapshot.progress.at);
         }
         let mut needed = snapshots.referenced_segments(self.group);

@@ -1,5 +1,6 @@
-//! History segments on disk. Their bytes are in the store of the snapshots, synced before a
-//! snapshot refers to them. An index says which segment has the record of a key.
+//! History segments on disk. Their bytes are in the store of the snapshots. They are saved soon
+//! after they are sealed, and always before a snapshot refers to them. An index says which segment
+//! has the record of a key.
 //!
 //! | key beside the snapshots | value |
 //! |---|---|
@@ -137,9 +138,7 @@ impl SegmentFiles {
         let files = Self { reader, index_store, on_disk, damaged, cached, has_index_failed };
         let mut unindexed = Vec::new();
         for (&address, &segment) in &*files.on_disk.lock() {
-            let (group, id) = address;
-            let marker = || files.with_index(|index| index.get(&indexed_key(group, id.number)));
-            if id.track != Track::Events && marker()?.is_none() {
+            if !files.is_indexed(address)? {
                 unindexed.push((address, segment));
             }
         }
@@ -156,6 +155,12 @@ impl SegmentFiles {
             }
         }
         Ok(files)
+    }
+
+    /// Returns true if the index has all records of a segment. Events need no index.
+    fn is_indexed(&self, (group, id): SegmentAddress) -> Result<bool, StoreError> {
+        let marker = indexed_key(group, id.number);
+        Ok(id.track == Track::Events || self.with_index(|index| index.get(&marker))?.is_some())
     }
 
     /// Returns the first segment after another one, in the order of groups, tracks and numbers.
@@ -403,9 +408,17 @@ impl Segments {
         if !is_damaged && self.files.on_disk.lock().get(&address) == Some(&segment) {
             return Ok(());
         }
-        self.put(address, segment, &bytes).await?;
+        // A replay of the log seals the same segments again. Those that the last run has saved are
+        // on the disk, but no snapshot lists them.
+        let stored = self.on_journal(move |files| read(&files.reader, address, &segment));
+        let is_stored = stored.await.is_ok();
+        if !is_stored {
+            self.put(address, segment, &bytes).await?;
+        }
         self.on_journal(move |files| {
-            files.add_to_index(address, &bytes)?;
+            if !is_stored || !files.is_indexed(address)? {
+                files.add_to_index(address, &bytes)?;
+            }
             files.on_disk.lock().insert(address, segment);
             files.damaged.lock().remove(&address);
             Ok(())

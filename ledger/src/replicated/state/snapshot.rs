@@ -1,7 +1,7 @@
 //! A snapshot of a replica's state, copied in constant time. It is written or sent in chunks, and
 //! assembled again only if none is missing.
 
-use crate::packed_map::PackedMap;
+use crate::packed_map::{PackedMap, SortedBuilder};
 use crate::replicated::state::archive::{Archive, Manifest};
 use crate::replicated::state::sweep::SweepState;
 use crate::replicated::state::timeline::Timeline;
@@ -191,7 +191,9 @@ fn entries_from<K: Ord, V>(
 /// A snapshot that is being received or read, item by item.
 pub(crate) struct SnapshotAssembler {
     header: Header,
+    /// Everything but the values.
     snapshot: StateSnapshot,
+    values: SortedBuilder,
     digest: u64,
 }
 
@@ -203,7 +205,7 @@ impl SnapshotAssembler {
         let archive = Archive::from(&header.archive);
         let snapshot =
             StateSnapshot { progress: header.progress, archive, ..StateSnapshot::default() };
-        Ok(Self { header, snapshot, digest: 0 })
+        Ok(Self { header, snapshot, values: SortedBuilder::default(), digest: 0 })
     }
 
     /// Returns the archive, as far as it has arrived.
@@ -216,7 +218,7 @@ impl SnapshotAssembler {
             match item {
                 SnapshotItem::Value(key, value) => {
                     self.digest = self.digest.wrapping_add(digest(&key, &value));
-                    self.snapshot.values.set(&key, Some(&value));
+                    self.values.push(&key, &value);
                 }
                 SnapshotItem::Event(index, n, at, event) => {
                     self.snapshot.events.insert_mut((index, n), (at, event));
@@ -232,7 +234,8 @@ impl SnapshotAssembler {
     }
 
     /// Returns the snapshot, or an error if something is missing.
-    pub(crate) fn finish(self) -> Result<StateSnapshot, SnapshotError> {
+    pub(crate) fn finish(mut self) -> Result<StateSnapshot, SnapshotError> {
+        self.snapshot.values = self.values.finish();
         let Header { progress, values, events, records, segments, .. } = self.header;
         if self.snapshot.values.size() as u64 != values || self.digest != progress.digest {
             return Err(SnapshotError::Torn("values"));

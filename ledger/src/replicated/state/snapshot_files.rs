@@ -11,7 +11,8 @@
 use crate::replicated::journal::{Journal, JournalFailed};
 use crate::replicated::state::snapshot::{Header, SnapshotAssembler, SnapshotError, StateSnapshot};
 use crate::replicated::state::values::{SegmentList, SnapshotItem, segment_references};
-use crate::store::{Batch, Pair, Store, StoreError};
+use crate::replicated::workers::Workers;
+use crate::store::{Batch, Pair, Store, StoreError, StoreReader};
 use parking_lot::Mutex;
 use proto::codec::CodecError;
 use proto::{GroupId, codec};
@@ -107,8 +108,9 @@ fn parse(key: &[u8]) -> Option<(GroupId, u64)> {
 /// Reads the newest undamaged snapshot of every group, and lists all snapshots.
 pub(crate) fn load<S: Store>(
     store: &S,
+    workers: Workers,
 ) -> Result<(BTreeMap<GroupId, LoadedSnapshot>, SnapshotIndex), UnreadableError> {
-    let mut kept = BTreeMap::new();
+    let reader = store.reader();
     let mut shelf = SnapshotIndex::new();
     let mut after = Vec::new();
     let mut manifests: BTreeMap<GroupId, Vec<(u64, Manifest)>> = BTreeMap::new();
@@ -122,37 +124,40 @@ pub(crate) fn load<S: Store>(
             let undecoded = |error| StoreError::from_codec("a manifest", &key, error);
             let manifest: Manifest = codec::decode(&value).map_err(undecoded)?;
             let Manifest { index, chunks, .. } = manifest;
-            let segments = segments(store, group, number, &manifest);
+            let segments = segments(&reader, group, number, &manifest);
             shelf.entry(group).or_default().push(SnapshotEntry { number, index, chunks, segments });
             manifests.entry(group).or_default().push((number, manifest));
         }
     }
-    for (group, manifests) in manifests {
-        let mut failed = None;
-        for (number, manifest) in manifests.into_iter().rev() {
-            match read(store, group, number, &manifest) {
-                Ok(snapshot) => {
-                    let Manifest { meta, index, .. } = manifest;
-                    kept.insert(group, LoadedSnapshot { meta, index, snapshot });
-                    break;
-                }
-                Err(error) => {
-                    tracing::warn!(%group, number, %error, "snapshot is corrupt, trying an older one");
-                    failed = Some(error);
-                }
-            }
-        }
-        if let Some(error) = failed
-            && !kept.contains_key(&group)
-        {
-            return Err(error);
-        }
-    }
-    Ok((kept, shelf))
+    let loaded = workers.map(manifests.into_iter(), |(group, manifests)| {
+        Ok((group, read_newest(&reader, group, manifests)?))
+    });
+    Ok((loaded.into_iter().collect::<Result<_, UnreadableError>>()?, shelf))
 }
 
-fn read<S: Store>(
-    store: &S,
+/// Reads the newest undamaged snapshot. `manifests` have their numbers, and are oldest first.
+fn read_newest(
+    reader: &StoreReader,
+    group: GroupId,
+    manifests: Vec<(u64, Manifest)>,
+) -> Result<LoadedSnapshot, UnreadableError> {
+    let mut failed = UnreadableError::StateSnapshot(group, SnapshotError::Torn("no manifest"));
+    for (number, manifest) in manifests.into_iter().rev() {
+        match read(reader, group, number, &manifest) {
+            Ok(snapshot) => {
+                return Ok(LoadedSnapshot { meta: manifest.meta, index: manifest.index, snapshot });
+            }
+            Err(error) => {
+                tracing::warn!(%group, number, %error, "snapshot is corrupt, trying an older one");
+                failed = error;
+            }
+        }
+    }
+    Err(failed)
+}
+
+fn read(
+    reader: &StoreReader,
     group: GroupId,
     number: u64,
     manifest: &Manifest,
@@ -160,31 +165,31 @@ fn read<S: Store>(
     let snapshot = |error| UnreadableError::StateSnapshot(group, error);
     let mut assembly = SnapshotAssembler::new(manifest.header.clone()).map_err(snapshot)?;
     for chunk in 0..manifest.chunks {
-        assembly.add(read_items(store, group, number, chunk)?);
+        assembly.add(read_items(reader, group, number, chunk)?);
     }
     assembly.finish().map_err(snapshot)
 }
 
-fn read_items<S: Store>(
-    store: &S,
+fn read_items(
+    reader: &StoreReader,
     group: GroupId,
     number: u64,
     chunk: u32,
 ) -> Result<Vec<SnapshotItem>, UnreadableError> {
-    let bytes = store.get(&chunk_key(group, number, chunk))?;
+    let bytes = reader(&chunk_key(group, number, chunk))?;
     let missing =
         || UnreadableError::StateSnapshot(group, SnapshotError::Torn("a chunk is missing"));
     codec::decode(&bytes.ok_or_else(missing)?).map_err(|error| UnreadableError::Codec(group, error))
 }
 
 /// Returns the segments that a snapshot refers to. If it is damaged, some may be missing.
-fn segments<S: Store>(store: &S, group: GroupId, number: u64, manifest: &Manifest) -> SegmentList {
+fn segments(reader: &StoreReader, group: GroupId, number: u64, manifest: &Manifest) -> SegmentList {
     let mut segments = SegmentList::default();
     for chunk in 0..manifest.chunks {
         if segments.size() >= manifest.header.segments {
             break;
         }
-        let items = read_items(store, group, number, chunk).unwrap_or_default();
+        let items = read_items(reader, group, number, chunk).unwrap_or_default();
         segment_references(&items)
             .iter()
             .for_each(|(id, segment)| segments.insert_mut(*id, *segment));
@@ -284,6 +289,13 @@ impl Snapshots {
         self.by_group.lock().get(&group)?.last().map(|newest| newest.index)
     }
 
+    /// Returns the size of the newest snapshot in bytes, rounded up to whole chunks. 0 without one.
+    pub(crate) fn newest_bytes(&self, group: GroupId) -> u64 {
+        let shelf = self.by_group.lock();
+        let chunks = shelf.get(&group).and_then(|all| all.last()).map_or(0, |newest| newest.chunks);
+        u64::from(chunks) * CHUNK_BYTES as u64
+    }
+
     /// Deletes all snapshots of a group that this node no longer holds. The deletion is durable: a
     /// snapshot that reappeared after a power cut would start a replica without entries that it had
     /// acknowledged.
@@ -345,7 +357,7 @@ mod tests {
             snapshots.save(group, index, Vec::new(), &snapshot).await.unwrap();
         }
         journal.stop().await;
-        let (kept, shelf) = load(&disk.open()).unwrap();
+        let (kept, shelf) = load(&disk.open(), Workers::Threads).unwrap();
         let expected = snapshot(100_000);
         assert_eq!(kept[&group].snapshot.archive().segments(), expected.archive().segments());
         let known: Vec<usize> = shelf[&group].iter().map(|one| one.segments.size()).collect();

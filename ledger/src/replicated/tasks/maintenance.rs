@@ -1,7 +1,6 @@
 //! The periodic work of a node for its groups. It sends heartbeats for the groups that it leads,
-//! all at once so that they share frames. It takes snapshots and purges logs. It changes members
-//! towards the plan, one step at a time, returns leadership to the preferred node, and replaces
-//! dead nodes.
+//! all at once so that they share frames. It changes members towards the plan, one step at a time,
+//! returns leadership to the preferred node, and replaces dead nodes.
 
 use crate::contract::{Ledger, Refused};
 use crate::replicated::Replicated;
@@ -18,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-/// Number of heartbeats between two maintenance passes over all logs and members.
+/// Number of heartbeats between two maintenance passes over all members.
 const HEARTBEATS_PER_PASS: u64 = 4;
 /// Number of heartbeats after which the leaders that other nodes have named are forgotten: about 10
 /// s.
@@ -26,17 +25,6 @@ const HEARTBEATS_PER_HINT_EXPIRY: u64 = 32 * HEARTBEATS_PER_PASS;
 /// One heartbeat adds at most this much to a lag, so that a pause of this machine does not make its
 /// peers look late.
 const LAG_TICK_MAX_MS: u64 = 500;
-/// A group with more history segments than this in memory gets a snapshot: 8 MiB.
-const UNSAVED_SEGMENTS_MAX: usize = 32;
-/// A quiet group takes a snapshot after this many sweeps. What was erased or has expired leaves the
-/// log and the disk with the second snapshot after it.
-const SWEEPS_PER_SNAPSHOT: u64 = 6;
-/// A snapshot writes at most this many values and references to segments per entry since the last
-/// one. So a large state or a long history costs no more than the entries did.
-const VALUES_PER_ENTRY: u64 = 4;
-/// The applied entries that stay in memory are `snapshot_entries` divided by this: 256 by default.
-/// A follower that lags further is served from disk.
-const CACHED_ENTRIES_DIVISOR: u64 = 16;
 /// A replica that lacks more entries than this can neither become a voter nor be handed the
 /// leadership.
 const LAG_ENTRIES_MAX: u64 = 128;
@@ -75,12 +63,8 @@ struct MaintenanceState {
     leads_since: BTreeMap<GroupId, MonoMs>,
     /// Since when this node is the published leader of group 0.
     leads_cluster_since: Option<MonoMs>,
-    /// The applied index at which a group's last snapshot was requested.
-    snapshot_requested_at: BTreeMap<GroupId, u64>,
     /// How many elections this node has started in each group.
     elections: BTreeMap<GroupId, u64>,
-    /// The index up to which a group's log was last purged.
-    purged: BTreeMap<GroupId, u64>,
     /// The applied index of each group at the last beat for which this node led it.
     announced: BTreeMap<GroupId, u64>,
     /// For each led group with uncommitted entries, its applied index and when it reached that
@@ -108,13 +92,6 @@ impl MaintenanceState {
 
     fn is_flapping(&self, node: NodeId) -> bool {
         self.losses.get(&node).is_some_and(|loss| loss.is_repeated)
-    }
-
-    /// Removes the entries of groups that have no replica here any more.
-    fn retain_groups(&mut self, all: &[Arc<LocalReplica>]) {
-        let here: BTreeSet<GroupId> = all.iter().map(|here| here.replica.group).collect();
-        self.snapshot_requested_at.retain(|group, _| here.contains(group));
-        self.purged.retain(|group, _| here.contains(group));
     }
 }
 
@@ -161,9 +138,6 @@ impl Replicated {
             if beat % HEARTBEATS_PER_HINT_EXPIRY == 0 {
                 self.expire_leader_hints();
             }
-            for here in &all {
-                self.compact_log(here, &mut memory).await;
-            }
             for here in &leading {
                 self.publish(here, without_quorum.contains(&here.replica.group));
             }
@@ -187,7 +161,6 @@ impl Replicated {
             self.transfer_to_preferred_leader(&leading, &mut memory).await;
             self.run_cluster_maintenance(&living, &mut memory).await;
             self.remove_stale_replicas(&all, &leaving);
-            memory.retain_groups(&all);
         }
     }
 
@@ -316,42 +289,6 @@ impl Replicated {
             *elections += 1;
             here.heard_at.store(now.0, Ordering::Relaxed);
             here.replica.campaign().await;
-        }
-    }
-
-    /// Takes snapshots and purges the log, so that neither log nor memory grows without limit.
-    async fn compact_log(&self, here: &LocalReplica, memory: &mut MaintenanceState) {
-        let group = here.replica.group;
-        let (applied, values) = here.replica.store().applied_index_and_len();
-        let purged = here.log.purged();
-        let covered = self.0.deps.snapshots.newest(group).unwrap_or(0);
-        debug_assert!(
-            purged <= covered || here.log.was_removed(),
-            "{group} is purged up to {purged}, but its snapshot ends at {covered}"
-        );
-        let least = self.0.settings.retention.snapshot_entries;
-        here.log.evict_before(applied.saturating_sub(least / CACHED_ENTRIES_DIVISOR));
-        let written = values + here.replica.store().archived_segment_count();
-        let enough = least.max(written as u64 / VALUES_PER_ENTRY);
-        // Logs grow evenly. Without jitter, all replicas of all groups would write at the same
-        // moment.
-        let jitter = frozen_hash(&codec::encode(&(self.0.settings.seed, group, covered)));
-        let enough = enough - jitter % (enough / 2).max(1);
-        let requested = memory.snapshot_requested_at.entry(group).or_default();
-        let is_full = here.replica.store().unsaved_segment_count() > UNSAVED_SEGMENTS_MAX;
-        let age_max_ms = SWEEPS_PER_SNAPSHOT * self.0.settings.retention.sweep_ms;
-        let is_old = here.replica.store().snapshot_age_ms() >= age_max_ms;
-        if (is_full || is_old) && applied > *requested
-            || applied >= covered.max(*requested) + enough
-        {
-            *requested = applied;
-            here.replica.take_snapshot().await;
-        }
-        // Keeps the log after the older snapshot, because the newer one may be damaged.
-        if let Some(needed) = self.0.deps.snapshots.needed_from(group)
-            && memory.purged.insert(group, needed) != Some(needed)
-        {
-            here.replica.purge_log(needed).await;
         }
     }
 

@@ -6,6 +6,7 @@ use crate::replicated::settings::{Retention, TooOld};
 use crate::replicated::state::State;
 use crate::replicated::state::segment_files;
 use crate::replicated::state::snapshot_files::Snapshots;
+use crate::replicated::workers::Workers;
 use crate::store::MemoryDisk;
 use crate::tests::toy::Toy;
 use openraft::StorageError;
@@ -29,17 +30,14 @@ impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
             images: Default::default(),
             snapshots: Snapshots::new(shelf, BTreeMap::new()),
             new_machine: Arc::new(Toy::boxed),
+            workers: Workers::Inline,
             retention: Retention::default(),
             supported_level: Level::FIRST,
             seeded_bugs: SeededBugs::default(),
         };
-        let store = StateMachineStore::new(group, None, CommitBarrier::default(), deps);
+        let store = StateMachineStore::new(group, CommitBarrier::default(), deps);
         let log = GroupLog::new(group, journal, StoredLog::default(), SeededBugs::default());
-        Ok((
-            (),
-            GroupLog { allows_gaps: true, ..log },
-            store.expect("an empty state needs no snapshot"),
-        ))
+        Ok(((), GroupLog { allows_gaps: true, ..log }, store))
     }
 }
 
@@ -199,4 +197,62 @@ async fn a_log_with_a_gap_is_refused() {
     log.append(entries, IOFlushed::noop()).await.unwrap();
     journal.stop().await;
     assert!(matches!(load(&disk.open()), Err(StoreError::Corrupt { .. })));
+}
+
+const GROUP: GroupId = GroupId(7);
+
+/// Returns a log with blank entries of term 3 on a disk of its own.
+async fn log_with(entries: u64) -> (MemoryDisk, GroupLog) {
+    let disk = MemoryDisk::default();
+    let journal = Journal::on_task(disk.open(), Duration::ZERO, SeededBugs::default());
+    let mut log = GroupLog::new(GROUP, journal, StoredLog::default(), SeededBugs::default());
+    let entries = (0..entries).map(|index| Entry::new_blank(LogId::new_term_index(3, index)));
+    log.append(entries, IOFlushed::noop()).await.unwrap();
+    (disk, log)
+}
+
+async fn reopened(disk: &MemoryDisk, log: GroupLog) -> GroupLog {
+    log.journal.stop().await;
+    let store = disk.open();
+    let tail = load_tails(&store, &BTreeMap::new()).unwrap().remove(&GROUP).unwrap();
+    let journal = Journal::on_task(store, Duration::ZERO, SeededBugs::default());
+    GroupLog::new(GROUP, journal, tail, SeededBugs::default())
+}
+
+#[tokio::test]
+async fn a_start_leaves_the_entries_before_the_checkpoint_on_disk() {
+    // The entry of the last two checkpoints is not in this log, so they are left from another.
+    for (term, index, in_memory) in [(3, 15, 5), (2, 15, 20), (3, 25, 20)] {
+        let (disk, log) = log_with(20).await;
+        log.save_checkpoint(LogId::new_term_index(term, index)).await.unwrap();
+        let log = reopened(&disk, log).await;
+        assert_eq!(log.tail.lock().entries.len(), in_memory);
+        assert_eq!(log.checkpoint(), (in_memory < 20).then_some(index));
+        assert_eq!(log.read(0..20).await.unwrap().len(), 20);
+    }
+}
+
+#[tokio::test]
+async fn a_long_log_is_purged_in_batches_also_across_a_restart() {
+    let (disk, mut log) = log_with(3 * DELETE_BATCH_ENTRIES + 10).await;
+    log.purge(LogId::new_term_index(3, 3 * DELETE_BATCH_ENTRIES - 1)).await.unwrap();
+    for batches_left in [2, 1, 0, 0] {
+        log = reopened(&disk, log).await;
+        let on_disk = disk.rows().iter().filter(|(key, _)| key.starts_with(ENTRY_PREFIX)).count();
+        assert_eq!((on_disk as u64, log.len()), (batches_left * DELETE_BATCH_ENTRIES + 10, 10));
+        log.delete_purged().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_during_the_removal_of_a_long_log_leaves_one_that_cannot_lead() {
+    let (disk, log) = log_with(3 * DELETE_BATCH_ENTRIES).await;
+    log.save_checkpoint(LogId::new_term_index(3, log.last())).await.unwrap();
+    disk.slow_down(Duration::from_secs(1));
+    let removal = tokio::time::timeout(Duration::from_millis(1_500), log.delete_from_disk());
+    removal.await.expect_err("three batches take three seconds");
+    let left = load(&disk.after_crash().open()).unwrap().remove(&GROUP).unwrap();
+    let log = GroupLog::new(GROUP, log.journal.clone(), left, SeededBugs::default());
+    assert_eq!((log.len() as u64, log.checkpoint()), (2 * DELETE_BATCH_ENTRIES, None));
+    assert!(log.is_behind_removed_log());
 }
