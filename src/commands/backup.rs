@@ -46,7 +46,8 @@ pub(crate) enum BackupCommand {
     Create {
         #[command(flatten)]
         place: RepositoryArgs,
-        /// Delete backups that are older, in days. The first backup of each day does that.
+        /// Delete backups that are older, in days. After two days, only the last backup of each day
+        /// stays. The first backup of each day does the deleting.
         #[arg(long, default_value_t = 30, value_name = "DAYS", value_parser = clap::value_parser!(u16).range(1..=89))]
         keep_days: u16,
         #[command(flatten)]

@@ -19,6 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const PATH: &str = "/v1/cluster/backups";
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
+/// The number of dates that keep all their backups: today, and the two days before it.
+const FULL_DAYS: usize = 3;
 
 pub(super) async fn create(
     place: &RepositoryArgs,
@@ -145,9 +147,23 @@ async fn pull(
     }
 }
 
-/// Deletes the backups that are too old, except the newest, and then the objects that none needs.
-/// Returns the number of deleted backups. All clocks may have jumped ahead, so one run deletes
-/// those of two days at most.
+/// Returns the backups to delete, of `all` in the order of their times: those before `oldest`, and
+/// all but the last of each day before the newest [`FULL_DAYS`]. Each backup stores all people
+/// again, so a month of hourly ones would be too large. The newest backup always stays.
+///
+/// All clocks may have jumped ahead. So one run expires two days at most, and the days that stay
+/// complete are counted among those that have backups.
+fn obsolete<'a>(all: &'a [String], oldest: &str) -> BTreeSet<&'a String> {
+    let days = all.chunk_by(|one, next| one.split('T').next() == next.split('T').next());
+    let days: Vec<&[String]> = days.collect();
+    let expired = days.iter().take(2).copied().flatten();
+    let expired = expired.filter(|name| name.as_str() < oldest && Some(*name) != all.last());
+    let thinned = days.iter().rev().skip(FULL_DAYS).flat_map(|&day| day.iter().rev().skip(1));
+    expired.chain(thinned).collect()
+}
+
+/// Deletes the [`obsolete`] backups, and then the objects that no other backup needs. Returns the
+/// number of deleted backups.
 async fn prune(
     repository: &Repository,
     mut unneeded: BTreeMap<String, StoredFile>,
@@ -156,10 +172,8 @@ async fn prune(
 ) -> Result<usize, BackupError> {
     let all = repository.list_backups().await?;
     let oldest = name_of(WallMs(now.0.saturating_sub(u64::from(keep_days) * DAY_MS)));
-    let days = all.chunk_by(|one, next| one.split('T').next() == next.split('T').next());
-    let most = days.take(2).map(<[String]>::len).sum::<usize>().min(all.len() - 1);
-    let (old, kept) = all.split_at(all.partition_point(|name| *name < oldest).min(most));
-    for name in kept {
+    let old = obsolete(&all, &oldest);
+    for name in all.iter().filter(|name| !old.contains(name)) {
         repository
             .read_manifest(name)
             .await?
@@ -167,7 +181,7 @@ async fn prune(
             .iter()
             .for_each(|name| _ = unneeded.remove(name));
     }
-    for name in old {
+    for name in &old {
         repository.delete_manifest(name).await?;
     }
     // Younger objects are from a run that has failed, and the next one may use them.
@@ -216,6 +230,26 @@ mod tests {
         for name in ["manifests/old.json", "lock", "states//9", "states/../lock"] {
             assert!(repository.put(name, Vec::new()).await.is_err(), "a node may not name {name}");
         }
+    }
+
+    #[test]
+    fn hourly_backups_stay_for_two_days_and_daily_ones_until_they_expire() {
+        let name = |hour: u64| name_of(WallMs(hour * HOUR_MS));
+        let kept = |hours: &[u64], oldest: u64| {
+            let all: Vec<String> = hours.iter().copied().map(name).collect();
+            let old = obsolete(&all, &name(oldest));
+            Vec::from_iter(hours.iter().copied().filter(|hour| !old.contains(&name(*hour))))
+        };
+        // The first backup of the sixth day has just been made.
+        let mut hours = Vec::from_iter(0..=120);
+        assert_eq!(kept(&hours, 24), Vec::from_iter([47, 71].into_iter().chain(72..=120)));
+
+        // The clocks jump a year ahead, so that all backups seem to have expired.
+        hours.push(9_000);
+        assert_eq!(
+            kept(&hours, 8_000),
+            Vec::from_iter([71, 95].into_iter().chain(96..=120).chain([9_000]))
+        );
     }
 
     #[tokio::test]
