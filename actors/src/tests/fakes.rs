@@ -37,6 +37,8 @@ pub(super) struct Fakes {
     pub(super) leadership: watch::Sender<Leadership>,
     /// How often a card was charged.
     pub(super) charges: AtomicU64,
+    /// The number of log entries.
+    pub(super) proposals: AtomicU64,
     /// The response of another node to the next search.
     pub(super) found_by_peer: Mutex<Option<Found>>,
     /// While it is false, the periodic scan finds nothing, so only the supervisor can resume work.
@@ -55,6 +57,7 @@ impl Fakes {
                 SlotMap::even(1).groups().map(|it| (it, Term(1))).collect(),
             ),
             charges: AtomicU64::new(0),
+            proposals: AtomicU64::new(0),
             found_by_peer: Mutex::default(),
             lists_open_work: AtomicBool::new(false),
             machine: Mutex::default(),
@@ -82,6 +85,7 @@ fn ok<T: Send + 'static, E>(value: T) -> BoxFuture<'static, Result<T, E>> {
 impl Ledger for Fakes {
     fn propose(&self, _: GroupId, command: Vec<u8>) -> BoxFuture<'_, Result<Committed, Refused>> {
         let at = self.clock.wall();
+        self.proposals.fetch_add(1, Relaxed);
         let applied = self.machine.lock().apply(at, Level::KNOWN, &command);
         self.archive.lock().extend(applied.archived);
         ok(Committed { index: self.sequence.fetch_add(1, Relaxed), at, outcome: applied.outcome })

@@ -5,6 +5,7 @@ mod fixes;
 mod late_commits;
 mod panics;
 mod pickups;
+mod regions;
 mod rides;
 mod supervisor;
 mod villages;
