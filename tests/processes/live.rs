@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 const CITY: &str = "box=40.70,-74.02,40.80,-73.93";
 /// Time in which no further request may come.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
-/// Maximum number of tabs of a node.
-const TABS_MAX: usize = 8;
+/// The maps that one user gets of a node's 86.
+const TABS_MAX: usize = 75;
 
 /// A tab with the live map.
 struct Tab {
@@ -162,7 +162,7 @@ async fn the_map_has_the_cars_that_a_search_finds() {
 }
 
 #[tokio::test]
-async fn a_killed_node_is_marked_and_a_ninth_map_is_refused() {
+async fn a_killed_node_is_marked_and_a_map_beyond_the_users_share_is_refused() {
     let mut cluster = Cluster::start(3, &[]).await;
     let watched = 3;
     let mut tabs = Vec::new();

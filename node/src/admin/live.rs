@@ -48,10 +48,12 @@ use tokio::sync::{OnceCell, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-/// Maximum number of open tabs.
-const TABS_MAX: usize = 64;
-/// Maximum number of those that show a map. Each box costs queries of its own, four times a second.
-const MAPS_MAX: usize = 10;
+/// Maximum number of open tabs. A dispatch desk counts twice, for its jobs and its map. A tenant
+/// gets three quarters of a pool, so its 144 suffice for 64 desks and some other pages.
+const TABS_MAX: usize = 192;
+/// Maximum number of those that show a map, of which a tenant gets 64. Each box costs queries of
+/// its own, four times a second.
+const MAPS_MAX: usize = 86;
 /// How long a partition has for its jobs, in milliseconds. Its leader first confirms that it leads.
 const JOBS_TIMEOUT_MS: u32 = 900;
 /// How long the members have for their responses, in milliseconds.

@@ -55,7 +55,7 @@ access!(live: DISPATCHER | SUPPORT, Filtered, before_ready);
 ///
 /// Each event is complete, so a client may skip events and continue at any node. While the node is
 /// overloaded, `nodes` comes every second and the map every 5 s. The node closes a stream after a
-/// minute, or when its token is no longer valid. It serves 64 streams, of which 10 may have a box,
+/// minute, or when its token is no longer valid. It serves 192 streams, of which 86 may have a box,
 /// and keeps some for other users and tenants. A tenant gets its own cars, bookings and jobs, and
 /// no `nodes`.
 #[utoipa::path(

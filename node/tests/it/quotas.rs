@@ -3,7 +3,7 @@
 use crate::firm::Firm;
 use proto::{RiderId, Scope, Tenant};
 use serde_json::{Value, json};
-use testkit::{Client, SQUARE, column, eventually, until};
+use testkit::{Client, SQUARE, column, eventually, read_stream_until, until};
 
 const CONTACT: &str = "+358401230002";
 
@@ -167,14 +167,35 @@ async fn a_dispatcher_with_many_streams_closes_no_other_desk() {
         firm.user_in(tenant, "dispatcher", name).request("GET /v1/live?layers=jobs").stream().await
     };
     let mut streams = Vec::new();
-    for _ in 0..64 {
+    for _ in 0..130 {
         streams.push(open("birch", "eve").await);
     }
-    assert_eq!(streams.iter().filter(|it| it.status() == 200).count(), 42);
+    assert_eq!(streams.iter().filter(|it| it.status() == 200).count(), 126);
     let others = [open("birch", "pat").await, open("amber", "eve").await, open("*", "sam").await];
     assert_eq!(others.map(|it| it.status().as_u16()), [200; 3]);
     drop(streams);
     until("closed streams make room", async || open("birch", "eve").await.status() == 200).await;
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn fifty_desks_of_one_tenant_have_their_jobs_and_maps_at_one_node() {
+    let firm = Firm::with_two_tenants().await;
+    let mut streams = Vec::new();
+    for (tenant, desk) in (0..50).map(|desk| ("birch", desk)).chain([("amber", 0)]) {
+        let dispatcher = firm.user_in(tenant, "dispatcher", &format!("desk-{desk}"));
+        // Each desk shows another part of the city, so no two share their queries.
+        let map = format!("cars&box=40.70,-74.02,40.8{desk:02},-73.93");
+        for (query, event) in [("jobs", "event: jobs"), (map.as_str(), "event: cars")] {
+            let stream = dispatcher.request(&format!("GET /v1/live?layers={query}")).stream().await;
+            assert_eq!(stream.status(), 200, "{query} of desk {desk} of {tenant}");
+            streams.push((stream, event));
+        }
+    }
+    for (stream, event) in &mut streams {
+        read_stream_until(stream, event).await;
+    }
+    drop(streams);
     firm.node.stop().await;
 }
 
