@@ -20,6 +20,7 @@ const { Live, next, readWarnings, warningCount } = await import('../live.js');
 const { loadNames } = await import('../names.js');
 const { actions, anotherDriver, endOf } = await import('../pages/booking-actions.js');
 const { members, together } = await import('../pages/cluster.js');
+const { readTotals } = await import('../pages/report-parts.js');
 const { advance, lengthM } = await import('../route.js');
 const { losses, nodesOf, regionOf, spans } = await import('../run.js');
 const { Tracks } = await import('../tracks.js');
@@ -124,6 +125,30 @@ test('the tab reads the number of warnings with one short stream, and not again 
     await ended;
     await readWarnings();
     assert.deepEqual([requests, warningCount()], [['/v1/live?layers=nodes'], 2]);
+});
+
+test('pages of totals are added up, with progress and the names that they omit', async () => {
+    const total = (key, total_minor, total_wait_sec, arrivals) => {
+        const mean_wait_sec = total_wait_sec / arrivals;
+        return { key, currency: 'EUR', total_minor, total_wait_sec, arrivals, mean_wait_sec };
+    };
+    const first = '/v1/daybook/totals?by=driver&limit=1000000';
+    const totals = [total('drv_2', 500, 90, 3)];
+    const pages = {
+        [first]: { totals, names_omitted: true, done_percent: 40, next_cursor: 'a' },
+        [`${first}&cursor=a`]: { totals: [total('drv_1', 100, 5, 1), total('drv_2', -200, 10, 1)] },
+        '/v1/drivers?limit=200': { drivers: [{ driver_id: 'drv_2', name: 'Dee' }] },
+        '/v1/daybook/totals?by=day': { totals },
+    };
+    const fetch = async (path) =>
+        Response.json(pages[path] ?? { status: 400 }, { status: pages[path] ? 200 : 400 });
+    Object.assign(globalThis, { sessionStorage: { getItem: () => null }, fetch });
+    const shown = [];
+    const read = (by) => readTotals({ by }, new AbortController().signal, (text) => shown.push(text));
+    const expected = [total('drv_1', 100, 5, 1), { ...total('drv_2', 300, 100, 4), name: 'Dee' }];
+    assert.deepEqual(await read('driver'), expected);
+    assert.deepEqual(await read('day'), totals, 'a node of 0.2.0 refuses `limit`');
+    assert.deepEqual(shown, ['Adding up the rides: 40 %', 'Reading the names of the drivers']);
 });
 
 test('the backoff grows while streams break at once, and begins anew after one that worked', async (t) => {

@@ -3,10 +3,10 @@
 /** @import { Url } from '../url.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { Cell } from '../csv.js' */
-/** @import { DaybookRow, Seller } from '../dev/types' */
+/** @import { DaybookRow, DaybookTotal, Seller } from '../dev/types' */
 /** @typedef {{ id: string, name: string, time_zone: string, currency?: string, seller?: Seller }} City */
 
-import { get } from '../api.js';
+import { get, Refusal } from '../api.js';
 import { csv, download } from '../csv.js';
 import { h } from '../dom.js';
 import { sentence, typed } from '../format.js';
@@ -16,6 +16,8 @@ import { url } from '../url.js';
 const DAY_MS = 86_400_000;
 /** The most days of a report, as the API has it. */
 export const DAYS_MAX = 31;
+/** The most rows that a page of totals adds up, as the API has it. */
+const TOTAL_ROWS_MAX = 1_000_000;
 
 /** The names of payment methods. @type {Record<string, string>} */
 export const METHODS = {
@@ -198,6 +200,85 @@ export async function readPages(path, field, signal, { cursor, enough = Infinity
 }
 
 /**
+ * Adds a total to that of the same group in earlier pages.
+ * @param {any} known
+ * @param {DaybookTotal} more
+ */
+function addTotal(known, more) {
+    for (const [field, value] of Object.entries(more))
+        known[field] = typeof value === 'number' ? (known[field] ?? 0) + value : value;
+    if (known.arrivals) known.mean_wait_sec = Math.floor(known.total_wait_sec / known.arrivals);
+}
+
+/**
+ * Reads the totals of the daybook in pages, and adds them up. It fails if any page does.
+ * @param {Record<string, any>} params
+ * @param {AbortSignal} signal
+ * @param {(text: string) => void} progress is called only if the report takes more than one request
+ * @returns {Promise<DaybookTotal[]>} in the order of their keys
+ */
+export async function readTotals(params, signal, progress) {
+    const path = url('/v1/daybook/totals', { ...params, limit: TOTAL_ROWS_MAX });
+    /** @type {Map<string, DaybookTotal>} */
+    const groups = new Map();
+    let lacksNames = false;
+    let page = await get(path, { signal }).catch((error) => {
+        // During an upgrade, a node of 0.2.0 refuses `limit`. It sends the whole report at once.
+        if (!(error instanceof Refusal && error.problem.status === 400)) throw error;
+        return get(url('/v1/daybook/totals', params), { signal });
+    });
+    for (;;) {
+        for (const total of page.totals) {
+            const id = `${total.key} ${total.currency}`;
+            if (groups.has(id)) addTotal(groups.get(id), total);
+            else groups.set(id, total);
+        }
+        lacksNames ||= page.names_omitted ?? false;
+        if (!page.next_cursor) break;
+        progress(`Adding up the rides: ${page.done_percent} %`);
+        page = await get(path.after(page.next_cursor), { signal });
+    }
+    const totals = [...groups].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, total]) => total);
+    if (lacksNames) await addNames(totals, params.by, signal, progress);
+    return totals;
+}
+
+/**
+ * Fills in the names that large pages omit. No endpoint lists riders, so an account gets its id, as does a
+ * driver who may be missing from an incomplete list. A total without a name means an erased person.
+ * @param {DaybookTotal[]} totals
+ * @param {string} by
+ * @param {AbortSignal} signal
+ * @param {(text: string) => void} progress
+ */
+async function addNames(totals, by, signal, progress) {
+    /** @type {Map<string, string>} */
+    const names = new Map();
+    let isComplete = false;
+    if (by === 'driver') {
+        progress('Reading the names of the drivers');
+        const { drivers, partial } = await readPages(url('/v1/drivers', { limit: 200 }), 'drivers', signal);
+        for (const { driver_id, name } of drivers) names.set(driver_id, name);
+        isComplete = !partial;
+    }
+    for (const total of totals) {
+        const name = total.name ?? names.get(total.key) ?? (isComplete ? null : total.key);
+        if (name !== null) total.name = name;
+    }
+}
+
+/**
+ * Returns a function that shows the progress of a report in the place of its content.
+ * @param {HTMLElement} place
+ * @param {AbortSignal} signal
+ */
+export const progressIn = (place, signal) => (/** @type {string} */ text) => {
+    // Another part of the report may have failed, and its error must stay.
+    if (signal.aborted || !place.hasAttribute('aria-busy')) return;
+    place.replaceChildren(h('p', { class: 'faint', role: 'status' }, text));
+};
+
+/**
  * Returns the sum of a field.
  * @template T
  * @param {T[]} rows
@@ -262,20 +343,22 @@ export function rowsCsv(rows, timeZone) {
 
 /**
  * Returns the button that saves a report.
- * @param {() => Promise<[name: string, text: string]>} make returns the file
+ * @param {(progress: (text: string) => void) => Promise<[name: string, text: string]>} make returns the file
  */
 export function csvButton(make) {
+    const label = 'Download CSV';
     const onclick = async (/** @type {Event} */ event) => {
         const button = /** @type {HTMLButtonElement} */ (event.currentTarget);
         button.disabled = true;
         try {
-            download(...(await make()));
+            download(...(await make((text) => (button.textContent = text))));
         } catch (error) {
             say(`No file was saved. ${sentence(error instanceof Error ? error.message : String(error))}`);
         }
+        button.textContent = label;
         button.disabled = false;
     };
-    return h('button', { type: 'button', onclick }, 'Download CSV');
+    return h('button', { type: 'button', onclick }, label);
 }
 
 /** Returns a name for a file. @param {string} what @param {URLSearchParams} query */

@@ -4,7 +4,7 @@
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { DaybookRow, DaybookTotal, ListedDriver } from '../dev/types' */
 
-import { claims, get } from '../api.js';
+import { claims } from '../api.js';
 import { csv } from '../csv.js';
 import { h, show } from '../dom.js';
 import { dateAndTime, distance, duration, money, number, some, words } from '../format.js';
@@ -13,7 +13,7 @@ import { card, empty, failure, head, link, single, table } from '../ui.js';
 import { url } from '../url.js';
 import * as parts from './report-parts.js';
 
-const { byCurrency, dateText, METHODS, OUTCOMES, readPages, sum } = parts;
+const { byCurrency, dateText, METHODS, OUTCOMES, readPages, readTotals, sum } = parts;
 
 /** The views by the value of `by`. @type {Record<string, string>} */
 const VIEWS = { '': 'Rides', day: 'By day', driver: 'By driver', account: 'By account' };
@@ -29,6 +29,8 @@ const MARKS = [
 const SHOWN = 50;
 /** The most drivers to choose from. In a larger fleet, a driver's rides are opened from "By driver". */
 const DRIVERS_MAX = 1_000;
+/** The most totals in a table. A browser would need minutes to draw those of 100,000 drivers. */
+const TOTALS_MAX = 1_000;
 /** A chart with more days has no room for their amounts. */
 const LABELLED_MAX = 14;
 
@@ -153,7 +155,7 @@ function charts(totals, query) {
 
 /** @param {DaybookTotal[]} totals @param {string} by @param {URLSearchParams} query */
 function totalsTable(totals, by, query) {
-    const highest = Math.max(1, ...totals.map((row) => row.total_minor));
+    const highest = totals.reduce((most, row) => Math.max(most, row.total_minor), 1);
     const days = new URLSearchParams([...query].filter(([name]) => ['city', 'from', 'to'].includes(name)));
     /** @param {DaybookTotal} row */
     const title = ({ key, name = 'Erased' }) => {
@@ -198,7 +200,13 @@ function totalsTable(totals, by, query) {
     const rows =
         by === 'day' ? [...totals].reverse() : [...totals].sort((a, b) => b.total_minor - a.total_minor);
     const shown = columns.filter((column) => column !== false);
-    return table(VIEWS[by] ?? '', shown, rows, { key: (row) => row.key + row.currency });
+    const note = `The highest ${number(TOTALS_MAX)} of ${number(rows.length)}. The CSV file has all.`;
+    return h(
+        'div',
+        { class: 'list' },
+        table(VIEWS[by] ?? '', shown, rows.slice(0, TOTALS_MAX), { key: (row) => row.key + row.currency }),
+        rows.length > TOTALS_MAX ? h('footer', h('span', { class: 'faint' }, note)) : null,
+    );
 }
 
 /** @param {DaybookTotal[]} totals @param {string} by */
@@ -230,10 +238,6 @@ export async function open({ main, signal, query }) {
     if (chosen && !drivers.some(([id]) => id === chosen)) drivers.push([chosen, chosen]);
     const by = Object.keys(VIEWS).find((name) => name === query.get('by')) ?? '';
     const filters = () => Object.fromEntries([...query].filter(([name]) => FILTERS.includes(name)));
-    /** @param {string} of @param {AbortSignal} signal @returns {Promise<DaybookTotal[]>} */
-    const readTotals = async (of, signal) =>
-        (await get(url('/v1/daybook/totals', { ...filters(), by: /** @type {any} */ (of) }), { signal }))
-            .totals;
     const report = h('div');
     const turn = parts.latest(signal);
 
@@ -259,7 +263,7 @@ export async function open({ main, signal, query }) {
     /** @param {AbortSignal} signal @returns {Promise<Child[]>} */
     const load = async (signal) => {
         const [totals, list] = await Promise.all([
-            readTotals(by || 'day', signal),
+            readTotals({ ...filters(), by: by || 'day' }, signal, parts.progressIn(report, signal)),
             by ? null : rides(signal),
         ]);
         const tab = (/** @type {[string, string]} */ [name, text]) =>
@@ -272,14 +276,14 @@ export async function open({ main, signal, query }) {
         const top = [h('div', { class: 'filters' }, tabs), ...figures(totals, by === '' || by === 'day')];
         if (!totals.length)
             return [...top, empty('No such rides in these days.', 'A ride appears here when it has ended.')];
-        const content = list ?? h('div', { class: 'list' }, totalsTable(totals, by, query));
+        const content = list ?? totalsTable(totals, by, query);
         return [...top, ...(by === 'day' ? charts(totals, query) : []), content];
     };
     const draw = () => parts.replaceWith(report, turn(), load, draw);
 
-    const save = parts.csvButton(async () => {
+    const save = parts.csvButton(async (progress) => {
         const name = parts.fileName(by ? `totals-by-${by}` : 'rides', query);
-        if (by) return [name, totalsCsv(await readTotals(by, signal), by)];
+        if (by) return [name, totalsCsv(await readTotals({ ...filters(), by }, signal, progress), by)];
         const { rows, time_zone } = await readPages(
             url('/v1/daybook', { ...filters(), limit: 500 }),
             'rows',

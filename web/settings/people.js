@@ -11,6 +11,7 @@ import { claims, get, newKey, request } from '../api.js';
 import { h } from '../dom.js';
 import { money, some } from '../format.js';
 import { readCurrency } from '../names.js';
+import { latest, progressIn, readTotals } from '../pages/report-parts.js';
 import { card, empty, filled, state, table } from '../ui.js';
 import { url } from '../url.js';
 import { amount, choice, day, Invalid, phone, quantity, text, tick, ticks } from './fields.js';
@@ -232,8 +233,14 @@ const accountValues = ({ name, phone, account }) => ({ name, phone, account });
 /** The accounts that this tab has opened. No endpoint lists riders. @type {Set<string>} */
 const opened = new Set();
 
-/** Returns the ids of the riders that match a text, or without one those that rode on account lately. */
-async function findAccounts(/** @type {string} */ text, /** @type {AbortSignal} */ signal) {
+/**
+ * Returns the ids of the riders that match a text, or without one those that rode on account lately.
+ * @param {string} text
+ * @param {AbortSignal} signal
+ * @param {(text: string) => void} progress
+ * @returns {Promise<string[]>}
+ */
+async function findAccounts(text, signal, progress) {
     if (text) {
         const { results } = await request('POST', url('/v1/search'), { body: { text }, signal });
         return results.flatMap((/** @type {{ id: string }} */ { id }) => (id.startsWith('rdr_') ? [id] : []));
@@ -242,14 +249,9 @@ async function findAccounts(/** @type {string} */ text, /** @type {AbortSignal} 
     const days = { from: dayOf(Date.now() - 29 * DAY_MS), to: dayOf(Date.now() + DAY_MS) };
     const cities = await readCities();
     const reports = await readEach(cities, ({ id }) =>
-        get(url('/v1/daybook/totals', { by: 'account', city: id, ...days }), { signal }),
+        readTotals({ by: 'account', city: id, ...days }, signal, progress),
     );
-    return [
-        ...new Set([
-            ...opened,
-            ...reports.flatMap(({ totals }) => totals.map((/** @type {any} */ it) => it.key)),
-        ]),
-    ];
+    return [...new Set([...opened, ...reports.flat().map((total) => total.key)])];
 }
 
 /** @type {Section} */
@@ -264,10 +266,17 @@ export const accounts = {
             'aria-label': 'Find a customer',
         });
         const found = h('div');
+        const turn = latest(signal);
         const again = filled(found, signal, async () => {
             const text = input.value.trim();
+            // A big city's accounts take minutes. A search ends that reading, which then shows nothing.
+            const own = turn();
+            /** @type {string[]} */
+            const ids = await findAccounts(text, own, progressIn(found, own)).catch((error) =>
+                own.aborted ? new Promise(() => {}) : Promise.reject(error),
+            );
             /** @type {(Rider | null)[]} */
-            const read = await readEach(await findAccounts(text, signal), (id) =>
+            const read = await readEach(ids, (id) =>
                 // A rider who has been erased is still in the daybook.
                 get(url('/v1/riders/{id}', { id }), { signal }).catch((error) =>
                     error.problem?.status === 404 ? null : Promise.reject(error),

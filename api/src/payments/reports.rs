@@ -154,7 +154,8 @@ api_enum! {
 pub struct DaybookTotal {
     /// The date, such as `2026-12-20`, or the id of the driver or rider.
     pub key: String,
-    /// The name of the driver or rider. Absent for a day, and after their erasure.
+    /// The name of the driver or rider. Absent for a day, after their erasure, and with
+    /// `names_omitted`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The currency (ISO 4217).
@@ -170,6 +171,12 @@ pub struct DaybookTotal {
     /// The mean time until the car arrived. Absent if none did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mean_wait_sec: Option<u64>,
+    /// The sum of these times. Divide it by `arrivals` to get the mean of several pages.
+    #[serde(default)]
+    pub total_wait_sec: u64,
+    /// The number of these times.
+    #[serde(default)]
+    pub arrivals: u64,
     /// What riders pay, tax included, less refunds, reductions and write-offs.
     pub total_minor: i64,
     /// The tax of the rides.
@@ -186,13 +193,22 @@ pub struct DaybookTotal {
     pub cash_minor: i64,
 }
 
-/// The totals of some days.
+/// The totals of some days, or of one page of their rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DaybookTotals {
     /// The time zone of the city, such as `Europe/Lisbon`.
     pub time_zone: String,
     /// The groups that have rows, in the order of their keys.
     pub totals: Vec<DaybookTotal>,
+    /// True if this page has over 10,000 totals, so that their names were not looked up.
+    #[serde(default)]
+    pub names_omitted: bool,
+    /// About how much of the report this page and those before it cover, from 0 to 100.
+    #[serde(default)]
+    pub done_percent: u64,
+    /// The `cursor` of the next page. `null` on the last one, and without `limit` and `cursor`.
+    #[serde(default)]
+    pub next_cursor: Option<String>,
 }
 
 api_enum! {

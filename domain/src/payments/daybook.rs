@@ -137,7 +137,7 @@ pub struct Sums {
     pub cash_minor: i64,
     pub distance_m: u64,
     /// The sum of the waiting times in seconds, and their number.
-    waits: (u64, u64),
+    pub waits: (u64, u64),
 }
 
 impl Sums {

@@ -2,6 +2,7 @@
 //! partition does not respond, the client gets `RETRY` and no rows.
 
 use super::dates::DateRange;
+use super::scan::{Scan, bad_cursor, format_position, parse_position};
 use super::views;
 use crate::App;
 use crate::city_views::zone_name;
@@ -25,7 +26,7 @@ use proto::record::payments::Collection;
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Currency;
 use proto::rpc::{Context, GetDriver, GetRider, ReadDaybook};
-use proto::{DriverId, RiderId, Scope, Slot, WallMs};
+use proto::{DriverId, RiderId, Scope, Slot};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -40,10 +41,16 @@ const PAGE_SIZE_MAX: u16 = 500;
 const CONCURRENCY: usize = 16;
 /// Timeout for one of them, in milliseconds.
 const PARTITION_TIMEOUT_MS: u32 = 10_000;
-/// Maximum number of rows in one total: a month of 1,500 cars with 20 rides a day.
+/// Maximum number of rows that one request adds up: a month of 1,500 cars with 20 rides a day.
 const ROWS_PER_TOTAL_MAX: usize = 1_000_000;
-/// Maximum number of groups in one total: 3 MB of JSON.
-const GROUPS_MAX: usize = 10_000;
+/// Maximum number of groups whose names one request looks up, each with a request of its own.
+const NAMED_GROUPS_MAX: usize = 10_000;
+/// A page of totals ends once it has more groups than this, which are 15 MB of JSON. With fewer,
+/// the pages of a big fleet would hardly be shorter than its rows.
+const GROUPS_PER_PAGE: usize = 50_000;
+/// A page of totals ends after this time, in milliseconds. That leaves time for its last reads and
+/// its names within the ten seconds of a request.
+const PAGE_DURATION_MS: u64 = 3_000;
 
 /// The rows that a report is about.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -90,6 +97,12 @@ pub(crate) struct TotalsQuery {
     /// What they are grouped by; `day` by default.
     #[param(inline)]
     by: Option<DaybookGrouping>,
+    /// Asks for pages, each of which ends once it has read at least this many rows, or after a few
+    /// seconds. The client adds them up.
+    #[param(minimum = 1, maximum = 1_000_000)]
+    limit: Option<u32>,
+    /// The `next_cursor` of the previous page. All other parameters must stay the same.
+    cursor: Option<String>,
 }
 
 fn parse_optional<T>(name: &'static str, text: Option<&str>) -> Result<Option<T>, Problem>
@@ -113,14 +126,6 @@ fn city(app: &App, scope: Scope, wanted: Option<u16>) -> Result<CityId, Problem>
             ))
         }
     }
-}
-
-/// The position at which a page has ended, as `TIME.BOOKING`.
-fn cursor(text: &str) -> Result<Position, Problem> {
-    let position = text.split_once('.').and_then(|(at, booking)| {
-        Some(Position { at: WallMs(at.parse().ok()?), booking: booking.parse().ok()? })
-    });
-    position.ok_or_else(|| Problem::bad_request("cursor", "must be the next_cursor of a page"))
 }
 
 /// Which rows a request is about, and where they are.
@@ -268,7 +273,8 @@ pub(crate) async fn rows(
     if !(1..=PAGE_SIZE_MAX).contains(&limit) {
         return Err(Problem::bad_request("limit", format!("must be 1 to {PAGE_SIZE_MAX}")));
     }
-    let before = wanted.cursor.as_deref().map(cursor).transpose()?;
+    let before =
+        wanted.cursor.map(|text| parse_position(&text).ok_or_else(bad_cursor)).transpose()?;
     let before = before.map_or(report.end, |before| before.min(report.end));
     // Twice a partition's share nearly always fills the page, and little is read in vain.
     let count = u16::try_from(report.slots.len()).unwrap_or(u16::MAX);
@@ -286,7 +292,7 @@ pub(crate) async fn rows(
     let page = DaybookPage {
         time_zone: report.time_zone,
         rows: lines.into_iter().map(view).collect::<Result<_, _>>()?,
-        next_cursor: next.map(|Position { at, booking }| format!("{}.{booking}", at.0)),
+        next_cursor: next.map(format_position),
     };
     Ok(Json(call.reader().show_to_office(DataKind::Accounts, page)?).into_response())
 }
@@ -314,21 +320,27 @@ impl<'a> GroupKey<'a> {
     }
 }
 
-/// Reads all rows of a report, and adds them up.
+/// Continues a scan, and adds up its rows. With `page_rows`, it stops when the page is full.
+/// Without, it reads to the end or fails, because such a client would take a part for the whole.
 async fn sums<'a>(
     app: &App,
     context: Context,
     report: &'a Report,
     by: DaybookGrouping,
+    scan: &mut Scan,
+    page_rows: Option<usize>,
 ) -> Result<BTreeMap<(GroupKey<'a>, Currency), Sums>, Problem> {
+    let began = app.clock.mono();
     let mut sums = BTreeMap::<_, Sums>::new();
-    let mut open: Vec<ReadDaybook> =
-        report.slots.iter().map(|slot| report.request(*slot)).collect();
     let mut rows = 0;
-    while !open.is_empty() {
-        let some = open.split_off(open.len().saturating_sub(CONCURRENCY));
-        let pages = read(app, context, &some).await?;
-        for (request, DaybookRows { lines, next }) in some.into_iter().zip(pages) {
+    while !scan.is_done() {
+        let reads = scan.take_reads(report.end);
+        let requests: Vec<ReadDaybook> = reads
+            .iter()
+            .map(|&(index, before)| ReadDaybook { before, ..report.request(report.slots[index]) })
+            .collect();
+        let pages = read(app, context, &requests).await?;
+        for ((index, _), DaybookRows { lines, next }) in reads.into_iter().zip(pages) {
             for line in &lines {
                 if let Some(group) = GroupKey::of(line, by, &report.days) {
                     sums.entry((group, line.row.ride.currency)).or_default().add(&line.row);
@@ -336,12 +348,21 @@ async fn sums<'a>(
             }
             // Rows that the filter leaves out are read too.
             rows += next.map_or(lines.len(), |_| READ_MAX.into());
-            open.extend(next.map(|before| ReadDaybook { before, ..request }));
+            if let Some(before) = next {
+                scan.resume(index, before);
+            }
         }
-        if rows > ROWS_PER_TOTAL_MAX || sums.len() > GROUPS_MAX {
-            let detail =
-                format!("these days have over {ROWS_PER_TOTAL_MAX} rows or {GROUPS_MAX} groups");
-            return Err(Refusal::new(Code::TooLarge, detail + "; request fewer days").into());
+        if let Some(page_rows) = page_rows {
+            let is_late = app.clock.mono().since(began) > PAGE_DURATION_MS;
+            if rows >= page_rows || sums.len() > GROUPS_PER_PAGE || is_late {
+                break;
+            }
+        } else if rows > ROWS_PER_TOTAL_MAX || sums.len() > NAMED_GROUPS_MAX {
+            let detail = format!(
+                "these days have over {ROWS_PER_TOTAL_MAX} rows or {NAMED_GROUPS_MAX} groups; \
+                 request pages with `limit`"
+            );
+            return Err(Refusal::new(Code::TooLarge, detail).into());
         }
     }
     Ok(sums)
@@ -351,8 +372,11 @@ access!(totals: STAFF, Filtered);
 /// Adds up the rides of some days, by day, driver or account.
 ///
 /// For staff. These are the sums of the rows that `GET /v1/daybook` lists for the same parameters.
-/// If a partition does not respond, the request fails with `RETRY`. Days with more than a million
-/// rows are refused with `TOO_LARGE`.
+/// If a partition does not respond, the request fails with `RETRY`.
+///
+/// With `limit`, a report may have any size, and comes in pages. Each row counts in exactly one
+/// page, so add up the totals that have the same `key` and `currency`. Without `limit`, more than a
+/// million rows or 10,000 groups are refused with `TOO_LARGE`.
 #[utoipa::path(
     get,
     path = "/v1/daybook/totals",
@@ -369,8 +393,21 @@ pub(crate) async fn totals(
 ) -> Reply {
     let report = Report::new(&app, call.scope(), filter)?;
     let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
-    let sums = sums(&app, context, &report, wanted.by.unwrap_or(DaybookGrouping::Day)).await?;
-    let people = sums.keys().filter_map(|(group, _)| group.person()).collect();
+    let limit = wanted.limit.map(|limit| limit as usize);
+    if limit.is_some_and(|limit| !(1..=ROWS_PER_TOTAL_MAX).contains(&limit)) {
+        return Err(Problem::bad_request("limit", format!("must be 1 to {ROWS_PER_TOTAL_MAX}")));
+    }
+    let mut scan = match &wanted.cursor {
+        Some(cursor) => Scan::parse(cursor, report.slots.len()).ok_or_else(bad_cursor)?,
+        None => Scan::new(report.slots.len()),
+    };
+    let page_rows = limit.or(wanted.cursor.is_some().then_some(ROWS_PER_TOTAL_MAX));
+    let by = wanted.by.unwrap_or(DaybookGrouping::Day);
+    let sums = sums(&app, context, &report, by, &mut scan, page_rows).await?;
+    // Each page of a big fleet has most of its drivers again. The client reads their names once.
+    let names_omitted = sums.len() > NAMED_GROUPS_MAX;
+    let people = sums.keys().filter(|_| !names_omitted);
+    let people = people.filter_map(|(group, _)| group.person()).collect();
     let names = names(&app, context, people).await?;
     let totals = sums.iter().map(|((group, currency), sums)| match group {
         GroupKey::Day(date) => {
@@ -387,6 +424,9 @@ pub(crate) async fn totals(
     let totals = DaybookTotals {
         time_zone: report.time_zone.clone(),
         totals: totals.collect::<Result<_, _>>()?,
+        names_omitted,
+        done_percent: scan.done_percent(report.filter.since, report.end.at.min(app.clock.wall())),
+        next_cursor: scan.cursor(),
     };
     Ok(Json(call.reader().show_to_office(DataKind::Accounts, totals)?).into_response())
 }

@@ -103,6 +103,8 @@ pub(super) fn total(
         expired: sums.expired,
         distance_m: sums.distance_m,
         mean_wait_sec: sums.mean_wait_s(),
+        total_wait_sec: sums.waits.0,
+        arrivals: sums.waits.1,
         total_minor,
         tax_minor,
         platform_minor,

@@ -76,6 +76,24 @@ async fn read_all(node: &Client, query: &str) -> (Vec<Seeded>, usize) {
     (rows, pages)
 }
 
+/// Reads totals in the smallest pages. Returns the cancellations and the amount of each key, and
+/// the progress after each page.
+async fn add_up_pages(node: &Client, path: &str) -> (BTreeMap<String, (u64, i64)>, Vec<u64>) {
+    let mut sums: BTreeMap<String, (u64, i64)> = BTreeMap::new();
+    let (mut percents, mut cursor) = (Vec::new(), Some(String::new()));
+    while let Some(after) = cursor {
+        let page = node.read(&format!("{path}&limit=1{after}")).await;
+        let page: api::DaybookTotals = serde_json::from_value(page).unwrap();
+        for total in page.totals {
+            let sum = sums.entry(total.key).or_default();
+            *sum = (sum.0 + u64::from(total.cancelled), sum.1 + total.total_minor);
+        }
+        percents.push(page.done_percent);
+        cursor = page.next_cursor.map(|next| format!("&cursor={next}"));
+    }
+    (sums, percents)
+}
+
 async fn create_city(node: &Client) {
     let rings = [[[38.0, -10.0], [38.0, -8.0], [39.0, -9.0]]];
     let body = json!({ "name": "Seaside", "rings": rings, "currency": "INR", "languages": ["pt"], "time_zone": ZONE });
@@ -132,6 +150,9 @@ async fn pages_and_totals_have_each_of_10_000_rows_once_across_a_change_of_the_c
     let found =
         totals["totals"].as_array().unwrap().iter().map(|it| (text(&it["key"]), figures(it)));
     assert_eq!(found.collect::<BTreeMap<_, _>>(), expected);
+    let (sums, percents) = add_up_pages(&node, &path).await;
+    assert_eq!(sums, expected);
+    assert!(matches!(percents[..], [1..100, 100]), "{percents:?}");
 
     let own = format!("/v1/daybook?from={}&rider_id={}", date(change_ms), riders[0]);
     let named = async || {
@@ -157,7 +178,9 @@ async fn a_report_refuses_what_it_cannot_honour() {
         ("/v1/daybook?from=2026-01-02&to=2026-01-01", "is before `from`"),
         ("/v1/daybook?from=2026-02-30", "must be a date"),
         ("/v1/daybook?driver=1", "unknown parameter `driver`"),
-        ("/v1/daybook/totals?limit=1", "unknown parameter `limit`"),
+        ("/v1/daybook/totals?page=1", "unknown parameter `page`"),
+        ("/v1/daybook/totals?limit=0", "1 to 1000000"),
+        ("/v1/daybook/totals?cursor=1.2", "next_cursor"),
         ("/v1/daybook/totals?by=week", "expected one of `day`, `driver`, `account`"),
         ("/v1/daybook?payment_method=GOLD", "CASH, CARD, WALLET, ACCOUNT, EXTERNAL"),
         ("/v1/daybook?cursor=1.2", "next_cursor"),
