@@ -20,13 +20,24 @@ pub fn device(logins: &Logins, secret: Digest) -> Option<Login> {
     logins.devices.iter().copied().find(|device| device.secret == secret)
 }
 
-/// Returns true if the device that was invited at this time is known to be removed.
-/// Its absence alone proves nothing, because a backup region may not have its copy yet.
-pub fn is_device_removed(logins: &Logins, invited_at: WallMs, generation: Generation) -> bool {
-    let is_listed = logins.devices.iter().any(|device| device.invited_at == invited_at);
+/// What a person's logins say about a device that has a token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeviceStatus {
+    SignedIn,
+    /// It is missing, and a later device, sign-up or lock-out explains why.
+    Removed,
+    /// It is missing, which alone proves nothing: a backup region may not have its copy yet.
+    Unknown,
+}
+
+/// Returns the status of the device that was invited at this time.
+pub fn device_status(logins: &Logins, invited_at: WallMs, generation: Generation) -> DeviceStatus {
+    if logins.devices.iter().any(|device| device.invited_at == invited_at) {
+        return DeviceStatus::SignedIn;
+    }
     let has_successor = logins.devices.iter().any(|device| device.signed_in_at > invited_at);
     let is_superseded = logins.sign_up_link_at > Some(invited_at) || logins.generation > generation;
-    !is_listed && (has_successor || is_superseded)
+    if has_successor || is_superseded { DeviceStatus::Removed } else { DeviceStatus::Unknown }
 }
 
 /// Returns true if the person has ever had an invitation or signed up. Their phone number is then a

@@ -13,10 +13,13 @@ use http_server::endpoint::{Endpoint, Gate, ResponseFuture};
 use http_server::gate;
 use http_server::request_trace::RequestTrace;
 use http_server::state::{CompletedRequest, Host, HttpState};
-use proto::Scope;
+use ledger::Ledger as _;
 use proto::code::{Code, Refusal};
 use proto::random::RandomSource;
+use proto::record::Key;
+use proto::record::logins::{Logins, Person};
 use proto::units::Clock;
+use proto::{Scope, Slot, codec};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -55,6 +58,18 @@ impl Host for NodeHost {
 
     fn check_tenants_known(&self) -> Result<(), Refusal> {
         self.documents.ready().map(drop)
+    }
+
+    fn local_logins(&self, person: Person) -> Option<Logins> {
+        let ClusterInfo { router, ledger, .. } = &self.cluster_info;
+        let group = router.partitions()?.group(person.slot());
+        let bytes = ledger.read_stale(group, &Key::Logins(person).to_bytes()).ok()??;
+        codec::decode(&bytes).ok()
+    }
+
+    fn is_in_sync(&self, slot: Slot) -> bool {
+        let ClusterInfo { router, ledger, .. } = &self.cluster_info;
+        router.partitions().is_some_and(|partitions| ledger.is_in_sync(partitions.group(slot)))
     }
 
     fn tenant_name(&self, tenant: Scope) -> Option<String> {

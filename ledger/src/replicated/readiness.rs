@@ -129,12 +129,19 @@ impl Replicated {
         let _reported = node_metadata::set_joining(&self.0.journal, false).await;
     }
 
+    /// Returns true if this node has a replica of the group that has caught up, and does not lag.
+    /// An election adds no lag.
+    pub fn is_in_sync(&self, group: GroupId) -> bool {
+        self.find_replica(group).is_some_and(|here| {
+            let own = here.lags.lock().own;
+            own.has_caught_up && !self.is_lagging(&own)
+        })
+    }
+
     fn is_in_sync_voter(&self, group: GroupId) -> bool {
         self.find_replica(group).is_some_and(|here| {
             let members = here.replica.members();
-            let own = here.lags.lock().own;
-            let votes = !members.joint && members.voters.contains(&self.0.me());
-            votes && own.has_caught_up && !self.is_lagging(&own)
+            !members.joint && members.voters.contains(&self.0.me()) && self.is_in_sync(group)
         })
     }
 }

@@ -28,6 +28,7 @@ use http_server::problem::Problem;
 use http_server::reader::{DataKind, Reader, Viewed};
 use http_server::response::Json;
 use http_server::routes;
+use http_server::state::HttpState;
 use http_server::web_origin::WebOrigin;
 use http_server::{Principal, cors, guard, no_such_method, no_such_path, origin_check};
 use proto::IncidentId;
@@ -37,7 +38,7 @@ use serde::de::DeserializeOwned;
 use std::borrow::Borrow;
 use std::fmt;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -63,7 +64,9 @@ pub struct SosAppState {
     pub rng: Arc<SeededRandom>,
     /// Verifies tokens. `None` if the node trusts the identity headers.
     pub verifier: Option<Arc<Verifier>>,
-    /// True if the node trusts them because only programs on this machine reach it.
+    /// Tells whether a rider's device was removed. Set once the rest of the node has started.
+    pub http: OnceLock<Weak<HttpState>>,
+    /// True if the node trusts the headers because only programs on this machine reach it.
     pub local_only: bool,
     pub web_origins: Vec<WebOrigin>,
     /// The proxies that may name the address of a client.

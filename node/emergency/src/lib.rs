@@ -97,8 +97,8 @@ const CLOSE_CONCURRENCY: usize = 64;
 pub enum SosCaller {
     /// A rider or driver with their own token.
     Person(Party),
-    /// A rider or driver whose token was revoked. The caller may be that person, or someone who
-    /// stole their phone.
+    /// A rider or driver whose token was revoked, or a rider whose device was removed. The caller
+    /// may be that person, or someone who stole their phone.
     LockedOut(Party),
     /// A rider or driver on whose behalf their tenant's gateway or operator sends the request.
     NamedByTenant(Party),

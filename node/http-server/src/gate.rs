@@ -11,19 +11,18 @@ use super::problem::Problem;
 use super::proxies::client_address;
 use super::request_trace::Untraced;
 use super::state::HttpState;
-use super::{guard, subprotocol};
-use crate::auth::{Identity, TokenError, Verifier};
+use super::{devices, guard, subprotocol};
+use crate::auth::{TokenError, Verifier};
 use axum::RequestExt as _;
 use axum::extract::{MatchedPath, RawPathParams, Request};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
-use domain::logins::is_device_removed;
 use forwarding::net::connections::ConnectionPermit;
 use proto::code::{Code, Refusal};
 use proto::record::Key;
 use proto::record::people::party::Party;
 use proto::rpc::scope::check_visible;
-use proto::rpc::{Context, GetBooking, GetLogins, GetTrip};
+use proto::rpc::{Context, GetBooking, GetTrip};
 use proto::{OfferId, PaymentId, Scope};
 use std::fmt::Display;
 use std::str::FromStr;
@@ -102,10 +101,14 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
             request = Box::pin(audit.note_request(request)).await;
         }
         endpoint.check_query(request.uri())?;
-        if !request.method().is_safe() && !access.any_device {
-            Box::pin(check_device(http, &principal)).await?;
-        }
         let _read_permit = if is_sheddable { guard::admit_sheddable(http).await? } else { None };
+        if !access.any_device {
+            if request.method().is_safe() {
+                devices::check_read(http, &principal).await?;
+            } else {
+                Box::pin(devices::check_write(http, &principal)).await?;
+            }
+        }
         Ok::<_, Problem>(endpoint.run(request, state).await)
     };
     let mut response = served.await.into_response();
@@ -119,23 +122,6 @@ async fn check_and_run<S: Gate + AsRef<HttpState>>(
     // The middleware needs the caller's identity for the metrics of app versions.
     response.extensions_mut().insert(identity);
     Ok(response)
-}
-
-/// Refuses a write from a rider's device that was signed out, but whose 12-hour token is still
-/// valid. When a phone number's new owner signs up, the old device could otherwise book on their
-/// card. Such sign-outs are too many for the cluster-wide revocation list, so this reads the
-/// rider's partition.
-async fn check_device(http: &HttpState, principal: &Principal) -> Result<(), Problem> {
-    let Some(token) = principal.token() else { return Ok(()) };
-    let (Identity::Rider(_), Some(invited_at)) = (token.identity, token.device_invited_at) else {
-        return Ok(());
-    };
-    let context = http.router.internal_context(REQUEST_TIMEOUT_MS);
-    let logins = http.router.send(GetLogins { person: token.grant.holder }, context).await.result?;
-    if is_device_removed(&logins, invited_at, token.grant.generation) {
-        return Err(unauthenticated(&TokenError::Revoked).into());
-    }
-    Ok(())
 }
 
 /// The gate of the emergency service. That service starts before the rest of the node, and has its

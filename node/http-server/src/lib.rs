@@ -7,7 +7,7 @@
 //!    refuses pages of foreign origins.
 //! 3. [`gate`] enforces what the [`endpoint`] declares with [`access!`]. It verifies the token
 //!    ([`auth`]), checks the role and the tenant of the [`Principal`], applies [`rate_limits`] and
-//!    load shedding, and writes the [`audit`] trail.
+//!    load shedding, refuses removed [`devices`], and writes the [`audit`] trail.
 //! 4. The handler reads the request through [`extractors`].
 //! 5. A record becomes a [`response`] only through the view for its [`reader`]. An error becomes a
 //!    [`problem`].
@@ -19,6 +19,7 @@ pub mod access;
 pub mod audit;
 pub mod auth;
 pub mod cors;
+pub mod devices;
 pub mod endpoint;
 pub mod etag;
 pub mod extractors;

@@ -1,6 +1,7 @@
 //! The state of the middleware, and what the middleware asks of the node around it.
 
 use super::audit::AuditTrail;
+use super::devices::DeviceCache;
 use super::rate_limits::RateLimits;
 use super::request_trace::RequestTrace;
 use super::tenant_limits::TenantLimits;
@@ -12,8 +13,9 @@ use forwarding::router::NodeRouter;
 use proto::code::{Code, Refusal};
 use proto::quota::FairPool;
 use proto::random::RandomSource;
+use proto::record::logins::{Logins, Person};
 use proto::units::Clock;
-use proto::{NodeId, Scope, Tenancy};
+use proto::{NodeId, Scope, Slot, Tenancy};
 use std::sync::{Arc, OnceLock};
 
 /// All that the middleware and the extractors use. The state of a router provides it through
@@ -35,6 +37,7 @@ pub struct HttpState {
     /// The rate limits of riders and drivers.
     pub rate_limits: RateLimits,
     pub tenant_limits: TenantLimits,
+    pub devices: DeviceCache,
     /// One permit for each request in progress.
     pub in_flight: FairPool,
     /// The actors, which know whether the node is overloaded. Set once they have started.
@@ -53,6 +56,10 @@ pub trait Host: Send + Sync {
     fn check_not_standing_down(&self) -> Result<(), Refusal>;
     /// Fails with `NOT_READY` until the node has read the list of tenants.
     fn check_tenants_known(&self) -> Result<(), Refusal>;
+    /// Reads a person's logins from this node's replica. `None` without a replica or a record.
+    fn local_logins(&self, person: Person) -> Option<Logins>;
+    /// Returns true if this node has a replica of the slot that is at most a few seconds behind.
+    fn is_in_sync(&self, slot: Slot) -> bool;
     fn tenant_name(&self, tenant: Scope) -> Option<String>;
     /// Returns the requests per second that a tenant may send to this node. `None` if there is no
     /// limit.

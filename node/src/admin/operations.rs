@@ -102,7 +102,7 @@ pub(crate) enum ClusterOrAddresses {
 
 impl Sendable for ClusterOrAddresses {}
 
-access!(cluster: RIDER | DRIVER | GATEWAY | STAFF | SERVICE, Filtered, before_ready, unaudited);
+access!(cluster: RIDER | DRIVER | GATEWAY | STAFF | SERVICE, Filtered, before_ready, unaudited, any_device);
 /// Lists the nodes, and which share of the cells each owns.
 ///
 /// Only operators and gateways see more than the addresses at which clients reach each node.

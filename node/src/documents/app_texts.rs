@@ -11,7 +11,7 @@ use http_server::extractors::{Id, RequestContext};
 use http_server::response::Reply;
 use proto::code::{Code, Refusal};
 
-access!(texts: RIDER | DRIVER | GATEWAY, Shared);
+access!(texts: RIDER | DRIVER | GATEWAY, Shared, any_device);
 /// Returns the texts of apps in a language.
 ///
 /// Without texts for `pt-BR`, those for `pt` are returned. Send the `ETag` of the last response as

@@ -142,7 +142,7 @@ fn page_view(
     Ok(EventsPage { partitions, next: upto.id(after.partition), lost_upto, events })
 }
 
-access!(event_schema: RIDER | DRIVER | GATEWAY | SERVICE, Shared);
+access!(event_schema: RIDER | DRIVER | GATEWAY | SERVICE, Shared, any_device);
 /// Returns the JSON Schema (2020-12) of the messages of a topic.
 ///
 /// Later versions may add fields and topics. They remove and rename none, so ignore fields that you

@@ -22,7 +22,7 @@ pub(crate) struct CityQuery {
     city_id: Option<u16>,
 }
 
-access!(vehicles: RIDER | DRIVER | GATEWAY | STAFF, Filtered, unaudited);
+access!(vehicles: RIDER | DRIVER | GATEWAY | STAFF, Filtered, unaudited, any_device);
 /// Lists the vehicle classes and capabilities, with their labels.
 ///
 /// Operators change them in the document `vehicles`.

@@ -48,7 +48,7 @@ pub(crate) struct FareQuery {
     city_id: Option<u16>,
 }
 
-access!(calculate_fare: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered);
+access!(calculate_fare: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, any_device);
 /// Returns the fare of a ride of this length at the current prices, line by line.
 #[utoipa::path(
     get,

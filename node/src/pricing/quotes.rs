@@ -274,7 +274,7 @@ pub(crate) struct CarsQuery {
     pub(crate) lng: f64,
 }
 
-access!(cars: RIDER | DRIVER | GATEWAY, Filtered);
+access!(cars: RIDER | DRIVER | GATEWAY, Filtered, any_device);
 /// Returns free cars around a point, for the map of riders.
 ///
 /// Each car is shown at a place within 200 m of its position, and without its id. The place stays

@@ -153,7 +153,7 @@ pub(crate) struct CityQuery {
     city_id: Option<u16>,
 }
 
-access!(read_city: RIDER | DRIVER | GATEWAY | STAFF, Filtered, unaudited);
+access!(read_city: RIDER | DRIVER | GATEWAY | STAFF, Filtered, unaudited, any_device);
 /// Returns a city with its time zone and country, and the name and phone number of its firm.
 #[utoipa::path(
     get,

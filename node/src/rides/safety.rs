@@ -6,6 +6,7 @@ use api::{SafetyAnswer, SafetyOutcome};
 use axum::extract::State;
 use axum::http::StatusCode;
 use http_server::access;
+use http_server::devices;
 use http_server::extractors::{Id, JsonBody, RequestContext};
 use http_server::response::Reply;
 use proto::TripId;
@@ -39,6 +40,10 @@ pub(crate) async fn answer_safety_check(
     Id(trip): Id<TripId>,
     sent: JsonBody<SafetyAnswer>,
 ) -> Reply {
+    // A removed device may call for help, but must not end the check of the rider's new phone.
+    if sent.value.safe {
+        devices::check_write(&app.http, &call).await?;
+    }
     let request = AnswerSafetyCheck { trip, rider: call.rider()?, safe: sent.value.safe };
     let served = app.router.send(request, call.context().within_ms(REQUEST_TIMEOUT_MS)).await;
     call.respond(StatusCode::OK, served, |_, incident_id| Ok(SafetyOutcome { incident_id }))

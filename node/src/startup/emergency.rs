@@ -23,7 +23,7 @@ use std::error::Error;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -85,6 +85,7 @@ impl Emergency {
             rate_limits: SosRateLimits::new(&deps.clock),
             sos: Sos::start(deps, &threads.handle(), journal, incidents),
             verifier,
+            http: OnceLock::new(),
             local_only: config.is_local_only(),
             web_origins: config.permitted_origins(),
             proxies: config.trusted_proxies.clone(),

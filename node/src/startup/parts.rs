@@ -34,6 +34,7 @@ use forwarding::random::SeededRandom;
 use forwarding::router::{NodeRouter, Service};
 use futures_util::future::BoxFuture;
 use http_server::auth::Verifier;
+use http_server::devices::DeviceCache;
 use http_server::rate_limits::RateLimits;
 use http_server::server::ClientListener;
 use http_server::state::HttpState;
@@ -269,6 +270,7 @@ impl NodeParts {
             body_max_bytes: config.limits.http_body_max_bytes,
             rate_limits: RateLimits::new(rate_per_subject, backups_per_minute, Arc::clone(clock)),
             tenant_limits: TenantLimits::new(Arc::clone(clock), in_flight_max),
+            devices: DeviceCache::default(),
             in_flight: FairPool::new(in_flight_max),
             runtime: Arc::clone(&self.runtime),
             audit: Arc::clone(&self.emergencies.audit),

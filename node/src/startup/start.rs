@@ -552,6 +552,7 @@ impl NodeParts {
             http: Arc::new(self.http_state(verifier)),
             seeded_bugs: self.config.seeded_bugs,
         });
+        self.emergencies.http.get_or_init(|| Arc::downgrade(&app.http));
         spawn_restarting(tasks, "disk reserve", &app, |app| async move {
             app.disk_reserve.run(|| app.live.cluster_state()).await;
         });

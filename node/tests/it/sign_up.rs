@@ -3,7 +3,8 @@
 use crate::firm::Firm;
 use crate::tracking::ride;
 use serde_json::{Value, json};
-use testkit::{Client, Response, merged, until};
+use testkit::{Client, Response, WAIT_TIMEOUT, merged, until};
+use tokio::time::timeout;
 
 const ADA: &str = "+14105550123";
 const SMS: &str = "--set=channels.sms.countries=['1'] --set=channels.sms.country_code='1' \
@@ -128,7 +129,7 @@ async fn a_caller_gets_their_record_unless_they_are_banned_or_staff_entered_the_
 }
 
 #[tokio::test]
-async fn a_new_phone_gets_the_ride_and_the_old_phone_can_change_nothing() {
+async fn a_new_phone_gets_the_ride_and_the_old_phone_can_neither_read_nor_change_it() {
     let firm = Firm::open(SMS).await;
     let first_code = firm.sign_up_code(ADA).await;
     let noor = firm.redeem(&first_code, 1).await.text("person");
@@ -138,12 +139,18 @@ async fn a_new_phone_gets_the_ride_and_the_old_phone_can_change_nothing() {
     old_phone.put(&push, &registration).await.ok();
     let new_ride = ride(0, 2_000, json!({}));
     let booking = old_phone.book_with(&noor, &new_ride).await;
+    let path = format!("/v1/bookings/{booking}");
+    old_phone.get(&path).await.expect(200);
 
     let code = firm.sign_up_code(ADA).await;
     assert_eq!(firm.answer(&code, 2, json!({ "name": "NOÖR Salo" })).await.text("person"), noor);
     firm.redeem(&first_code, 1).await.problem(401, "UNAUTHENTICATED");
     firm.renew(&noor, 1).await.expect(401);
     let new_phone = firm.device(&noor, 2).await;
+    new_phone.get(&path).await.expect(200);
+    for rest in ["", "?stale_ok=true", "/stream"] {
+        assert_eq!(old_phone.request(&format!("GET {path}{rest}")).status().await, 401, "{rest}");
+    }
     new_phone.post(&format!("/v1/bookings/{booking}/cancel"), &json!({})).await.ok();
     old_phone.try_book(&noor, &new_ride).await.problem(401, "UNAUTHENTICATED");
     old_phone.put(&push, &registration).await.problem(401, "UNAUTHENTICATED");
@@ -152,6 +159,36 @@ async fn a_new_phone_gets_the_ride_and_the_old_phone_can_change_nothing() {
     // An invitation adds a device, and removes none.
     firm.sign_in(&noor, 3).await;
     new_phone.book_with(&noor, &new_ride).await;
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_removed_device_loses_its_stream_and_can_only_call_for_help() {
+    let firm = Firm::open(SMS).await;
+    let (noor, dee) = (firm.sign_up(ADA).await.text("person"), firm.driver("Dee", 0).await);
+    let old_phone = firm.device(&noor, 1).await;
+    let booking = old_phone.book_with(&noor, &ride(0, 2_000, json!({}))).await;
+    let trip = firm.operator().accept(&dee).await;
+    let stream = old_phone.request(&format!("GET /v1/bookings/{booking}/stream")).stream().await;
+
+    firm.redeem(&firm.sign_up_code(ADA).await, 2).await.ok();
+    // A stream that is left alone lasts longer than this.
+    timeout(WAIT_TIMEOUT / 2, stream.text()).await.expect("the stream ends").unwrap();
+    let check = format!("/v1/trips/{trip}/safety-check");
+    old_phone.post(&check, &json!({ "safe": true })).await.problem(401, "UNAUTHENTICATED");
+    old_phone.post(&check, &json!({ "safe": false })).await.expect(200);
+
+    // A contact gets a link that follows the car, so the old phone must not name itself as one.
+    let contact = "+14105550666";
+    let raised = json!({ "caller": { "contacts": [{ "phone": contact }] } });
+    let tap = json!({ "entries": [{ "n": 0, "raised": raised }] });
+    for (phone, may_name) in [(old_phone, false), (firm.device(&noor, 2).await, true)] {
+        let path = format!("/v1/sos/help-{may_name}");
+        phone.post(&path, &tap).await.ok();
+        let raised = firm.operator().read(&path).await;
+        assert!(raised.to_string().contains(&noor), "the caller is known: {raised}");
+        assert_eq!(raised["caller"].to_string().contains(contact), may_name, "{raised}");
+    }
     firm.node.stop().await;
 }
 

@@ -10,6 +10,7 @@ use forwarding::net::connections::ClientAddress;
 use governor::Quota;
 use http_server::Principal;
 use http_server::access;
+use http_server::devices;
 use http_server::openapi::{Operations, PartyHeaders};
 use http_server::proxies::client_address;
 use http_server::response::{Json, Reply};
@@ -19,7 +20,9 @@ use proto::limiter::Limiter;
 use proto::quota::{FairPool, Holder};
 use proto::units::Clock;
 use std::num::NonZeroU32;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// The requests a second of one sender from one address. A phone sends two.
 const REQUESTS_PER_SECOND: NonZeroU32 = NonZeroU32::new(32).expect("it is not zero");
@@ -27,6 +30,9 @@ const REQUESTS_PER_SECOND: NonZeroU32 = NonZeroU32::new(32).expect("it is not ze
 const REQUESTS_BURST: NonZeroU32 = NonZeroU32::new(256).expect("it is not zero");
 /// Maximum number of requests in progress. The queue of the disk has as many places.
 const IN_FLIGHT_MAX: usize = 1_024;
+/// How long a call for help waits to learn whether its device was removed. A phone tries the next
+/// listener after 300 ms.
+const DEVICE_CHECK_TIMEOUT: Duration = Duration::from_millis(50);
 const RATE_LIMITED_MESSAGE: &str =
     "too many requests from this sender; call the emergency number yourself";
 
@@ -93,13 +99,18 @@ pub(crate) async fn raise(
     request: Request,
 ) -> Reply {
     let principal = request.extensions().get::<Principal>();
-    let caller = principal.and_then(|it| proven_caller(&app, it));
+    let mut caller = principal.and_then(|it| proven_caller(&app, it));
     let token = principal.map(Principal::holder);
     let address = client_address(request.extensions(), request.headers(), &app.proxies);
     let holder = token.unwrap_or_else(|| address.holder());
     // A trusted gateway that names nobody sends the requests of many phones.
     if caller != Some(SosCaller::Trusted(None)) {
         app.rate_limits.senders.admit_one(&(holder, address), RATE_LIMITED_MESSAGE)?;
+    }
+    if let (Some(SosCaller::Person(party)), Some(principal)) = (caller, principal)
+        && is_device_removed(&app, principal).await
+    {
+        caller = Some(SosCaller::LockedOut(party));
     }
     let body = body(request).await;
     let permit = app.rate_limits.in_flight.try_acquire(holder);
@@ -109,6 +120,15 @@ pub(crate) async fn raise(
     let (is_new, receipt) = app.sos.upload(incident, &body, sender).await?;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     Ok((status, Json(receipt)).into_response())
+}
+
+/// Returns true if the caller's device is known to be removed. It could otherwise name its own
+/// number as a contact, and get a link that follows the rider's car. A call for help needs no
+/// quorum, so the device counts as signed in if nobody responds in time.
+async fn is_device_removed(app: &SosApp, principal: &Principal) -> bool {
+    let Some(http) = app.http.get().and_then(Weak::upgrade) else { return false };
+    let checked = timeout(DEVICE_CHECK_TIMEOUT, devices::check_read(&http, principal)).await;
+    matches!(checked, Ok(Err(refusal)) if refusal.code == Code::Unauthenticated)
 }
 
 /// Returns the caller whom a principal proves. A tenant can speak only for its own people, so its
