@@ -16,6 +16,7 @@ use http_server::auth::staff::{Member, Staff};
 use http_server::extractors::RequestContext;
 use proto::WallMs;
 use proto::code::{Code, Refusal};
+use proto::machine::Level;
 use proto::record::Phone;
 use proto::record::logins::{Generation, Logins, LoginsChange, Person};
 use proto::record::people::party::Party;
@@ -51,12 +52,23 @@ pub(super) async fn lock_out(
 
 /// Ends the tokens of a person whom a new phone number has locked out. The command that stores the
 /// number raises the generation. Call this after each such command, also a repeated one.
+///
+/// A big city's riders get more new numbers than the document holds. They need no entry, because
+/// the gate [refuses their removed devices](http_server::devices).
 pub(crate) async fn publish_phone_change(
     app: &App,
     call: &RequestContext,
     party: Party,
 ) -> Result<(), Refusal> {
-    publish_stored(app, call, &LoginOwner::party(party)).await
+    let owner = LoginOwner::party(party);
+    // Nodes of 0.2.0 let a removed device read, and an identity provider's tokens name no device.
+    if matches!(party, Party::Rider(_))
+        && app.cluster_info.require_level(Level::THIRD).is_ok()
+        && !owner.details(app, call.context()).await?.has_other_login
+    {
+        return Ok(());
+    }
+    publish_stored(app, call, &owner).await
 }
 
 /// Locks out the members who leave the staff or their tenant with the document `new`. Also locks

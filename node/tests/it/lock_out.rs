@@ -126,12 +126,12 @@ async fn a_corrected_number_signs_out_the_owner_of_the_mistyped_one() {
         let (staff, path) = (firm.user(by, "sam"), format!("{path}/{person}"));
         let stranger = firm.sign_in(person, 1).await;
         staff.patch(&path, &json!({ "phone": PHONE })).await.ok();
-        assert!(!is_signed_in(&stranger).await);
+        stranger.get(&path).await.expect(401);
         firm.renew(person, 1).await.expect(401);
 
         let owner = firm.sign_in(person, 2).await;
         staff.patch(&path, &json!({ "phone": "+358 40 123-0001" })).await.ok();
-        assert!(is_signed_in(&owner).await, "it is the same number");
+        assert_eq!(owner.get(&path).await.status, 200, "it is the same number");
     }
 
     firm.set_staff(&[("boss", "operator"), ("pat", "operator")]).await;
@@ -141,6 +141,22 @@ async fn a_corrected_number_signs_out_the_owner_of_the_mistyped_one() {
     boss.set_document("staff", 1, &json!({ "members": members })).await.ok();
     assert_eq!([is_signed_in(&boss).await, is_signed_in(&stranger).await], [true, false]);
     firm.renew("pat", 1).await.expect(401);
+    firm.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_riders_new_number_takes_no_revocation_unless_they_have_another_login() {
+    let firm = Firm::open("").await;
+    let (ada, bob) = (firm.rider("ada", THIEF).await, firm.customer("bob", THIEF).await);
+    let (office, of_provider) = (firm.operator(), firm.user("rider", "bob"));
+    for rider in [&ada, &bob] {
+        firm.sign_in(rider, 1).await;
+        office.patch(&format!("/v1/riders/{rider}"), &json!({ "phone": PHONE })).await.ok();
+    }
+    assert!(!is_signed_in(&of_provider).await);
+    assert!(office.read("/v1/documents/revoked").await["body"][&ada].is_null());
+    firm.lock_out(&ada).await;
+    assert!(office.read("/v1/documents/revoked").await["body"][&ada].is_array());
     firm.node.stop().await;
 }
 
