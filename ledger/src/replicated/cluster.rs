@@ -10,7 +10,7 @@ pub(super) mod splits;
 
 pub use node_entry::{NodeEntry, NodeStatus};
 
-use crate::replicated::cluster::documents::{Documents, NewDocument};
+use crate::replicated::cluster::documents::{Documents, NewDocument, UNARCHIVED};
 use crate::replicated::cluster::placement::ReplicaPlacement;
 use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::splits::{SplitCell, Splits};
@@ -377,7 +377,12 @@ impl StateMachine for ClusterMachine {
     fn apply(&mut self, at: WallMs, _: Level, command: &[u8]) -> Applied {
         let change = codec::decode(command);
         if let Ok(Change::SetDocument(new)) = change {
-            return self.documents.apply(at, new);
+            let skips_archive = new.name == UNARCHIVED && self.cluster.level >= Level::THIRD;
+            let mut applied = self.documents.apply(at, new);
+            if skips_archive {
+                applied.archived.clear();
+            }
+            return applied;
         }
         let before = (self.cluster.version, self.splits.version);
         let told = match change {

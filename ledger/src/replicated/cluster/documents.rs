@@ -1,5 +1,6 @@
 //! The documents of group 0: configuration that applies on all nodes. The ledger treats their
-//! content as bytes. The log entry that sets a version also archives it.
+//! content as bytes. The log entry that sets a version also archives it, except for
+//! [`UNARCHIVED`].
 
 use crate::replicated::cluster::rejected::{ChangeRejected, DOCUMENT_BYTES_MAX};
 use proto::WallMs;
@@ -17,6 +18,9 @@ const ARCHIVED_PREFIX: &[u8] = b"past/";
 /// The largest size of all documents together, in bytes. Every node and every snapshot of group 0
 /// holds them.
 const TOTAL_BYTES_MAX: usize = 4 << 20;
+/// The document whose versions are not archived, from feature level 3. Each revocation of a token
+/// rewrites its up to 64 KiB, and archived versions never expire.
+pub(super) const UNARCHIVED: &str = "revoked";
 
 /// The current version of each document, by name.
 pub type DocumentVersions = BTreeMap<String, u64>;

@@ -206,6 +206,20 @@ fn of_two_who_set_the_split_cells_the_slower_changes_nothing() {
 }
 
 #[test]
+fn revocations_are_archived_only_while_older_nodes_may_do_so() {
+    for (level, name, archived) in
+        [(Level::SECOND, "revoked", 1), (Level::THIRD, "revoked", 0), (Level::THIRD, "policy", 1)]
+    {
+        let mut machine = machine_of(3);
+        machine.cluster.level = level;
+        let [name, by, why] = [name, "ann", ""].map(str::to_owned);
+        let new = NewDocument { name, expected: None, most: 1, by, why, body: vec![1], at: None };
+        let applied = machine.apply(WallMs(7), level, &codec::encode(&Change::SetDocument(new)));
+        assert_eq!((applied.changed.len(), applied.archived.len()), (2, archived), "{level}");
+    }
+}
+
+#[test]
 fn what_is_stored_gives_the_machine_back_with_and_without_what_was_set() {
     let mut machine = machine_of(3);
     let document = |name: &str| {
