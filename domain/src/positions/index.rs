@@ -26,12 +26,12 @@
 //! # Memory
 //! An entry takes 64 bytes, and 12 more in parallel vectors. The expiry heap takes 16, the bucket
 //! 4, and the map by driver 19 to 37. That is some 125 bytes a driver, and up to 231 just after the
-//! vectors have doubled. A test checks the sum. An accepted ride adds 20 to 39 bytes.
+//! vectors have doubled. A test checks the sum. An accepted ride adds 34 to 67 bytes.
 //!
 //! # Not done
 //! * The speed is dropped, so the future position of a car is not known.
-//! * There are no counts per capability. A search for a rare one checks each driver of the cells in
-//!   reach.
+//! * There are no counts per capability. A search for a rare one checks each driver in reach whose
+//!   r7 cell has a car of the wanted type.
 
 use super::quality;
 use super::recent::Recent;
@@ -40,7 +40,7 @@ use h3o::CellIndex;
 use proto::record::VehicleType;
 use proto::record::positions::cell::{Course, Ping, Quality, Sighting};
 use proto::record::positions::is_coarse;
-use proto::record::rides::driver::{DriverStatus, NextStop};
+use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::itinerary::Itinerary;
 use proto::rpc::LastPosition;
 use proto::{DriverId, MonoMs, Point, WallMs};
@@ -63,7 +63,7 @@ pub use availability::{AvailabilityChange, RETRY_AFTER_MS, SCANNED_ENTRIES_MAX};
 pub use search::{BUSY_CARS_MAX, BusyCar, ENDING_RIDES_MAX, Hits, Query};
 pub use sharing::{SHAREABLE_CARS_MAX, best_first};
 
-use availability::IndexedAvailability;
+use availability::{IndexedAvailability, IndexedStop};
 use silent::SilentCars;
 
 /// Maximum number of drivers and tombstones in one index. It allows 3,600 for each of the 36 square
@@ -131,6 +131,8 @@ pub struct Counts {
     pub searches: u64,
     /// Cells whose drivers a search checked.
     pub cells_touched: u64,
+    /// Points that [`Supply::find`] has blurred. That is its most expensive step.
+    pub blurred: u64,
 }
 
 /// One driver's position and availability. It is aligned to a cache line, so that one cache miss
@@ -204,7 +206,7 @@ pub struct Supply {
     by_seen: BinaryHeap<Reverse<(MonoMs, u32)>>,
     /// Where drivers with a ride are going, by slot. This is kept outside `Entry`, whose cache line
     /// is full. No code iterates over the map, so its order cannot break determinism.
-    stops: FxHashMap<u32, NextStop>,
+    stops: FxHashMap<u32, IndexedStop>,
     /// The itineraries of cars that have room for a further booking, by slot. No code iterates over
     /// the map, so its order cannot break determinism.
     itineraries: FxHashMap<u32, Itinerary>,
@@ -333,7 +335,7 @@ impl Supply {
             }
             PeekMut::pop(oldest);
             if let Some(stop) = self.stops.get(&slot) {
-                self.silent.insert(self.entries[slot as usize], *stop);
+                self.silent.insert(self.entries[slot as usize], stop.next);
             }
             if self.make_tombstone(slot) {
                 self.counts.expired += 1;

@@ -327,12 +327,11 @@ fn blurred_positions(cars: &[CellIndex], minute: u64) -> Vec<Point> {
     let mut places = Vec::new();
     for (cell, count) in by_cell {
         // The cells two steps smaller: some 49, each 50 m wide.
-        let parts: Vec<CellIndex> = cell.children(Resolution::Eleven).collect();
+        let parts = cell.children_count(Resolution::Eleven);
         for number in 0..count {
             let seed = [&u64::from(cell).to_be_bytes()[..], &minute.to_be_bytes(), &[number]];
-            let pick = frozen_hash(&seed.concat()) % parts.len().max(1) as u64;
-            let part = usize::try_from(pick).ok().and_then(|pick| parts.get(pick));
-            let at = LatLng::from(part.copied().unwrap_or(cell));
+            let pick = frozen_hash(&seed.concat()) % parts.max(1);
+            let at = LatLng::from(cell.child_at(pick, Resolution::Eleven).unwrap_or(cell));
             places.extend(Point::from_degrees(at.lat(), at.lng()).ok());
         }
     }

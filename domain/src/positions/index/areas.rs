@@ -5,6 +5,7 @@ use super::{IndexedAvailability, Supply, index};
 use h3o::{CellIndex, Resolution};
 use proto::record::VehicleType;
 use proto::record::people::vehicle::TYPES_MAX;
+use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::DriverStatus;
 use proto::{MonoMs, Scope};
 use std::borrow::Cow;
@@ -67,6 +68,23 @@ impl Area {
         if let Some(counts) = self.counts(known) {
             counts.seen_ms = counts.seen_ms + now.0 - before.0;
         }
+    }
+
+    /// Returns how many free and busy drivers have a vehicle type that `requirements` accept.
+    /// `kinds` is [`Supply::kinds`].
+    pub(super) fn free_and_busy(
+        &self,
+        kinds: &[VehicleType],
+        requirements: Option<&Requirements>,
+    ) -> (u32, u32) {
+        let (mut free, mut busy) = (0, 0);
+        for (kind, counts) in kinds.iter().zip(&self.by_kind) {
+            if requirements.is_none_or(|it| it.kind == *kind || it.also.contains(*kind)) {
+                free += counts.drivers - counts.busy;
+                busy += counts.busy;
+            }
+        }
+        (free, busy)
     }
 
     /// Returns the counts that include this driver. `None` if the driver is off duty.

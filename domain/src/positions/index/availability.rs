@@ -3,12 +3,13 @@
 //! requested from it.
 
 use super::{Bucket, Entry, NO_BUCKET, Supply};
+use crate::geo::blur_position;
 use proto::record::people::vehicle::{Capabilities, TYPES_MAX};
 use proto::record::positions::cell::{Candidate, Sighting};
-use proto::record::rides::driver::{DriverAvailability, DriverStatus};
+use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
 use proto::record::rides::itinerary::Itinerary;
 use proto::record::{CityId, VehicleType};
-use proto::{DriverId, MonoMs, WallMs};
+use proto::{DriverId, MonoMs, Point, WallMs};
 
 /// Time until a missing availability is requested again, in milliseconds. It is longer than a
 /// request may take, and short compared with the time that a rider waits.
@@ -70,6 +71,22 @@ impl IndexedAvailability {
             itinerary: None,
             advised_at: None,
         }
+    }
+}
+
+/// Where a driver with a ride is going.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct IndexedStop {
+    pub(super) next: NextStop,
+    /// The blurred drop-off, if the driver may get a next ride there. It changes once in a ride,
+    /// whereas each quote nearby needs it.
+    pub(super) blurred_end: Option<Point>,
+}
+
+impl IndexedStop {
+    pub(super) fn new(next: NextStop) -> Self {
+        let counts = matches!(next, NextStop::Dropoff { counts: true, .. });
+        Self { next, blurred_end: next.point().filter(|_| counts).map(blur_position) }
     }
 }
 
@@ -216,7 +233,9 @@ impl Supply {
         let idle_since_s = &mut self.idle_since_s[slot as usize];
         *idle_since_s = seconds(idle_since);
         match next_stop.filter(|_| status == DriverStatus::Accepted) {
-            Some(stop) => self.stops.insert(slot, stop),
+            // Most calls only confirm what is known, and need not blur the stop again.
+            Some(stop) if self.stops.get(&slot).is_some_and(|it| it.next == stop) => None,
+            Some(stop) => self.stops.insert(slot, IndexedStop::new(stop)),
             None => self.stops.remove(&slot),
         };
         match &availability.itinerary {

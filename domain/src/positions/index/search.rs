@@ -2,11 +2,17 @@
 //! and stops when no remaining bucket can improve the result. So it works "ring by ring", without
 //! visiting cells that are empty or belong to another ring key. Within a bucket, a driver costs a
 //! few multiplications and no trigonometry ([`FlatProjection`]).
+//!
+//! Most cars of a city are busy, and a quote searches once or twice for each vehicle class. So a
+//! search skips the buckets whose r7 cell has no car that it could use, and blurs a position only
+//! after all other tests. It may skip a car by its exact position, but only with a margin of
+//! [`BLUR_MAX_M`], where the blurred one would exclude it too. Otherwise a stranger could locate
+//! the car by moving the circle.
 
 use super::availability::at_second;
-use super::{Entry, IndexedAvailability, SEARCH_LOAD, Supply};
+use super::{Counts, Entry, IndexedAvailability, IndexedStop, SEARCH_LOAD, Supply};
 use crate::geo::{BLUR_MAX_M, FlatProjection, blur_position, distance_within};
-use crate::positions::{spare_capabilities, unmet_requirement};
+use crate::positions::{meets, spare_capabilities, unmet_requirement};
 use h3o::CellIndex;
 use proto::record::VehicleType;
 use proto::record::matching::explain::{DROPPED_MAX, Dropped, Filter};
@@ -14,6 +20,7 @@ use proto::record::positions::cell::{Candidate, Ending, StatusFilter};
 use proto::record::rides::booking::Requirements;
 use proto::record::rides::driver::{DriverStatus, NextStop};
 use proto::{DriverId, MonoMs, Point, Scope, WallMs};
+use std::convert::identity;
 
 /// A search for drivers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +55,14 @@ impl Query {
     /// Returns the point to which the distance of a car is measured.
     pub fn measured_point(&self, exact: Point) -> Point {
         if self.seek == StatusFilter::FreeBlurred { blur_position(exact) } else { exact }
+    }
+}
+
+impl Counts {
+    /// Returns [`Query::measured_point`], and counts it if it is blurred.
+    fn measure(&mut self, query: &Query, exact: Point) -> Point {
+        self.blurred += u64::from(query.seek == StatusFilter::FreeBlurred);
+        query.measured_point(exact)
     }
 }
 
@@ -102,35 +117,36 @@ impl Supply {
     pub fn find(&mut self, query: &Query, now: MonoMs, tell: bool) -> Hits {
         self.counts.searches += 1;
         let max = usize::from(query.max);
-        let radius_m = query.radius_m;
         let margin_m = query.margin_m();
         if max == 0 {
             return Hits::default();
         }
         let flat = FlatProjection::around(query.center);
-        let mut order: Vec<(u32, CellIndex, usize)> = self
-            .buckets
-            .iter()
-            .enumerate()
-            .filter(|(_, bucket)| !bucket.slots.is_empty())
-            .map(|(at, bucket)| {
-                (bucket.shape.nearest_on(&flat).saturating_sub(margin_m), bucket.cell, at)
-            })
-            .filter(|(nearest_m, ..)| *nearest_m <= radius_m)
-            .collect();
-        order.sort_unstable();
         let mut found = Vec::<Candidate>::new();
         let mut busy = Vec::new();
         let mut dropped = Vec::new();
         let mut ending: Vec<Ending> = Vec::new();
-        let mut ending_within_m = radius_m;
+        // The way of the worst of a full list of ending rides.
+        let mut way_max_m = u32::MAX;
         // Drivers farther than this are skipped. It is the radius, or the distance of the worst
         // driver of a full result.
-        let mut within_m = radius_m;
-        for (nearest_m, _, at) in order {
+        let mut within_m = query.radius_m;
+        for (nearest_m, _, at) in self.buckets_in_reach(query, &flat) {
             let full = found.len() >= max;
             if full && within_m < nearest_m {
                 break;
+            }
+            let area = &self.areas[self.buckets[at].area as usize];
+            let (free_cars, busy_cars) =
+                area.free_and_busy(&self.kinds, query.requirements.as_ref());
+            // A car's way over the end of its ride is no shorter than the straight line, apart from
+            // two metres of rounding.
+            let wants_ending = query.ending_m > 0 && nearest_m <= way_max_m.saturating_add(2);
+            let wants_busy = wants_ending || query.with_busy && busy.len() < BUSY_CARS_MAX;
+            // The counts leave out drivers who are off duty, or of unknown availability.
+            let wants_all = query.seek == StatusFilter::All || tell && dropped.len() < DROPPED_MAX;
+            if !(wants_all || free_cars > 0 || wants_busy && busy_cars > 0) {
+                continue;
             }
             self.counts.cells_touched += 1;
             let bucket = &mut self.buckets[at];
@@ -149,7 +165,8 @@ impl Supply {
                 {
                     continue;
                 }
-                let filter = match entry.candidate(query, &self.kinds, &flat, now) {
+                let measure = |exact| self.counts.measure(query, exact);
+                let filter = match entry.candidate(query, &self.kinds, &flat, now, measure) {
                     Ok(candidate) => {
                         let idle_since = at_second(self.idle_since_s[*slot as usize]);
                         found.push(Candidate { idle_since, ..candidate });
@@ -157,26 +174,28 @@ impl Supply {
                     }
                     Err(filter) => filter,
                 };
-                if filter == Filter::Busy && query.with_busy && busy.len() < BUSY_CARS_MAX {
-                    busy.extend(entry.as_busy(
-                        query,
-                        &self.kinds,
-                        self.stops.get(slot),
-                        &flat,
-                        now,
-                    ));
+                let fits_but_busy =
+                    wants_busy && filter == Filter::Busy && entry.meets(query, &self.kinds);
+                if fits_but_busy
+                    && query.with_busy
+                    && busy.len() < BUSY_CARS_MAX
+                    && !flat.surely_beyond(entry.point, query.radius_m.saturating_add(margin_m))
+                {
+                    let stop = self.stops.get(slot).map(|it| &it.next);
+                    let place = self.counts.measure(query, entry.point);
+                    busy.extend(entry.as_busy(query, &self.kinds, place, stop, &flat, now));
                 }
-                if filter == Filter::Busy
-                    && query.ending_m > 0
-                    && let Some(NextStop::Dropoff { at: ends, counts: true }) = self.stops.get(slot)
-                    && !flat.surely_beyond(*ends, ending_within_m.saturating_add(margin_m))
-                    && let Some(soon) = entry.ending_ride(query, &self.kinds, *ends, &flat, now)
+                if fits_but_busy
+                    && wants_ending
+                    && !flat.surely_beyond(entry.point, way_max_m.saturating_add(margin_m + 1))
+                    && let Some(stop) = self.stops.get(slot)
+                    && let Some(soon) =
+                        entry.ending_ride(query, &self.kinds, stop, way_max_m, &flat, now)
                 {
                     ending.push(soon);
-                    if ending.len() > ENDING_RIDES_MAX {
+                    if ending.len() >= ENDING_RIDES_MAX {
                         keep_nearest_ending(&mut ending);
-                        let worst_m = ending.last().map_or(0, Ending::way_m);
-                        ending_within_m = ending_within_m.min(worst_m);
+                        way_max_m = ending.last().map_or(way_max_m, Ending::way_m);
                     }
                 } else if tell && dropped.len() < DROPPED_MAX {
                     let distance_m = flat.distance_m(entry.point);
@@ -192,12 +211,33 @@ impl Supply {
         if query.with_busy {
             let own = self.silent.iter().filter(|(it, _)| query.scope.owns(it.driver.slot()));
             let silent =
-                own.filter_map(|(it, stop)| it.as_busy(query, &self.kinds, Some(stop), &flat, now));
+                own.filter(|(it, _)| it.meets(query, &self.kinds)).filter_map(|(it, stop)| {
+                    let place = self.counts.measure(query, it.point);
+                    it.as_busy(query, &self.kinds, place, Some(stop), &flat, now)
+                });
             busy.extend(silent.take(BUSY_CARS_MAX - busy.len()));
         }
         found.sort_unstable_by_key(nearest_first);
         keep_nearest_ending(&mut ending);
         Hits { candidates: found, ending, busy, dropped }
+    }
+
+    /// Returns the least distance, the cell and the index of each bucket that may have a driver in
+    /// the circle, nearest first.
+    pub(super) fn buckets_in_reach(
+        &self,
+        query: &Query,
+        flat: &FlatProjection,
+    ) -> Vec<(u32, CellIndex, usize)> {
+        let mut order = Vec::with_capacity(self.buckets.len());
+        for (at, bucket) in self.buckets.iter().enumerate() {
+            let nearest_m = bucket.shape.nearest_on(flat).saturating_sub(query.margin_m());
+            if !bucket.slots.is_empty() && nearest_m <= query.radius_m {
+                order.push((nearest_m, bucket.cell, at));
+            }
+        }
+        order.sort_unstable();
+        order
     }
 }
 
@@ -213,37 +253,52 @@ fn keep_nearest_ending(ending: &mut Vec<Ending>) {
 }
 
 impl Entry {
+    /// Returns true if the driver meets the requirements, whatever their status and position.
+    pub(super) fn meets(&self, query: &Query, kinds: &[VehicleType]) -> bool {
+        self.known.is_some_and(|known| {
+            query.requirements.is_none_or(|it| meets(&known.expand(self.driver, kinds), &it))
+        })
+    }
+
     /// Returns a driver with a rider aboard as a result of the search. `None` if the end of the
-    /// ride is too far, or the driver does not meet the requirements.
+    /// ride is too far, if the way over it exceeds `way_max_m`, or if the driver does not meet the
+    /// requirements.
     fn ending_ride(
         &self,
         query: &Query,
         kinds: &[VehicleType],
-        ends: Point,
+        stop: &IndexedStop,
+        way_max_m: u32,
         flat: &FlatProjection,
         now: MonoMs,
     ) -> Option<Ending> {
-        let left_m = distance_within(self.point, ends, query.ending_m)?;
-        let car = self.as_if_free(query, kinds, ends, flat, now)?;
+        let (ends, blurred) = stop.next.point().zip(stop.blurred_end)?;
+        let place = if query.seek == StatusFilter::FreeBlurred { blurred } else { ends };
+        let car = self.as_if_free(query, kinds, place, flat, now)?;
+        let left_max_m = way_max_m.checked_sub(car.distance_m)?.min(query.ending_m);
+        let left_m = distance_within(self.point, ends, left_max_m)?;
         Some(Ending { car: Candidate { point: self.point, ..car }, ends, left_m })
     }
 
     /// Returns a driver with a job, however long they have been silent: one in a tunnel is still on
-    /// duty. `None` if they are outside the circle, or do not meet the requirements.
+    /// duty. `None` if `place`, to which their distance is measured, is outside the circle, or if
+    /// they do not meet the requirements.
     fn as_busy(
         &self,
         query: &Query,
         kinds: &[VehicleType],
+        place: Point,
         stop: Option<&NextStop>,
         flat: &FlatProjection,
         now: MonoMs,
     ) -> Option<BusyCar> {
         let any_age = Query { fresh_ms: u32::MAX, ..*query };
-        let car = self.as_if_free(&any_age, kinds, self.point, flat, now)?;
+        let car = self.as_if_free(&any_age, kinds, place, flat, now)?;
         Some(BusyCar { car, stop: stop.and_then(|it| it.point()), silent_ms: now.since(self.seen) })
     }
 
-    /// Returns a busy driver as the search would, if they were free at `place`.
+    /// Returns a busy driver as the search would, if they were free at `place`. The caller blurs
+    /// that, if necessary.
     fn as_if_free(
         &self,
         query: &Query,
@@ -252,17 +307,22 @@ impl Entry {
         flat: &FlatProjection,
         now: MonoMs,
     ) -> Option<Candidate> {
-        let there = Self { point: query.measured_point(place), ..*self };
-        there.candidate(&Query { seek: StatusFilter::All, ..*query }, kinds, flat, now).ok()
+        let there = Self { point: place, ..*self };
+        there
+            .candidate(&Query { seek: StatusFilter::All, ..*query }, kinds, flat, now, identity)
+            .ok()
     }
 
     /// Returns the driver as a result of the search, or the reason why they are left out.
+    /// `measure` returns the point to which the distance is measured. It is called last, because it
+    /// may be expensive.
     pub(super) fn candidate(
         &self,
         query: &Query,
         kinds: &[VehicleType],
         flat: &FlatProjection,
         now: MonoMs,
+        measure: impl FnOnce(Point) -> Point,
     ) -> Result<Candidate, Filter> {
         let known = self.known.ok_or(Filter::Unknown)?;
         let IndexedAvailability { version, status, rating_gap, has_missed_offer, .. } = known;
@@ -294,7 +354,7 @@ impl Entry {
         // A booking must reckon with the far side of a coarse fix.
         let inaccuracy_m = query.requirements.map_or(0, |_| self.quality.inaccuracy_m());
         let distance_m = flat
-            .distance_within(query.measured_point(point), query.radius_m)
+            .distance_within(measure(point), query.radius_m)
             .map(|distance_m| distance_m + u32::from(inaccuracy_m))
             .filter(|distance_m| *distance_m <= query.radius_m)
             .ok_or(Filter::TooFar)?;

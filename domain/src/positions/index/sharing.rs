@@ -15,6 +15,7 @@ use proto::record::rides::booking::Requirements;
 use proto::record::rides::itinerary::{Itinerary, Stop};
 use proto::{MonoMs, Point, Scope};
 use std::borrow::Cow;
+use std::convert::identity;
 
 /// Maximum number of cars in one response.
 pub const SHAREABLE_CARS_MAX: usize = 16;
@@ -49,18 +50,28 @@ impl Supply {
             scope,
         };
         let is_blurred = query.blurred;
-        let reach_m = if is_blurred { radius_m + BLUR_MAX_M } else { radius_m };
-        let mut found = Vec::new();
-        for bucket in &mut self.buckets {
-            if self.itineraries.is_empty() || bucket.shape.nearest_on(&flat) > reach_m {
-                continue;
+        let margin_m = if is_blurred { BLUR_MAX_M } else { 0 };
+        let mut found: Vec<Sharing> = Vec::new();
+        if self.itineraries.is_empty() {
+            return found;
+        }
+        // No way to the pickup is shorter than the straight line. So a car is skipped before its
+        // stops are blurred, if it is beyond the radius or the way of the worst of a full result.
+        let mut reach_m = radius_m + margin_m;
+        for (nearest_m, _, at) in self.buckets_in_reach(&Query { radius_m: reach_m, ..near }, &flat)
+        {
+            if nearest_m > reach_m + 1 {
+                break;
             }
+            let bucket = &mut self.buckets[at];
             bucket.load += SEARCH_LOAD;
             for slot in &bucket.slots {
                 let entry = &self.entries[*slot as usize];
                 if let Some(Itinerary { stops, sharing, room }) = self.itineraries.get(slot)
                     && *sharing == requirements.sharing
                     && *room >= requirements.seats
+                    && !flat.surely_beyond(entry.point, reach_m)
+                    && entry.meets(&near, &self.kinds)
                 {
                     let (entry, stops) = if is_blurred {
                         blur_itinerary(entry, stops)
@@ -68,16 +79,19 @@ impl Supply {
                         (*entry, Cow::from(stops))
                     };
                     if let Some(way_m) = way_m(&flat, entry.point, &stops, dropoff, radius_m)
-                        && let Ok(car) = entry.candidate(&near, &self.kinds, &flat, now)
+                        && let Ok(car) = entry.candidate(&near, &self.kinds, &flat, now, identity)
                     {
-                        found.push((way_m.saturating_add(car.inaccuracy_m.into()), car, stops));
+                        let way_m = way_m.saturating_add(car.inaccuracy_m.into());
+                        found.push(Sharing { car, stops: stops.into_owned(), way_m });
                     }
                 }
             }
+            best_first(&mut found);
+            if let Some(worst) = found.get(SHAREABLE_CARS_MAX - 1) {
+                reach_m = worst.way_m.min(radius_m) + margin_m;
+            }
         }
-        found.sort_unstable_by_key(|(way_m, car, _)| (*way_m, car.driver));
-        let best = found.into_iter().take(SHAREABLE_CARS_MAX);
-        best.map(|(way_m, car, stops)| Sharing { car, stops: stops.into_owned(), way_m }).collect()
+        found
     }
 }
 

@@ -1,5 +1,6 @@
 mod ending;
 mod oracle;
+mod quotes;
 mod sharing;
 mod view;
 
@@ -570,8 +571,8 @@ fn a_driver_costs_little_memory() {
         "see the module's text"
     );
     assert!(2 * (entry + beside + sweep + bucket) + map_grown <= 231, "after the vectors doubled");
-    let stop = size_of::<(u32, NextStop)>() + 1;
-    assert_eq!(((stop * 8).div_ceil(7), (stop * 16).div_ceil(7)), (20, 39), "an accepted ride");
+    let stop = size_of::<(u32, IndexedStop)>() + 1;
+    assert_eq!(((stop * 8).div_ceil(7), (stop * 16).div_ceil(7)), (34, 67), "an accepted ride");
 }
 
 #[test]

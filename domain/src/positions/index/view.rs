@@ -50,7 +50,7 @@ impl Supply {
                 DriverStatus::Offline => return None,
                 DriverStatus::Free => CarState::Free,
                 DriverStatus::Offered => CarState::Offered,
-                DriverStatus::Accepted => match self.stops.get(&index(slot)) {
+                DriverStatus::Accepted => match self.stops.get(&index(slot)).map(|it| &it.next) {
                     Some(NextStop::Pickup(at)) => CarState::ToPickup(*at),
                     Some(NextStop::Dropoff { at, .. }) => CarState::WithRider(Some(*at)),
                     Some(NextStop::Unknown) => CarState::WithRider(None),
