@@ -98,3 +98,18 @@ export async function assertDocumented(stage) {
         }
     }
 }
+
+const SHIFT = `import(new URL('shift.js', document.querySelector('script[src]').src))`;
+
+/**
+ * Headless Chromium has no screen to lock. The cluster knows a visible page by its socket, so this waits for
+ * that.
+ */
+export async function setHidden(page, hidden) {
+    await page.run(
+        `Object.defineProperty(document, 'hidden', { value: arguments[0], configurable: true });
+        document.dispatchEvent(new Event('visibilitychange'));`,
+        hidden,
+    );
+    if (!hidden) await page.until(`${SHIFT}.then(({ stream }) => stream.isLive)`);
+}

@@ -18,6 +18,7 @@ import {
     isOnDuty,
     offer,
     readShift,
+    save,
     setOffer,
     settle,
     shift,
@@ -36,7 +37,7 @@ const TRACKER_GAP_MS = 30_000;
 /** A socket without a message for so long is dead. Nodes send a cursor every five seconds. */
 const SILENCE_MS = 15_000;
 /** Every so many ticks: a position of the trail, a reading without a socket, an upload, an exchange. */
-const EVERY = { trail: 2, poll: 3, upload: 15, exchange: 60 };
+const EVERY = { trail: 2, poll: 3, upload: 60, uploadAfterGap: 15, exchange: 60 };
 /** In `localStorage`, because a browser may discard a page in the background without telling it. */
 const LAST_SENT = 'hansom.drive.sent';
 
@@ -69,6 +70,8 @@ export function startDuty() {
     document.addEventListener('visibilitychange', () => {
         holdScreen(isWorking(), { retry: true });
         ringIfOffered();
+        // A hidden page may never run again.
+        if (document.hidden) uploadTrails();
         // Offers are pushed only to a driver without a socket. A hidden page may get no further tick.
         if (document.hidden) return hangUp();
         if (isOnDuty() && !socket) connect();
@@ -76,6 +79,8 @@ export function startDuty() {
         readShift();
     });
     void checkGap();
+    // A move to another region is announced just after this event, and no upload may precede that.
+    network.addEventListener('change', () => isSilent() || queueMicrotask(uploadTrails));
     network.addEventListener('move', () => {
         cursor = '';
         hangUp();
@@ -105,13 +110,30 @@ function tick(ticks) {
     if (isPingDue()) ping();
     const aboard = shift.jobs.filter(({ trip }) => hasBegun(afterSteps(trip, pendingSteps())));
     if (here.now && isDue('trail')) for (const { trip } of aboard) void record(trip.trip_id, here.now);
-    if (isDue('upload')) uploadTrails();
+    noteGap(aboard);
+    if (isDue(aboard.some(({ hasGap }) => hasGap) ? 'uploadAfterGap' : 'upload')) uploadTrails();
     // After the loss of a node, thousands of phones reconnect. Their cursors spare them all reads.
     ticksWithoutSocket = stream.isLive ? 0 : ticksWithoutSocket + 1;
     if (isDue('poll') && (ticksWithoutSocket > EVERY.poll || isSilent())) readShift();
     followRoute();
     if (shift.jobs.length && isDue('exchange')) backUp();
     render();
+}
+
+/**
+ * If the office ends a ride, the bill lacks the page's last upload, and follows the live positions instead.
+ * But after a dead zone those have a gap, so the uploaded trail counts. Such a ride is therefore marked, and
+ * uploads more often.
+ * @param {typeof shift.jobs} aboard
+ */
+function noteGap(aboard) {
+    const unsent_ms = Date.now() - Number(localStorage.getItem(LAST_SENT) ?? Date.now());
+    // A socket that has lost its network still takes positions, until the page gives it up.
+    if (Math.max(unsent_ms, ticksWithoutSocket * TICK_MS) <= GAP_MS) return;
+    for (const job of aboard.filter(({ hasGap }) => !hasGap)) {
+        job.hasGap = true;
+        void save();
+    }
 }
 
 /** Returns true if the next tick would be too late. A rider who waits for the car gets a position in each. */
@@ -189,4 +211,5 @@ function onMessage(message) {
     takeMessage(message);
     if (['hello', 'cursor'].includes(message.type)) pingIntervalMs = message.ping_interval_ms ?? TICK_MS;
     if (['hello', 'trip_state'].includes(message.type)) ping();
+    if (message.type === 'hello') uploadTrails();
 }

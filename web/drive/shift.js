@@ -29,6 +29,7 @@ import { prune, upload, uploadAgain } from './trail.js';
  * @property {number} [due_minor] the fare by this phone's calculation, after the driver has pressed `end`
  * @property {boolean} [isPutAside] true if the driver has turned to another trip while the end waits for the
  *     network
+ * @property {boolean} [hasGap] true if the cluster has missed live positions of this ride
  * @property {number} [earned_minor] the driver's share, after the end
  * @property {number} [stars] the driver's rating of the rider
  */

@@ -54,7 +54,17 @@ async fn a_trip_under_way_needs_no_actors() {
     assert_eq!(world.free_cars().await, [dee()]);
 }
 
-/// A node with 16,500 trips gets as many, because each phone uploads every 15 s.
+#[tokio::test(start_paused = true)]
+async fn the_response_to_a_trail_upload_has_no_points() {
+    let world = World::with_driver().await;
+    let trip = world.start_trip().await.id;
+    let recorded_at = world.fakes.clock.wall();
+    let piece = TrailPiece::pack(&[TrailPoint { point: point(), recorded_at, accuracy_m: 5 }]);
+    let meter = world.request(AddTrail { trip, driver: dee(), piece }).await.unwrap().meter;
+    assert_eq!((meter.taken, meter.waiting.len()), (1, 0));
+}
+
+/// A node with 16,500 trips gets as many, if each phone uploads every 15 s.
 #[tokio::test(start_paused = true)]
 async fn a_node_accepts_1100_trail_uploads_within_one_second() {
     const UPLOADS: u64 = 1_100;

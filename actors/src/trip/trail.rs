@@ -166,7 +166,10 @@ impl Trips {
 
         let group = self.store.partitions.group(trip.slot());
         self.trails.call(group, |reply| Message::Add { trip, driver, piece, reply }).await?;
-        self.store.read_local_or_refuse(Key::Trip(trip), Code::Retry)
+        let mut stored: Trip = self.store.read_local_or_refuse(Key::Trip(trip), Code::Retry)?;
+        // The caller needs only the trip's state and steps, and these points are most of its bytes.
+        stored.meter.waiting = Vec::new();
+        Ok(stored)
     }
 
     /// Returns a trip's trail, newest piece first.

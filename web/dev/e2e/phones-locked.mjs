@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { METRES_PER_DEGREE } from '../../geo.js';
-import { assertDocumented, driveTo, openPhone, setPolicy, WEB_PUSH } from '../phones.mjs';
+import { assertDocumented, driveTo, openPhone, setHidden, setPolicy, WEB_PUSH } from '../phones.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
 const IS_FULL = process.env.HANSOM_FULL === '1';
@@ -19,20 +19,6 @@ const service = createServer((_, response) => response.writeHead(201).end(() => 
 await once(service.listen(0, '127.0.0.1').unref(), 'listening');
 const settings = () => ({ channels: { web_push: { ...WEB_PUSH, hosts: ['127.0.0.1'] } } });
 
-const SHIFT = `import(new URL('shift.js', document.querySelector('script[src]').src))`;
-
-/**
- * Headless Chromium has no screen to lock. The cluster knows a visible page by its socket, so this waits for
- * that.
- */
-async function setHidden(page, hidden) {
-    await page.run(
-        `Object.defineProperty(document, 'hidden', { value: arguments[0], configurable: true });
-        document.dispatchEvent(new Event('visibilitychange'));`,
-        hidden,
-    );
-    if (!hidden) await page.until(`${SHIFT}.then(({ stream }) => stream.isLive)`);
-}
 const hrefOf = (page, start) => page.until(`document.querySelector('a[href^="${start}"]')?.href`);
 
 /** Returns places along a line, at equal distances, and its end. */

@@ -1,10 +1,11 @@
 // Phones lose their network. An SOS that is pressed meanwhile arrives afterwards, also across a reload, and a
 // driver is told of the time without positions. A whole ride without a network costs what the phone has
-// shown. The service worker shows a push.
+// shown, and one that the office ends after a dead zone is billed by its whole way. The service worker shows
+// a push.
 
 import assert from 'node:assert/strict';
 import { METRES_PER_DEGREE } from '../../geo.js';
-import { assertDocumented, driveTo, openPhone, PATIENT, setPolicy, WEB_PUSH } from '../phones.mjs';
+import { assertDocumented, driveTo, openPhone, PATIENT, setHidden, setPolicy, WEB_PUSH } from '../phones.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
 const settings = ({ url, nodes }) => ({
@@ -15,6 +16,55 @@ const settings = ({ url, nodes }) => ({
     },
     channels: { web_push: WEB_PUSH },
 });
+
+function fromStation(north_m, east_m) {
+    const { lat, lng } = PLACES.station;
+    const east = east_m / METRES_PER_DEGREE / Math.cos((lat * Math.PI) / 180);
+    return { lat: lat + north_m / METRES_PER_DEGREE, lng: lng + east };
+}
+
+/** Moves a phone, and waits until it has stored the place in its trail. */
+async function recordAt(page, place) {
+    await page.position(place);
+    await page.until(`import(new URL('../phone/store.js', document.querySelector('script[src]').src))
+        .then(({ Table }) => new Table('trail').values())
+        .then((all) => all.some(({ lat, lng }) => lat === ${place.lat} && lng === ${place.lng}))`);
+}
+
+/**
+ * The car drives a detour in a dead zone, where the live positions cut the corners. Then its page is hidden
+ * for good, and the office ends the ride. The page has uploaded the way on its return, and on hiding.
+ */
+async function endAfterDeadZone(stage, driver, dee, { token }) {
+    const [pickup, destination] = [fromStation(40, 0), fromStation(80, 40)];
+    await driveTo(stage, driver, dee, pickup);
+    const book = () => stage.api('POST', '/v1/bookings', { pickup, destination }, { token });
+    const { booking_id } = await eventually('the rider may book again', () => book().catch(() => null));
+    for (const label of ['Accept', 'I have arrived']) await driver.click(label);
+    await driver.position(pickup);
+    await driver.click('Start the ride');
+    await driver.see('Drop off Ada');
+    const path = `/v1/trips/${(await stage.api('GET', `/v1/bookings/${booking_id}`)).trip_id}`;
+    const uploaded = (place) =>
+        eventually('the cluster has the trail', async () =>
+            (await stage.api('GET', `${path}/trail`)).points.some(
+                ({ lat, lng }) => Math.hypot(lat - place.lat, lng - place.lng) < 1e-5,
+            ),
+        );
+
+    await driver.offline(true);
+    for (const east_m of [40, 80, 120]) await recordAt(driver, fromStation(40, east_m));
+    for (const east_m of [120, 80]) await recordAt(driver, fromStation(80, east_m));
+    await driver.see('No connection');
+    await driver.offline(false);
+    await uploaded(fromStation(80, 80));
+    await recordAt(driver, destination);
+    await setHidden(driver, true);
+    await uploaded(destination);
+
+    const { trip_summary } = await stage.api('POST', `${path}/end`, {});
+    assert.deepEqual([trip_summary.distance_km, trip_summary.distance_by], [0.24, 'trail']);
+}
 
 /**
  * The driver takes all steps without a network, and drives back before it returns. The office gets the cash.
@@ -30,10 +80,7 @@ async function rideOffline(stage, driver, { token }) {
     await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] }, [
         { where: { vehicles: ['SEDAN'] }, set: { tariff } },
     ]);
-    const north = (metres) => ({
-        lat: PLACES.station.lat + metres / METRES_PER_DEGREE,
-        lng: PLACES.station.lng,
-    });
+    const north = (metres) => fromStation(metres, 0);
     const way = { pickup: north(0), destination: north(120) };
     const { booking_id } = await stage.api('POST', '/v1/bookings', way, { token });
     await driver.click('Accept');
@@ -41,12 +88,7 @@ async function rideOffline(stage, driver, { token }) {
     await driver.offline(true);
     for (const label of ['I have arrived', 'Start the ride']) await driver.click(label);
     await driver.see('Drop off Ada');
-    const trail = `import(new URL('../phone/store.js', document.querySelector('script[src]').src))
-        .then(({ Table }) => new Table('trail').values())`;
-    for (const place of [40, 80, 120].map(north)) {
-        await driver.position(place);
-        await driver.until(`${trail}.then((all) => all.at(-1)?.lat === ${place.lat})`);
-    }
+    for (const place of [40, 80, 120].map(north)) await recordAt(driver, place);
     for (const label of ['End the ride', 'Confirm']) await driver.click(label);
     await driver.see('Calculated by this phone');
     await driver.audit('drive-offline-cash');
@@ -154,6 +196,7 @@ await scenario({ settings }, async (stage) => {
     await assertDocumented(stage);
     await rideOffline(stage, driver, ada);
     await rider.see('Paid in cash');
+    await endAfterDeadZone(stage, driver, dee, ada);
 
     async function requestsToListener(page) {
         await page.check();

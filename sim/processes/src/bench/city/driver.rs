@@ -167,13 +167,20 @@ impl Driver {
                 .push(json!({ "lat": lat, "lng": lng, "accuracy_m": 8, "recorded_at_ms": now_ms }));
         }
         if second.is_multiple_of(every_s.trail_upload) {
-            let driver = Arc::clone(self);
-            tokio::spawn(async move { driver.upload_trail().await });
+            self.upload_in_background();
         }
+    }
+
+    fn upload_in_background(self: &Arc<Self>) {
+        let driver = Arc::clone(self);
+        tokio::spawn(async move { driver.upload_trail().await });
     }
 
     fn on_message(self: &Arc<Self>, message: Value) {
         let worker = self.phone.worker;
+        if message["type"] == "hello" {
+            self.upload_in_background();
+        }
         match text(&message["type"]) {
             "hello" if message["afresh"] == true => self.phone.read(Occasion::Connect),
             "hello" => self.phone.read(Occasion::Reconnect),
