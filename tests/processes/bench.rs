@@ -29,7 +29,7 @@ fn figure(row: &Value, name: &str) -> f64 {
 #[test]
 fn the_phones_of_a_city_take_rides_and_riders_see_their_cars() {
     let flags = ["--drivers", "12", "--ride-seconds", "10", "--seconds", "1", "--offers", "10"];
-    let report = run_for_json(&[&["city", "--nodes", "1"], &flags[..]].concat());
+    let report = run_for_json(&[&["city", "--nodes", "1", "--browse", "1"], &flags[..]].concat());
     let row = &report["median"]["rows"][0];
     // There are 8 riders, so some have ended a ride and booked again.
     assert!(figure(&row["offers"], "all") >= 10.0, "{row}");

@@ -29,6 +29,7 @@ pub(super) use report::Report;
 
 use super::BenchError;
 use super::cluster::BenchCluster;
+use super::idle_riders::{IdleRiders, wait_for_snapshots};
 use super::machine::{CpuTicks, Usage};
 use super::output::Measurements;
 use crate::report::progress::print_status;
@@ -74,6 +75,7 @@ Examples:
   hansom bench city --roads porto.roads --drivers 3000,6000,12000
   hansom bench city --drivers 6000 --kill
   hansom bench city --drivers 3000 --polling --overload 4
+  hansom bench city --drivers 3000 --browse 3
   hansom bench city --drivers 0 --idle-riders 300000")]
 pub struct CityArgs {
     /// Sizes of the fleet, ascending. It grows until one does not hold. 0 is no fleet.
@@ -107,9 +109,14 @@ pub struct CityArgs {
     /// Kill a node at the end, and measure when the last fleet holds again.
     #[arg(long)]
     kill: bool,
-    /// First register so many riders who take no ride, and measure their memory.
-    #[arg(long, default_value_t = 0, value_name = "N")]
-    idle_riders: usize,
+    #[command(flatten)]
+    idle_riders: IdleRiders,
+    /// Let riders look at the map and at prices so many more times before each booking.
+    ///
+    /// Each time, the phone reads the cars, and requests two quotes as the rider's page does: one
+    /// with a route, and one for a shared ride. With 0, a booking has one map and one plain quote.
+    #[arg(long, default_value_t = 0, value_name = "TIMES")]
+    browse: u8,
     /// Duration of a ride, in seconds.
     #[arg(long, default_value_t = 900, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=7_200))]
     ride_seconds: u64,
@@ -159,6 +166,7 @@ pub(super) async fn run(
             nodes,
             roads,
             polling: args.polling,
+            browse: args.browse,
             ride_ms,
             ping_ms: args.ping_ms,
         };
@@ -227,11 +235,17 @@ impl Run<'_> {
         let settle_s = SETTLE_S.min(seconds);
         self.wait(settle_s).await?;
         self.report.rest = self.measure("at rest".into(), settle_s, 0).await?;
-        if idle_riders > 0 {
-            self.grow(Order { idle_riders, ..self.order }).await?;
-            let row = self.measure(format!("{idle_riders} idle riders"), seconds, 0).await?;
+        if idle_riders.count > 0 {
+            let token = tokens::mint("gateway", "bench", self.clock.wall().0);
+            let headers = format!("authorization: Bearer {token}\r\n");
+            idle_riders.register(&self.cluster.addresses(), &headers).await?;
+            wait_for_snapshots(&self.processes).await;
+            // Otherwise the missed ticks would all come at once, and cut the measurement short.
+            self.each_second.reset();
+            let what = format!("{} idle riders", idle_riders.count);
+            let row = self.measure(what, seconds, 0).await?;
             let mib = largest_increase(&row.memory_mib, &self.report.rest.memory_mib);
-            self.report.idle_rider_bytes = Some(mib * MIB / idle_riders as f64);
+            self.report.idle_rider_bytes = Some(mib * MIB / f64::from(idle_riders.count));
             self.report.rows.push(row);
         }
         for &drivers in self.args.drivers.iter().filter(|drivers| **drivers > 0) {
@@ -315,7 +329,7 @@ impl Run<'_> {
     /// Waits until all people of an order are there.
     async fn grow(&mut self, order: Order) -> Result<(), BenchError> {
         self.order = order;
-        let people = order.idle_riders + order.drivers + order.riders;
+        let people = order.drivers + order.riders;
         let (mut seconds, mut stalled_s) = (Vec::new(), 0);
         while self.joined < people {
             let before = self.joined;

@@ -96,6 +96,35 @@ impl Usage {
     }
 }
 
+/// The bytes that processes have written, from `/proc/PID/io`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct WrittenBytes {
+    /// What they have passed to `write` and its variants, which includes some output to sockets.
+    pub(crate) in_calls: u64,
+    /// What they have caused on the disk. Each sync counts whole pages, and a tmpfs counts nothing.
+    pub(crate) on_disk: u64,
+}
+
+impl WrittenBytes {
+    /// Returns the sum over the processes that exist.
+    pub(crate) fn of_all(processes: &[u32]) -> Self {
+        let mut sum = Self::default();
+        for process in processes {
+            let io = read_to_string(format!("/proc/{process}/io")).unwrap_or_default();
+            sum.in_calls += field(&io, "wchar").parse::<u64>().unwrap_or(0);
+            sum.on_disk += field(&io, "write_bytes").parse::<u64>().unwrap_or(0);
+        }
+        sum
+    }
+
+    pub(crate) const fn since(self, before: Self) -> Self {
+        Self {
+            in_calls: self.in_calls.saturating_sub(before.in_calls),
+            on_disk: self.on_disk.saturating_sub(before.on_disk),
+        }
+    }
+}
+
 /// Returns how often the living threads of a process have left a core, or 0 if it does not exist.
 pub(crate) fn thread_switches(process: u32) -> u64 {
     let threads =
@@ -180,6 +209,14 @@ mod tests {
         assert!(Usage::of_this_process().rss_bytes > 0);
         std::thread::sleep(std::time::Duration::from_millis(1));
         assert!(thread_switches(std::process::id()) > 0);
+    }
+
+    #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+    fn written_bytes_are_counted() {
+        let before = WrittenBytes::of_all(&[std::process::id()]);
+        std::fs::write(tempfile::NamedTempFile::new().unwrap(), [0; 10_000]).unwrap();
+        assert!(WrittenBytes::of_all(&[std::process::id()]).since(before).in_calls >= 10_000);
     }
 
     #[test]

@@ -9,6 +9,7 @@
 //! * [`mod@city`], [`mod@ingest`], [`mod@nearby`], [`mod@rides`]: the benchmarks.
 //!   [`output`]: their results.
 //! * `cluster`: nodes with registered drivers. `load`, `connection`: connections under load.
+//! * `idle_riders`: riders who only make a cluster large.
 //! * `verify`: checks that every driver is found at their last position. `redis`, `raw_http`,
 //!   `baseline_server`: the servers for comparison.
 //! * [`machine`], [`series`], `median`, [`progress`]: figures and their output.
@@ -18,6 +19,7 @@ pub mod city;
 mod cluster;
 mod connection;
 mod edge;
+mod idle_riders;
 pub mod ingest;
 mod load;
 pub mod machine;

@@ -12,25 +12,30 @@
 //!   whether the rate has recovered.
 //! * `ride_log`: the result of each ride. `sampler`: figures of nodes, machine and clients in each
 //!   second.
+//! * `side_traffic`: the cost of sign-ups, caller lookups and quotes.
 
 mod recovery;
 mod ride_log;
 mod sampler;
 mod script;
 mod search;
+mod side_traffic;
 
 pub use sampler::SecondStats;
 pub use script::Disturbance;
+pub use side_traffic::SideCost;
 
 use super::BenchError;
+use super::idle_riders::{IdleRiders, wait_for_snapshots};
 use super::output::{Measurements, table};
-use crate::demo::{Failure, cluster_key, raise_file_limit};
+use crate::demo::{cluster_key, raise_file_limit};
 use crate::nodes::injector::FaultInjector;
 use crate::nodes::process::{Cluster, ClusterSpec};
 use crate::report::progress::print_status;
 use proto::Point;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};
+use side_traffic::{SideTraffic, SmsService};
 use sim_harness::city::clock::CityMs;
 use sim_harness::city::travel::Routes;
 use sim_harness::city::{City, Request, synthetic};
@@ -40,6 +45,7 @@ use sim_harness::clients::counters::ClientCounters;
 use sim_harness::clients::workload::Workload;
 use sim_harness::history::History;
 use sim_harness::rounding::saturating_u32;
+use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +60,9 @@ Examples:
   hansom bench rides
   hansom bench rides --rate 60 --disturb kill,double
   hansom bench rides --rate 60 --disturb none --program ./hansom-before
-                                        CPU per ride of another build, at the same rate")]
+                                        CPU per ride of another build, at the same rate
+  hansom bench rides --rate 40 --disturb none --idle-riders 1000000 --side-seconds 20
+                                        the costs in a city with a million riders")]
 pub struct RidesArgs {
     /// The capacity in rides a second [default: measured first]
     #[arg(long, value_name = "N", value_parser = parse_positive)]
@@ -77,6 +85,19 @@ pub struct RidesArgs {
     /// How long the load continues after each disturbance, in seconds. The first 15 do not count.
     #[arg(long, default_value_t = 60, value_name = "S", value_parser = clap::value_parser!(u64).range(45..=3_600))]
     pub recover: u64,
+    /// How long the cost of a ride is measured, in seconds.
+    ///
+    /// Large partitions take snapshots rarely, and only a long measurement includes their bytes.
+    #[arg(long, default_value_t = 30, value_name = "S", value_parser = clap::value_parser!(u64).range(30..=3_600))]
+    pub cost_seconds: u64,
+    #[command(flatten)]
+    pub idle_riders: IdleRiders,
+    /// Before the rides, measure sign-ups, caller lookups and quotes, each for so many seconds.
+    ///
+    /// Each kind runs alone, after an equally long baseline. The nodes get a --config with an SMS
+    /// service, so compare the cost of a ride only between runs that agree in this flag.
+    #[arg(long, requires = "idle_riders", value_name = "S", value_parser = clap::value_parser!(u32).range(1..=300))]
+    pub side_seconds: Option<u32>,
     /// Number of cars, each with its own WebSocket [default: 20 for each ride a second of --rate,
     /// and at least 4,000]
     ///
@@ -174,6 +195,10 @@ pub struct Cost {
     pub syncs: f64,
     /// How often a thread of a node left its core.
     pub switches: f64,
+    /// Bytes that all nodes passed to `write` and its variants, including some to sockets.
+    pub written_bytes: f64,
+    /// Bytes that all nodes caused on the disk. Each sync counts whole pages.
+    pub disk_bytes: f64,
     /// Median duration of the calls that arrive, start and end a trip, in milliseconds.
     pub step_ms: f64,
     /// Time in which nothing ran, in percent of all cores. Nodes batch more on a full machine, so
@@ -231,6 +256,7 @@ pub struct Report {
     pub nodes: u8,
     /// Number of cars.
     pub cars: u32,
+    pub idle_riders: u32,
     /// The highest rate that held, in rides a second.
     pub capacity_per_s: f64,
     /// The rate during the disturbances, in rides a second.
@@ -241,6 +267,8 @@ pub struct Report {
     pub cpu_without_rides_pct: f64,
     /// The cost of a ride. It includes its share of the two figures above.
     pub cost: Cost,
+    /// Empty without `--side-seconds`.
+    pub side_costs: Vec<SideCost>,
     /// The disturbances.
     pub rows: Vec<Row>,
     /// The figures of each second.
@@ -288,18 +316,22 @@ impl Report {
             ]
         });
         let Self { nodes, cars, capacity_per_s, held_per_s, cost, .. } = self;
-        let Self { cpu_without_cars_pct, cpu_without_rides_pct, .. } = self;
+        let Self { cpu_without_cars_pct, cpu_without_rides_pct, idle_riders, .. } = self;
         let Cost { cpu_ms, client_cpu_ms, commands, reads, forwards, frames, .. } = cost;
         let Cost { syncs, switches, step_ms, idle_pct, refused_tries, .. } = cost;
+        let (written_kb, disk_kb) = (cost.written_bytes / 1_000.0, cost.disk_bytes / 1_000.0);
+        let side: String = self.side_costs.iter().map(|it| it.line() + "\n").collect();
         format!(
-            "{nodes} nodes, {cars} cars; capacity {capacity_per_s:.1} rides/s, disturbed at {held_per_s:.1}\n\
+            "{nodes} nodes, {cars} cars, {idle_riders} idle riders; \
+             capacity {capacity_per_s:.1} rides/s, disturbed at {held_per_s:.1}\n\
              the nodes use {cpu_without_cars_pct:.0} % of a core without cars, and \
              {cpu_without_rides_pct:.0} % with cars but without rides\n\
              at {held_per_s:.1} rides/s the machine is {idle_pct:.0} % idle, and a ride costs {cpu_ms:.2} ms \
              of the nodes' CPU ({client_cpu_ms:.2} of the clients'),\n\
              {commands:.1} commands, {reads:.1} reads, {forwards:.1} forwarded requests, {frames:.1} ledger \
              frames, {syncs:.1} syncs, {switches:.0} thread switches; a step of a trip takes {step_ms:.1} ms\n\
-             {refused_tries:.0} tries were refused at that rate\n{}",
+             a ride writes {written_kb:.1} KB, and {disk_kb:.1} KB in pages of the disk\n\
+             {refused_tries:.0} tries were refused at that rate\n{side}{}",
             if self.rows.is_empty() { String::new() } else { table(header, rows) }
         )
     }
@@ -348,6 +380,8 @@ async fn run_once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, Be
     let mut flags: Vec<String> = args.node_flags.split_whitespace().map(str::to_owned).collect();
     flags.extend(["--replace-after-ms".to_owned(), REPLACE_AFTER_MS.to_string()]);
     flags.push(format!("--set=policy.top_speed_kmh={TOP_SPEED_KMH}"));
+    let sms = SmsService::start().await.map_err(|source| system("serve SMS", source))?;
+    flags.extend(args.side_seconds.map(|_| sms.node_flag()));
     let plan = ClusterSpec {
         program,
         nodes: args.nodes.into(),
@@ -357,7 +391,7 @@ async fn run_once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, Be
         edge: false,
     };
     let injector = FaultInjector::new(Cluster::start(plan)?, Arc::clone(clock));
-    let result = Box::pin(run_scenario(args, &injector, clock)).await;
+    let result = Box::pin(run_scenario(args, &injector, &sms, clock)).await;
     result.map_err(|failure| BenchError::Failed {
         source: Box::new(BenchError::Protocol(failure.to_string())),
         log_tails: injector.log_tails(),
@@ -367,8 +401,9 @@ async fn run_once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, Be
 async fn run_scenario(
     args: &RidesArgs,
     injector: &FaultInjector,
+    sms: &SmsService,
     clock: &Arc<dyn Clock>,
-) -> Result<Report, Failure> {
+) -> Result<Report, Box<dyn Error>> {
     let counters = Arc::new(ClientCounters::new(args.nodes.into()));
     let history = Arc::new(History::begin(Arc::clone(clock)));
     let rate = Arc::new(Rate::default());
@@ -385,6 +420,19 @@ async fn run_scenario(
     .with_arrivals(Arrivals { riders, rate: Arc::clone(&rate), operations: None });
     let client = workload.client().clone();
     injector.all_ready(&client).await?;
+    let (nodes, processes) = (injector.addresses().all(), injector.cluster().processes());
+    if args.idle_riders.count > 0 {
+        args.idle_riders.register(&nodes, "").await?;
+        wait_for_snapshots(&processes).await;
+        injector.all_ready(&client).await?;
+    }
+    let side = args.side_seconds.map(|seconds| SideTraffic {
+        nodes,
+        processes,
+        clock: &**clock,
+        sms,
+        seconds,
+    });
     let watch = sampler::Sampler {
         injector,
         client: &client,
@@ -394,12 +442,22 @@ async fn run_scenario(
         seconds: parking_lot::Mutex::default(),
     };
     let cpu_without_cars_pct = watch.cpu_at_rest_pct().await;
+    // These come before the cars, whose positions would make the baseline noisy.
+    let mut side_costs = Vec::new();
+    if let Some(side) = &side {
+        side_costs.push(side.sign_ups().await);
+        side_costs.push(side.lookups(args.idle_riders.count).await);
+    }
     print_status(&format!(
         "nodes are ready; registering {} drivers and {riders} riders",
         args.fleet()
     ));
     let people = workload.register(&city).await?;
+    let rides = city.requests.clone();
     let open = workload.open(city, &people).await?;
+    if let Some(side) = &side {
+        side_costs.push(side.quotes(&rides).await);
+    }
     // The rides that are under way at the end would add nothing to the report, so the city never
     // closes.
     let (_close, closing) = channel::channel(false);
@@ -409,7 +467,7 @@ async fn run_scenario(
     };
     let script = script::Script::new(args, &watch);
     tokio::select! {
-        result = script.run() => result.map(|report| Report { cpu_without_cars_pct, ..report }),
+        result = script.run() => Ok(Report { cpu_without_cars_pct, side_costs, ..result? }),
         never = clients => match never {},
         died = injector.wait_for_exit() => Err(died.into()),
         never = watch.run() => match never {},
@@ -433,6 +491,13 @@ mod tests {
         assert!(Cli::try_parse_from(["x", "--rate", "inf"]).is_err());
         let args = Cli::try_parse_from(["x", "--rate", "2.5", "--disturb", "kill"]).unwrap().args;
         assert_eq!((args.rate, args.disturb), (Some(2.5), vec![Disturbance::Kill]));
+    }
+
+    #[test]
+    fn side_traffic_needs_riders_to_look_up() {
+        assert!(Cli::try_parse_from(["x", "--side-seconds=5"]).is_err());
+        let args = Cli::try_parse_from(["x", "--side-seconds=5", "--idle-riders=9"]).unwrap().args;
+        assert_eq!((args.side_seconds, args.idle_riders.count), (Some(5), 9));
     }
 
     #[test]

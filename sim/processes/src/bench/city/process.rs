@@ -57,11 +57,9 @@ impl Worker {
         let own = |from, to| stream::iter((from..to).filter(move |n| n % workers == index));
         let count = move |is_done: bool| self.reply.lock().joined += usize::from(is_done);
         // Idempotency keys follow from the name, so each call needs its own.
-        let name = format!("gateway {index} {}", old.idle_riders + old.drivers);
+        let name = format!("gateway {index} {}", old.drivers);
         let gateway = &Phone::new(self, "gateway", name, index);
         let at_once = REGISTRATIONS_MAX.div_ceil(workers);
-        let idle = |n| async move { count(rider::register(gateway, &format!("idle {n}")).await) };
-        own(old.idle_riders, new.idle_riders).for_each_concurrent(at_once, idle).await;
         // Riders register beside the drivers, because many can do that at once.
         let register = |n| async move {
             rider::register(gateway, &rider::name(n)).await;

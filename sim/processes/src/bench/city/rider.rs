@@ -48,13 +48,12 @@ pub(super) fn name(number: usize) -> String {
     format!("rider {number}")
 }
 
-/// Returns false if the registration is refused.
-pub(super) async fn register(gateway: &Phone, name: &str) -> bool {
+pub(super) async fn register(gateway: &Phone, name: &str) {
     // Registrations are spread over all nodes.
     gateway.leave_node(gateway.node());
     let phone = format!("+35191{:07}", gateway.rng.lock().below(10_000_000));
     let new = json!({ "name": name, "external_id": name, "phone": phone, "locale": "en" });
-    gateway.post("/v1/riders", new).await.is_some()
+    gateway.post("/v1/riders", new).await;
 }
 
 /// Starts a registered rider, and returns true once they have a driver.
@@ -127,6 +126,15 @@ impl Rider {
             let city = quotes["city_id"].to_string();
             phone.placeholders.lock().extend([("{here}", here), ("{city}", city)]);
             phone.read(Occasion::Quote);
+            for _ in 0..worker.spec.browse {
+                // For each new destination, `web/ride/draft.js` requests both of these quotes.
+                for option in ["with_route", "share"] {
+                    let mut request = body.clone();
+                    request[option] = true.into();
+                    phone.post("/v1/quotes", request).await;
+                }
+                phone.read(Occasion::Quote);
+            }
             let sedan = quotes["rides"].as_array()?.iter().find(|it| it["vehicle_type"] == "SEDAN");
             body["quote"] = sedan?["quote"].clone();
         }

@@ -27,6 +27,8 @@ pub(super) struct WorkerSpec {
     pub(super) nodes: Vec<SocketAddr>,
     pub(super) roads: PathBuf,
     pub(super) polling: bool,
+    /// How many more times a rider looks at the map and at prices before a booking.
+    pub(super) browse: u8,
     pub(super) ride_ms: u64,
     /// A fixed interval of pings. Without it, phones send as the driver's page does.
     pub(super) ping_ms: Option<u64>,
@@ -35,7 +37,6 @@ pub(super) struct WorkerSpec {
 /// The city that all workers together shall be. The numbers of people never fall.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Order {
-    pub(super) idle_riders: usize,
     pub(super) drivers: usize,
     pub(super) riders: usize,
     /// Multiplies the rate of polls. It is 0 while the city grows: to save time, phones then read

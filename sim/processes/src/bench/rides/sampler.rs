@@ -1,6 +1,6 @@
 //! Records figures of the nodes, the machine and the clients in each second.
 
-use crate::bench::machine::{CpuTicks, Usage, thread_switches};
+use crate::bench::machine::{CpuTicks, Usage, WrittenBytes, thread_switches};
 use crate::nodes::injector::FaultInjector;
 use crate::stats::Distribution;
 use parking_lot::Mutex;
@@ -71,6 +71,10 @@ pub struct SecondStats {
     pub syncs: f64,
     /// How often a thread of a node left its core.
     pub switches: f64,
+    /// Bytes that the nodes passed to `write` and its variants.
+    pub written_bytes: u64,
+    /// Bytes that the nodes caused on the disk, in whole pages.
+    pub disk_bytes: u64,
     /// Claims on drivers who were busy, or went to another booking.
     pub failed_claims: f64,
     /// Requests that nodes refused because of overload.
@@ -107,6 +111,7 @@ struct Totals {
     processes: Vec<u32>,
     usage: Vec<Usage>,
     switches: u64,
+    written: WrittenBytes,
     client_cpu_us: u64,
     machine: CpuTicks,
     /// The counters of each node. `None` if it has not responded.
@@ -173,6 +178,7 @@ impl Sampler<'_> {
             tries: self.counters.outcomes(),
             usage: processes.iter().copied().map(Usage::of).collect(),
             switches: processes.iter().copied().map(thread_switches).sum(),
+            written: WrittenBytes::of_all(&processes),
             processes,
             client_cpu_us: Usage::of_this_process().cpu_us,
             machine: CpuTicks::read(),
@@ -210,6 +216,7 @@ impl Sampler<'_> {
         let gauges = |name| now.counted.iter().flatten().filter_map(move |node| node.sum(name));
         let peers = (now.counted.len() - 1) as f64;
         let refusals = spread(&self.counters.refusal_latency);
+        let written = now.written.since(before.written);
         SecondStats {
             at_ms: now.at_ms,
             wanted_per_s: self.rate.get(),
@@ -234,6 +241,8 @@ impl Sampler<'_> {
             frames: counted("hansom_ledger_frames_total"),
             syncs: counted("hansom_journal_syncs_total"),
             switches: now.switches.saturating_sub(before.switches) as f64,
+            written_bytes: written.in_calls,
+            disk_bytes: written.on_disk,
             failed_claims: counted("hansom_claims_busy_total")
                 + counted("hansom_claims_lost_total"),
             refusals: counted("hansom_overloaded_total"),

@@ -87,7 +87,7 @@ impl<'a> Script<'a> {
         self.watch.rate.set(held_per_s);
         sleep(SETTLE_DELAY).await;
         let held_from_ms = self.now_ms();
-        sleep(Duration::from_secs(WINDOW_S as u64)).await;
+        sleep(Duration::from_secs(self.args.cost_seconds)).await;
         let cost = cost(&self.watch.seconds(), &(held_from_ms..self.now_ms()));
         print_status(&format!(
             "{held_per_s:.1} rides/s: {:.2} ms of the nodes' CPU for each",
@@ -112,6 +112,7 @@ impl<'a> Script<'a> {
         Ok(Report {
             nodes: self.args.nodes,
             cars: self.args.fleet(),
+            idle_riders: self.args.idle_riders.count,
             capacity_per_s,
             held_per_s,
             cpu_without_rides_pct,
@@ -326,6 +327,8 @@ fn cost(seconds: &[SecondStats], when: &Range<u64>) -> Cost {
         frames: sum(|second| second.frames) / rides,
         syncs: sum(|second| second.syncs) / rides,
         switches: sum(|second| second.switches) / rides,
+        written_bytes: sum(|second| second.written_bytes as f64) / rides,
+        disk_bytes: sum(|second| second.disk_bytes as f64) / rides,
         step_ms: median(seconds, when, |second| second.step_median_ms),
         idle_pct: mean(seconds, when, |second| second.idle_pct),
         refused_tries: sum(|second| second.refused_tries() as f64),
