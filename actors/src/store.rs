@@ -11,10 +11,10 @@ use domain::notifications;
 use domain::payments::accounts;
 use domain::rides::booking::reassign;
 use domain::seeded_bugs::SeededBug;
-use ledger::{Partitions, Refused};
+use ledger::{Ledger, Partitions, Refused, Selected};
 use proto::code::{Code, Refusal};
 use proto::machine::Level;
-use proto::record::admin::desk::{JobPage, JobQuery};
+use proto::record::admin::desk::JobPage;
 use proto::record::admin::list::{ListPage, ListQuery};
 use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
 use proto::record::logins::{Logins, Person};
@@ -27,9 +27,14 @@ use proto::record::rides::trail::TrailPiece;
 use proto::record::rides::trip::PastTrip;
 use proto::record::wallet::WalletEntry;
 use proto::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
-use proto::rpc::{DriverAdjustments, DriverTrips, GetSurgeTables, RiderBookings, WalletEntries};
-use proto::{BookingId, DriverId, PaymentId, RiderId, Scope, Slot, TripId, WallMs, ZoneId, codec};
+use proto::rpc::{
+    DriverAdjustments, DriverTrips, GetSurgeTables, ListJobs, RiderBookings, WalletEntries,
+};
+use proto::{
+    BookingId, DriverId, GroupId, PaymentId, RiderId, Scope, Slot, TripId, WallMs, ZoneId, codec,
+};
 use serde::de::DeserializeOwned;
+use std::any::Any;
 use std::sync::Arc;
 
 /// Maximum number of entries in one page, for any request. A full page of bookings with 64 offers
@@ -76,6 +81,22 @@ pub(crate) fn read_applied<T: DeserializeOwned>(
 ) -> Result<Option<T>, Refusal> {
     let bytes = partitions.ledger().read_stale(partitions.group(key.slot()), &key.to_bytes());
     bytes.map_err(refusal)?.map(|bytes| codec::decode(&bytes).map_err(malformed)).transpose()
+}
+
+/// Returns the live records that `find` selects from a partition's indexes, linearizable.
+///
+/// # Errors
+/// If this node cannot confirm that it leads the partition.
+pub async fn select(
+    ledger: &dyn Ledger,
+    group: GroupId,
+    find: impl Fn(&Machine) -> Vec<Key> + Sync,
+) -> Result<Selected, Refusal> {
+    let selector = |machine: &dyn Any| -> Vec<Vec<u8>> {
+        let machine = machine.downcast_ref().expect("each partition has this state machine");
+        find(machine).into_iter().map(Key::to_bytes).collect()
+    };
+    ledger.select(group, &selector).await.map_err(refusal)
 }
 
 /// The stored response for an idempotency key, from either the state machine or the archive.
@@ -260,21 +281,29 @@ impl Store {
 
     /// Returns a page of a partition's live (not yet archived) records.
     pub(crate) async fn list(&self, query: &ListQuery) -> Result<ListPage, Refusal> {
-        let partitions = &self.partitions;
-        let group = partitions.group(query.slot);
-        let live = partitions.ledger().live(group).await.map_err(refusal)?;
-        let records = live.starting_at(listing::first_key(query).to_bytes());
+        let (ledger, group) = (self.partitions.ledger(), self.partitions.group(query.slot));
         let now = self.env.clock.wall();
-        listing::page(query, now, records, |key| live.get(&key.to_bytes())).map_err(malformed)
+        let page = if Machine::has_index(&query.of) {
+            let found = select(ledger, group, |machine| machine.listed(query)).await?;
+            listing::page(query, now, found.records(), |key| found.live.get(&key.to_bytes()))
+        } else {
+            let live = ledger.live(group).await.map_err(refusal)?;
+            let records = live.starting_at(listing::first_key(query).to_bytes());
+            listing::page(query, now, records, |key| live.get(&key.to_bytes()))
+        };
+        page.map_err(malformed)
     }
 
     /// Returns a partition's most urgent bookings, for display to human dispatchers.
-    pub(crate) async fn jobs(&self, query: JobQuery) -> Result<JobPage, Refusal> {
-        let partitions = &self.partitions;
-        let live = partitions.ledger().live(partitions.group(query.slot)).await.map_err(refusal)?;
-        let records = live.starting_at(desk::first_key().to_bytes());
+    pub(crate) async fn jobs(&self, request: ListJobs) -> Result<JobPage, Refusal> {
+        let (query, text) = (request.query, request.text.as_ref());
+        let (ledger, group) = (self.partitions.ledger(), self.partitions.group(query.slot));
         let now = self.env.clock.wall();
-        desk::page(query, now, records, |key| live.get(&key.to_bytes())).map_err(malformed)
+        let count = desk::jobs_to_read(query, text);
+        let found = select(ledger, group, |machine| machine.urgent_jobs(query, now, count)).await?;
+        let records = found.records();
+        desk::page(query, text, now, records, |key| found.live.get(&key.to_bytes()))
+            .map_err(malformed)
     }
 
     /// Returns a rider's bookings, newest first.

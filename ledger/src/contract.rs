@@ -4,6 +4,7 @@ use crate::packed_map::PackedMap;
 use crate::store::Pair;
 use proto::machine::RecentChanges;
 use proto::{GroupId, NodeId, WallMs};
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::Bound;
@@ -63,7 +64,7 @@ pub struct LoggedPage {
 
 /// The live records of a group at one moment, without the archive. It is a copy that shares its
 /// memory with the group, so it takes constant time, and reading it delays no command.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct LiveRecords(pub(crate) PackedMap);
 
 impl LiveRecords {
@@ -73,6 +74,25 @@ impl LiveRecords {
     /// Returns the keys from `first` on with their values, in order.
     pub fn starting_at(&self, first: Vec<u8>) -> impl Iterator<Item = (&[u8], &[u8])> {
         self.0.iter_from(Bound::Included(first))
+    }
+}
+
+/// Finds keys in the indexes of a state machine, which it gets as [`Any`]. The replica applies no
+/// command meanwhile, so it must be quick.
+pub type Selector<'a> = &'a (dyn Fn(&dyn Any) -> Vec<Vec<u8>> + Sync);
+
+/// The keys that a [`Selector`] has found, and the live records of the same moment.
+#[derive(Debug)]
+pub struct Selected {
+    pub(crate) keys: Vec<Vec<u8>>,
+    /// Empty if no key was found.
+    pub live: LiveRecords,
+}
+
+impl Selected {
+    /// Returns the keys with their values, in the selector's order.
+    pub fn records(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.keys.iter().filter_map(|key| Some((key.as_slice(), self.live.get(key)?)))
     }
 }
 
@@ -132,6 +152,13 @@ pub trait Ledger: Send + Sync + 'static {
 
     /// Returns the live records, linearizable. Records that were archived are missing.
     fn live(&self, group: GroupId) -> BoxFuture<'_, Result<LiveRecords, Refused>>;
+
+    /// Returns the live records that a selector finds, linearizable.
+    fn select<'a>(
+        &'a self,
+        group: GroupId,
+        selector: Selector<'a>,
+    ) -> BoxFuture<'a, Result<Selected, Refused>>;
 
     /// Returns the keys with unfinished work. A new leader of the group reads this first.
     fn open_work(&self, group: GroupId) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Refused>>;

@@ -41,7 +41,7 @@ mod tests;
 
 pub use contract::{
     BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedEvent, LoggedPage,
-    Refused, Term,
+    Refused, Selected, Selector, Term,
 };
 pub use pace::Pace;
 pub use partitions::Partitions;

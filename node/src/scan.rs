@@ -1,5 +1,5 @@
-//! Reads that go to all partitions, for what has no index: phone numbers, names, call signs and
-//! promised rides.
+//! Reads that go to all partitions, because no id tells which one has the record: phone numbers,
+//! names, call signs and promised rides. Each partition has indexes for all of these but names.
 
 use crate::App;
 use connectors::notifications::phone_numbers::InternationalNumber;
@@ -14,12 +14,12 @@ use proto::rpc::{Context, FindPeople, GetLogins, GetRider, ListRecords};
 use proto::{GroupId, Slot};
 use std::collections::BTreeSet;
 
-/// Timeout of a node's search for people, in milliseconds. A node copies its records, and then
-/// scans them for up to a second.
+/// Timeout of a node's search for people, in milliseconds. For a name, a node copies its records,
+/// and then scans them for up to a second.
 const SEARCH_TIMEOUT_MS: u32 = 1_600;
 /// Maximum number of rows in a page of one partition.
 const PAGE_ROWS_MAX: u16 = 200;
-/// Maximum number of pages of one partition. Each covers up to 4,096 records, so that is 65,536.
+/// Maximum number of pages of one partition. That is 3,200 rows.
 const PAGES_MAX: usize = 16;
 
 /// The riders who have one phone number.

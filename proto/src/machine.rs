@@ -6,6 +6,7 @@ use crate::codec::CodecError;
 use crate::time::LogTime;
 use crate::units::{Correction, WallMs};
 use serde::{Deserialize, Serialize};
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -131,7 +132,7 @@ impl StoredValues for BTreeMap<Vec<u8>, Vec<u8>> {
 /// A deterministic state machine over bytes: equal commands in equal order give equal states,
 /// outcomes and events on every replica. It must not read a clock, use random numbers or iterate in
 /// hash order. It never fails: it refuses invalid commands in their outcome.
-pub trait StateMachine: Send + 'static {
+pub trait StateMachine: Any + Send {
     /// Applies one committed command. `at` is the command's own time, and `level` the level at
     /// which it is executed. The level never decreases, but the time may.
     fn apply(&mut self, at: WallMs, level: Level, command: &[u8]) -> Applied;

@@ -8,7 +8,7 @@ import { sentence, some, time } from '../format.js';
 import { url } from '../url.js';
 import { addressOf, kindsOf } from './jobs.js';
 
-/** The search begins after this pause in typing, in milliseconds. Each one reads all riders. */
+/** The search begins after this pause in typing, in milliseconds. One for a name reads all riders. */
 const TYPING_MS = 250;
 /** The fewest digits of a number that is searched for, and of one that is registered. */
 const SEARCHED_MIN = 4;
@@ -87,6 +87,14 @@ export class Caller {
         for (let waited; waited !== this.#pending;) await (waited = this.#pending);
     }
 
+    /** Repeats a lookup that has failed. Returns true if a number may still belong to a known rider. */
+    async isInDoubt() {
+        if (!this.#found.doubt || !this.newNumber) return false;
+        this.set(this.input.value);
+        await this.settled();
+        return Boolean(this.#found.doubt && this.newNumber);
+    }
+
     /**
      * Shows a text and searches for it, or shows the rider with this id.
      * @param {string} text
@@ -135,8 +143,9 @@ export class Caller {
         );
         const [only, other] = matches.filter(isConfirmed);
         if (only && !other) return withRides(only, signal);
-        const isUnsure = partial && !matches.length;
-        return { ...UNKNOWN, matches, ...(isUnsure && { doubt: 'A part of the cluster did not respond.' }) };
+        // A user of the app who has entered this number does not show that no caller has it.
+        const isUnsure = partial && (!matches.length || (!only && digitsOf(text) >= NUMBER_MIN));
+        return { ...UNKNOWN, matches, ...(isUnsure && { doubt: 'Not all riders were searched.' }) };
     }
 
     /** @param {Found} found @param {boolean} [isSearching] */

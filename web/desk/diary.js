@@ -29,22 +29,25 @@ export async function readLater(city) {
     return { jobs, partial: partial || cursor !== '' };
 }
 
-/** Returns all rides for later of a rider. Throws if some may be missing. @param {string} rider */
-export async function laterOf(rider) {
-    const { jobs, partial } = await readLater();
-    if (partial) throw new Refusal({ detail: "The caller's other rides could not all be read. Try again." });
-    return jobs.filter(({ rider_id }) => rider_id === rider);
+/** Returns all rides for later of a rider, the next first. @param {string} id */
+export async function laterOf(id) {
+    /** @type {{ bookings: Booking[], next_cursor?: string | null }} */
+    const { bookings, next_cursor } = await get(url('/v1/riders/{id}/bookings', { id, scheduled: true }));
+    // A node of release 0.2.0 ignores the filter, and returns the first page of the history.
+    if (next_cursor)
+        throw new Refusal({ detail: "The caller's other rides could not all be read. Try again." });
+    const later = bookings.filter(({ status }) => status === 'SCHEDULED');
+    return later.sort((a, b) => (a.pickup_at_ms ?? 0) - (b.pickup_at_ms ?? 0));
 }
 
 /** Returns the rides of a booking's series that come after it. @param {Booking} booking */
 export async function restOfSeries(booking) {
     // A school or a clinic books the same way for several passengers.
-    const keyOf = (/** @type {Booking | LiveJob} */ { pickup, destination, pickup_at_ms }, name = '') =>
-        JSON.stringify([pickup, destination, clock(pickup_at_ms ?? 0, booking.time_zone ?? undefined), name]);
-    const key = keyOf(booking, booking.passenger?.name);
+    const keyOf = (/** @type {Booking} */ { pickup, destination, pickup_at_ms, passenger }) => {
+        const time = clock(pickup_at_ms ?? 0, booking.time_zone ?? undefined);
+        return JSON.stringify([pickup, destination, time, passenger?.name ?? '']);
+    };
     return (await laterOf(booking.rider_id)).filter(
-        (job) =>
-            (job.pickup_at_ms ?? 0) > (booking.pickup_at_ms ?? 0) &&
-            keyOf(job, job.passenger_name ?? '') === key,
+        (other) => (other.pickup_at_ms ?? 0) > (booking.pickup_at_ms ?? 0) && keyOf(other) === keyOf(booking),
     );
 }

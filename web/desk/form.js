@@ -535,6 +535,12 @@ export class BookingForm {
      */
     async #steps() {
         await this.#caller.settled();
+        // A second record would have neither the caller's debt nor their ban.
+        if (await this.#caller.isInDoubt())
+            throw new Mistake(
+                'caller',
+                'The caller could not be looked up. Try again, or leave this empty and enter them as the passenger.',
+            );
         const { rider, newNumber: phone, isAmbiguous } = this.#caller;
         if (isAmbiguous) throw new Mistake('caller', 'Choose one of the riders.');
         if (!rider && !phone && this.#caller.input.value.trim())

@@ -29,6 +29,8 @@ export class Jobs {
     all = [];
     /** The rides for later of all days, as they were last read. @type {LiveJob[]} */
     later = [];
+    /** What the nodes have found for the filter while the stream had too many jobs. @type {LiveJob[]} */
+    found = [];
     /** The node's time of the last event. The browser's clock may be wrong. */
     now = 0;
     partial = false;
@@ -77,11 +79,13 @@ export class Jobs {
     /** Adds the rides that the stream leaves out. About all others, the stream knows better. */
     #withLater() {
         const live = new Set(this.all.flatMap(({ booking_id, replaces }) => [booking_id, replaces]));
+        const found = this.more ? this.found.filter((job) => !live.has(job.booking_id)) : [];
+        for (const job of found) live.add(job.booking_id);
         const from = this.now + (this.more ? 0 : DAY_MS);
         const others = this.later.filter(
             (job) => !live.has(job.booking_id) && (job.pickup_at_ms ?? 0) > from,
         );
-        return [...this.all, ...others];
+        return [...this.all, ...found, ...others];
     }
 }
 
@@ -133,7 +137,8 @@ export const addressOf = ({ lat, lng, address, unknown }) =>
     unknown ? 'No destination' : address || `${lat.toFixed(4)}, ${lng.toFixed(4)}`;
 
 /**
- * Returns true if a job has all words of a filter. Phone numbers match however they are spaced.
+ * Returns true if a job has all words of a filter. Phone numbers match however they are spaced. The nodes
+ * apply the same rule, in `domain/src/admin/desk.rs`.
  * @param {LiveJob} job
  * @param {string} filter
  */

@@ -206,6 +206,7 @@ export interface SearchResults {
         label: string;
         matched: 'id' | 'external_id' | 'phone' | 'plate' | 'name';
     }[];
+    jobs?: LiveJobs;
 }
 
 /** The events of `/demo/events`. */

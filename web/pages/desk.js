@@ -1,9 +1,10 @@
 // The dispatch desk: the form for a booking, the jobs and the map on one screen. Its parts are in `desk/`.
 
 /** @import { Visit } from '../ui.js' */
+/** @import { SearchResults } from '../dev/types' */
 /** @import { Place } from '../desk/draft.js' */
 
-import { get, Refusal } from '../api.js';
+import { get, Refusal, request } from '../api.js';
 import { keptInside } from '../desk/border.js';
 import { carList } from '../desk/cars.js';
 import { readLater } from '../desk/diary.js';
@@ -27,6 +28,8 @@ import { DAY_MS } from '../zones.js';
 const SILENCE_MS = 6_000;
 /** The most rows in the list. The stream has no more jobs than that. */
 const ROWS_MAX = 500;
+/** How long the jobs that the nodes have found for a filter count as fresh, in milliseconds. */
+const FOUND_MS = 10_000;
 const UNDER_WAY = ['SEARCHING', 'ASSIGNED', 'ARRIVED', 'IN_PROGRESS'];
 
 /** The input of the form while another page is open. @type {ReturnType<BookingForm['saved']> | undefined} */
@@ -93,6 +96,8 @@ class Desk {
     /** Counts the reads of the diary, so that an older response does not replace a newer one. */
     #reads = 0;
     #isDiaryPartial = false;
+    /** The last search for jobs at the nodes. `at` is by `performance.now()`. */
+    #search = { text: '', at: 0, isPartial: false };
     #isCut = false;
     #city;
     #lateCount = h('strong', { class: 'late-count' });
@@ -123,7 +128,10 @@ class Desk {
                     const draft = copyOf(ahead ? { ...booking, stops: ahead } : booking, this.#now());
                     this.form.begin({ draft, caller, rider, edited: edits ? { booking, trip } : null });
                 },
-                changed: () => void (jobs.later.length && this.#readDiary()),
+                changed: () => {
+                    this.#search.at = -Infinity;
+                    if (jobs.later.length) void this.#readDiary();
+                },
             },
             signal,
         );
@@ -159,6 +167,7 @@ class Desk {
         const take = (/** @type {Parameters<Jobs['take']>[0]} */ event) => {
             this.#heard = performance.now();
             jobs.take(event);
+            void this.#findJobs();
             this.#late.watch(jobs);
             this.#map.showJobs(jobs.all, jobs.now);
             this.#draw();
@@ -181,6 +190,25 @@ class Desk {
         this.#chosen = job?.booking_id ?? id;
         this.#list.mark(job?.booking_id ?? null);
         this.#panel.show(job);
+    }
+
+    /**
+     * In a big city, the most urgent jobs never include a ride on board. So the nodes apply the filter too.
+     * This runs with each event and not with each key, because a search reads all jobs.
+     */
+    async #findJobs() {
+        const text = this.#jobs.more ? this.#filter.value.trim() : '';
+        const at = performance.now();
+        if (text === this.#search.text && at - this.#search.at < FOUND_MS) return;
+        const search = (this.#search = { text, at, isPartial: false });
+        if (text.length < 2) return void (this.#jobs.found = []);
+        const body = { text, jobs: true, city_id: this.#city || undefined };
+        /** @type {SearchResults | null} */
+        const results = await request('POST', url('/v1/search'), { body }).catch(() => null);
+        if (search !== this.#search) return;
+        search.isPartial = results?.partial ?? true;
+        this.#jobs.found = results?.jobs?.jobs ?? [];
+        this.#draw();
     }
 
     /** Reads the rides for later of all days again. */
@@ -272,6 +300,7 @@ class Desk {
             this.#isDiaryPartial &&
                 (this.#day.value || this.#filter.value) &&
                 'Some rides for later could not be read.',
+            this.#search.isPartial && 'Some jobs that match may be missing.',
             (this.#jobs.more || this.#isCut) &&
                 'There are more jobs than the desk shows. These are the most urgent.',
         ];

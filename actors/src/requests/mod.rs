@@ -289,7 +289,7 @@ impl Handlers {
             RateTrip(rpc) => self.rate(rpc).await,
             OneWay(rpc) => self.peers.serve_one_way(rpc).await,
             ListRecords(rpc) => self.store.list(&rpc.query).await,
-            ListJobs(rpc) => self.store.jobs(rpc.query).await,
+            ListJobs(rpc) => self.store.jobs(rpc).await,
             FindPeople(rpc) => self.find_people(rpc.scope, &rpc.text).await,
             RiderBookings(rpc) => self.store.bookings_of(rpc).await,
             DriverTrips(rpc) => self.store.trips_of(rpc).await,

@@ -1,18 +1,20 @@
 //! The search for people among the riders and drivers of the partitions that this node leads.
 //!
-//! A search reads all of their records. So it runs on a thread of its own, and on a copy: no ride
-//! waits for it.
+//! A number is looked up in an index. A search for a name reads all records. So it runs on a thread
+//! of its own, and on a copy: no ride waits for it, and no lookup of a number does.
 
 use super::Handlers;
+use crate::store::select;
 use domain::people::search::PersonMatcher;
 use futures_util::future::join_all;
 use ledger::LiveRecords;
 use proto::code::{Code, Refusal};
+use proto::codec::CodecError;
 use proto::quota::{FairPool, Holder, Permit};
 use proto::record::Key;
 use proto::record::people::search::{FoundPeople, SearchText};
 use proto::units::Clock;
-use proto::{GroupId, RiderId, Scope};
+use proto::{DriverId, GroupId, RiderId, Scope};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -54,17 +56,18 @@ impl Handlers {
         scope: Scope,
         text: &SearchText,
     ) -> Result<FoundPeople, Refusal> {
+        let matcher = PersonMatcher::new(text).within(scope);
+        if matcher.is_number() {
+            return Ok(self.look_up_number(&matcher).await);
+        }
         let permit = self.scans.begin(scope)?;
         let ledger = self.store.partitions.ledger();
-        let led = ledger.leadership().borrow().clone();
-        let copies = self.store.partitions.groups().filter(|group| led.contains_key(group));
-        let copies = copies.map(|group| async move {
+        let copies = self.led_partitions().into_iter().map(|group| async move {
             let copy = timeout(SNAPSHOT_TIMEOUT, ledger.live(group)).await;
             Some((group, copy.ok()?.ok()?))
         });
         let copies: Vec<(GroupId, LiveRecords)> =
             join_all(copies).await.into_iter().flatten().collect();
-        let matcher = PersonMatcher::new(text).within(scope);
         let clock = Arc::clone(&self.env.clock);
         let scan = spawn_blocking(move || {
             let _permit = permit;
@@ -72,9 +75,32 @@ impl Handlers {
         });
         scan.await.map_err(|_| Refusal::new(Code::Retry, "the search was cut short"))
     }
+
+    /// Returns the people with a phone number or plate. A partition that fails is left out of
+    /// `searched`, so that the caller does not take the result for complete.
+    async fn look_up_number(&self, matcher: &PersonMatcher) -> FoundPeople {
+        let ledger = self.store.partitions.ledger();
+        let reads = self.led_partitions().into_iter().map(|group| async move {
+            let read = select(ledger, group, |machine| machine.people_with_number(matcher));
+            Some((group, timeout(SNAPSHOT_TIMEOUT, read).await.ok()?.ok()?))
+        });
+        let mut found = FoundPeople::default();
+        for (group, selected) in join_all(reads).await.into_iter().flatten() {
+            if is_complete(group, matcher.scan(selected.records(), || true, &mut found)) {
+                found.searched.push(group);
+            }
+        }
+        found
+    }
+
+    fn led_partitions(&self) -> Vec<GroupId> {
+        let led = self.store.partitions.ledger().leadership().borrow().clone();
+        self.store.partitions.groups().filter(|group| led.contains_key(group)).collect()
+    }
 }
 
-/// Scans the partitions one after the other, until the time is over.
+/// Scans the partitions one after the other, until the time is over. All drivers come first: they
+/// are few, and must be found also where the time does not suffice for the riders.
 fn scan(
     matcher: &PersonMatcher,
     copies: &[(GroupId, LiveRecords)],
@@ -82,19 +108,35 @@ fn scan(
 ) -> FoundPeople {
     let began = clock.mono();
     let in_time = || clock.mono().since(began) < u64::from(SCAN_TIMEOUT_MS);
-    let first = Key::Rider(RiderId::from_raw(0)).to_bytes();
+    let first_driver = Key::Driver(DriverId::from_raw(0)).to_bytes();
+    let first_rider = Key::Rider(RiderId::from_raw(0)).to_bytes();
     let mut found = FoundPeople::default();
+    let mut begun = Vec::new();
     for (group, records) in copies {
-        match matcher.scan(records.starting_at(first.clone()), in_time, &mut found) {
-            Ok(true) => found.searched.push(*group),
-            Ok(false) => break,
-            Err(error) => warn!(
-                %group, %error,
-                "people search failed to decode a record; skipping the rest of the partition"
-            ),
+        let drivers = records.starting_at(first_driver.clone());
+        if is_complete(*group, matcher.scan(drivers, in_time, &mut found)) {
+            begun.push((*group, records));
+        }
+    }
+    for (group, records) in begun {
+        let people = records.starting_at(first_rider.clone());
+        let riders = people.take_while(|(key, _)| *key < first_driver.as_slice());
+        if is_complete(group, matcher.scan(riders, in_time, &mut found)) {
+            found.searched.push(group);
         }
     }
     found
+}
+
+/// Returns true if a scan has reached its end. Logs why it has failed, if it has.
+fn is_complete(group: GroupId, scanned: Result<bool, CodecError>) -> bool {
+    scanned.unwrap_or_else(|error| {
+        warn!(
+            %group, %error,
+            "people search failed to decode a record; skipping the rest of the partition"
+        );
+        false
+    })
 }
 
 #[cfg(test)]

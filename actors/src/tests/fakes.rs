@@ -6,7 +6,8 @@ use crate::stages::{Stage, Stages};
 use domain::machine::Machine;
 use domain::payments::provider::*;
 use ledger::{
-    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Pair, Refused, Term,
+    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Pair, Refused,
+    Selected, Selector, Term,
 };
 use parking_lot::Mutex;
 use proto::code::Refusal;
@@ -109,6 +110,13 @@ impl Ledger for Fakes {
         ok(Vec::new())
     }
     fn live(&self, _: GroupId) -> BoxFuture<'_, Result<LiveRecords, Refused>> {
+        unimplemented!()
+    }
+    fn select<'a>(
+        &'a self,
+        _: GroupId,
+        _: Selector<'a>,
+    ) -> BoxFuture<'a, Result<Selected, Refused>> {
         unimplemented!()
     }
     fn open_work(&self, _: GroupId) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Refused>> {

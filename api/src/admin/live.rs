@@ -4,6 +4,7 @@
 //! `x` and `y` run from 0 (west, south) to 9,999 (east, north) inside the box of the request. They
 //! are lower or higher for points outside the box.
 
+use super::desk::LiveJobs;
 use crate::input::SearchQuery;
 use crate::schema::api_enum;
 use crate::text;
@@ -260,15 +261,25 @@ pub struct NewSearch {
     /// An id, an external id, the beginning of a name, a plate, or at least the last four digits of
     /// a phone number. It needs four characters, or two in Chinese, Japanese and Korean.
     pub text: SearchQuery,
+    /// True to search the jobs of the dispatch desk instead. A job matches if each word of the text
+    /// is part of its names, phone number, reference, addresses or car.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub jobs: bool,
+    /// Only the jobs of this city. It needs `jobs`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub city_id: Option<u16>,
 }
 
 /// The results of a search.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct SearchResults {
     /// True if a partition did not respond in time, or there are more results.
     pub partial: bool,
     /// The results, at most 20.
     pub results: Vec<SearchResult>,
+    /// The matching jobs, if the request has `jobs`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jobs: Option<LiveJobs>,
 }
 
 /// A result of a search.

@@ -36,8 +36,9 @@ pub fn first_key(query: &ListQuery) -> Key {
     }
 }
 
-/// Returns a page. `records` are the keys and values from [`first_key`] on, in order. `find`
-/// returns the values of other keys: a row also shows names and cities from related records.
+/// Returns a page. `records` are the keys and values from [`first_key`] on, in order, or those of
+/// them that an index has selected. `find` returns the values of other keys: a row also shows names
+/// and cities from related records.
 pub fn page<'a>(
     query: &ListQuery,
     now: WallMs,

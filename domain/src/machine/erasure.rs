@@ -110,10 +110,6 @@ impl Machine {
         if is_blocked { Err(Code::ErasureBlocked) } else { Ok(()) }
     }
 
-    pub(super) fn bookings_of(&self, rider: RiderId) -> impl Iterator<Item = &Booking> {
-        self.bookings.values().filter(move |booking| booking.rider == rider)
-    }
-
     pub(super) fn has_ended(&self, booking: &Booking) -> bool {
         history::has_ended(booking, |id| self.trips.get(&id))
     }

@@ -65,6 +65,7 @@ impl Machine {
         }
         let changes = self.stamps.values().map(|stamps| stamps.position).zip(self.stamps.ids());
         assert_eq!(self.changes, changes.collect(), "`changes` is wrong");
+        self.check_indexes();
         self.check_payments();
         self.check_wallets();
         for key in self.keys() {

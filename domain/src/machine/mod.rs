@@ -15,6 +15,7 @@ mod edits;
 mod erasure;
 mod events;
 pub mod idempotency;
+mod indexes;
 mod invariants;
 mod logins;
 mod notifications;
@@ -23,9 +24,11 @@ mod people;
 mod phone_backup;
 mod pricing;
 mod regions;
+mod riders;
 mod rides;
 mod stored;
 mod table;
+mod tag_index;
 mod tenants;
 mod time_index;
 mod tracked;
@@ -34,6 +37,8 @@ mod travel_times;
 mod wallets;
 
 use crate::machine::idempotency::IdempotencyTable;
+use crate::machine::indexes::{BookingIndex, DriverIndex, booking_tags, driver_tags};
+use crate::machine::riders::Riders;
 use crate::machine::table::Table;
 use crate::machine::time_index::TimeIndex;
 use crate::machine::tracked::{ChangeSet, Tracked};
@@ -72,7 +77,7 @@ use std::iter;
 /// The state machine of one partition's log.
 #[derive(Debug, Default)]
 pub struct Machine {
-    riders: Table<Rider>,
+    riders: Riders,
     drivers: Tracked<DriverId, Driver>,
     bookings: Tracked<BookingId, Booking>,
     trips: Tracked<TripId, Trip>,
@@ -121,6 +126,8 @@ pub struct Machine {
     payments_due: TimeIndex<PaymentId>,
     /// The payments with refunds in the order in which these move to the archive.
     refunds_by_age: TimeIndex<PaymentId>,
+    driver_index: DriverIndex,
+    booking_index: BookingIndex,
     tenancy: Tenancy,
     seeded_bugs: SeededBugs,
 }
@@ -247,6 +254,8 @@ impl Machine {
             due: _,
             payments_due: _,
             refunds_by_age: _,
+            driver_index: _,
+            booking_index: _,
             tenancy: _,
             seeded_bugs: _,
         } = self;
@@ -424,8 +433,8 @@ impl Machine {
         }
     }
 
-    /// Updates what follows from an entity: `open`, and the time indexes.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "other records are in no time index")]
+    /// Updates what follows from an entity: `open`, and the other indexes.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other records are in no index")]
     fn update_indexes(&mut self, key: Key) {
         if self.is_open(key) {
             self.open.insert(key)
@@ -439,7 +448,13 @@ impl Machine {
             Key::Payment(id) => {
                 self.payments_due.set(id, self.payments.get(&id).and_then(payment::deadline))
             }
-            Key::Booking(id) => self.index_booking(id),
+            Key::Driver(id) => {
+                self.driver_index.set(id.to_raw(), self.drivers.get(&id).map(driver_tags));
+            }
+            Key::Booking(id) => {
+                self.booking_index.set(id.to_raw(), self.bookings.get(&id).map(booking_tags));
+                self.index_booking(id);
+            }
             Key::Trip(id) if self.trips.contains_key(&id) => {
                 self.index_booking(self.trips[&id].booking)
             }

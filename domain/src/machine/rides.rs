@@ -194,9 +194,14 @@ impl Machine {
 
     /// Returns a copy of a rider's record. Street hails are booked under a placeholder rider for
     /// each city, which is created here on first use.
-    pub(super) fn rider_or_street(&self, id: RiderId) -> Result<Rider, Code> {
+    pub(super) fn rider_or_street(&mut self, id: RiderId) -> Result<Rider, Code> {
         let new = || rider::new_rider(id, None, street::NAME.into(), Profile::default());
-        self.riders.cloned(&id).or_else(|| id.is_street().then(new)).ok_or(Code::RiderNotFound)
+        // `edit` keeps the record decoded, so `store_rider` need not decode it for the index again.
+        self.riders
+            .edit(&id)
+            .cloned()
+            .or_else(|| id.is_street().then(new))
+            .ok_or(Code::RiderNotFound)
     }
 
     /// Stores a rider's record, and emits `Registered` if the rider is new.

@@ -6,7 +6,9 @@ use proto::codec::{self, CodecError};
 use proto::digits;
 use proto::record::people::party::Party;
 use proto::record::people::search::{FoundPeople, FoundPerson, MatchedField, SearchText};
-use proto::record::{Driver, Key, Phone, Rider};
+use proto::record::{Driver, Key, Phone, Profile, Rider};
+use proto::slot::frozen_hash;
+use std::ops::RangeInclusive;
 
 /// Minimum number of digits of a phone number that are searched for.
 const DIGITS_MIN: usize = 4;
@@ -20,6 +22,26 @@ const NUMBER_MIN: usize = 7;
 const MATCHING_SUFFIX_DIGITS: usize = 9;
 /// After this many records, a scan checks whether it may go on. That is about once a millisecond.
 const RECORDS_PER_CHECK: usize = 1_024;
+
+/// The last [`MATCHING_SUFFIX_DIGITS`] digits of a phone number, as the key of an index.
+///
+/// They are reversed, so that all numbers with the same ending form a range. The key is in base 11,
+/// with 1 to 10 for the digits and 0 after the end of a short number. 11⁹ fits into 32 bits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PhoneSuffix(u32);
+
+impl PhoneSuffix {
+    pub(crate) fn of(profile: &Profile) -> Option<Self> {
+        Some(Self::padded(&number(&profile.phone.as_ref()?.0), 0))
+    }
+
+    /// Returns the key of some digits. `padding` fills the places that they leave.
+    fn padded(digits: &[char], padding: u32) -> Self {
+        let places = digits.iter().rev().filter_map(|digit| Some(digit.to_digit(10)? + 1));
+        let places = places.chain(std::iter::repeat(padding)).take(MATCHING_SUFFIX_DIGITS);
+        Self(places.fold(0, |key, place| key * 11 + place))
+    }
+}
 
 /// The text of a search, prepared for many comparisons. It has no `Debug`, because the text may be
 /// a phone number.
@@ -45,6 +67,33 @@ impl PersonMatcher {
         Self { scope, ..self }
     }
 
+    /// Returns true if the text has no letters, and enough digits for the end of a phone number.
+    /// The indexes serve such a text, so it is not searched for in names.
+    pub const fn is_number(&self) -> bool {
+        self.digits.len() >= DIGITS_MIN
+    }
+
+    pub(crate) const fn scope(&self) -> Scope {
+        self.scope
+    }
+
+    pub(crate) fn plate_hash(&self) -> Option<u64> {
+        plate_hash(&self.plate)
+    }
+
+    /// Returns the keys of exactly those numbers that [`Self::is_phone`] accepts.
+    pub(crate) fn phone_suffixes(&self) -> Vec<RangeInclusive<PhoneSuffix>> {
+        if !self.is_number() {
+            return Vec::new();
+        }
+        let digits = &self.digits;
+        // A complete number may be stored without the codes that the text has before it.
+        let shorter = (NUMBER_MIN..digits.len().min(MATCHING_SUFFIX_DIGITS))
+            .map(|len| PhoneSuffix::padded(&digits[digits.len() - len..], 0))
+            .map(|suffix| suffix..=suffix);
+        shorter.chain([PhoneSuffix::padded(digits, 0)..=PhoneSuffix::padded(digits, 10)]).collect()
+    }
+
     /// Returns what of a rider matches.
     pub fn rider(&self, rider: &Rider) -> Option<MatchedField> {
         if self.is_phone(rider.profile.phone.as_ref()) {
@@ -64,8 +113,8 @@ impl PersonMatcher {
         self.is_name(&driver.name).then_some(MatchedField::Name)
     }
 
-    /// Adds the riders and drivers who match. `records` are the keys and values of a partition, in
-    /// order from the first rider on. Returns false if `goes_on` has ended the scan before its end.
+    /// Adds the riders and drivers who match. `records` are keys and values of a partition, in
+    /// order. Returns false if `goes_on` has ended the scan before its end.
     pub fn scan<'a>(
         &self,
         records: impl Iterator<Item = (&'a [u8], &'a [u8])>,
@@ -99,7 +148,7 @@ impl PersonMatcher {
     /// Returns true if a number ends with the digits. If both are complete, country code and area
     /// code may be written in another way.
     fn is_phone(&self, phone: Option<&Phone>) -> bool {
-        let Some(Phone(phone)) = phone.filter(|_| self.digits.len() >= DIGITS_MIN) else {
+        let Some(Phone(phone)) = phone.filter(|_| self.is_number()) else {
             return false;
         };
         let number = number(phone);
@@ -143,9 +192,14 @@ fn plate(text: &str) -> String {
     signs.flat_map(char::to_lowercase).collect()
 }
 
+/// Returns the key of a number plate in an index. `None` if it has no letters or digits.
+pub(crate) fn plate_hash(text: &str) -> Option<u64> {
+    Some(plate(text)).filter(|it| !it.is_empty()).map(|it| frozen_hash(it.as_bytes()))
+}
+
 /// Returns a name in lower-case Latin letters without accents, with one space between its words. So
 /// `Jose` finds `José`, and `ivan` finds `Иван`.
-fn name(text: &str) -> String {
+pub(crate) fn name(text: &str) -> String {
     let folded = deunicode::deunicode_with_tofu_cow(text, "");
     let words: Vec<&str> = folded.split_whitespace().collect();
     words.join(" ").to_ascii_lowercase()
@@ -154,7 +208,8 @@ fn name(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::record::{Profile, Vehicle};
+    use proptest::prelude::*;
+    use proto::record::Vehicle;
     use proto::{BookingId, DriverId, RiderId};
     use std::cell::Cell;
 
@@ -198,6 +253,20 @@ mod tests {
         ] {
             let found = matcher(text).rider(&rider(1, "ada", phone));
             assert_eq!(found, fits.then_some(MatchedField::Phone), "{text} finds {phone}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn the_index_has_exactly_the_numbers_that_match(
+            codes in ["[09]{0,4}", "[09]{0,4}"],
+            ending in "[019]{1,9}",
+        ) {
+            let [text, phone] = codes.map(|code| code + &ending);
+            let (matcher, profile) = (matcher(&text), profile(&phone));
+            let suffix = PhoneSuffix::of(&profile).unwrap();
+            let is_found = matcher.phone_suffixes().iter().any(|range| range.contains(&suffix));
+            prop_assert_eq!(is_found, matcher.is_phone(profile.phone.as_ref()));
         }
     }
 

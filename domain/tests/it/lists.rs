@@ -3,15 +3,19 @@
 use domain::admin::desk;
 use domain::admin::listing::{READ_MAX, first_key, page};
 use domain::machine::{Machine, system};
+use domain::people::search::PersonMatcher;
 use proto::machine::{Level, StateMachine};
 use proto::record::admin::desk::JobQuery;
 use proto::record::admin::list::{BookingPhase, ListKind, ListPage, ListQuery, ListRow};
-use proto::record::command::{Command, Outcome};
+use proto::record::command::{Command, Outcome, RiderChanges};
+use proto::record::people::party::Party;
+use proto::record::people::search::{PEOPLE_MAX, SearchText};
 use proto::record::rides::booking::{BookingDetails, Requirements, Schedule, Terms};
-use proto::record::{CityId, DriverStatus, Key, TripState, VehicleType};
+use proto::record::{CityId, DriverStatus, Key, Phone, Profile, Rider, TripState, VehicleType};
 use proto::{BookingId, RiderId, TripId, WallMs, codec};
 use samples::{SLOT, booking_id, nth_offer, place};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// A partition whose records are read as the ledger stores them.
 #[derive(Default)]
@@ -87,11 +91,24 @@ impl Partition {
 
     /// Returns the jobs in their order, and whether there are more.
     fn jobs(&self, now: u64, city: Option<u16>, max: u16) -> (Vec<BookingId>, bool) {
-        let records = self.records.range(desk::first_key().to_bytes()..);
+        self.jobs_with(None, now, city, max)
+    }
+
+    fn jobs_with(
+        &self,
+        text: Option<&str>,
+        now: u64,
+        city: Option<u16>,
+        max: u16,
+    ) -> (Vec<BookingId>, bool) {
+        let query = JobQuery { slot: SLOT, scope: proto::Scope::All, city: city.map(CityId), max };
+        let text = text.map(|text| SearchText(text.to_owned()));
+        let count = desk::jobs_to_read(query, text.as_ref());
+        let keys = self.machine.urgent_jobs(query, WallMs(now), count).into_iter();
+        let records = keys.map(|key| self.records.get_key_value(&key.to_bytes()).unwrap());
         let records = records.map(|(key, value)| (key.as_slice(), value.as_slice()));
         let find = |key: Key| self.records.get(&key.to_bytes()).map(Vec::as_slice);
-        let query = JobQuery { slot: SLOT, scope: proto::Scope::All, city: city.map(CityId), max };
-        let page = desk::page(query, WallMs(now), records, find).unwrap();
+        let page = desk::page(query, text.as_ref(), WallMs(now), records, find).unwrap();
         (page.jobs.iter().map(|job| job.booking.id).collect(), page.more)
     }
 
@@ -227,4 +244,65 @@ fn the_desk_gets_the_most_urgent_jobs_first_and_none_that_is_far_off() {
     assert_eq!(partition.jobs(100, None, 2), (ids(&[50, 60]), true));
     assert_eq!(partition.jobs(100, Some(2), 1), (ids(&[60]), false));
     assert_eq!(partition.jobs(DAY_MS, Some(1), 9), (ids(&[50, 30, 10, 20]), false));
+}
+
+#[test]
+fn rides_for_later_hide_no_waiting_rider_and_a_filter_finds_jobs_beyond_the_most_urgent() {
+    let mut partition = Partition::default();
+    for n in 1..=30 {
+        partition.books_for(n, 1, Some(WallMs(100_000 - n)));
+    }
+    partition.books(40, 1);
+    partition.assigns(40);
+    partition.books(50, 1);
+    let ids = |numbers: &[u64]| numbers.iter().copied().map(booking_id).collect::<Vec<_>>();
+    assert_eq!(partition.jobs(100, None, 1), (ids(&[50]), true));
+    assert_eq!(partition.jobs(100, None, 4), (ids(&[50, 40, 30, 29]), true));
+    assert_eq!(partition.jobs_with(Some("DÉE there"), 100, None, 1), (ids(&[40]), false));
+    assert_eq!(partition.jobs_with(Some("rider 017"), 100, None, 1), (ids(&[17]), false));
+    assert_eq!(partition.jobs_with(Some("dee elsewhere"), 100, None, 1), (ids(&[]), false));
+}
+
+fn caller(id: RiderId, phone: &str) -> Command {
+    let profile = Profile { phone: Some(Phone(phone.into())), ..Profile::default() };
+    samples::register_rider(Rider { profile, ..samples::rider(id, "caller") })
+}
+
+fn people_with(machine: &Machine, number: &str) -> Vec<Key> {
+    machine.check_invariants();
+    machine.people_with_number(&PersonMatcher::new(&SearchText(number.into())))
+}
+
+#[test]
+fn the_index_of_numbers_follows_a_change_a_restart_and_an_erasure() {
+    let (mut partition, rider) = (Partition::default(), samples::ada());
+    partition.does(1, caller(rider, "+1 202 555 0142"));
+    assert_eq!(people_with(&partition.machine, "0142"), [Key::Rider(rider)]);
+
+    // From here on, the old number is only in the ledger's copy.
+    partition.machine.share_values(Arc::new(partition.records.clone()));
+    let phone = Some(Some(Phone("555 0143".into())));
+    let changes = RiderChanges { phone, ..RiderChanges::default() };
+    partition.does(2, Command::ChangeRider { rider, changes });
+    assert_eq!(people_with(&partition.machine, "0142"), []);
+
+    partition.machine = Machine::default();
+    for (key, value) in &partition.records {
+        partition.machine.restore(key, value).unwrap();
+    }
+    partition.machine.share_values(Arc::new(partition.records.clone()));
+    assert_eq!(people_with(&partition.machine, "+1 202 555 0143"), [Key::Rider(rider)]);
+
+    partition.does(3, Command::Erase { party: Party::Rider(rider), repeats: None });
+    assert_eq!(people_with(&partition.machine, "0143"), []);
+}
+
+#[test]
+fn a_common_ending_reads_only_enough_riders_to_show_that_there_are_more() {
+    let mut partition = Partition::default();
+    for n in 10..60 {
+        partition.does(n, caller(RiderId::of_name(&n.to_string()), &format!("+1 202 5{n} 0142")));
+    }
+    assert_eq!(people_with(&partition.machine, "0142").len(), PEOPLE_MAX + 1);
+    assert_eq!(people_with(&partition.machine, "202 559 0142").len(), 1);
 }

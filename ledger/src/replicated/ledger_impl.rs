@@ -2,7 +2,8 @@
 
 use super::Replicated;
 use crate::contract::{
-    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Refused,
+    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Refused, Selected,
+    Selector,
 };
 use crate::replicated::state::segment_files::SegmentError;
 use crate::store::Pair;
@@ -67,6 +68,17 @@ impl Ledger for Replicated {
         Box::pin(async move {
             let here = self.confirmed_leader_replica(group).await?;
             Ok(here.replica.store().live())
+        })
+    }
+
+    fn select<'a>(
+        &'a self,
+        group: GroupId,
+        selector: Selector<'a>,
+    ) -> BoxFuture<'a, Result<Selected, Refused>> {
+        Box::pin(async move {
+            let here = self.confirmed_leader_replica(group).await?;
+            Ok(here.replica.store().select(selector))
         })
     }
 

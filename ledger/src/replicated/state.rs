@@ -16,7 +16,7 @@ pub(super) mod timeline;
 pub(super) mod values;
 
 use super::settings::Retention;
-use crate::contract::{Committed, Cursor, LoggedEvent};
+use crate::contract::{Committed, Cursor, LoggedEvent, Selector};
 use crate::packed_map::PackedMap;
 use crate::replicated::state::snapshot::{SnapshotError, StateSnapshot};
 use crate::replicated::state::sweep::Sweep;
@@ -292,6 +292,10 @@ impl State {
 
     pub(crate) fn check_invariants(&self) {
         self.machine.check_invariants();
+    }
+
+    pub(crate) fn select(&self, selector: Selector<'_>) -> Vec<Vec<u8>> {
+        selector(&*self.machine)
     }
 
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {

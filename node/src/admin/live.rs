@@ -36,6 +36,7 @@ use proto::quota::{FairPool, Holder, Permit};
 use proto::record::CityId;
 use proto::record::admin::desk::JobQuery;
 use proto::record::admin::map::{MapArea, MapBox, MapPlace, MapQuery, MapView};
+use proto::record::people::search::SearchText;
 use proto::rpc::{GetMapView, ListJobs};
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, Scope};
@@ -295,8 +296,13 @@ impl LiveMap {
             .state(views.filter_map(|(node, view)| Some((node, view.figures?))).collect())
     }
 
-    /// Returns the jobs of the partitions that respond in time.
-    async fn jobs(&self, scope: Scope, city: Option<CityId>) -> LiveJobs {
+    /// Returns the jobs of the partitions that respond in time. A `text` needs feature level 3.
+    pub(super) async fn jobs(
+        &self,
+        scope: Scope,
+        city: Option<CityId>,
+        text: Option<&str>,
+    ) -> LiveJobs {
         let router = &self.cluster_info.router;
         let mut slots = Vec::new();
         if let Some(partitions) = router.partitions() {
@@ -305,8 +311,9 @@ impl LiveMap {
         let max = jobs::limit_per_partition(slots.len());
         let context = router.internal_context(JOBS_TIMEOUT_MS);
         let requests = slots.into_iter().map(|slot| async move {
-            let served =
-                router.send(ListJobs { query: JobQuery { slot, scope, city, max } }, context);
+            let text = text.map(|text| SearchText(text.to_owned()));
+            let request = ListJobs { query: JobQuery { slot, scope, city, max }, text };
+            let served = router.send(request, context);
             timeout(Duration::from_millis(JOBS_TIMEOUT_MS.into()), served).await.ok()?.result.ok()
         });
         let pages = join_all(requests).await;
@@ -367,7 +374,7 @@ impl LiveMap {
                     publish(&feed.nodes, "nodes", &nodes::nodes(&state, self.clock.wall()));
                 }
                 Topic::Jobs(city) if rhythm.is_due(true, intervals::JOBS_TICKS) => {
-                    publish(&feed.jobs, "jobs", &self.jobs(scope, city).await);
+                    publish(&feed.jobs, "jobs", &self.jobs(scope, city, None).await);
                 }
                 Topic::Cluster | Topic::Jobs(_) => {}
             }

@@ -21,10 +21,11 @@ use http_server::reader::{DataKind, Reader};
 use http_server::response::{Json, Reply};
 use proto::code::Refusal;
 use proto::ids::IdError;
+use proto::machine::Level;
 use proto::record::admin::list::BookingPhase;
 use proto::record::people::party::Party;
 use proto::record::people::search::{FoundPerson, MatchedField, PEOPLE_MAX};
-use proto::record::{Booking, Driver, Rider, Trip};
+use proto::record::{Booking, CityId, Driver, Rider, Trip};
 use proto::rpc::{GetBooking, GetDriver, GetRider, GetTrip, Rpc};
 use proto::{DriverId, RiderId};
 use serde::Serialize;
@@ -35,8 +36,11 @@ access!(search: DISPATCHER | SUPPORT, Filtered, metered);
 /// For staff. The text is an id, an external id, a phone number or its last digits, a number
 /// plate, or the beginning of any word of a name. Fewer than four letters must be a whole word.
 /// Accents and upper case do not matter, except in external ids. `partial` is true if a part of the
-/// cluster did not respond, or if more results exist. `OVERLOADED` means that other searches are in
-/// progress.
+/// cluster did not respond, or if more results exist.
+///
+/// A text with four digits or more and no letter is not searched for in names, and is fast in a
+/// city of any size. Any other text reads all drivers and then all riders, for up to a second.
+/// `OVERLOADED` means that other such searches are in progress.
 #[utoipa::path(
     post,
     path = "/v1/search",
@@ -50,6 +54,21 @@ pub(crate) async fn search(
     sent: JsonBody<NewSearch>,
 ) -> Reply {
     let text = &sent.value.text.check("text")?;
+    let NewSearch { jobs, city_id, .. } = sent.value;
+    if jobs {
+        app.cluster_info.require_level(Level::THIRD)?;
+        call.reader().require_office(DataKind::Dispatch)?;
+        let jobs = app.live.jobs(call.scope(), city_id.map(CityId), Some(text)).await;
+        let partial = jobs.partial || jobs.more;
+        let results = SearchResults { partial, results: Vec::new(), jobs: Some(jobs) };
+        return Ok(Json(call.reader().show_to_office(DataKind::Dispatch, results)?).into_response());
+    }
+    if city_id.is_some() {
+        return Err(Problem::bad_request(
+            "city_id",
+            "needs `jobs`; people are found in all cities",
+        ));
+    }
     let results = match by_id(&app, &call, text).await? {
         Some(results) => results,
         None => by_text(&app, &call, text).await?,
@@ -120,7 +139,7 @@ async fn by_text(app: &App, call: &RequestContext, text: &str) -> Result<SearchR
     let mut refused = None;
     for part in join_all(parts).await {
         match part {
-            Ok(SearchResults { partial, results }) => {
+            Ok(SearchResults { partial, results, .. }) => {
                 all.partial |= partial;
                 for result in results {
                     if !all.results.iter().any(|known| known.id == result.id) {
@@ -152,11 +171,11 @@ async fn read<A: Rpc>(
     match app.router.send(request, call.context()).await.result {
         Ok(record) => {
             let result = view(record).filter(|_| call.reader().is_office(DataKind::Dispatch));
-            SearchResults { partial: false, results: Vec::from_iter(result) }
+            SearchResults { partial: false, results: Vec::from_iter(result), jobs: None }
         }
         Err(refusal) => {
             let partial = status(refusal.code) != StatusCode::NOT_FOUND;
-            SearchResults { partial, results: Vec::new() }
+            SearchResults { partial, results: Vec::new(), jobs: None }
         }
     }
 }
@@ -169,6 +188,7 @@ async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchRe
     Ok(SearchResults {
         partial: is_partial || found.more,
         results: results.collect::<Result<_, _>>()?,
+        jobs: None,
     })
 }
 

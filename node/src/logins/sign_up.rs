@@ -217,7 +217,7 @@ pub(super) async fn redeem(
     check_secret(&secret)?;
     let name = name.check("name")?;
     let card_last4 = card_last4.check("card_last4")?.map(|digits| digits.to_string());
-    // Each redemption searches all riders.
+    // Each redemption asks all partitions for the number.
     app.links.admit_redemption(&link)?;
     let firm =
         Firm::of(&app, Some(link.city.0))?.filter(|it| it.is_open(&app)).ok_or_else(closed)?;

@@ -17,11 +17,13 @@ use super::{RegionService, SYSTEM_AUTHOR};
 use crate::documents::drill::LastDrill;
 use crate::documents::regions::{DrillRound, RegionTable};
 use actors::deps::Vault as _;
+use actors::select;
+use domain::machine::Machine;
 use futures_util::future::join_all;
 use ledger::Ledger as _;
 use proto::code::Refusal;
 use proto::random::RandomSource as _;
-use proto::record::{CityId, Driver, Key};
+use proto::record::{CityId, Driver};
 use proto::rpc::{DrillCounts, GetDrill, SettleTrip};
 use proto::{DriverId, RegionId, TripId, WallMs, codec};
 use std::collections::BTreeMap;
@@ -271,8 +273,8 @@ impl RegionService {
         let led = self.ledger.leadership().borrow().clone();
         let mut trips = Vec::new();
         for group in partitions.groups().filter(|group| led.contains_key(group)) {
-            let live = match partitions.ledger().live(group).await {
-                Ok(live) => live,
+            let on_duty = match select(partitions.ledger(), group, Machine::drivers_on_duty).await {
+                Ok(on_duty) => on_duty,
                 Err(refused) => {
                     tracing::warn!(
                         %group, error = %refused,
@@ -281,10 +283,7 @@ impl RegionService {
                     continue;
                 }
             };
-            let first = Key::drivers_prefix();
-            let drivers =
-                live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
-            for (_, record) in drivers {
+            for (_, record) in on_duty.records() {
                 if let Ok(driver) = codec::decode::<Driver>(record) {
                     trips.extend(driver.trips().map(|trip| (driver.id, driver.city, trip)));
                 }

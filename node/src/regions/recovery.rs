@@ -6,7 +6,7 @@
 
 use super::neighbours::{HttpTransport, RegionClient};
 use super::sealed::{BOOKINGS_PER_REQUEST_MAX, Copies, CopiesRequest};
-use super::transfers::{bookings, home_of};
+use super::transfers::home_of;
 use crate::documents::TENANTS;
 use crate::documents::regions::RegionTable;
 use crate::phone_backup::SealKeys;
@@ -15,11 +15,12 @@ use domain::policy::tenants::Tenants;
 use domain::rides::booking::{schedule, transfer};
 use domain::rides::fence::Fence;
 use forwarding::random::SeededRandom;
+use ledger::LiveRecords;
 use ledger::replicated::backup::Image;
 use proto::random::RandomSource as _;
 use proto::record::{Booking, BookingState, CityId, Key, Phone, Rider};
 use proto::units::Clock;
-use proto::{RegionId, Tenancy, WallMs, codec};
+use proto::{BookingId, RegionId, Tenancy, WallMs, codec};
 use reqwest::Certificate;
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -225,6 +226,14 @@ fn read_tenants(image: &Image) -> Result<Tenants, String> {
     };
     let entries = serde_json::from_slice(&document.body).map_err(|error| error.to_string())?;
     Tenants::none(Tenancy::Multi).next(entries)
+}
+
+/// Returns the bookings among the live records of a partition.
+fn bookings(live: &LiveRecords) -> impl Iterator<Item = Booking> {
+    let records = live.starting_at(Key::Booking(BookingId::from_raw(0)).to_bytes());
+    let records =
+        records.take_while(|(key, _)| matches!(Key::from_bytes(key), Ok(Key::Booking(_))));
+    records.filter_map(|(_, record)| codec::decode(record).ok())
 }
 
 #[cfg(test)]

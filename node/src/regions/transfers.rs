@@ -7,11 +7,12 @@ use super::RegionService;
 use super::replication::{ReplicationError, log_transition};
 use super::sealed::{BOOKINGS_PER_REQUEST_MAX, Copies};
 use crate::documents::regions::RegionTable;
+use actors::select;
 use domain::rides::booking::{schedule, transfer};
 use domain::rides::fence::{self, Action, Verdict};
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
-use ledger::{Ledger as _, LiveRecords};
+use ledger::LiveRecords;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::logins::Person;
@@ -98,14 +99,6 @@ pub(super) const fn rider_of(booking: &Booking) -> Person {
     Person::Party(Party::Rider(booking.rider))
 }
 
-/// Returns the bookings among the live records of a partition.
-pub(super) fn bookings(live: &LiveRecords) -> impl Iterator<Item = Booking> {
-    let records = live.starting_at(Key::Booking(BookingId::from_raw(0)).to_bytes());
-    let records =
-        records.take_while(|(key, _)| matches!(Key::from_bytes(key), Ok(Key::Booking(_))));
-    records.filter_map(|(_, record)| codec::decode(record).ok())
-}
-
 /// Returns the region in which the rider of a booking was registered, if the record names one.
 pub(super) fn home_of(live: &LiveRecords, booking: &Booking) -> Option<RegionId> {
     let stamps = live.get(&Key::Stamps(rider_of(booking)).to_bytes())?;
@@ -158,12 +151,14 @@ impl RegionService {
         }
     }
 
-    /// Reads the bookings in the partitions that this node leads.
+    /// Reads the bookings that may have to move or end, in the partitions that this node leads.
     async fn scan(&self, table: &RegionTable) -> Scan {
         let Scan { mut backlogs, mut stale_searches } = Scan::default();
         for group in self.led_partitions() {
-            let Ok(live) = self.ledger.live(group).await else { continue };
-            for booking in bookings(&live) {
+            let is_served = |city| table.other_serving_region(self.region, city).is_none();
+            let read = select(&self.ledger, group, |machine| machine.bookings_to_review(is_served));
+            let Ok(found) = read.await else { continue };
+            for booking in found.records().filter_map(|(_, it)| codec::decode::<Booking>(it).ok()) {
                 let stale = self.stale_booking(table, &booking);
                 if stale.is_some_and(|it| fence::decide(it, Action::Dispatch) == Verdict::Cancel) {
                     stale_searches.push(booking.id);
@@ -175,7 +170,7 @@ impl RegionService {
                 let backlog = backlogs.entry(to).or_default();
                 // One that is leaving may be there already, so its transfer must come to an end.
                 let is_leaving = transfer::leaving_to(&booking).is_some();
-                if is_leaving || table.may_send(home_of(&live, &booking), self.region, to) {
+                if is_leaving || table.may_send(home_of(&found.live, &booking), self.region, to) {
                     backlog.bookings.push(booking);
                 } else {
                     backlog.withheld.push(booking.id);

@@ -12,18 +12,33 @@ use crate::rides::views::{self, are_places_hidden, with_time_zone};
 use api::{BookingsPage, TripsPage};
 use axum::extract::State;
 use axum::http::StatusCode;
+use axum::response::IntoResponse;
 use domain::rides::booking::transfer;
 use futures_util::future::{join, join_all};
 use http_server::access;
 use http_server::extractors::{Id, QueryParams, RequestContext};
 use http_server::paging::PageQuery;
-use http_server::response::Reply;
+use http_server::reader::DataKind;
+use http_server::response::{Json, Reply};
+use proto::record::people::party::Party;
 use proto::record::rides::trip::PastTrip;
-use proto::record::{Booking, Payment, Trip};
-use proto::rpc::{DriverTrips, GetTrip, RiderBookings};
+use proto::record::{Booking, BookingState, Payment, Trip};
+use proto::rpc::{DriverTrips, GetBooking, GetRider, GetTrip, RiderBookings};
 use proto::{BookingId, DriverId, PaymentId, RiderId, TripId, WallMs};
+use serde::Deserialize;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::str::FromStr;
+use utoipa::IntoParams;
+
+/// Which bookings of a rider to list.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct BookingsFilter {
+    /// True for only the bookings with the status `SCHEDULED`. They all come in one page, so
+    /// `cursor` and `limit` have no effect.
+    scheduled: Option<bool>,
+}
 
 access!(bookings: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
 /// Lists a rider's bookings, newest first.
@@ -33,7 +48,7 @@ access!(bookings: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
     get,
     path = "/v1/riders/{id}/bookings",
     tag = "riders",
-    params(("id" = RiderId, Path), PageQuery, openapi::RiderHeader),
+    params(("id" = RiderId, Path), PageQuery, BookingsFilter, openapi::RiderHeader),
     responses((status = 200, description = "A page", body = BookingsPage), openapi::RiderBookings),
 )]
 pub(crate) async fn bookings(
@@ -41,10 +56,14 @@ pub(crate) async fn bookings(
     call: RequestContext,
     Id(rider): Id<RiderId>,
     QueryParams(page): QueryParams<PageQuery>,
+    QueryParams(filter): QueryParams<BookingsFilter>,
 ) -> Reply {
     eligibility::check_not_banned(&app, &call).await?;
     let before = page.cursor::<BookingId>()?;
     let max = page.limit()?;
+    if filter.scheduled == Some(true) {
+        return scheduled(&app, &call, rider).await;
+    }
     let request = RiderBookings { rider, before, max };
     let mut served = app.router.send(request, call.context()).await;
     let mut totals = BTreeMap::new();
@@ -64,6 +83,27 @@ pub(crate) async fn bookings(
         let own = found.into_iter().filter(|booking| transfer::left_to(booking).is_none());
         Ok(BookingsPage { next_cursor, bookings: own.map(view).collect::<Result<_, _>>()? })
     })
+}
+
+/// Lists a rider's bookings for later. The rider's record names all that have not ended, about a
+/// hundred at most. In the history they may lie behind thousands of newer ones.
+async fn scheduled(app: &App, call: &RequestContext, rider: RiderId) -> Reply {
+    call.reader().require_owner(DataKind::Dispatch, Party::Rider(rider))?;
+    let record = app.router.send(GetRider { rider }, call.context()).await.value()?;
+    let reads =
+        record.bookings().map(|booking| app.router.send(GetBooking { booking }, call.context()));
+    let mut found = Vec::new();
+    for served in join_all(reads.collect::<Vec<_>>()).await {
+        found.push(served.value()?);
+    }
+    found.retain(|booking| booking.state == BookingState::Scheduled);
+    found.sort_by_key(|booking| Reverse(booking.id));
+    let page = call.reader().view(|reader| {
+        let view = |booking| views::booking(reader, booking).map(|it| with_time_zone(app, it));
+        let bookings = found.into_iter().map(view).collect::<Result<_, _>>()?;
+        Ok(BookingsPage { next_cursor: None, bookings })
+    })?;
+    Ok(Json(page).into_response())
 }
 
 /// The last entry of a page of trips: its end and its id.

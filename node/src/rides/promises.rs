@@ -1,5 +1,5 @@
 //! Bookings that staff promise to a driver: finds the driver by their call sign, and lists their
-//! coming jobs. Neither has an index, so both read all partitions.
+//! coming jobs. Both ask the indexes of all partitions.
 
 use crate::App;
 use crate::http::openapi;

@@ -83,6 +83,19 @@ async fn a_series_a_move_and_the_end_of_the_series_send_one_sms_each() {
 }
 
 #[tokio::test]
+async fn the_rides_for_later_of_a_caller_are_only_their_own_and_no_stranger_reads_them() {
+    let (firm, desk, ada) = open().await;
+    let (bo, days) = (firm.rider("Bo", "+12025550143").await, dates(&firm));
+    let path = format!("/v1/riders/{ada}/bookings?scheduled=true");
+    firm.user("rider", &bo).get(&path).await.expect(403);
+    let later = desk.book_with(&ada, &ride(&days[0], "07:30", json!({}))).await;
+    desk.book_with(&bo, &ride(&days[0], "07:30", json!({}))).await;
+    firm.operator().book(&ada, HERE).await;
+    assert_eq!(column(&desk.read(&path).await["bookings"], "booking_id"), json!([later]));
+    firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn a_refused_replacement_changes_nothing_and_of_two_at_once_one_wins() {
     let (firm, desk, ada) = open().await;
     let day = &dates(&firm)[0];

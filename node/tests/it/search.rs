@@ -2,7 +2,7 @@
 
 use crate::support::solo;
 use serde_json::{Value, json};
-use testkit::{Client, booking_body, text, until};
+use testkit::{Client, booking_body, column, text, until};
 
 /// Returns the results of all partitions.
 async fn search(node: &Client, text: &str) -> Value {
@@ -59,6 +59,22 @@ async fn an_operator_finds_people_by_what_they_know_of_them() {
     ] {
         node.post("/v1/search", &json!({ "text": text })).await.refused(400, part);
     }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_desk_finds_a_plate_of_digits_and_the_job_of_a_caller() {
+    let node = solo("--set=policy.booking_ttl_ms=600000").await;
+    let car = json!({ "type": "SEDAN", "plate": "12-345" });
+    let dee = register(&node, "driver", json!({ "name": "Dee", "vehicle": car })).await;
+    assert_eq!(search(&node, "12345").await[0]["id"], dee);
+
+    let ada = register(&node, "rider", json!({ "name": "Ada", "phone": "+1 555 0142" })).await;
+    let booking = node.book(&ada, (40.75, -73.98)).await;
+    node.book(&node.rider("bo").await, (40.75, -73.98)).await;
+    let found = node.complete("POST /v1/search", &json!({ "text": "5550142", "jobs": true })).await;
+    assert_eq!(column(&found["jobs"]["jobs"], "booking_id"), json!([booking]));
+    node.post("/v1/search", &json!({ "text": "ada", "city_id": 1 })).await.refused(400, "city_id");
     node.stop().await;
 }
 

@@ -125,6 +125,8 @@ Actors(ActorRequest) {
     /// Lists the most urgent bookings of one partition, for the dispatchers' screen.
     ListJobs {
         query: JobQuery,
+        /// Only the jobs that have all words of this text. Needs feature level 3.
+        text: Option<SearchText>,
     } -> JobPage, |request| Route::Slot(request.query.slot);
 
     // Rides: the driver's partition.

@@ -1,7 +1,7 @@
 //! A replica's state behind its lock. The log is applied to it, reads use it, and it writes its
 //! snapshots to disk. `apply` implements the Raft library's trait for it.
 
-use crate::contract::{Cursor, LiveRecords, LoggedPage};
+use crate::contract::{Cursor, LiveRecords, LoggedPage, Selected, Selector};
 use crate::replicated::images::Images;
 use crate::replicated::raft::format;
 use crate::replicated::raft::log::{CommitBarrier, GroupLog};
@@ -210,6 +210,16 @@ impl StateMachineStore {
     /// Returns the values without the archive.
     pub(crate) fn live(&self) -> LiveRecords {
         LiveRecords(self.lock().state.current().values.clone())
+    }
+
+    pub(crate) fn select(&self, selector: Selector<'_>) -> Selected {
+        let state = &mut self.lock().state;
+        let keys = state.select(selector);
+        // Most partitions have nothing for a lookup, and are spared the write-back.
+        if keys.is_empty() {
+            return Selected { keys, live: LiveRecords::default() };
+        }
+        Selected { keys, live: LiveRecords(state.current().values.clone()) }
     }
 
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {
