@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::Bound;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::watch;
 
 /// A boxed future, so that the trait can be used as an object.
@@ -65,15 +68,25 @@ pub struct LoggedPage {
 /// The live records of a group at one moment, without the archive. It is a copy that shares its
 /// memory with the group, so it takes constant time, and reading it delays no command.
 #[derive(Debug, Clone, Default)]
-pub struct LiveRecords(pub(crate) PackedMap);
+pub struct LiveRecords {
+    pub(crate) values: PackedMap,
+    /// Counts the records that are read, for [`Replicated::visits`](crate::Replicated::visits).
+    pub(crate) visits: Arc<AtomicU64>,
+}
 
 impl LiveRecords {
+    /// Returns records that belong to no running replica.
+    pub(crate) fn detached(values: PackedMap) -> Self {
+        Self { values, visits: Arc::default() }
+    }
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        self.0.get(key)
+        self.visits.fetch_add(1, Relaxed);
+        self.values.get(key)
     }
     /// Returns the keys from `first` on with their values, in order.
     pub fn starting_at(&self, first: Vec<u8>) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.0.iter_from(Bound::Included(first))
+        let records = self.values.iter_from(Bound::Included(first));
+        records.inspect(|_| _ = self.visits.fetch_add(1, Relaxed))
     }
 }
 

@@ -204,6 +204,11 @@ pub trait StateMachine: Any + Send {
     /// serving node, one bad entry would also stop every replica.
     fn check_invariants(&self) {}
 
+    /// Returns how many records commands and reads have visited so far. Tests find scans with it.
+    fn visits(&mut self) -> u64 {
+        0
+    }
+
     /// Removes what is too old at the trusted time. The ledger calls this about once an hour, at
     /// the same place in the log on every replica. So a partition without commands forgets too.
     fn sweep(&mut self, _: LogTime, _: Level) -> Applied {

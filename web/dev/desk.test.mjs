@@ -170,3 +170,22 @@ test('places are searched from inside the city, wherever the map is', () => {
     assert.deepEqual(keptInside(outside, rings), { lat: 11, lng: 179.5 });
     assert.equal(keptInside(outside, []), outside);
 });
+
+test('a filter also lists what the nodes have found, while the stream has too many jobs', () => {
+    const place = { lat: 0, lng: 0, address: 'Mill Road' };
+    const ada = (booking_id, status) => ({
+        booking_id,
+        status,
+        rider_name: 'Ada',
+        pickup: place,
+        destination: place,
+    });
+    const jobs = new Jobs();
+    jobs.found = [ada('a', 'ASSIGNED'), ada('b', 'IN_PROGRESS')];
+    const statuses = (more) => {
+        jobs.take({ at_ms: 1, partial: false, more, jobs: [ada('a', 'ARRIVED')] });
+        return jobs.listed({ filter: 'ada', day: '', zone: 'UTC' }).map(({ status }) => status);
+    };
+    assert.deepEqual(statuses(true), ['ARRIVED', 'IN_PROGRESS']);
+    assert.deepEqual(statuses(false), ['ARRIVED']);
+});

@@ -128,6 +128,8 @@ pub struct Machine {
     refunds_by_age: TimeIndex<PaymentId>,
     driver_index: DriverIndex,
     booking_index: BookingIndex,
+    /// The visits of all maps, up to the last [`Self::collect_changes`]. Replicas differ in it.
+    visits: u64,
     tenancy: Tenancy,
     seeded_bugs: SeededBugs,
 }
@@ -256,6 +258,7 @@ impl Machine {
             refunds_by_age: _,
             driver_index: _,
             booking_index: _,
+            visits,
             tenancy: _,
             seeded_bugs: _,
         } = self;
@@ -280,6 +283,7 @@ impl Machine {
         tombstones.drain_into(&mut new, Key::Tombstone);
         waiting.drain_into(&mut new, Key::DeferredPersonCopy);
         copy_cursors.drain_into(&mut new, Key::CopyCursors);
+        *visits += new.visits;
         new.edited.iter().for_each(|key| self.update_indexes(*key));
         all.edited.append(&mut new.edited);
         all.edited_quietly.append(&mut new.edited_quietly);

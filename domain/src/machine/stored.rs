@@ -50,7 +50,7 @@ impl Machine {
 
     fn applied(&mut self, outcome: Vec<u8>, mut effects: Effects) -> Applied {
         self.collect_changes(&mut effects.changes);
-        let ChangeSet { edited, edited_quietly } = &effects.changes;
+        let ChangeSet { edited, edited_quietly, .. } = &effects.changes;
         let subjects = effects.events.iter().map(|event| &event.subject);
         let woken: BTreeSet<&Key> = edited.iter().chain(subjects).collect();
         Applied {
@@ -70,6 +70,12 @@ impl StateMachine for Machine {
 
     fn check_invariants(&self) {
         Self::check_invariants(self);
+    }
+
+    fn visits(&mut self) -> u64 {
+        // No change is pending between two commands, so this collects only the visits of reads.
+        self.collect_changes(&mut ChangeSet::default());
+        self.visits
     }
 
     fn execute(

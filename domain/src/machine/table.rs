@@ -6,7 +6,7 @@
 //! decodes the others when they are read. A rider takes about 70 bytes encoded, and ten times as
 //! much decoded.
 
-use super::tracked::ChangeSet;
+use super::tracked::{ChangeSet, Visits};
 use proto::cipher::Secret;
 use proto::machine::StoredValues;
 use proto::record::logins::{Logins, Person};
@@ -55,11 +55,17 @@ pub(super) struct Table<R: Record> {
     stored: Option<Arc<dyn StoredValues>>,
     /// What the current command has changed. Unlike `dirty`, this is the same on all replicas.
     touched: BTreeSet<R::Id>,
+    visits: Visits,
 }
 
 impl<R: Record> Default for Table<R> {
     fn default() -> Self {
-        Self { dirty: BTreeMap::new(), stored: None, touched: BTreeSet::new() }
+        Self {
+            dirty: BTreeMap::new(),
+            stored: None,
+            touched: BTreeSet::new(),
+            visits: Visits::default(),
+        }
     }
 }
 
@@ -74,10 +80,12 @@ impl<R: Record> Table<R> {
     }
 
     pub(super) fn contains_key(&self, id: &R::Id) -> bool {
+        self.visits.count();
         self.dirty.get(id).map_or_else(|| self.stored_bytes(id).is_some(), Option::is_some)
     }
 
     pub(super) fn get(&self, id: &R::Id) -> Option<Cow<'_, R>> {
+        self.visits.count();
         match self.dirty.get(id) {
             Some(record) => record.as_deref().map(Cow::Borrowed),
             None => self.decode(id).map(Cow::Owned),
@@ -89,6 +97,7 @@ impl<R: Record> Table<R> {
     }
 
     pub(super) fn encoded(&self, id: &R::Id) -> Option<Vec<u8>> {
+        self.visits.count();
         match self.dirty.get(id) {
             Some(record) => record.as_deref().map(codec::encode),
             None => self.stored_bytes(id).map(<[u8]>::to_vec),
@@ -96,6 +105,7 @@ impl<R: Record> Table<R> {
     }
 
     pub(super) fn edit(&mut self, id: &R::Id) -> Option<&mut R> {
+        self.visits.count();
         if !self.dirty.contains_key(id) {
             return Some(self.insert(*id, self.decode(id)?));
         }
@@ -117,6 +127,7 @@ impl<R: Record> Table<R> {
 
     /// Moves the keys that have changed since the last call into `changes`.
     pub(super) fn drain_into(&mut self, changes: &mut ChangeSet) {
+        self.visits.drain_into(changes);
         changes.edited.extend(take(&mut self.touched).into_iter().map(R::key));
     }
 
@@ -125,6 +136,8 @@ impl<R: Record> Table<R> {
         let stored = self.stored.iter().flat_map(|stored| stored.entries());
         let stored = stored.filter_map(|(key, _)| R::id(Key::from_bytes(key).ok()?));
         let ids: BTreeSet<R::Id> = stored.chain(self.dirty.keys().copied()).collect();
+        // All of them were read, even if the caller takes only the first.
+        ids.iter().for_each(|_| self.visits.count());
         ids.into_iter().filter(|id| self.contains_key(id))
     }
 

@@ -5,6 +5,7 @@
 //! note its key.
 
 use proto::record::Key;
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::ops::{Index, RangeBounds};
@@ -16,6 +17,23 @@ pub(super) struct ChangeSet {
     pub(super) edited: BTreeSet<Key>,
     /// These records are only stored.
     pub(super) edited_quietly: BTreeSet<Key>,
+    /// What the [`Visits`] of the maps have counted.
+    pub(super) visits: u64,
+}
+
+/// Counts the records of a map that are read or changed, so that a test can find scans. Each
+/// accessor and each iterator of a map must count.
+#[derive(Debug, Default)]
+pub(super) struct Visits(Cell<u64>);
+
+impl Visits {
+    pub(super) fn count(&self) {
+        self.0.set(self.0.get() + 1);
+    }
+
+    pub(super) fn drain_into(&self, changes: &mut ChangeSet) {
+        changes.visits += self.0.take();
+    }
 }
 
 /// An ordered map with change tracking. A key counts as changed once its record was borrowed
@@ -27,6 +45,7 @@ pub(super) struct Tracked<K, V> {
     records: BTreeMap<K, Box<V>>,
     touched: BTreeSet<K>,
     touched_quietly: BTreeSet<K>,
+    visits: Visits,
 }
 
 impl<K, V> Default for Tracked<K, V> {
@@ -35,36 +54,40 @@ impl<K, V> Default for Tracked<K, V> {
             records: BTreeMap::new(),
             touched: BTreeSet::new(),
             touched_quietly: BTreeSet::new(),
+            visits: Visits::default(),
         }
     }
 }
 
 impl<K: Ord + Copy, V> Tracked<K, V> {
     pub(super) fn contains_key(&self, key: &K) -> bool {
+        self.visits.count();
         self.records.contains_key(key)
     }
 
     pub(super) fn get(&self, key: &K) -> Option<&V> {
+        self.visits.count();
         self.records.get(key).map(Box::as_ref)
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &K> {
-        self.records.keys()
+        self.iter().map(|(key, _)| key)
     }
 
     pub(super) fn keys_in(&self, range: impl RangeBounds<K>) -> impl Iterator<Item = K> {
-        self.records.range(range).map(|(key, _)| *key)
+        self.records.range(range).inspect(|_| self.visits.count()).map(|(key, _)| *key)
     }
 
     pub(super) fn values(&self) -> impl Iterator<Item = &V> {
-        self.records.values().map(Box::as_ref)
+        self.iter().map(|(_, record)| record)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.keys().zip(self.values())
+        self.records.iter().inspect(|_| self.visits.count()).map(|(key, record)| (key, &**record))
     }
 
     pub(super) fn edit(&mut self, key: &K) -> Option<&mut V> {
+        self.visits.count();
         let record = self.records.get_mut(key)?;
         self.touched.insert(*key);
         Some(record)
@@ -73,6 +96,7 @@ impl<K: Ord + Copy, V> Tracked<K, V> {
     /// Like [`Self::edit`], for a change that concerns neither streams nor indexes. The meters of a
     /// trip change every few seconds, and would wake its streams each time.
     pub(super) fn edit_quietly(&mut self, key: &K) -> Option<&mut V> {
+        self.visits.count();
         let record = self.records.get_mut(key)?;
         self.touched_quietly.insert(*key);
         Some(record)
@@ -82,6 +106,7 @@ impl<K: Ord + Copy, V> Tracked<K, V> {
     where
         V: Default,
     {
+        self.visits.count();
         self.touched.insert(key);
         self.records.entry(key).or_default()
     }
@@ -90,7 +115,8 @@ impl<K: Ord + Copy, V> Tracked<K, V> {
         &mut self,
         matches: impl Fn(&V) -> bool,
     ) -> impl Iterator<Item = &mut V> {
-        self.records.iter_mut().filter(move |(_, record)| matches(record)).map(|(key, record)| {
+        let records = self.records.iter_mut().inspect(|_| self.visits.count());
+        records.filter(move |(_, record)| matches(record)).map(|(key, record)| {
             self.touched.insert(*key);
             record.as_mut()
         })
@@ -109,6 +135,7 @@ impl<K: Ord + Copy, V> Tracked<K, V> {
 
     /// Moves the keys that have changed since the last call into `changes`.
     pub(super) fn drain_into(&mut self, changes: &mut ChangeSet, to_key: fn(K) -> Key) {
+        self.visits.drain_into(changes);
         changes.edited.extend(take(&mut self.touched).into_iter().map(to_key));
         changes.edited_quietly.extend(take(&mut self.touched_quietly).into_iter().map(to_key));
     }
@@ -118,6 +145,7 @@ impl<K: Ord, V> Index<&K> for Tracked<K, V> {
     type Output = V;
 
     fn index(&self, key: &K) -> &V {
+        self.visits.count();
         &self.records[key]
     }
 }

@@ -358,6 +358,12 @@ impl Replicated {
         self.local_replicas().iter().for_each(|local| local.replica.store().check_invariants());
     }
 
+    /// Returns how many records commands and reads have visited in this node's replicas. For the
+    /// test that no work grows with the idle people. A received snapshot resets a part of it.
+    pub fn visits(&self) -> u64 {
+        self.local_replicas().iter().map(|local| local.replica.store().visits()).sum()
+    }
+
     /// Returns counters since this node started: writes and syncs of the write-ahead log, frames
     /// sent to peers, commands and reads.
     pub fn counts(&self) -> ReplicatedCounts {

@@ -271,7 +271,7 @@ fn choose_replica<S: Store>(
         last_command_at: Some(current.progress.at).filter(|at| at.0 > 0),
         surviving_voters: &voters & &holders,
         voters,
-        live: LiveRecords(current.values.clone()),
+        live: LiveRecords::detached(current.values.clone()),
         survivor,
         state,
     }))

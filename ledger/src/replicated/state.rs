@@ -294,6 +294,12 @@ impl State {
         self.machine.check_invariants();
     }
 
+    /// Writes back first, so that the visits of a command are not counted long after it.
+    pub(crate) fn visits(&mut self) -> u64 {
+        self.write_back();
+        self.machine.visits()
+    }
+
     pub(crate) fn select(&self, selector: Selector<'_>) -> Vec<Vec<u8>> {
         selector(&*self.machine)
     }

@@ -90,7 +90,7 @@ impl Image {
     }
 
     pub fn live(&self) -> LiveRecords {
-        LiveRecords(self.snapshot.values.clone())
+        LiveRecords::detached(self.snapshot.values.clone())
     }
 
     /// Returns a document, if this is the image of group 0 and the document was set.

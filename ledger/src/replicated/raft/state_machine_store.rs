@@ -20,6 +20,7 @@ use proto::machine::{Level, StateMachine};
 use proto::{GroupId, WallMs};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 
 /// Entries that a starting replica reads and applies at once: about a megabyte.
@@ -67,6 +68,8 @@ pub(crate) struct StateMachineStore {
     /// arrive meanwhile. True once nothing more may be written.
     snapshot_lock: Arc<tokio::sync::Mutex<bool>>,
     pub(super) commit_barrier: CommitBarrier,
+    /// The records that were read in pages and in copies, which the state machine does not see.
+    visits: Arc<AtomicU64>,
     deps: StoreDeps,
 }
 
@@ -82,7 +85,8 @@ impl StateMachineStore {
             state: State::new((deps.new_machine)(group), deps.retention),
         };
         let inner = Arc::new(Mutex::new(held));
-        Self { group, inner, snapshot_lock: Arc::default(), commit_barrier, deps }
+        let (snapshot_lock, visits) = Default::default();
+        Self { group, inner, snapshot_lock, commit_barrier, visits, deps }
     }
 
     /// Restores the state from a snapshot on disk, and replays the log up to its checkpoint. The
@@ -193,6 +197,7 @@ impl StateMachineStore {
             for (key, id) in files.scan_back(self.group, prefix, before.as_deref(), max)? {
                 found.entry(key).or_insert(Lookup::InSegment(id));
             }
+            self.visits.fetch_add(found.len() as u64, Ordering::Relaxed);
             let is_last = found.len() < max;
             for (key, found) in found.into_iter().rev().take(max) {
                 if page.len() < max {
@@ -209,7 +214,15 @@ impl StateMachineStore {
 
     /// Returns the values without the archive.
     pub(crate) fn live(&self) -> LiveRecords {
-        LiveRecords(self.lock().state.current().values.clone())
+        self.copy(&mut self.lock().state)
+    }
+
+    fn copy(&self, state: &mut State) -> LiveRecords {
+        LiveRecords { values: state.current().values.clone(), visits: Arc::clone(&self.visits) }
+    }
+
+    pub(crate) fn visits(&self) -> u64 {
+        self.lock().state.visits() + self.visits.load(Ordering::Relaxed)
     }
 
     pub(crate) fn select(&self, selector: Selector<'_>) -> Selected {
@@ -219,7 +232,7 @@ impl StateMachineStore {
         if keys.is_empty() {
             return Selected { keys, live: LiveRecords::default() };
         }
-        Selected { keys, live: LiveRecords(state.current().values.clone()) }
+        Selected { keys, live: self.copy(state) }
     }
 
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {

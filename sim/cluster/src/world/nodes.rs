@@ -504,6 +504,11 @@ impl Cluster {
         }
     }
 
+    /// How many records the replicas of a machine have read or changed.
+    pub fn visits(&self, index: usize) -> u64 {
+        self.machine(index).ledger.borrow().as_ref().map_or(0, Replicated::visits)
+    }
+
     /// How often each running node has served its part of the live map since its start.
     pub fn map_requests(&self) -> BTreeMap<usize, u64> {
         let labels = RequestLabels { request: "GetMapView", outcome: "OK" };

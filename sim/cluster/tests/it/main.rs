@@ -11,6 +11,7 @@ mod actor_panics;
 mod budget;
 mod cell_replicas;
 mod clocks;
+mod counts;
 mod defaults;
 mod expiry;
 mod gray;
