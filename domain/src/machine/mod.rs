@@ -42,7 +42,7 @@ use crate::machine::riders::Riders;
 use crate::machine::table::Table;
 use crate::machine::time_index::TimeIndex;
 use crate::machine::tracked::{ChangeSet, Tracked};
-use crate::payments::{payment, split};
+use crate::payments::payment;
 use crate::people::erasure::has_expired;
 use crate::people::{rating, strikes};
 use crate::pricing::fare;
@@ -418,12 +418,7 @@ impl Machine {
             }),
             Key::Driver(id) => self.drivers.get(&id).is_some_and(driver::has_open_work),
             Key::Queue(id) => self.queues.contains_key(&id),
-            // The leader sends ratings and earnings to the drivers' partitions, and shares to the
-            // bookers'.
-            Key::Rider(id) => self.riders.get(&id).is_some_and(|rider| {
-                let has_shares = split::unsent(&rider.wallet).next().is_some();
-                rider.owed.is_some() || !rider.earnings.is_empty() || has_shares
-            }),
+            Key::Rider(id) => self.riders.get(&id).is_some_and(|it| riders::has_open_work(&it)),
             // The leader charges the card.
             Key::Payment(id) => {
                 let payment = self.payments.get(&id);

@@ -6,6 +6,7 @@
 
 use super::table::Table;
 use super::tracked::ChangeSet;
+use crate::payments::split;
 use crate::people::search::PhoneSuffix;
 use proto::RiderId;
 use proto::machine::StoredValues;
@@ -27,8 +28,15 @@ pub(super) struct Riders {
     borrowed: BTreeMap<RiderId, Option<Entry>>,
 }
 
-fn entry(rider: &Rider) -> Option<Entry> {
+pub(super) fn phone_entry(rider: &Rider) -> Option<Entry> {
     Some((PhoneSuffix::of(&rider.profile)?, rider.id.to_raw().to_be_bytes()))
+}
+
+/// Returns true if the leader must send something for a rider: ratings and earnings to the drivers'
+/// partitions, or shares to the bookers'.
+pub(super) fn has_open_work(rider: &Rider) -> bool {
+    let has_shares = split::unsent(&rider.wallet).next().is_some();
+    rider.owed.is_some() || !rider.earnings.is_empty() || has_shares
 }
 
 impl Deref for Riders {
@@ -42,7 +50,7 @@ impl Deref for Riders {
 impl Riders {
     pub(super) fn edit(&mut self, id: &RiderId) -> Option<&mut Rider> {
         let rider = self.table.edit(id)?;
-        self.borrowed.entry(*id).or_insert_with(|| entry(rider));
+        self.borrowed.entry(*id).or_insert_with(|| phone_entry(rider));
         Some(rider)
     }
 
@@ -60,16 +68,16 @@ impl Riders {
         self.table.remove(id)
     }
 
-    /// Adds a rider to the index, and leaves the table as it is.
-    pub(super) fn index(&mut self, rider: &Rider) {
-        self.by_phone.extend(entry(rider));
+    /// Builds the index from the [`phone_entry`] of each rider in a snapshot.
+    pub(super) fn restore_index(&mut self, entries: Vec<Entry>) {
+        self.by_phone = entries.into_iter().collect();
     }
 
     /// Moves the keys that have changed since the last call into `changes`, and updates the index.
     pub(super) fn drain_into(&mut self, changes: &mut ChangeSet) {
         for (id, old) in take(&mut self.borrowed) {
             // A borrowed record is still decoded, so this read is cheap.
-            let new = self.table.get(&id).and_then(|rider| entry(&rider));
+            let new = self.table.get(&id).and_then(|rider| phone_entry(&rider));
             if new != old {
                 if let Some(old) = old {
                     self.by_phone.remove(&old);
@@ -95,8 +103,7 @@ impl Riders {
 
     /// Panics if the index differs from the records.
     pub(super) fn check_index(&self) {
-        let mut rebuilt = Self::default();
-        self.table.values().for_each(|rider| rebuilt.index(&rider));
-        assert_eq!(self.by_phone, rebuilt.by_phone, "the index of phone numbers is wrong");
+        let rebuilt = self.table.values().filter_map(|rider| phone_entry(&rider)).collect();
+        assert_eq!(self.by_phone, rebuilt, "the index of phone numbers is wrong");
     }
 }

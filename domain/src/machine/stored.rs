@@ -2,14 +2,18 @@
 //! each key.
 
 use super::tracked::ChangeSet;
-use super::{Effects, Machine};
+use super::{Effects, Machine, riders};
 use crate::events;
 use crate::people::erasure;
+use proto::cipher::Secret;
 use proto::codec::{self, CodecError};
 use proto::machine::{Applied, Class, Level, StateMachine, StoredValues};
-use proto::record::Key;
 use proto::record::command::{Proposal, StoredResponse};
+use proto::record::logins::Logins;
+use proto::record::notifications::Contacts;
 use proto::record::people::party::Party;
+use proto::record::regions::Stamps;
+use proto::record::{Key, Rider};
 use proto::time::LogTime;
 use proto::units::Correction;
 use proto::{Code, WallMs};
@@ -191,6 +195,36 @@ impl StateMachine for Machine {
         }
         // A restored record is indexed, but it is no change of the next command.
         self.collect_changes(&mut ChangeSet::default());
+        Ok(())
+    }
+
+    /// The records that each person has stay in `values`. They are decoded once, for the indexes
+    /// and because a [`Table`](super::table::Table) must be able to decode all that it reads.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "`restore` handles every kind")]
+    fn restore_all(&mut self, values: Arc<dyn StoredValues>) -> Result<(), CodecError> {
+        self.share_values(Arc::clone(&values));
+        let mut phones = Vec::new();
+        let mut changes = Vec::new();
+        for (bytes, value) in values.entries() {
+            match Key::from_bytes(bytes)? {
+                key @ Key::Rider(_) => {
+                    let rider: Rider = codec::decode(value)?;
+                    phones.extend(riders::phone_entry(&rider));
+                    if riders::has_open_work(&rider) {
+                        self.open.insert(key);
+                    }
+                }
+                Key::Secret(_) => _ = codec::decode::<Secret>(value)?,
+                Key::Stamps(_) => _ = codec::decode::<Stamps>(value)?,
+                Key::Logins(_) => _ = codec::decode::<Logins>(value)?,
+                Key::Contacts(_) => _ = codec::decode::<Contacts>(value)?,
+                Key::Change(position, person) => changes.push((position, person)),
+                _ => self.restore(bytes, value)?,
+            }
+        }
+        // A set that is built at once has full nodes, and needs no search for each entry.
+        self.riders.restore_index(phones);
+        self.changes = changes.into_iter().collect();
         Ok(())
     }
 

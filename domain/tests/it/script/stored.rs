@@ -69,9 +69,7 @@ impl Stored {
     /// same.
     pub(super) fn restart(&self, machine: &Machine) {
         let mut again = Machine::default();
-        for (key, value) in &self.0 {
-            again.restore(key, value).unwrap();
-        }
+        again.restore_all(Arc::new(self.0.clone())).unwrap();
         again.check_invariants();
         let records = |machine: &Machine| machine.scan(None, usize::MAX);
         assert!(records(&again) == records(machine), "a restart changes the records");
