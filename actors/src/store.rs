@@ -44,6 +44,11 @@ const PAGE_SIZE_MAX: usize = 50;
 /// Together they take at most 720 KB.
 const SURGE_TABLES_MAX: u16 = 8;
 
+/// A type that the ledger stores under a [`Key`].
+pub(crate) trait Record: DeserializeOwned + Clone + Any {}
+
+impl<T: DeserializeOwned + Clone + Any> Record for T {}
+
 /// Converts a ledger error to the error that clients get.
 pub fn refusal(refused: Refused) -> Refusal {
     let detail = refused.to_string();
@@ -74,11 +79,30 @@ pub(crate) fn decode_trail_piece(entry: ledger::Pair) -> Result<(WallMs, TrailPi
     Ok((at, codec::decode(&piece).map_err(malformed)?))
 }
 
+/// Reads from the state machine of the local replica. The result may be stale.
+fn inspect<T>(
+    partitions: &Partitions,
+    slot: Slot,
+    read: impl Fn(&Machine) -> Option<T>,
+) -> Result<Option<T>, Refusal> {
+    let mut found = None;
+    let mut reader = |machine: &dyn Any| found = read(downcast(machine));
+    partitions.ledger().inspect(partitions.group(slot), &mut reader).map_err(refusal)?;
+    Ok(found)
+}
+
+fn downcast(machine: &dyn Any) -> &Machine {
+    machine.downcast_ref().expect("each partition has this state machine")
+}
+
 /// Reads a live or archived record from the local replica. The result may be stale.
-pub(crate) fn read_applied<T: DeserializeOwned>(
+pub(crate) fn read_applied<T: Record>(
     partitions: &Partitions,
     key: Key,
 ) -> Result<Option<T>, Refusal> {
+    if let Some(record) = inspect(partitions, key.slot(), |machine| machine.cloned(key))? {
+        return Ok(Some(record));
+    }
     let bytes = partitions.ledger().read_stale(partitions.group(key.slot()), &key.to_bytes());
     bytes.map_err(refusal)?.map(|bytes| codec::decode(&bytes).map_err(malformed)).transpose()
 }
@@ -93,8 +117,7 @@ pub async fn select(
     find: impl Fn(&Machine) -> Vec<Key> + Sync,
 ) -> Result<Selected, Refusal> {
     let selector = |machine: &dyn Any| -> Vec<Vec<u8>> {
-        let machine = machine.downcast_ref().expect("each partition has this state machine");
-        find(machine).into_iter().map(Key::to_bytes).collect()
+        find(downcast(machine)).into_iter().map(Key::to_bytes).collect()
     };
     ledger.select(group, &selector).await.map_err(refusal)
 }
@@ -112,7 +135,7 @@ fn stored_response(
     party: Party,
     key: u64,
 ) -> Result<Option<LocatedResponse>, Refusal> {
-    match read_applied(partitions, party.key(key))? {
+    match inspect(partitions, party.slot(), |machine| machine.stored_response(party, key))? {
         Some(response) => Ok(Some(LocatedResponse::Live(response))),
         None => Ok(read_applied(partitions, party.old_key(key))?.map(LocatedResponse::Archived)),
     }
@@ -418,14 +441,14 @@ impl Store {
 
     /// Reads a record from the local replica, without a quorum. The record may be stale, but it
     /// reflects every event that the caller has already read on this node.
-    pub(crate) fn read_local<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+    pub(crate) fn read_local<T: Record>(&self, key: Key) -> Option<T> {
         read_applied(&self.partitions, key).ok()?
     }
 
     /// Like [`Self::read_local`], but fails with `missing` if there is no such record. Call it
     /// right after a linearizable read of the same partition, which ensures that the local replica
     /// is up to date.
-    pub(crate) fn read_local_or_refuse<T: DeserializeOwned>(
+    pub(crate) fn read_local_or_refuse<T: Record>(
         &self,
         key: Key,
         missing: Code,
@@ -435,7 +458,7 @@ impl Store {
 
     /// Like [`Self::read_local`], but returns `None` unless this node leads the record's partition.
     /// The record is stale only if this node has lost the leadership without noticing yet.
-    pub(crate) fn applied_as_leader<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+    pub(crate) fn applied_as_leader<T: Record>(&self, key: Key) -> Option<T> {
         (self.partitions.leader(key.slot()) == Some(self.env.node)).then(|| self.read_local(key))?
     }
 

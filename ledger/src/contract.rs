@@ -150,6 +150,10 @@ pub trait Ledger: Send + Sync + 'static {
     /// durable, but may be older than what was acknowledged.
     fn read_stale(&self, group: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused>;
 
+    /// Shows `reader` the state machine of this node's replica, which is as stale as
+    /// [`Self::read_stale`]. The replica applies no command meanwhile, so `reader` must be quick.
+    fn inspect(&self, group: GroupId, reader: &mut dyn FnMut(&dyn Any)) -> Result<(), Refused>;
+
     /// Returns the nodes that should have a replica, by the plan that this node has.
     fn replicas(&self, group: GroupId) -> Vec<NodeId>;
 

@@ -19,14 +19,14 @@ use crate::ITEMS_PER_REQUEST_MAX;
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::peers::Peers;
-use crate::store::Store;
+use crate::store::{Store, read_applied};
 use crate::supply::replicas::Topology;
 use domain::rides::itinerary;
 use proto::code::{Code, Refusal};
 use proto::record::rides::driver::DriverAvailability;
 use proto::record::{Booking, Driver, Key, Offer, OfferState, Trip};
 use proto::rpc::{AvailabilityReply, GetAvailability, GetTrip, Moved, SetProgress};
-use proto::{DriverId, NodeId, WallMs, codec};
+use proto::{DriverId, NodeId, WallMs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -85,12 +85,10 @@ impl DriverTracker {
     /// received that it lost the lead. Receivers compare its version.
     pub(crate) fn local_availability(self: &Arc<Self>, id: DriverId) -> Option<LocalAvailability> {
         let partitions = &self.store.partitions;
-        let key = Key::Driver(id);
-        let group = partitions.group(id.slot());
         let leads = partitions.leader(id.slot()) == Some(self.env.node);
-        let bytes = partitions.ledger().read_stale(group, &key.to_bytes()).ok()?;
-        let Some(bytes) = bytes else { return leads.then_some(LocalAvailability::Unregistered) };
-        let driver: Driver = codec::decode(&bytes).ok()?;
+        let Some(driver) = read_applied::<Driver>(partitions, Key::Driver(id)).ok()? else {
+            return leads.then_some(LocalAvailability::Unregistered);
+        };
         if !leads {
             return Some(LocalAvailability::Stale(driver.availability()));
         }

@@ -22,6 +22,7 @@ use proto::slot::SlotMap;
 use proto::units::Clock;
 use proto::{BookingId, DriverId, GroupId, IncidentId, NodeId, PaymentId, RiderId, TripId, WallMs};
 use samples::clock::TokioClock;
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -96,6 +97,10 @@ impl Ledger for Fakes {
     }
     fn read_stale(&self, _: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
         Ok(self.get(key))
+    }
+    fn inspect(&self, _: GroupId, reader: &mut dyn FnMut(&dyn Any)) -> Result<(), Refused> {
+        reader(&*self.machine.lock());
+        Ok(())
     }
     fn replicas(&self, _: GroupId) -> Vec<NodeId> {
         vec![NODE]

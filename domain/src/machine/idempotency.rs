@@ -108,7 +108,11 @@ impl IdempotencyTable {
     /// Returns the outcome of a repeated request; see [`replay_response`]. `None` if the key is
     /// new.
     pub fn known(&self, party: Party, idempotency: Idempotency, now: WallMs) -> Option<Outcome> {
-        replay_response(&self.by_key.get(&(party, idempotency.key))?.decode(), idempotency, now)
+        replay_response(&self.get(party, idempotency.key)?, idempotency, now)
+    }
+
+    pub(super) fn get(&self, party: Party, key: u64) -> Option<StoredResponse> {
+        self.by_key.get(&(party, key)).map(EncodedResponse::decode)
     }
 
     /// Returns true if a response from after this position may have moved to the archive.

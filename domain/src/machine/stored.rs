@@ -17,6 +17,7 @@ use proto::record::{Key, Rider};
 use proto::time::LogTime;
 use proto::units::Correction;
 use proto::{Code, WallMs};
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -50,6 +51,25 @@ impl Machine {
         let others = others.chain(self.copy_keys());
         let trails = self.trails.keys().map(|(trip, since)| Key::TripTrail(*trip, *since));
         entities.chain(self.responses.keys()).chain(of_riders).chain(trails).chain(others)
+    }
+
+    /// Returns a copy of a live record that changes often. That is cheaper than encoding it for
+    /// [`StateMachine::read`] and decoding it again. `None` for any other record or type.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "others are encoded, or are rarely read")]
+    pub fn cloned<T: Any + Clone>(&self, key: Key) -> Option<T> {
+        let record: &dyn Any = match key {
+            Key::Driver(id) => self.drivers.get(&id)?,
+            Key::Booking(id) => self.bookings.get(&id)?,
+            Key::Trip(id) => self.trips.get(&id)?,
+            Key::Payment(id) => self.payments.get(&id)?,
+            _ => return None,
+        };
+        record.downcast_ref().cloned()
+    }
+
+    /// Returns the response to an idempotency key, unless it has moved to the archive.
+    pub fn stored_response(&self, party: Party, key: u64) -> Option<StoredResponse> {
+        self.responses.get(party, key)
     }
 
     fn applied(&mut self, outcome: Vec<u8>, mut effects: Effects) -> Applied {

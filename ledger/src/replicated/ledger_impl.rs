@@ -9,6 +9,7 @@ use crate::replicated::state::segment_files::SegmentError;
 use crate::store::Pair;
 use proto::machine::RecentChanges;
 use proto::{GroupId, NodeId, WallMs};
+use std::any::Any;
 use tokio::sync::watch;
 
 /// Events per reply, even if more are requested.
@@ -44,6 +45,11 @@ impl Ledger for Replicated {
     fn read_stale(&self, group: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
         let here = self.local_replica(group)?;
         here.replica.store().read(key).map_err(|error| log_read_error(group, &error))
+    }
+
+    fn inspect(&self, group: GroupId, reader: &mut dyn FnMut(&dyn Any)) -> Result<(), Refused> {
+        reader(self.local_replica(group)?.replica.store().lock().state.machine());
+        Ok(())
     }
 
     fn replicas(&self, group: GroupId) -> Vec<NodeId> {

@@ -16,7 +16,7 @@ pub(super) mod timeline;
 pub(super) mod values;
 
 use super::settings::Retention;
-use crate::contract::{Committed, Cursor, LoggedEvent, Selector};
+use crate::contract::{Committed, Cursor, LoggedEvent};
 use crate::packed_map::PackedMap;
 use crate::replicated::state::snapshot::{SnapshotError, StateSnapshot};
 use crate::replicated::state::sweep::Sweep;
@@ -30,6 +30,7 @@ use proto::machine::{Applied, Class, Level, RecentChanges, StateMachine};
 use proto::time::LogTime;
 use proto::units::Correction;
 use serde::{Deserialize, Serialize};
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
@@ -300,8 +301,8 @@ impl State {
         self.machine.visits()
     }
 
-    pub(crate) fn select(&self, selector: Selector<'_>) -> Vec<Vec<u8>> {
-        selector(&*self.machine)
+    pub(crate) fn machine(&self) -> &dyn Any {
+        &*self.machine
     }
 
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {

@@ -227,7 +227,7 @@ impl StateMachineStore {
 
     pub(crate) fn select(&self, selector: Selector<'_>) -> Selected {
         let state = &mut self.lock().state;
-        let keys = state.select(selector);
+        let keys = selector(state.machine());
         // Most partitions have nothing for a lookup, and are spared the write-back.
         if keys.is_empty() {
             return Selected { keys, live: LiveRecords::default() };
