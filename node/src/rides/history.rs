@@ -15,6 +15,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::rides::booking::transfer;
 use futures_util::future::{join, join_all};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http_server::access;
 use http_server::extractors::{Id, QueryParams, RequestContext};
 use http_server::paging::PageQuery;
@@ -30,6 +31,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use utoipa::IntoParams;
+
+/// Bookings that one request reads at once. A city's callers without a number share one rider, who
+/// may have 2,048.
+const CONCURRENT_READS_MAX: usize = 16;
 
 /// Which bookings of a rider to list.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -85,17 +90,15 @@ pub(crate) async fn bookings(
     })
 }
 
-/// Lists a rider's bookings for later. The rider's record names all that have not ended, about a
-/// hundred at most. In the history they may lie behind thousands of newer ones.
+/// Lists a rider's bookings for later. The rider's record names all that have not ended. In the
+/// history they may lie behind thousands of newer ones.
 async fn scheduled(app: &App, call: &RequestContext, rider: RiderId) -> Reply {
     call.reader().require_owner(DataKind::Dispatch, Party::Rider(rider))?;
     let record = app.router.send(GetRider { rider }, call.context()).await.value()?;
-    let reads =
-        record.bookings().map(|booking| app.router.send(GetBooking { booking }, call.context()));
-    let mut found = Vec::new();
-    for served in join_all(reads.collect::<Vec<_>>()).await {
-        found.push(served.value()?);
-    }
+    let reads = stream::iter(Vec::from_iter(record.bookings()))
+        .map(|booking| app.router.send(GetBooking { booking }, call.context()))
+        .buffered(CONCURRENT_READS_MAX);
+    let mut found: Vec<Booking> = reads.map(|served| served.value()).try_collect().await?;
     found.retain(|booking| booking.state == BookingState::Scheduled);
     found.sort_by_key(|booking| Reverse(booking.id));
     let page = call.reader().view(|reader| {

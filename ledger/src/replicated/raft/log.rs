@@ -53,7 +53,7 @@ const COMMITTED_PREFIX: &[u8] = b"c";
 const CHECKPOINT_PREFIX: &[u8] = b"a";
 
 /// Entries that one write deletes. It takes the journal a few milliseconds.
-const DELETE_BATCH_ENTRIES: u64 = 4_096;
+pub(crate) const DELETE_BATCH_ENTRIES: u64 = 4_096;
 
 fn key(kind: &[u8], group: GroupId) -> Vec<u8> {
     [kind, &group.0.to_be_bytes()].concat()
@@ -70,7 +70,8 @@ pub(crate) struct StoredLog {
     /// The indexes before `entries` that are only on disk.
     evicted: Range<u64>,
     purged: Option<LogId>,
-    /// The indexes of purged entries that may still be on disk.
+    /// The indexes of purged entries that may still be on disk. A received snapshot purges the
+    /// whole log at once.
     undeleted: Range<u64>,
     vote: Option<Vote>,
     /// The last entry of a replica that was removed from this node. The group may have been added
@@ -177,9 +178,8 @@ impl StoredLog {
         let first = self.purged.map_or(0, |purged| purged.index + 1);
         if index < first {
             // The last run has ended before it had deleted all that it had purged.
-            if self.undeleted.is_empty() {
-                self.undeleted = index..first;
-            }
+            let start = if self.undeleted.is_empty() { index } else { self.undeleted.start };
+            self.undeleted = start..index + 1;
             return Ok(());
         }
         let expected = self.last().map_or(0, |last| last.index + 1);
@@ -353,8 +353,9 @@ impl StoredLog {
         }
         batch.put(key(VOTE_PREFIX, group), format::encode(&Vote::new(term, me.0)));
         // The log may be another survivor's. The node must not first show its own older documents.
-        if let Some(last) = self.last().filter(|_| group == CLUSTER_GROUP) {
-            batch.put(key(COMMITTED_PREFIX, group), format::encode(&last));
+        if let Some(last) = self.last() {
+            let mark = if group == CLUSTER_GROUP { COMMITTED_PREFIX } else { CHECKPOINT_PREFIX };
+            batch.put(key(mark, group), format::encode(&last));
         }
         self.purged.iter().for_each(|id| batch.put(key(PURGED_PREFIX, group), format::encode(id)));
         batch

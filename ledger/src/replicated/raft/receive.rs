@@ -40,6 +40,11 @@ pub(crate) async fn respond(
     fn decode_request<T: Format>(request: &RaftRequest) -> Result<T, String> {
         format::decode(&request.bytes).map_err(|error| error.to_string())
     }
+    // The Raft library responds to nothing until an installation ends. Its silence would hold back
+    // the responses of all other groups in the frame.
+    if replica.store().is_installing() {
+        return Err("the replica is installing a snapshot".into());
+    }
     let raft = &replica.raft;
     // The last log entry of the leader that this message could create. A node that is handed a
     // group waits until its log has that entry.

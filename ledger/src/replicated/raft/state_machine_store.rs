@@ -5,7 +5,7 @@ use crate::contract::{Cursor, LiveRecords, LoggedPage, Selected, Selector};
 use crate::replicated::images::Images;
 use crate::replicated::raft::format;
 use crate::replicated::raft::log::{CommitBarrier, GroupLog};
-use crate::replicated::raft::types::{LogId, Members, SnapshotMeta};
+use crate::replicated::raft::types::{Entry, LogId, Members, SnapshotMeta};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
 use crate::replicated::settings::{Retention, TooOld, check_level};
 use crate::replicated::state::archive::Archive;
@@ -67,6 +67,8 @@ pub(crate) struct StateMachineStore {
     /// Held while a snapshot or segments are written, because a snapshot of another replica may
     /// arrive meanwhile. True once nothing more may be written.
     snapshot_lock: Arc<tokio::sync::Mutex<bool>>,
+    /// Held while a snapshot of another replica is installed.
+    install_lock: Arc<tokio::sync::Mutex<()>>,
     pub(super) commit_barrier: CommitBarrier,
     /// The records that were read in pages and in copies, which the state machine does not see.
     visits: Arc<AtomicU64>,
@@ -85,8 +87,8 @@ impl StateMachineStore {
             state: State::new((deps.new_machine)(group), deps.retention),
         };
         let inner = Arc::new(Mutex::new(held));
-        let (snapshot_lock, visits) = Default::default();
-        Self { group, inner, snapshot_lock, commit_barrier, visits, deps }
+        let (snapshot_lock, install_lock, visits) = Default::default();
+        Self { group, inner, snapshot_lock, install_lock, commit_barrier, visits, deps }
     }
 
     /// Restores the state from a snapshot on disk, and replays the log up to its checkpoint. The
@@ -110,10 +112,27 @@ impl StateMachineStore {
                 let (done, total) = (from - first, end - first);
                 tracing::info!(group = %self.group, done, total, "replaying the log");
             }
-            let entries = log.read(from..end.min(from + REPLAY_BATCH_ENTRIES)).await?;
+            self.replay(log.read(from..end.min(from + REPLAY_BATCH_ENTRIES)).await?).await?;
+        }
+        Ok(())
+    }
+
+    /// Applies entries, and saves each segment as soon as it is sealed. A later entry may expire
+    /// the segment, and its copy from the last run is only ever deleted if it has been listed.
+    async fn replay(&self, entries: Vec<Entry>) -> io::Result<()> {
+        let mut rest = entries.into_iter();
+        while rest.len() > 0 {
             let store = self.clone();
-            let apply = move || entries.iter().try_for_each(|it| store.apply(it, false).map(drop));
-            self.deps.workers.run(apply).await.map_err(io::Error::other)?;
+            let until_sealed = self.deps.workers.run(move || {
+                for entry in rest.by_ref() {
+                    store.apply(&entry, false)?;
+                    if store.lock().state.without_write_back().archive().has_unsaved() {
+                        break;
+                    }
+                }
+                Ok::<_, TooOld>(rest)
+            });
+            rest = until_sealed.await.map_err(io::Error::other)?;
             let archive = self.lock().state.without_write_back().archive().clone();
             self.save_segments(&archive).await?;
         }
@@ -348,11 +367,16 @@ impl StateMachineStore {
         if !missing.is_empty() {
             return Err(io::Error::other(format!("segments are missing: {missing:?}")));
         }
+        let _installing = self.install_lock.lock().await;
         let state = self.restore(snapshot.clone()).await?;
         // Readers must not see a state that a power cut could undo.
         self.save_snapshot(meta.clone(), snapshot).await?;
         self.replace_state(meta, state).await;
         Ok(())
+    }
+
+    pub(crate) fn is_installing(&self) -> bool {
+        self.install_lock.try_lock().is_err()
     }
 
     /// Stops all further snapshots. The Raft library may still be taking one when it ends, and that
@@ -371,7 +395,7 @@ impl StateMachineStore {
         };
         let Some(applied) = applied.filter(|_| !*retired) else { return Ok(()) };
         let is_due = applied.index >= log.checkpoint().unwrap_or(0) + interval;
-        if is_due || archive.unsaved_segments().next().is_some() {
+        if is_due || archive.has_unsaved() {
             // No snapshot refers to these segments. A start finds them because its replay seals
             // them again, so the checkpoint must be durable first.
             log.save_checkpoint(applied).await?;

@@ -266,6 +266,10 @@ impl Archive {
         })
     }
 
+    pub(crate) fn has_unsaved(&self) -> bool {
+        !self.unsaved.is_empty()
+    }
+
     /// Returns the content of a segment that may not be on disk yet.
     pub(crate) fn unsaved_segment(&self, id: SegmentId) -> Option<Arc<SealedSegment>> {
         self.unsaved.get(&id).cloned()

@@ -536,6 +536,16 @@ impl Segments {
         let mut batch = Batch::default();
         self.files.unlist(group, |_| true).into_iter().for_each(|at| batch.delete(segment_key(at)));
         self.journal.write_through(batch).await?;
+        // After a crash during a removal, nothing lists the segments that were saved last.
+        loop {
+            let prefix = group_prefix(SEGMENT_KEY_PREFIX, group);
+            // A damaged row must not stop the journal.
+            let first = self.journal.read(move |store| Ok(store.scan(&prefix, &[], 1).ok()));
+            let Some((key, _)) = first.await?.and_then(|mut rows| rows.pop()) else { break };
+            let mut batch = Batch::default();
+            batch.delete(key);
+            self.journal.write_through(batch).await?;
+        }
         for rows in
             [group_prefix(INDEXED_KEY_PREFIX, group), group_prefix(RECORD_KEY_PREFIX, group)]
         {
@@ -673,6 +683,14 @@ pub(crate) mod tests {
         segments.repair((GROUP, id), segment, content.to_bytes()).await.unwrap();
         assert_eq!(segments.files.next(None), None);
         assert_eq!(segments.files.index_store.scan_back(b"", None, 9).unwrap(), []);
+    }
+
+    #[tokio::test]
+    async fn a_group_that_has_moved_away_loses_its_unlisted_segments_too() {
+        let (segments, _) = filled().await;
+        segments.files.unlist(GROUP, |id| id.number > 1);
+        segments.delete_group(GROUP).await.unwrap();
+        assert_eq!(segments.journal.scan(Vec::new(), Vec::new(), 9).await.unwrap(), []);
     }
 
     #[tokio::test]

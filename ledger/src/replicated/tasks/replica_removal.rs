@@ -51,6 +51,8 @@ impl Replicated {
                             "removed local replica: its Raft group moved to other nodes"
                         );
                     }
+                    // This is probably the last reference to a state that may be large.
+                    ledger.0.deps.workers.run(move || drop(here)).await;
                 }
             }
             drop(turn);
