@@ -1,5 +1,5 @@
-//! Runs work that grows with the size of a state, such as restoring a snapshot. It must stay off the
-//! thread for consensus: a pause of that thread causes elections, and makes the node look dead.
+//! Runs work that grows with the size of a state, such as restoring a snapshot. It must stay off
+//! the thread for consensus, because a pause there causes elections and makes the node look dead.
 
 use parking_lot::Mutex;
 use std::panic::resume_unwind;

@@ -19,6 +19,7 @@ pub mod access;
 pub mod audit;
 pub mod auth;
 pub mod cors;
+pub mod device_cache;
 pub mod devices;
 pub mod endpoint;
 pub mod etag;

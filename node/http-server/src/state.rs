@@ -1,7 +1,7 @@
 //! The state of the middleware, and what the middleware asks of the node around it.
 
 use super::audit::AuditTrail;
-use super::devices::DeviceCache;
+use super::device_cache::DeviceCache;
 use super::rate_limits::RateLimits;
 use super::request_trace::RequestTrace;
 use super::tenant_limits::TenantLimits;

@@ -34,7 +34,7 @@ use forwarding::random::SeededRandom;
 use forwarding::router::{NodeRouter, Service};
 use futures_util::future::BoxFuture;
 use http_server::auth::Verifier;
-use http_server::devices::DeviceCache;
+use http_server::device_cache::DeviceCache;
 use http_server::rate_limits::RateLimits;
 use http_server::server::ClientListener;
 use http_server::state::HttpState;

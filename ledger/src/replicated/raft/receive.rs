@@ -178,7 +178,7 @@ impl IncomingSnapshots {
     fn installation(&self, replica: &Replica, id: TransferId) -> Result<Installation, String> {
         let group = replica.group;
         let mut installing = self.installing.lock();
-        // A sender numbers its transfers anew after a restart, so one that has arrived since counts.
+        // A restarted sender reuses its numbers, so a new arrival replaces an installation.
         let arrival = self
             .arriving
             .lock()
