@@ -206,7 +206,7 @@ export interface SearchResults {
         label: string;
         matched: 'id' | 'external_id' | 'phone' | 'plate' | 'name';
     }[];
-    jobs?: LiveJobs;
+    jobs?: LiveJobs | null;
 }
 
 /** The events of `/demo/events`. */

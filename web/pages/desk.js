@@ -200,7 +200,8 @@ class Desk {
         const text = this.#jobs.more ? this.#filter.value.trim() : '';
         const at = performance.now();
         if (text === this.#search.text && at - this.#search.at < FOUND_MS) return;
-        const search = (this.#search = { text, at, isPartial: false });
+        this.#search = { text, at, isPartial: false };
+        const search = this.#search;
         if (text.length < 2) return void (this.#jobs.found = []);
         const body = { text, jobs: true, city_id: this.#city || undefined };
         /** @type {SearchResults | null} */
