@@ -75,10 +75,11 @@ impl SmsService {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let mut config = NamedTempFile::new()?;
         // An address may request only ten links in an hour. So the benchmark poses as a proxy, and
-        // names another address for each stranger.
+        // names another address for each stranger. Without tokens, a node must be told to trust it.
         write!(
             config,
             "public_url = 'https://taxi.example.com'\n\
+             insecure_dev_auth = true\n\
              trusted_proxies = ['127.0.0.1/32']\n\
              [channels.sms]\n\
              account = 'AC1'\n\
