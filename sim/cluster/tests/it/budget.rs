@@ -24,13 +24,15 @@ use tokio::time::sleep;
 /// [`SEEDS`] seeds, and lie at least two standard errors above it.
 ///
 /// The frames include heartbeats that announce a commit, because a partition at rest skips them.
-/// About three of the forwards tell the cell's second replica of the driver's status.
+/// About three of the forwards tell the cell's second replica of the driver's status. Two to three
+/// of the syncs are checkpoints of the log. Simulated nodes store one every 15 entries and for each
+/// segment of 2 KB, and real nodes every 1,024 entries and for each segment of 256 KiB.
 const BUDGET: [(&str, f64); 5] = [
     ("hansom_ledger_commands_total", 11.5),
     ("hansom_ledger_reads_total", 1.5),
     ("hansom_forwards_total", 17.5),
     ("hansom_ledger_frames_total", 36.5),
-    ("hansom_journal_syncs_total", 34.5),
+    ("hansom_journal_syncs_total", 37.0),
 ];
 const SEEDS: u64 = 10;
 /// The rides of each seed.
