@@ -11,7 +11,7 @@ use domain::notifications;
 use domain::payments::accounts;
 use domain::rides::booking::reassign;
 use domain::seeded_bugs::SeededBug;
-use ledger::{Ledger, Partitions, Refused, Selected};
+use ledger::{Ledger, Partitions, Reach, Refused, Selected};
 use proto::code::{Code, Refusal};
 use proto::machine::Level;
 use proto::record::admin::desk::JobPage;
@@ -58,7 +58,9 @@ pub fn refusal(refused: Refused) -> Refusal {
         }
         Refused::Overloaded => Refusal::new(Code::Overloaded, detail),
         Refused::TooLarge => Refusal::new(Code::TooLarge, detail),
-        Refused::Unknown => Refusal::new(Code::Retry, detail),
+        Refused::Unknown | Refused::Offloaded | Refused::ArchiveUnavailable => {
+            Refusal::new(Code::Retry, detail)
+        }
     }
 }
 
@@ -400,7 +402,8 @@ impl Store {
     ) -> Result<Vec<ledger::Pair>, Refusal> {
         let partitions = &self.partitions;
         let max = usize::from(max).min(PAGE_SIZE_MAX);
-        let page = partitions.ledger().page(partitions.group(slot), prefix, before, max);
+        let page =
+            partitions.ledger().page(partitions.group(slot), prefix, before, max, Reach::ALL);
         page.await.map_err(refusal)
     }
 

@@ -129,6 +129,29 @@ pub enum Refused {
     /// It is not known whether the command was committed.
     #[error("the outcome is unknown")]
     Unknown,
+    /// [`Ledger::read_stale`] cannot tell whether a record exists, because it may be in the archive
+    /// database. [`Ledger::read_many`] looks there.
+    #[error("the record may be in the archive database")]
+    Offloaded,
+    /// A read needs the archive database, which has not responded, or lacks records.
+    #[error("old records cannot be read now, because the archive database is unavailable")]
+    ArchiveUnavailable,
+}
+
+/// Which of the records in the archive database a page must include.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// None, so the page never waits for the database. It has all that is live, and all that was
+    /// archived within the last day.
+    Local,
+    /// Those whose keys have a [time](proto::machine::StateMachine::key_time) from the first to the
+    /// last. The database is only called if it may have such a key. Records with other times may
+    /// be on the page, or be missing.
+    Between(WallMs, WallMs),
+}
+
+impl Reach {
+    pub const ALL: Self = Self::Between(WallMs(0), WallMs(u64::MAX));
 }
 
 /// Durable, ordered state, divided into groups.
@@ -142,13 +165,22 @@ pub trait Ledger: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<Committed, Refused>>;
 
     /// Returns the value of a key, linearizable: durable, and at least as new as everything
-    /// acknowledged before this call.
+    /// acknowledged before this call. An old record is fetched from the archive database.
     fn read(&self, group: GroupId, key: Vec<u8>)
     -> BoxFuture<'_, Result<Option<Vec<u8>>, Refused>>;
 
     /// Returns the value of a key from this node's replica, without a message to other nodes. It is
-    /// durable, but may be older than what was acknowledged.
+    /// durable, but may be older than what was acknowledged. Fails with [`Refused::Offloaded`] if
+    /// the key is missing, and so old that its record may be in the archive database.
     fn read_stale(&self, group: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused>;
+
+    /// Like [`Self::read_stale`] for each key, but fetches old records from the archive database,
+    /// with one call for all keys of a class.
+    fn read_many(
+        &self,
+        group: GroupId,
+        keys: Vec<Vec<u8>>,
+    ) -> BoxFuture<'_, Result<Vec<Option<Vec<u8>>>, Refused>>;
 
     /// Shows `reader` the state machine of this node's replica, which is as stale as
     /// [`Self::read_stale`]. The replica applies no command meanwhile, so `reader` must be quick.
@@ -158,13 +190,14 @@ pub trait Ledger: Send + Sync + 'static {
     fn replicas(&self, group: GroupId) -> Vec<NodeId>;
 
     /// Returns at most `max` keys and values, greatest key first, linearizable. The keys begin with
-    /// `prefix` and are less than `before`. Archived records are included.
+    /// `prefix` and are less than `before`. Archived records are included, as far as `reach` says.
     fn page(
         &self,
         group: GroupId,
         prefix: Vec<u8>,
         before: Option<Vec<u8>>,
         max: usize,
+        reach: Reach,
     ) -> BoxFuture<'_, Result<Vec<Pair>, Refused>>;
 
     /// Returns the live records, linearizable. Records that were archived are missing.

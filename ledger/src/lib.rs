@@ -26,6 +26,9 @@
 //! for simulations that loses unsynced writes. A directory belongs to one node. Damage is an error
 //! when the store is opened, with group and key. Nothing is skipped. A damaged segment of history
 //! is fetched from another replica.
+//!
+//! With an [archive database](proto::archive), old segments leave the nodes. [`MemoryArchive`] is
+//! such a database for simulations.
 
 mod contract;
 mod pace;
@@ -40,7 +43,7 @@ mod task_monitor;
 mod tests;
 
 pub use contract::{
-    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedEvent, LoggedPage,
+    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedEvent, LoggedPage, Reach,
     Refused, Selected, Selector, Term,
 };
 pub use pace::Pace;
@@ -48,8 +51,8 @@ pub use partitions::Partitions;
 pub use peers::{FRAME_BYTES_MAX, Lane, Peers, Receive, Unreachable};
 pub use replicated::Replicated;
 pub use store::{
-    Batch, CappedStore, DirectoryError, DiskId, Encrypted, IndexStore, KeyId, KeysInUse, LogStore,
-    MemoryDisk, MemoryIndex, MemoryStore, Pair, SledIndex, StorageKeys, Store, StoreError,
-    StoreReader,
+    ArchiveCondition, ArchiveContent, Batch, CappedStore, DirectoryError, DiskId, Encrypted,
+    IndexStore, KeyId, KeysInUse, LogStore, MemoryArchive, MemoryDisk, MemoryIndex, MemoryStore,
+    Pair, SledIndex, StorageKeys, Store, StoreError, StoreReader,
 };
 pub use task_monitor::{TaskMonitor, restart_on_panic};

@@ -21,9 +21,11 @@
 //! * [`record::positions::pings`]: positions as bytes of a fixed size.
 //! * [`machine`]: the contract between the ledger, which stores bytes, and the state machine that
 //!   interprets them.
+//! * [`archive`]: the contract between the ledger and the database for old records.
 //! * [`rpc`]: the requests between nodes, and their responses.
 //! * `schema`, with the feature of that name: the OpenAPI schemas of ids and codes.
 
+pub mod archive;
 pub mod backoff;
 pub mod cipher;
 pub mod code;

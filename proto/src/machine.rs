@@ -189,9 +189,17 @@ pub trait StateMachine: Any + Send {
         None
     }
 
-    /// Returns for how long the archive keeps the record of a key.
+    /// Returns for how long the archive keeps the record of a key, or the records whose keys begin
+    /// with a prefix.
     fn class(&self, _: &[u8]) -> Class {
         Class::Permanent
+    }
+
+    /// Returns the time that a key contains. Each key of a class that
+    /// [moves to a database](crate::archive) needs one, because it tells the ledger whether a
+    /// missing record may be there. `None` for a key that is never archived in such a class.
+    fn key_time(&self, _: &[u8]) -> Option<WallMs> {
+        None
     }
 
     /// Returns the value of an archived record, which the machine may have encrypted. `None` if it

@@ -76,8 +76,15 @@ impl Drivers {
         let leads = || ledger.leadership().borrow().contains_key(&group);
         let mut before: Option<Vec<u8>> = None;
         loop {
-            let read =
-                || ledger.page(group, Key::drivers_prefix(), before.clone(), DRIVERS_PER_PAGE);
+            let read = || {
+                ledger.page(
+                    group,
+                    Key::drivers_prefix(),
+                    before.clone(),
+                    DRIVERS_PER_PAGE,
+                    ledger::Reach::Local,
+                )
+            };
             // A leader that fails to reach a quorum once gets an error, but stays the leader.
             let Ok(page) = retry(repeat(RETRY_DELAY), read, |_| leads()).await else { return };
             let now = self.env.clock.mono();

@@ -33,8 +33,13 @@ impl Reports {
         while read < usize::from(READ_MAX) || !filter.scope.owns(before.booking.slot()) {
             let count = read.clamp(FIRST_BATCH_ROWS, BATCH_ROWS_MAX);
             let end = Some(Key::Daybook(before.at, before.booking, 0).to_bytes());
-            let rows =
-                partitions.ledger().page(partitions.group(slot), Key::daybook_prefix(), end, count);
+            let rows = partitions.ledger().page(
+                partitions.group(slot),
+                Key::daybook_prefix(),
+                end,
+                count,
+                ledger::Reach::ALL,
+            );
             let rows = rows.await.map_err(refusal)?;
             for (key, value) in &rows {
                 let Ok(Key::Daybook(at, booking, _)) = Key::from_bytes(key) else {

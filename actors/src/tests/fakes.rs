@@ -98,6 +98,13 @@ impl Ledger for Fakes {
     fn read_stale(&self, _: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
         Ok(self.get(key))
     }
+    fn read_many(
+        &self,
+        _: GroupId,
+        keys: Vec<Vec<u8>>,
+    ) -> BoxFuture<'_, Result<Vec<Option<Vec<u8>>>, Refused>> {
+        ok(keys.iter().map(|key| self.get(key)).collect())
+    }
     fn inspect(&self, _: GroupId, reader: &mut dyn FnMut(&dyn Any)) -> Result<(), Refused> {
         reader(&*self.machine.lock());
         Ok(())
@@ -111,6 +118,7 @@ impl Ledger for Fakes {
         _: Vec<u8>,
         _: Option<Vec<u8>>,
         _: usize,
+        _: ledger::Reach,
     ) -> BoxFuture<'_, Result<Vec<Pair>, Refused>> {
         ok(Vec::new())
     }

@@ -276,11 +276,11 @@ impl StateMachine for Machine {
     }
 
     fn class(&self, key: &[u8]) -> Class {
-        match Key::from_bytes(key) {
-            Ok(Key::OldRiderResponse(..) | Key::OldDriverResponse(..)) => Class::Day,
-            Ok(Key::TripTrail(..) | Key::SurgeTable(..)) => Class::Trail,
-            _ => Class::Ride,
-        }
+        Key::class(key)
+    }
+
+    fn key_time(&self, key: &[u8]) -> Option<WallMs> {
+        Key::from_bytes(key).ok()?.time()
     }
 
     fn open(&self, key: &[u8], archived: Vec<u8>) -> Option<Vec<u8>> {

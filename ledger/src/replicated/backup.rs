@@ -32,7 +32,6 @@ use crate::contract::Refused;
 use crate::peers::Lane;
 use crate::replicated::cluster::Change;
 use crate::replicated::images::Part;
-use crate::replicated::ledger_impl::log_read_error;
 use crate::replicated::messages::{Body, LedgerResponse};
 use crate::replicated::shared::LocalReplica;
 use crate::replicated::state::snapshot::Header;
@@ -211,7 +210,7 @@ impl Replicated {
                     Some(sealed) => sealed.to_bytes(),
                     None => {
                         let loaded = self.0.deps.segments.load((group, *id), *segment).await;
-                        loaded.map_err(|error| log_read_error(group, &error))?
+                        loaded?
                     }
                 };
                 Content::Segment(group, *id, bytes.into())

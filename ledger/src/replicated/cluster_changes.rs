@@ -7,7 +7,6 @@ use crate::replicated::cluster::documents::{self, Document, NewDocument, StoredV
 use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::splits::SplitCell;
 use crate::replicated::cluster::{CLUSTER_GROUP, Change};
-use crate::replicated::ledger_impl::log_read_error;
 use crate::replicated::messages::{Body, LedgerResponse};
 use crate::replicated::settings::PROPOSE_TIMEOUT;
 use proto::codec;
@@ -63,8 +62,7 @@ impl Replicated {
             &documents::archived_prefix(name),
             before.as_deref(),
             max,
-        );
-        let found = found.map_err(|error| log_read_error(CLUSTER_GROUP, &error))?;
+        )?;
         let versions = found.into_iter().map(|(_, value)| codec::decode(&value));
         versions.collect::<Result<_, _>>().map_err(|_| Refused::Unknown)
     }

@@ -11,6 +11,7 @@ use super::state::snapshot::{Header, Progress};
 use super::state::sweep::{Sweep, SweepState};
 use super::state::timeline::Timeline;
 use super::state::values::{Position, Segment, SegmentId, SnapshotItem, Track};
+use super::state::watermark::{DataKey, OffloadOp, Offloaded, TimeRanges, Watermark};
 use super::state::{StampedCommand, SystemOp, archive, snapshot_files};
 use super::{
     ChangeRejected, Cluster, Document, HistoryRetention, Join, LastAddresses, NewDocument,
@@ -19,6 +20,7 @@ use super::{
 use crate::store::{DiskId, KeyId, KeysInUse};
 use bytes::Bytes;
 use membership::Address;
+use proto::cipher::Secret;
 use proto::machine::{Class, Level};
 use proto::units::{Correction, Reading, Trust};
 use proto::{GroupId, NodeId, Tenancy, WallMs};
@@ -99,7 +101,8 @@ fn header() -> Header {
         },
     };
     let waiting_since = [(Class::Trail, AT)].into();
-    let archive = archive::Manifest { last: (10, 11), digest: 1 << 55, waiting_since };
+    let archive =
+        archive::Manifest { last: (10, 11), digest: 1 << 55, waiting_since, offloaded: None };
     Header { version: 5, progress, values: 12, events: 13, records: 14, segments: 15, archive }
 }
 
@@ -200,7 +203,21 @@ fn what_a_node_knows_of_itself_keeps_its_bytes() {
 #[test]
 fn snapshots_segments_and_backups_keep_their_bytes() {
     let keep = HistoryRetention { trails_ms: 30_000, rides_ms: 400_000, confirmed: AT };
-    let system_ops = vec![SystemOp::Sweep(Sweep { keep, fingerprint: (6, 7) }), SystemOp::Recovery];
+    let key = DataKey(Secret([9; 32]));
+    let mut key_times = TimeRanges::default();
+    key_times.insert(WallMs(0), AT);
+    // The digest is in the database, so it is frozen too.
+    let segment = key.segment_ref(5, &Segment { bytes: 1, digest: 2, upto: (3, 4), at: AT });
+    let watermark = Watermark { segment, key_times };
+    let evict = OffloadOp::Evict(Class::Ride, watermark.clone());
+    check(
+        "ledger/offload_op.hex",
+        each_variant(vec![OffloadOp::SetKey(key.clone()), evict.clone()]),
+    );
+    let offloaded = Offloaded { key, watermarks: [(Class::Ride, watermark)].into() };
+    check_one("ledger/offloaded.hex", offloaded);
+    let sweep = SystemOp::Sweep(Sweep { keep, fingerprint: (6, 7) });
+    let system_ops = vec![sweep, SystemOp::Recovery, SystemOp::Offload(Box::new(evict))];
     let stamped = |(name, system_op)| {
         (
             name,

@@ -2,10 +2,10 @@
 
 use super::Replicated;
 use crate::contract::{
-    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Refused, Selected,
-    Selector,
+    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Reach, Refused,
+    Selected, Selector,
 };
-use crate::replicated::state::segment_files::SegmentError;
+use crate::replicated::raft::state_machine_store::Stored;
 use crate::store::Pair;
 use proto::machine::RecentChanges;
 use proto::{GroupId, NodeId, WallMs};
@@ -14,12 +14,6 @@ use tokio::sync::watch;
 
 /// Events per reply, even if more are requested.
 const EVENTS_RESPONSE_MAX: usize = 1_024;
-
-/// Logs the error and returns `Unknown`, so that an unreadable value is not reported as absent.
-pub(super) fn log_read_error(group: GroupId, error: &SegmentError) -> Refused {
-    tracing::error!(%group, %error, "failed to read archived data");
-    Refused::Unknown
-}
 
 impl Ledger for Replicated {
     fn propose(
@@ -37,14 +31,30 @@ impl Ledger for Replicated {
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Refused>> {
         Box::pin(async move {
             let here = self.confirmed_leader_replica(group).await?;
-            let value = here.replica.store().read(&key);
-            value.map_err(|error| log_read_error(group, &error))
+            let store = here.replica.store();
+            match store.read(&key)? {
+                Stored::Here(value) => Ok(value),
+                Stored::Offloaded(_) => Ok(self.read_many(group, vec![key]).await?.pop().flatten()),
+            }
         })
     }
 
     fn read_stale(&self, group: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
-        let here = self.local_replica(group)?;
-        here.replica.store().read(key).map_err(|error| log_read_error(group, &error))
+        match self.local_replica(group)?.replica.store().read(key)? {
+            Stored::Here(value) => Ok(value),
+            Stored::Offloaded(_) => Err(Refused::Offloaded),
+        }
+    }
+
+    fn read_many(
+        &self,
+        group: GroupId,
+        keys: Vec<Vec<u8>>,
+    ) -> BoxFuture<'_, Result<Vec<Option<Vec<u8>>>, Refused>> {
+        Box::pin(async move {
+            let here = self.local_replica(group)?;
+            self.read_with_offloaded(group, here.replica.store(), keys).await
+        })
     }
 
     fn inspect(&self, group: GroupId, reader: &mut dyn FnMut(&dyn Any)) -> Result<(), Refused> {
@@ -62,11 +72,12 @@ impl Ledger for Replicated {
         prefix: Vec<u8>,
         before: Option<Vec<u8>>,
         max: usize,
+        reach: Reach,
     ) -> BoxFuture<'_, Result<Vec<Pair>, Refused>> {
         Box::pin(async move {
             let here = self.confirmed_leader_replica(group).await?;
-            let page = here.replica.store().scan_back(&prefix, before.as_deref(), max);
-            page.map_err(|error| log_read_error(group, &error))
+            self.page_with_offloaded(group, here.replica.store(), (prefix, before), max, reach)
+                .await
         })
     }
 
@@ -103,8 +114,7 @@ impl Ledger for Replicated {
     ) -> BoxFuture<'_, Result<LoggedPage, Refused>> {
         Box::pin(async move {
             let here = self.local_replica(group)?;
-            let page = here.replica.store().events(after, max.min(EVENTS_RESPONSE_MAX)).await;
-            page.map_err(|error| log_read_error(group, &error))
+            Ok(here.replica.store().events(after, max.min(EVENTS_RESPONSE_MAX)).await?)
         })
     }
 

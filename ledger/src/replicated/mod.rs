@@ -8,11 +8,12 @@
 //! | `offline` | inspects and verifies the data directory of a stopped node |
 //! | `recovery` | merges the directories of stopped nodes after a majority was lost |
 //! | `backup` | takes a consistent snapshot across all groups, exports it, and restores it |
+//! | `offload` | reads old records from the archive database, and reports the backlog |
 //! | `rollback` | detects a disk that was replaced with an older copy |
 //! | `disk_monitor` | detects a disk that is slow or hangs |
 //! | `open` | opens the stores and starts the background tasks |
 //! | `peer_requests` | handles requests from the ledgers of other nodes |
-//! | `tasks` | background tasks: feature levels, heartbeats and elections, members, old replicas, sweeps, healing |
+//! | `tasks` | background tasks: feature levels, heartbeats and elections, members, old replicas, sweeps, uploads, healing |
 //! | `ledger_impl` | the `Ledger` trait, for the actors |
 //! | `cluster_changes` | requests to group 0: documents, split cells |
 //! | `leader_hints` | the probable leader of a group |
@@ -52,6 +53,7 @@ mod ledger_impl;
 pub(crate) mod messages;
 mod node_metadata;
 pub mod offline;
+mod offload;
 mod open;
 mod peer_requests;
 mod raft;
@@ -77,6 +79,7 @@ pub use cluster::{
 pub use disk_monitor::DiskMonitor;
 pub use journal::{Journal, JournalFailed};
 pub use node_metadata::{LastAddresses, NodeMetadata, last_addresses};
+pub use offload::{OffloadProblem, OffloadSettings, OffloadStatus};
 pub use readiness::NotCaughtUp;
 pub use redundancy::Redundancy;
 pub use seeded_bugs::{SeededBug, SeededBugs};

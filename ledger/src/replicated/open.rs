@@ -6,6 +6,7 @@ use super::handover::HandOvers;
 use super::images::Images;
 use super::journal::Journal;
 use super::node_metadata::{self, NodeMetadata};
+use super::offload::Offload;
 use super::rollback::{PeerSyncCounts, RollbackDetector};
 use super::seeded_bugs::{SeededBug, SeededBugs};
 use super::settings::RolledBack;
@@ -253,6 +254,7 @@ impl Replicated {
             resigned: AtomicBool::new(false),
             broken: watch::Sender::new(None),
             keep: Mutex::default(),
+            offload: Offload::default(),
             proposals: Semaphore::new(PROPOSALS_IN_FLIGHT_MAX),
             commands: AtomicU64::default(),
             commit_observer: OnceLock::new(),

@@ -35,6 +35,10 @@ pub enum SeededBug {
     CommitNotStored,
     /// A replica counts as in sync while it exchanges heartbeats, even if it gets no entries.
     LagIgnored,
+    /// An eviction also drops the segments that the archive database does not have yet.
+    EvictBeforeUpload,
+    /// A failed read of the archive database returns no rows.
+    OutageIsAbsence,
 }
 
 /// The seeded bug of a ledger, if any.
@@ -56,6 +60,8 @@ impl SeededBugs {
         ("cut-in-one-round", SeededBug::CutInOneRound),
         ("commit-not-stored", SeededBug::CommitNotStored),
         ("lag-ignored", SeededBug::LagIgnored),
+        ("evict-before-upload", SeededBug::EvictBeforeUpload),
+        ("outage-is-absence", SeededBug::OutageIsAbsence),
     ];
 
     /// Returns the bug with that name. `None` if the name is unknown or this build contains no

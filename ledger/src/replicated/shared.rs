@@ -5,6 +5,7 @@ use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Cluster, SPLITS_KEY};
 use super::handover::HandOvers;
 use super::journal::Journal;
 use super::lag::Lags;
+use super::offload::Offload;
 use super::seeded_bugs::SeededBug;
 use super::settings::{HistoryRetention, LedgerFailure, Settings};
 use super::stats::{OldLeader, Takeovers};
@@ -16,7 +17,7 @@ use crate::replicated::raft::network::PeerSender;
 use crate::replicated::raft::reads::ReadIndexQueue;
 use crate::replicated::raft::receive::IncomingSnapshots;
 use crate::replicated::raft::replica::Replica;
-use crate::replicated::raft::state_machine_store::StoreDeps;
+use crate::replicated::raft::state_machine_store::{StoreDeps, Stored};
 use crate::store::DiskId;
 use crate::task_monitor::TaskMonitor;
 use parking_lot::{Mutex, MutexGuard, RwLock};
@@ -55,7 +56,8 @@ pub(super) struct LocalReplica {
 
 impl LocalReplica {
     fn read<T: DeserializeOwned>(&self, key: &[u8]) -> Option<T> {
-        codec::decode(&self.replica.store().read(key).ok()??).ok()
+        let Ok(Stored::Here(value)) = self.replica.store().read(key) else { return None };
+        codec::decode(&value?).ok()
     }
 
     pub(super) fn record_leader_contact(&self, now: MonoMs) {
@@ -115,6 +117,7 @@ pub(super) struct Shared {
     pub(super) broken: watch::Sender<Option<LedgerFailure>>,
     /// How long history is kept. There are no sweeps until the node has set it.
     pub(super) keep: Mutex<Option<HistoryRetention>>,
+    pub(super) offload: Offload,
     pub(super) proposals: Semaphore,
     pub(super) commands: AtomicU64,
     pub(super) commit_observer: OnceLock<super::CommitObserver>,

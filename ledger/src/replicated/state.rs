@@ -14,6 +14,7 @@ pub(super) mod snapshot_files;
 pub(super) mod sweep;
 pub(super) mod timeline;
 pub(super) mod values;
+pub(super) mod watermark;
 
 use super::settings::Retention;
 use crate::contract::{Committed, Cursor, LoggedEvent};
@@ -23,6 +24,7 @@ use crate::replicated::state::sweep::Sweep;
 use crate::replicated::state::values::{
     EventPosition, Segment, SegmentId, SnapshotItem, Track, digest,
 };
+use crate::replicated::state::watermark::OffloadOp;
 use crate::store::scan_back_to;
 use change_feed::ChangeFeed;
 use proto::WallMs;
@@ -118,10 +120,15 @@ impl State {
         }
         let position = index.saturating_add(progress.offset);
         let time = LogTime { position, at, trusted: progress.timeline.trusted.min(at) };
-        let applied = match stamped.system_op {
+        let applied = match &stamped.system_op {
             Some(SystemOp::Sweep(Sweep { keep, .. })) => {
-                let trusted = progress.swept.advance_trusted_time(stamped.at, keep, self.retention);
+                let trusted =
+                    progress.swept.advance_trusted_time(stamped.at, *keep, self.retention);
                 self.machine.sweep(LogTime { trusted, ..time }, level)
+            }
+            Some(SystemOp::Offload(op)) => {
+                archive.apply(op);
+                Applied::default()
             }
             Some(SystemOp::Recovery) if stamped.command.is_empty() => Applied::default(),
             Some(SystemOp::Recovery) | None => {
@@ -166,6 +173,14 @@ impl State {
     /// Returns the retention class that a record with this key has.
     pub(crate) fn retention_class(&self, key: &[u8]) -> Class {
         self.machine.class(key)
+    }
+
+    /// Returns true if a record with this key may have been evicted.
+    pub(crate) fn may_be_offloaded(&self, key: &[u8]) -> bool {
+        let watermark = self.snapshot.archive.watermark(self.machine.class(key));
+        watermark.is_some_and(|watermark| {
+            self.machine.key_time(key).is_some_and(|at| watermark.key_times.overlaps(at, at))
+        })
     }
 
     /// Returns true if this replica had another state than its leader at the sweep before the last
@@ -397,12 +412,14 @@ pub(crate) struct StampedCommand {
 
 /// An operation of the ledger itself, which a log entry carries beside or instead of a command for
 /// the state machine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum SystemOp {
     /// Archives and deletes old data. The entry has no command.
     Sweep(Sweep),
     /// The group continues after entries may have been lost. The entry need not have a command.
     Recovery,
+    /// A step of tiered storage. The entry has no command. Needs feature level 3.
+    Offload(Box<OffloadOp>),
 }
 
 impl fmt::Display for StampedCommand {

@@ -8,3 +8,4 @@ pub(super) mod leadership;
 pub(super) mod maintenance;
 pub(super) mod replica_removal;
 pub(super) mod sweeps;
+pub(super) mod uploads;

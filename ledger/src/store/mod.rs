@@ -9,6 +9,7 @@ mod identity;
 mod index;
 mod last_synced;
 mod memory;
+mod memory_archive;
 mod torn_write;
 
 pub use self::fjall::LogStore;
@@ -19,6 +20,7 @@ pub use identity::DiskId;
 pub(crate) use index::scan_back_to;
 pub use index::{IndexStore, MemoryIndex, SledIndex};
 pub use memory::{MemoryDisk, MemoryStore};
+pub use memory_archive::{ArchiveCondition, ArchiveContent, MemoryArchive};
 
 use proto::codec::{self, CodecError};
 use std::error::Error;

@@ -12,7 +12,7 @@ use crate::replicated::{
     SeededBugs, Settings, TooOld,
 };
 use crate::store::{DiskId, Pair};
-use crate::{BoxFuture, Committed, Ledger, MemoryDisk, MemoryIndex, Refused, Replicated};
+use crate::{BoxFuture, Committed, Ledger, MemoryDisk, MemoryIndex, Reach, Refused, Replicated};
 use parking_lot::Mutex;
 use proto::machine::{Level, StateMachine};
 use proto::units::Clock;
@@ -363,7 +363,7 @@ impl Cluster {
         max: usize,
     ) -> Vec<Pair> {
         self.request("a page", async |node: &Replicated| {
-            node.page(group, prefix.into(), before.clone(), max).await
+            node.page(group, prefix.into(), before.clone(), max, Reach::ALL).await
         })
         .await
     }

@@ -46,7 +46,7 @@ async fn a_damaged_segment_fails_one_read_and_is_replaced() {
     let leader = cluster.leader(GROUP).unwrap();
     assert!(cluster.disks[&leader].snapshots.damage(SEGMENTS) > 5);
     let ledger = &cluster.up[&leader];
-    assert!(ledger.page(GROUP, b"past/".into(), None, 500).await.is_err());
+    assert!(ledger.page(GROUP, b"past/".into(), None, 500, crate::Reach::ALL).await.is_err());
     assert!(ledger.health().damaged_segments > 0);
     cluster.set(GROUP, "writes=go on").await;
     cluster.until("it is replaced", |_| ledger.health().damaged_segments == 0).await;

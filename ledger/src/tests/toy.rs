@@ -81,6 +81,12 @@ impl StateMachine for Toy {
         if is_temporary { Class::Day } else { Class::Ride }
     }
 
+    /// Returns the number at the end of an archived value.
+    fn key_time(&self, key: &[u8]) -> Option<WallMs> {
+        let value = std::str::from_utf8(key.strip_prefix(b"past/")?).ok()?;
+        Some(WallMs(value.rsplit(|c: char| !c.is_ascii_digit()).next()?.parse().unwrap_or(0)))
+    }
+
     /// Returns the keys that begin with `w`.
     fn open_work(&self) -> Vec<Vec<u8>> {
         self.0.keys().filter(|key| key.first() == Some(&b'w')).cloned().collect()

@@ -10,7 +10,7 @@ use domain::payments::provider::Provider;
 use forwarding::clock::MachineClock;
 use forwarding::net::{Net, Tcp};
 use forwarding::random::SeededRandom;
-use ledger::replicated::{AgreedClock, Retention};
+use ledger::replicated::{AgreedClock, OffloadSettings, Retention};
 use ledger::{MemoryStore, Pace, TaskMonitor};
 use proto::units::Clock;
 use std::sync::Arc;
@@ -36,6 +36,8 @@ pub struct NodeDeps {
     pub region_transport: Option<Arc<dyn RegionTransport>>,
     /// Sinks of events, besides those in the configured file.
     pub sinks: Vec<ConfiguredSink>,
+    /// The database for old records. `None` for the one in the configuration, if any.
+    pub archive: Option<OffloadSettings>,
     /// Gets the tasks that end although the node needs them. The node then fails.
     pub monitor: TaskMonitor,
     /// Makes actors panic on purpose. `None` outside tests.
@@ -84,6 +86,7 @@ impl NodeDeps {
             channel: None,
             region_transport: None,
             sinks: Vec::new(),
+            archive: None,
             monitor: TaskMonitor::default(),
         })
     }

@@ -60,7 +60,7 @@ pub(super) async fn start(
 ) -> Result<Node, StartError> {
     let NodeDeps { net, clock, rng, mut storage, threads, channel, sinks, monitor, .. } =
         environment;
-    let NodeDeps { provider, panic_injector, region_transport, .. } = environment;
+    let NodeDeps { provider, panic_injector, region_transport, archive, .. } = environment;
     let overrides = Overrides { provider, panic_injector, region_transport };
     let config = Arc::new(config);
     let data_dir = matches!(storage, Storage::Directory).then(|| config.data_dir.clone());
@@ -136,6 +136,9 @@ pub(super) async fn start(
         joined = join::join(threads, config, deps) => joined?,
         never = Box::pin(listeners.clients.serve_temporarily(meanwhile)) => match never {},
     };
+    if let Some(archive) = archive {
+        joined.ledger.start_offloading(archive);
+    }
     let peer = joined.peer;
     let app = emergency.app.clone();
     let (parts, mut tasks) =

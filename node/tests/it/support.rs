@@ -179,6 +179,7 @@ pub(crate) fn environment(disks: &Disks, generation: u64) -> NodeDeps {
         channel: None,
         region_transport: None,
         sinks: Vec::new(),
+        archive: None,
         monitor: TaskMonitor::default(),
     }
 }

@@ -268,7 +268,8 @@ async fn three_days_after_an_erasure_no_row_has_the_person_and_the_others_keep_t
         solo.pass(rest_ms).await;
     }
     let everything = async || {
-        let opened = solo.ledger.page(GROUP, Vec::new(), None, 10_000).await.unwrap();
+        let opened =
+            solo.ledger.page(GROUP, Vec::new(), None, 10_000, ledger::Reach::ALL).await.unwrap();
         [disks.rows(), opened.into_iter().map(|(_, value)| value).collect()].concat()
     };
     let has = |rows: &[Vec<u8>], mark: &[u8]| {
@@ -296,7 +297,14 @@ async fn three_days_after_an_erasure_no_row_has_the_person_and_the_others_keep_t
     solo.pass(3 * DAY_MS).await;
     let left = everything().await;
     assert!(!has(&left, b"Zyxx") && !has(&left, &secret) && has(&left, b"Other Road"));
-    assert_eq!(solo.ledger.page(GROUP, Key::of_driver(other.1), None, 9).await.unwrap().len(), 3);
+    assert_eq!(
+        solo.ledger
+            .page(GROUP, Key::of_driver(other.1), None, 9, ledger::Reach::ALL)
+            .await
+            .unwrap()
+            .len(),
+        3
+    );
 
     // A driver who registers again is still banned, and has no past.
     solo.propose_ok(samples::register_rider(samples::rider(marked.0, "Again"))).await;

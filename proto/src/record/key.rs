@@ -3,7 +3,7 @@
 use super::matching::travel_times::TravelTimesId;
 use crate::codec::CodecError;
 use crate::ids::{BookingId, DriverId, PaymentId, RiderId, TripId, ZoneId};
-use crate::machine::Topic;
+use crate::machine::{Class, Topic};
 use crate::record::CityId;
 use crate::record::logins::Person;
 use crate::record::people::party::Party;
@@ -118,6 +118,48 @@ impl Key {
             Self::Contacts(party) | Self::Secret(party) | Self::Tombstone(party) => party.slot(),
         }
     }
+    /// Returns the time in a key whose record can move to the archive database. `None` for the
+    /// others.
+    pub fn time(self) -> Option<WallMs> {
+        match self {
+            Self::Booking(id) | Self::RiderBooking(_, id) => Some(id.created_at()),
+            Self::Trip(id) | Self::TripTrail(id, _) => Some(id.created_at()),
+            Self::Payment(id) | Self::Refunds(id) => Some(id.created_at()),
+            Self::DriverTrip(_, at, _)
+            | Self::Adjustment(_, at, _)
+            | Self::WalletEntry(_, at, _)
+            | Self::Daybook(at, ..) => Some(at),
+            Self::SurgeTable(_, minute) => Some(WallMs(minute.saturating_mul(60_000))),
+            Self::Rider(_)
+            | Self::Driver(_)
+            | Self::RiderResponse(..)
+            | Self::DriverResponse(..)
+            | Self::OldRiderResponse(..)
+            | Self::OldDriverResponse(..)
+            | Self::Queue(_)
+            | Self::Accounts(_)
+            | Self::Contacts(_)
+            | Self::Cursors(_)
+            | Self::Due(..)
+            | Self::Secret(_)
+            | Self::Tombstone(_)
+            | Self::Logins(_)
+            | Self::TravelTimes(_)
+            | Self::Stamps(_)
+            | Self::Change(..)
+            | Self::DeferredPersonCopy(_)
+            | Self::CopyCursors(_)
+            | Self::PaymentDue(..) => None,
+        }
+    }
+    /// Returns the retention class of the archived records whose keys begin with these bytes.
+    pub const fn class(prefix: &[u8]) -> Class {
+        match prefix.first() {
+            Some(&(OLD_RIDER_RESPONSE | OLD_DRIVER_RESPONSE)) => Class::Day,
+            Some(&(TRIP_TRAIL | SURGE)) => Class::Trail,
+            Some(_) | None => Class::Ride,
+        }
+    }
     /// Returns the key of a rider or driver.
     pub const fn of_party(party: Party) -> Self {
         match party {
@@ -149,8 +191,8 @@ impl Key {
             Self::DriverTrip(id, at, trip) => {
                 (DRIVER_TRIP, [&pair(id.to_raw(), at.0)[..], &trip.to_raw().to_be_bytes()].concat())
             }
-            Self::OldRiderResponse(id, key) => (9, pair(id.to_raw(), key)),
-            Self::OldDriverResponse(id, key) => (10, pair(id.to_raw(), key)),
+            Self::OldRiderResponse(id, key) => (OLD_RIDER_RESPONSE, pair(id.to_raw(), key)),
+            Self::OldDriverResponse(id, key) => (OLD_DRIVER_RESPONSE, pair(id.to_raw(), key)),
             Self::TripTrail(id, at) => {
                 (TRIP_TRAIL, [&id.to_raw().to_be_bytes()[..], &at.0.to_be_bytes()].concat())
             }
@@ -218,8 +260,12 @@ impl Key {
                 let driver = DriverId::from_raw(narrow(id)?);
                 Self::DriverTrip(driver, WallMs(narrow(id)?), TripId::from_raw(wide(id)?))
             }
-            9 => Self::OldRiderResponse(RiderId::from_raw(narrow(id)?), narrow(id)?),
-            10 => Self::OldDriverResponse(DriverId::from_raw(narrow(id)?), narrow(id)?),
+            OLD_RIDER_RESPONSE => {
+                Self::OldRiderResponse(RiderId::from_raw(narrow(id)?), narrow(id)?)
+            }
+            OLD_DRIVER_RESPONSE => {
+                Self::OldDriverResponse(DriverId::from_raw(narrow(id)?), narrow(id)?)
+            }
             TRIP_TRAIL => Self::TripTrail(TripId::from_raw(wide(id)?), WallMs(narrow(id)?)),
             12 => Self::Queue(ZoneId::from_raw(narrow(id)?)),
             SURGE => Self::SurgeTable(CityId(short(id)?), narrow(id)?),
@@ -304,6 +350,8 @@ impl Key {
 const DRIVER: u8 = 2;
 const RIDER_BOOKING: u8 = 7;
 const DRIVER_TRIP: u8 = 8;
+const OLD_RIDER_RESPONSE: u8 = 9;
+const OLD_DRIVER_RESPONSE: u8 = 10;
 const TRIP_TRAIL: u8 = 11;
 const SURGE: u8 = 13;
 const ACCOUNTS: u8 = 16;

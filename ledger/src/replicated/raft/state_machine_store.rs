@@ -12,11 +12,12 @@ use crate::replicated::state::archive::Archive;
 use crate::replicated::state::segment_files::{SegmentError, Segments};
 use crate::replicated::state::snapshot::StateSnapshot;
 use crate::replicated::state::snapshot_files::{LoadedSnapshot, Snapshots};
+use crate::replicated::state::sweep::SweepState;
 use crate::replicated::state::{EventsLocation, Lookup, State, archive};
 use crate::replicated::workers::Workers;
 use crate::store::Pair;
 use parking_lot::{Mutex, MutexGuard};
-use proto::machine::{Level, StateMachine};
+use proto::machine::{Class, Level, StateMachine};
 use proto::{GroupId, WallMs};
 use std::io;
 use std::sync::Arc;
@@ -30,6 +31,14 @@ const REPLAY_PROGRESS_BATCHES: u64 = 32;
 
 /// Creates the empty state machine of a group.
 pub(crate) type NewMachine = Arc<dyn Fn(GroupId) -> Box<dyn StateMachine> + Send + Sync>;
+
+/// The result of reading a key on one replica.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Stored {
+    Here(Option<Vec<u8>>),
+    /// Only the archive database can tell whether the key has a record.
+    Offloaded(Class),
+}
 
 /// What the state of every group needs.
 #[derive(Clone)]
@@ -133,8 +142,7 @@ impl StateMachineStore {
                 Ok::<_, TooOld>(rest)
             });
             rest = until_sealed.await.map_err(io::Error::other)?;
-            let archive = self.lock().state.without_write_back().archive().clone();
-            self.save_segments(&archive).await?;
+            self.save_segments(&self.archive()).await?;
         }
         Ok(())
     }
@@ -170,8 +178,17 @@ impl StateMachineStore {
         &self.deps.segments
     }
 
+    /// Returns the archive as it is now, in constant time.
+    pub(crate) fn archive(&self) -> Archive {
+        self.lock().state.without_write_back().archive().clone()
+    }
+
+    pub(crate) fn swept(&self) -> SweepState {
+        self.lock().state.without_write_back().progress.swept
+    }
+
     /// Returns a value, or a record of the archive.
-    pub(crate) fn read(&self, key: &[u8]) -> Result<Option<Vec<u8>>, SegmentError> {
+    pub(crate) fn read(&self, key: &[u8]) -> Result<Stored, SegmentError> {
         // Records are in the index before they leave the memory.
         let (at_hand, class) = {
             let state = &self.lock().state;
@@ -181,10 +198,14 @@ impl StateMachineStore {
             Some(found) => Some(found),
             None => self.deps.segments.files.get(self.group, class, key)?.map(Lookup::InSegment),
         };
-        found.map_or(Ok(None), |found| self.value(key, found))
+        match found.map_or(Ok(None), |found| self.value(key, found))? {
+            None if self.lock().state.may_be_offloaded(key) => Ok(Stored::Offloaded(class)),
+            value => Ok(Stored::Here(value)),
+        }
     }
 
-    /// Returns the value that a key leads to. `None` if its record has expired or was erased.
+    /// Returns the value that a key leads to. `None` if its record has expired, was evicted or was
+    /// erased.
     fn value(&self, key: &[u8], found: Lookup) -> Result<Option<Vec<u8>>, SegmentError> {
         let record = match found {
             Lookup::Value(value) => return Ok(Some(value)),
@@ -196,7 +217,12 @@ impl StateMachineStore {
                 self.deps.segments.files.record((self.group, id), &segment, key)?
             }
         };
-        Ok(self.lock().state.open(key, record))
+        Ok(self.open(key, record))
+    }
+
+    /// Returns the value of an archived record. `None` if its owner was erased.
+    pub(crate) fn open(&self, key: &[u8], record: Vec<u8>) -> Option<Vec<u8>> {
+        self.lock().state.open(key, record)
     }
 
     /// Returns at most `max` values and records, greatest key first. Their keys begin with `prefix`

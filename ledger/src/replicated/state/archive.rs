@@ -6,13 +6,15 @@
 //!
 //! Each retention class of records has segments of its own, so that a segment is deleted whole when
 //! it is too old. A segment of events is deleted when its last event is too old and no longer
-//! wanted.
+//! wanted. With an archive database, segments of records are evicted long before that.
 
 use crate::contract::{Cursor, LoggedEvent};
 use crate::packed_map::PackedMap;
 use crate::replicated::state::values::{
     EventPosition, Segment, SegmentId, SegmentList, SnapshotItem, Track, digest,
 };
+use crate::replicated::state::watermark::{DataKey, OffloadOp, Offloaded, Watermark};
+use proto::archive::SegmentRef;
 use proto::machine::Class;
 use proto::slot::frozen_hash;
 use proto::{WallMs, codec};
@@ -59,6 +61,8 @@ pub(crate) struct Manifest {
     pub(crate) digest: u64,
     /// Since when the oldest record of each class has waited for a segment.
     pub(crate) waiting_since: BTreeMap<Class, WallMs>,
+    /// Needs feature level 3.
+    pub(crate) offloaded: Option<Offloaded>,
 }
 
 /// The records of one class that are in no segment yet.
@@ -90,6 +94,7 @@ pub(crate) struct Archive {
     bytes: BTreeMap<Track, u64>,
     /// The sum of the digests of all records ever archived.
     digest: u64,
+    offloaded: Option<Arc<Offloaded>>,
 }
 
 impl Archive {
@@ -181,15 +186,88 @@ impl Archive {
         let mut lost = None;
         while let Some((id, segment)) = self.oldest_segment(track)
             && let Some(at) = self.first_date_until(track, now)
-            && let Some(bytes) = self.bytes.get_mut(&track)
-            && is_over(&Segment { at, ..segment }, *bytes)
+            && is_over(&Segment { at, ..segment }, self.extent(track).bytes)
         {
-            self.segments.remove_mut(&id);
-            self.unsaved.remove_mut(&id);
-            *bytes = bytes.saturating_sub(segment.bytes);
+            self.remove(id, &segment);
             lost = Some(segment.upto);
         }
         lost
+    }
+
+    fn remove(&mut self, id: SegmentId, segment: &Segment) {
+        self.segments.remove_mut(&id);
+        self.unsaved.remove_mut(&id);
+        self.bytes.entry(id.track).and_modify(|it| *it = it.saturating_sub(segment.bytes));
+    }
+
+    /// Applies a step of tiered storage.
+    pub(crate) fn apply(&mut self, op: &OffloadOp) {
+        match op {
+            OffloadOp::SetKey(key) => {
+                let first = || Offloaded { key: key.clone(), watermarks: BTreeMap::new() };
+                self.offloaded.get_or_insert_with(|| Arc::new(first()));
+            }
+            OffloadOp::Evict(class, watermark) => {
+                // A restored cluster could otherwise evict what it has never uploaded.
+                if self.has_segment(*class, watermark.segment)
+                    && let Some(offloaded) = &mut self.offloaded
+                {
+                    Arc::make_mut(offloaded).watermarks.insert(*class, watermark.clone());
+                    while let Some((id, segment)) = self.oldest_segment(Track::Records(*class))
+                        && id.number <= watermark.segment.number
+                    {
+                        self.remove(id, &segment);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Forgets the watermark of a class if it was sealed before `limit`, because all that was
+    /// evicted has then expired.
+    pub(crate) fn expire_watermark(&mut self, class: Class, limit: WallMs) {
+        if self.watermark(class).is_some_and(|it| it.segment.sealed_at < limit)
+            && let Some(offloaded) = &mut self.offloaded
+        {
+            Arc::make_mut(offloaded).watermarks.remove(&class);
+        }
+    }
+
+    pub(crate) fn watermark(&self, class: Class) -> Option<&Watermark> {
+        self.offloaded.as_ref()?.watermarks.get(&class)
+    }
+
+    pub(crate) fn data_key(&self) -> Option<&DataKey> {
+        self.offloaded.as_ref().map(|offloaded| &offloaded.key)
+    }
+
+    /// Returns true if a segment in the database is one of the local ones.
+    pub(crate) fn has_segment(&self, class: Class, wanted: SegmentRef) -> bool {
+        let id = SegmentId { track: Track::Records(class), number: wanted.number };
+        let own = self.segments.get(&id).zip(self.data_key());
+        own.is_some_and(|(segment, key)| key.segment_ref(id.number, segment) == wanted)
+    }
+
+    /// Returns true if the local segments after `last` continue a series that ends there, without a
+    /// gap. That is so if `last` is a local segment or the watermark, or if all up to the first
+    /// local segment have expired.
+    pub(crate) fn continues(&self, class: Class, last: Option<SegmentRef>) -> bool {
+        let watermark = self.watermark(class).map(|it| it.segment);
+        let Some(last) = last else { return watermark.is_none() };
+        let oldest = self.oldest_segment(Track::Records(class));
+        let has_expired = watermark.is_none_or(|it| it.number < last.number)
+            && last.number < oldest.map_or(self.last.0 + 1, |(id, _)| id.number);
+        watermark == Some(last) || has_expired || self.has_segment(class, last)
+    }
+
+    /// Returns the segments of a class that have a higher number, oldest first.
+    pub(crate) fn segments_after(
+        &self,
+        class: Class,
+        number: u64,
+    ) -> impl Iterator<Item = (&SegmentId, &Segment)> {
+        let id = |number| SegmentId { track: Track::Records(class), number };
+        self.segments.range(id(number.saturating_add(1))..=id(u64::MAX))
     }
 
     fn first_date_until(&self, track: Track, now: WallMs) -> Option<WallMs> {
@@ -296,17 +374,19 @@ impl Archive {
 
     pub(crate) fn manifest(&self) -> Manifest {
         let waiting_since = self.recent.iter().map(|(class, it)| (*class, it.since)).collect();
-        Manifest { last: self.last, digest: self.digest, waiting_since }
+        let offloaded = self.offloaded.as_deref().cloned();
+        Manifest { last: self.last, digest: self.digest, waiting_since, offloaded }
     }
 }
 
 impl From<&Manifest> for Archive {
     /// Restores an archive from a snapshot's description, without its records and segments.
-    fn from(Manifest { last, digest, waiting_since }: &Manifest) -> Self {
+    fn from(Manifest { last, digest, waiting_since, offloaded }: &Manifest) -> Self {
         let waiting =
             |since: &WallMs| UnsealedRecords { since: *since, ..UnsealedRecords::default() };
         let recent = waiting_since.iter().map(|(class, since)| (*class, waiting(since))).collect();
-        Self { recent, last: *last, digest: *digest, ..Self::default() }
+        let offloaded = offloaded.clone().map(Arc::new);
+        Self { recent, last: *last, digest: *digest, offloaded, ..Self::default() }
     }
 }
 

@@ -19,6 +19,7 @@
 //! start builds the index again from the segments.
 
 use super::archive;
+use crate::contract::Refused;
 use crate::replicated::journal::{Journal, JournalFailed};
 use crate::replicated::state::values::{Segment, SegmentId, SegmentList, SnapshotItem, Track};
 use crate::store::{Batch, IndexStore, StoreError, StoreReader};
@@ -90,6 +91,14 @@ pub(crate) enum SegmentError {
     Store(#[from] StoreError),
     #[error("the segment {} of {} is missing or damaged", .0.1, .0.0)]
     Damaged(SegmentAddress),
+}
+
+impl From<SegmentError> for Refused {
+    /// Logs the error and returns `Unknown`, so that an unreadable value is not reported as absent.
+    fn from(error: SegmentError) -> Self {
+        tracing::error!(%error, "failed to read archived data");
+        Self::Unknown
+    }
 }
 
 /// Reads a segment and checks that it is unchanged.

@@ -82,7 +82,13 @@ impl SweepState {
             let limit = self.advance_limit(self.limits[n], keep, retention);
             self.limits[n] = limit.min(WallMs(now.0.saturating_sub(ms)));
             archive.expire(Track::Records(class), at, |segment, _| segment.at < self.limits[n]);
+            archive.expire_watermark(class, self.limits[n]);
         }
+    }
+
+    /// Returns the time before which the segments of trails, or else of rides, are deleted.
+    pub(crate) fn limit(&self, class: Class) -> WallMs {
+        self.limits[usize::from(class != Class::Trail)]
     }
 }
 

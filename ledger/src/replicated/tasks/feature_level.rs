@@ -94,7 +94,7 @@ impl Replicated {
         let leader = match self.propose_change(Change::Know(me, knows)).await {
             Ok(response) => return self.handle_level_reply(response, knows),
             Err(Refused::NotLeader { hint }) => hint,
-            Err(Refused::Overloaded | Refused::TooLarge | Refused::Unknown) => None,
+            Err(_) => None,
         };
         let others: BTreeSet<NodeId> =
             (self.0.live_nodes)().into_iter().filter(|node| *node != me).collect();

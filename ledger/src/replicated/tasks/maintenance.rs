@@ -502,11 +502,10 @@ impl Replicated {
             Ok(Err(objection)) => {
                 tracing::debug!(?change, error = %objection, "cluster metadata change rejected")
             }
-            Ok(Ok(_)) | Err(Refused::NotLeader { .. } | Refused::Overloaded | Refused::Unknown) => {
-            }
             Err(Refused::TooLarge) => {
                 tracing::error!("failed to store cluster metadata: too large")
             }
+            Ok(Ok(_)) | Err(_) => {}
         }
     }
 }

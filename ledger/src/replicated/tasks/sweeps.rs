@@ -34,15 +34,7 @@ impl Replicated {
 
     fn due_sweep(&self, group: GroupId) -> Option<Sweep> {
         let keep = (*self.0.keep.lock()).filter(|_| self.0.clock.doubt().is_none())?;
-        let swept = self
-            .find_replica(group)?
-            .replica
-            .store()
-            .lock()
-            .state
-            .without_write_back()
-            .progress
-            .swept;
+        let swept = self.find_replica(group)?.replica.store().swept();
         // The last sweep is in the future if the clocks were wrong at that time.
         let apart_ms = self.0.clock.wall().0.abs_diff(swept.at.0);
         let is_due = swept.created_at > WallMs(0) && apart_ms >= self.0.settings.retention.sweep_ms;

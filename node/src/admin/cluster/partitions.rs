@@ -103,9 +103,7 @@ fn outcome(changed: Result<Result<Cluster, ChangeRejected>, Refused>) -> Result<
         Ok(Err(ChangeRejected::Unknown)) => Err(Code::NodeNotFound.into()),
         Ok(Err(ChangeRejected::TooFew)) => Err(Code::TooFewNodes.into()),
         Ok(Err(objection)) => Err(Refusal::new(Code::NotReady, objection.to_string())),
-        Err(refused @ (Refused::NotLeader { .. } | Refused::Unknown | Refused::TooLarge)) => {
-            Err(Refusal::new(Code::Retry, refused.to_string()))
-        }
         Err(Refused::Overloaded) => Err(Code::Overloaded.into()),
+        Err(refused) => Err(Refusal::new(Code::Retry, refused.to_string())),
     }
 }

@@ -78,7 +78,10 @@ pub async fn check(ledger: &Replicated, before: &[Observation]) -> Vec<Violation
             machine.restore(key, value).expect("a value of this build");
         }
         machine.check_invariants();
-        let all = ledger.page(group, Vec::new(), None, usize::MAX).await.expect("it leads");
+        let all = ledger
+            .page(group, Vec::new(), None, usize::MAX, ledger::Reach::ALL)
+            .await
+            .expect("it leads");
         records.0.extend(
             all.into_iter().map(|(key, value)| (Key::from_bytes(&key).expect("a key"), value)),
         );
